@@ -117,6 +117,14 @@ test("the core knows no clock, no chance, no timer, no promise and no process", 
   assert.deepEqual(found(core, world), []);
 });
 
+test("no decision hangs on the words of a reason of ours", () => {
+  // Adapters and the lab read what other programs say.
+  const deciding = house.filter(({ file }) => /^src\/(core|agent|edge|fencer|cli|console)\//.test(file));
+  const byWords =
+    /\b(because|why|holding|problem)\??\.(includes|startsWith|endsWith)\(\s*(["`]|$)|[a-z]\/i?\.test\((\w+\.)*(because|why|holding|problem)\)/;
+  assert.deepEqual(found(deciding, byWords), []);
+});
+
 test("the simulator has no clock, chance or timer but its world's", () => {
   const simulator = house.filter(({ file }) => file.startsWith("src/sim/") && file !== "src/sim/run.ts");
   assert.deepEqual(found(simulator, world), []);

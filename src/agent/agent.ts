@@ -211,7 +211,11 @@ export function startAgent(options: AgentOptions): Agent {
           ...headView(alarm),
         },
       }),
-      ...(unsent.length > 0 && { unsent, isMute: unsent.length === topology.notifiers?.length }),
+      ...(unsent.size > 0 && {
+        unsent: [...unsent].map(([name, because]) => `messages to ${name} do not arrive: ${because}`),
+        unsentTo: [...unsent.keys()],
+        isMute: unsent.size === topology.notifiers?.length,
+      }),
       ...(journeys.view().length > 0 && { journeys: journeys.view() }),
       ...(dependencies.view().length > 0 && { dependencies: dependencies.view() }),
       ...(archives.length > 0 && { archives }),
@@ -320,7 +324,7 @@ export function startAgent(options: AgentOptions): Agent {
     demand,
     planning,
     checks: () => [...journeys.history(), ...dependencies.history()],
-    counted: () => ({ ...counted, unsent: notifying.unsent().length, journeys: journeys.view() }),
+    counted: () => ({ ...counted, unsent: notifying.unsent().size, journeys: journeys.view() }),
     answerPeer: (question, timeoutMs) =>
       new Promise((resolve) => {
         lastPeerId++;

@@ -84,6 +84,7 @@ export const memberReport = z.object({
     .optional(),
   refused: z.string().optional(),
   because: z.string().optional(),
+  isFailing: z.literal(true).optional(),
   pending: z
     .array(z.object({ name: z.string(), is: z.string(), will: z.string().nullable() }))
     .max(100)

@@ -38,8 +38,8 @@ export interface Notifying {
   alarm(): AlarmRecord | null;
   /** Open or over. */
   last(): AlarmRecord | null;
-  /** Notifiers that cannot be reached, a sentence each. */
-  unsent(): readonly string[];
+  /** Notifiers that cannot be reached -> why. */
+  unsent(): ReadonlyMap<string, string>;
   /** Resolves with why not; empty: it is written down, and the notifiers hear of it. */
   acknowledge(by: string, signal: AbortSignal): Promise<string>;
   /** Sends a message to see that it arrives. Resolves with why not; null: no notifier has this name. */
@@ -258,7 +258,7 @@ export function createNotifying({ topology, region, parts, trail, view, signal }
     hear,
     alarm: () => (last && last.record.closedAt === null ? last.record : null),
     last: () => last?.record ?? null,
-    unsent: () => [...broken].map(([name, because]) => `messages to ${name} do not arrive: ${because}`),
+    unsent: () => broken,
     async acknowledge(by, within) {
       for (let tries = 0; tries < 5; tries++) {
         if (!last || last.record.closedAt !== null) return "there is no open alarm";

@@ -251,6 +251,7 @@ function viewWalCopy(
     streaming: isStreaming(state, dataStore, holder, name) && wasHeard(state, region),
     freePercent: report?.freePercent ?? null,
     ...(report?.because && { because: report.because }),
+    ...(report?.isFailing && { isFailing: true }),
   };
 }
 

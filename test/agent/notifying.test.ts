@@ -205,10 +205,10 @@ test("a receiver that refuses is named until it takes the message", { timeout: 3
   agents.answer = { kind: "failed", because: "it answered 404" };
   agents.silence("west");
   await agents.tick(2);
-  assert.deepEqual(agents.agent("central").unsent(), ["messages to on-call do not arrive: it answered 404"]);
+  assert.deepEqual(agents.agent("central").unsent(), new Map([["on-call", "it answered 404"]]));
   agents.answer = { kind: "sent" };
   await new Promise((resolve) => setTimeout(resolve, 1500));
-  assert.deepEqual(agents.agent("central").unsent(), []);
+  assert.deepEqual(agents.agent("central").unsent(), new Map());
   assert.equal(new Set(agents.sent.map(({ id }) => id)).size, 1);
 });
 
@@ -223,10 +223,10 @@ test("a message that some of its people have is theirs, and the others get it fr
     agents.sent.map(({ region }) => region),
     ["west"],
   );
-  assert.deepEqual(agents.agent("west").unsent(), ["messages to on-call do not arrive: b: greylisted"]);
+  assert.deepEqual(agents.agent("west").unsent(), new Map([["on-call", "b: greylisted"]]));
   agents.answer = { kind: "sent" };
   await new Promise((resolve) => setTimeout(resolve, 1500));
-  assert.deepEqual(agents.agent("west").unsent(), []);
+  assert.deepEqual(agents.agent("west").unsent(), new Map());
   assert.equal(new Set(agents.sent.map(({ id }) => id)).size, 1);
 });
 

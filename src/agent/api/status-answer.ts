@@ -42,6 +42,7 @@ const member = z.looseObject({
   because: text
     .optional()
     .describe("why it neither leads nor streams: what is done to it now, or how that failed"),
+  isFailing: z.boolean().optional().describe("true: because tells of a failure"),
   pending: text
     .optional()
     .describe("settings of PostgreSQL that take effect when it restarts, and how to restart it"),
@@ -224,6 +225,7 @@ export const statusAnswer = z.looseObject({
     .optional()
     .describe("the last look of this region at what services need of others"),
   unsent: z.array(text).optional().describe("notifiers that messages do not reach"),
+  unsentTo: z.array(text).optional().describe("their names, in the same order"),
   isMute: z.boolean().optional().describe("these are all notifiers: the next fault wakes nobody"),
   archives: z
     .array(

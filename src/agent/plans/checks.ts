@@ -19,8 +19,6 @@ interface Options {
 }
 
 const answerWithinMs = 2000;
-/** What was not measured before takes a moment. */
-const measureWithinMs = 5000;
 
 export async function checkPlans({
   topology,
@@ -40,14 +38,6 @@ export async function checkPlans({
     const before = known.get(key) ?? look().catch((error: Error) => error.message);
     known.set(key, before);
     return before;
-  };
-  const measured = async (condition: Parameters<Gauge["whyNot"]>[0]): Promise<string> => {
-    for (const until = performance.now() + measureWithinMs; ; ) {
-      const why = gauge.whyNot(condition);
-      if (why !== null) return why.startsWith("requests are being counted") ? "" : why;
-      if (until < performance.now()) return "it could not be measured";
-      await new Promise((resolve) => setTimeout(resolve, 100));
-    }
   };
   return await Promise.all(
     all.map(async ({ plan, about, step }): Promise<PlanCheck> => {
@@ -77,13 +67,8 @@ export async function checkPlans({
       // Whether it is true now says nothing; whether it can be asked does.
       const condition = act.kind === "wait" ? act.for : step.until;
       if (condition?.kind === "prometheus" || condition?.kind === "rows") {
-        const why = await once(JSON.stringify(condition), () => measured(condition));
-        const isAnswer =
-          why === "" ||
-          why.startsWith(
-            condition.kind === "rows" ? `"${condition.query}" gives ` : `${condition.query} is `,
-          );
-        return { ...told, by: "all", because: isAnswer ? "" : why };
+        const because = await once(JSON.stringify(condition), () => gauge.whyNoAnswer(condition));
+        return { ...told, by: "all", because };
       }
       return { ...told, by: "all", because: whyImpossible(facts, act) };
     }),

@@ -19,7 +19,11 @@ export interface Gauge {
   whyNot(condition: Condition, withinMs?: SpanMs): string | null;
   /** Whether a look in the last `withinMs` has shown that it does not come true. */
   isHopeless(condition: Condition, withinMs: SpanMs): boolean;
+  /** Empty: the question gets an answer, right or wrong. */
+  whyNoAnswer(question: Question): Promise<string>;
 }
+
+type Question = Extract<Condition, { kind: "prometheus" | "rows" }>;
 
 interface Options {
   readonly topology: Topology;
@@ -129,6 +133,16 @@ export function createGauge({ topology, region, parts, view }: Options): Gauge {
       : "";
   };
 
+  /** Rejects if there is no answer. */
+  const ask = async (question: Question): Promise<string> => {
+    if (question.kind === "prometheus") return await askPrometheus(question);
+    const store = topology.dataStores.find(({ name }) => name === question.dataStore);
+    const member = store?.members.find(({ name }) => members.has(name));
+    const database = member && members.get(member.name)?.database;
+    if (!database) throw new Error(`${region} has no copy of ${question.dataStore}`);
+    return await database.answer(question, askWithinMs);
+  };
+
   const measure = async (condition: Condition, sinceAt: InstantMs): Promise<string> => {
     switch (condition.kind) {
       case "served": {
@@ -146,14 +160,16 @@ export function createGauge({ topology, region, parts, view }: Options): Gauge {
       }
       case "sound":
         return await compare(condition, sinceAt);
-      case "prometheus":
-        return await askPrometheus(condition);
+      case "prometheus": {
+        const { query, atLeast, atMost } = condition;
+        const value = await ask(condition);
+        const isGood =
+          (atLeast ?? Number.NEGATIVE_INFINITY) <= Number(value) &&
+          Number(value) <= (atMost ?? Number.POSITIVE_INFINITY);
+        return isGood ? "" : `${query} is ${value}`;
+      }
       case "rows": {
-        const store = topology.dataStores.find(({ name }) => name === condition.dataStore);
-        const member = store?.members.find(({ name }) => members.has(name));
-        const database = member && members.get(member.name)?.database;
-        if (!database) return `${region} has no copy of ${condition.dataStore}`;
-        const value = await database.answer(condition, askWithinMs);
+        const value = await ask(condition);
         return value === condition.expect
           ? ""
           : `"${condition.query}" gives ${value || "nothing"}, not ${condition.expect}`;
@@ -164,6 +180,11 @@ export function createGauge({ topology, region, parts, view }: Options): Gauge {
   };
 
   return {
+    whyNoAnswer: (question) =>
+      ask(question).then(
+        () => "",
+        (error: unknown) => sayWhy(error, askWithinMs),
+      ),
     isHopeless(condition, withinMs) {
       const last = compared.get(JSON.stringify(condition));
       return last !== undefined && last.isWorse && clock.now() - withinMs <= last.at;
@@ -232,12 +253,7 @@ function combine(one: Answers, other: Answers, sign: 1 | -1): Answers {
 /** Seconds, and the value as text. */
 type Sample = readonly [number, string];
 
-async function askPrometheus({
-  url,
-  query,
-  atLeast,
-  atMost,
-}: Extract<Condition, { kind: "prometheus" }>): Promise<string> {
+async function askPrometheus({ url, query }: Extract<Condition, { kind: "prometheus" }>): Promise<string> {
   const place = `${url.replace(/\/+$/, "")}/api/v1/query?query=${encodeURIComponent(query)}`;
   const { fetchOutside } = await import("../../host/fetch-outside.ts");
   const response = await fetchOutside(place, { signal: AbortSignal.timeout(askWithinMs) });
@@ -248,12 +264,9 @@ async function askPrometheus({
       | { readonly resultType: "vector"; readonly result: readonly { readonly value?: Sample }[] };
   };
   if (!response.ok || !answer.data)
-    return `${withoutLogin(url)} refuses ${query}: ${answer.error ?? `status ${response.status}`}`;
+    throw new Error(`${withoutLogin(url)} refuses ${query}: ${answer.error ?? `status ${response.status}`}`);
   const { data } = answer;
   const value = data.resultType === "scalar" ? data.result[1] : data.result[0]?.value?.[1];
-  if (value === undefined) return `${query} has no value at ${withoutLogin(url)}`;
-  const isGood =
-    (atLeast ?? Number.NEGATIVE_INFINITY) <= Number(value) &&
-    Number(value) <= (atMost ?? Number.POSITIVE_INFINITY);
-  return isGood ? "" : `${query} is ${value}`;
+  if (value === undefined) throw new Error(`${query} has no value at ${withoutLogin(url)}`);
+  return value;
 }

@@ -28,7 +28,7 @@ export interface RunsOptions {
   readonly state: () => AgentState;
   readonly view: () => StatusView;
   readonly ordering: Ordering;
-  readonly gauge: Gauge;
+  readonly gauge: Pick<Gauge, "whyNot" | "isHopeless">;
   /** Aborts when this agent ends: others find out what came of its steps. */
   readonly signal: AbortSignal;
   /** Plans that begin by themselves now. */

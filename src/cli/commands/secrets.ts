@@ -125,7 +125,7 @@ export async function change(
       const each = survey.map(({ region, because }) => `  ${region}: ${because}`).join("\n");
       return complain(`no agent could report its secrets:\n${each}`, exit.unreachable);
     }
-    const outdated = survey.find(({ because }) => because.includes("older version"));
+    const outdated = survey.find(({ isOutdated }) => isOutdated);
     if (outdated) return complain(`${outdated.region}: ${outdated.because}`, exit.refused);
     if (name === "app" && !hasAppRole(survey))
       return complain(

@@ -7,21 +7,27 @@ import { type Survey, whatLags } from "./survey.ts";
 
 const waitMaxMs = 60_000;
 const askEveryMs = 500;
+const refusals = {
+  outdated: { because: "its agent has an older version without this command: update it", isOutdated: true },
+  stranger: { because: "its agent has another token: copy the whole secrets folder to that region" },
+};
 
 export async function surveyOf(connection: Connection): Promise<Survey> {
   const answers = await connection.askEach((client) =>
     client.secrets().catch((error: unknown) => {
       if (!(error instanceof HoldfastError)) throw error;
-      if (error.code === "HOLDFAST_REQUEST_UNKNOWN")
-        return "its agent has an older version without this command: update it";
-      if (error.code === "HOLDFAST_REQUEST_UNAUTHENTICATED")
-        return "its agent has another token: copy the whole secrets folder to that region";
+      if (error.code === "HOLDFAST_REQUEST_UNKNOWN") return "outdated" as const;
+      if (error.code === "HOLDFAST_REQUEST_UNAUTHENTICATED") return "stranger" as const;
       throw error;
     }),
   );
   return answers.map(({ region, answer, because }) =>
     answer === null || typeof answer === "string"
-      ? { region, view: null, because: answer ?? `its agent does not answer (${because})` }
+      ? {
+          region,
+          view: null,
+          ...(answer ? refusals[answer] : { because: `its agent does not answer (${because})` }),
+        }
       : { region, view: answer, because: "" },
   );
 }

@@ -15,6 +15,8 @@ export interface RegionSecrets {
   /** null: it did not say, see `because`. */
   readonly view: SecretsView | null;
   readonly because: string;
+  /** Its agent does not know this command. */
+  readonly isOutdated?: boolean;
 }
 
 export type Survey = readonly RegionSecrets[];

@@ -102,8 +102,8 @@ const streamingFrom = ({ replicas }: MemberInspection) =>
 /** Bounds the record, which every agent reads each second. */
 const becauseMax = 300;
 
-function whyIdle({ sight, problem }: DataStoreDraft["local"]): Pick<MemberReport, "because"> {
+function whyIdle({ sight, problem }: DataStoreDraft["local"]): Pick<MemberReport, "because" | "isFailing"> {
   if (!sight || sight.state === "primary" || sight.streaming || sight.adoptable || sight.follows) return {};
-  const because = sight.problem || problem;
-  return because === "" ? {} : { because: because.slice(0, becauseMax) };
+  if (sight.problem !== "") return { because: sight.problem.slice(0, becauseMax) };
+  return problem === "" ? {} : { because: problem.slice(0, becauseMax), isFailing: true };
 }

@@ -230,6 +230,8 @@ export interface MemberReport extends MemberFacts {
    * older version wrote this.
    */
   readonly because?: string | undefined;
+  /** `because` tells of a failure, and not of work that is under way. */
+  readonly isFailing?: true | undefined;
 }
 
 /** A primary that Holdfast does not run, and how far a copy is behind it. Both distances are null while it is not connected. */

@@ -68,6 +68,8 @@ export interface StatusView {
   readonly alarm?: AlarmView;
   /** Notifiers that messages do not reach, a sentence each. Absent: none. */
   readonly unsent?: readonly string[];
+  /** The names of those notifiers, in the same order. */
+  readonly unsentTo?: readonly string[];
   /** True: these are all of them, so that the next fault wakes nobody. */
   readonly isMute?: boolean;
   /** The last scheduled run of each journey through the edge of this region. Absent: none runs. */
@@ -209,6 +211,8 @@ export interface MemberView extends RemarkFields {
   readonly epoch: Epoch;
   readonly streaming: boolean;
   readonly sealed: boolean;
+  /** True: `because` tells of a failure, and not of work that is under way. */
+  readonly isFailing?: boolean;
   /** The most important first. Absent: an agent of 0.2.0 says this (`remarksOf`). */
   readonly remarks?: readonly Remark[];
   /** Of its disk that it may still use, 0 to 100; null: not known. */

@@ -181,7 +181,7 @@ function byItself(view: StatusView): readonly string[] {
           (member) =>
             member.state === "rejoining" &&
             heard.has(member.region) &&
-            !member.because?.includes(" failed: ") &&
+            !member.isFailing &&
             remarksOf(member).every(({ urgency }) => urgency !== "page"),
         )
         .map(({ name }) => `${name} becomes a standby again`),

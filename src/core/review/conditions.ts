@@ -210,8 +210,8 @@ function isMissingCopies({ isStrict, stalled, members, durable }: DataStoreView,
     isStrict === true &&
     stalled !== undefined &&
     members.some(
-      ({ name, region, because = "" }) =>
-        durable.standbys.includes(name) && (isSilent(view, region) || because.includes(" failed: ")),
+      ({ name, region, isFailing }) =>
+        durable.standbys.includes(name) && (isSilent(view, region) || isFailing),
     )
   );
 }
@@ -533,7 +533,7 @@ function ofControl(view: StatusView): readonly Condition[] {
           hurtsInMs: 0,
         },
       ]
-    : unsent.map((text) => condition(`unsent/${text.split(" do not")[0]}`, "look", text));
+    : unsent.map((text, at) => condition(`unsent/${view.unsentTo?.[at] ?? text}`, "look", text));
   if (isStoreLost)
     found.push(
       condition(

@@ -171,7 +171,10 @@ test("where nobody can take over, or has for a minute, a person has to act: the 
 
 test("what has failed, or waits for a person, does not happen by itself", () => {
   const because = "rejoin of pg-north failed: the disk of pg-north has failed";
-  const members = [led.members[0] as MemberView, member("pg-north", "north", { streaming: false, because })];
+  const members = [
+    led.members[0] as MemberView,
+    member("pg-north", "north", { streaming: false, because, isFailing: true }),
+  ];
   const withHolding = (holding: string, state: MemberView["state"] = "absent") =>
     about({
       ...whole,

@@ -16,7 +16,7 @@ const returning = (because?: string) => ({
       ...led,
       members: [
         ...led.members,
-        member("pg-west", "west", { state: "rejoining", ...(because && { because }) }),
+        member("pg-west", "west", { state: "rejoining", ...(because && { because, isFailing: true }) }),
       ],
     },
   ],
