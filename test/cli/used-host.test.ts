@@ -128,7 +128,7 @@ test("init installs what is missing when it is asked to, and says how when it is
   // The distribution's part is played: what counts is what the command makes of it.
   const programs = join(home, "programs");
   mkdirSync(programs);
-  const install = `#!/bin/sh\necho "$@" >> ${programs}/asked\n/bin/ln -s /bin/true ${programs}/etcd\n`;
+  const install = `#!/bin/sh\necho "$@" >> ${programs}/asked\n[ $1 = update ] || /bin/ln -s /bin/true ${programs}/etcd\n`;
   writeFileSync(join(programs, "apt-get"), install, { mode: 0o755 });
   const place = ["--config-dir", join(home, "new", "etc"), "--state-dir", join(home, "new", "state")];
   const regions = ["--region=a=127.0.23.4", "--region=b=127.0.23.5", "--witness=c=127.0.23.6", "--here=c"];
@@ -142,7 +142,10 @@ test("init installs what is missing when it is asked to, and says how when it is
   const second = await init("--install");
   assert.equal(second.code, exit.ok, second.stderr);
   assert.match(second.stdout, /found {4}etcd in/);
-  assert.equal(readFileSync(join(programs, "asked"), "utf8"), "install -y etcd-server\n");
+  assert.equal(
+    readFileSync(join(programs, "asked"), "utf8"),
+    "update\ninstall -y etcd-server -o DPkg::Lock::Timeout=300\n",
+  );
 });
 
 test("join says why it does not go on with a topology whose region is not known", async () => {

@@ -39,15 +39,21 @@ const clusterSettings = "/etc/postgresql-common/createcluster.d";
 function install([program = "", ...args]: readonly string[]): void {
   const hadEtcd = findProgram("etcd") !== null;
   const noCluster = join(clusterSettings, "holdfast.conf");
-  if (program === "apt-get") {
+  const run = (...words: readonly string[]) =>
+    spawnSync(program, words, {
+      stdio: ["ignore", process.stderr, process.stderr],
+      env: { ...process.env, DEBIAN_FRONTEND: "noninteractive" },
+    });
+  const isApt = program === "apt-get";
+  if (isApt) {
+    // The image of a new host has no lists of packages, or lists of versions that are gone.
+    run("update");
     mkdirSync(clusterSettings, { recursive: true });
     writeFileSync(noCluster, "create_main_cluster = false\n");
   }
   try {
-    spawnSync(program, args, {
-      stdio: ["ignore", process.stderr, process.stderr],
-      env: { ...process.env, DEBIAN_FRONTEND: "noninteractive" },
-    });
+    // In its first minutes a new host installs updates by itself.
+    run(...args, ...(isApt ? ["-o", "DPkg::Lock::Timeout=300"] : []));
   } finally {
     rmSync(noCluster, { force: true });
   }
