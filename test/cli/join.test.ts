@@ -97,6 +97,10 @@ test("init on one host and join on two others protect a database", { skip }, asy
   );
   assert.equal(alive.code, 5);
   assert.match(alive.stderr, /east has a host whose agent runs/);
+  // Whatever the processes of a host have written by now, a purge knows it.
+  const purge = await on("west", "uninstall", "--purge", "--dry-run");
+  assert.match(purge.stdout, /remove .*journal\.jsonl/);
+  assert.doesNotMatch(purge.stdout, /not made by Holdfast/);
   assert.equal(unknown.code, 3);
   assert.match(unknown.stderr, /no region south; .*holdfast apply --print > next.yaml/s);
 });

@@ -26,15 +26,18 @@ test("a purge keeps databases, backups and files of others, also in folders that
   assert.equal(made.code, exit.ok, made.stderr);
   // An edge with a folder that others use too, and a database with a name of ours.
   const file = join(config, "holdfast.yaml");
+  const archive = JSON.stringify({ region: "west", path: join(state, "past") });
   const text = readFileSync(file, "utf8")
     .replace(join(state, "edge-west"), shared)
     .replace(join(state, "pg-west"), join(state, "audit"))
-    .replace("  members:", `  backups: { region: west, folder: "${join(home, "backups")}" }\n  members:`);
+    .replace("  members:", `  backups: { region: west, folder: "${join(home, "backups")}" }\n  members:`)
+    .replace("  members:", `  archive: { places: [{ name: a, to: { folder: ${archive} } }] }\n  members:`);
   writeFileSync(file, text);
   const kept = [
     join(state, "audit", "PG_VERSION"),
     join(state, "audit.holdfast", "diverged", "epoch-3"),
     join(state, "dump.sql"),
+    join(state, "past", "shop-db", "timelines"),
     join(home, "backups", "shop-db", "journal.jsonl"),
     join(shared, "photos"),
     join(config, "notes"),
@@ -46,6 +49,8 @@ test("a purge keeps databases, backups and files of others, also in folders that
   ];
   const gone = [
     join(state, "journal.jsonl"),
+    join(state, "delays.json"),
+    join(state, "delays.json.qq3s4ff84kcz.tmp"),
     join(shared, "trust.json"),
     join(state, "audit.holdfast", "pgpass"),
   ];
@@ -70,6 +75,8 @@ test("a purge keeps databases, backups and files of others, also in folders that
   );
   assert.match(stdout, /kept .*audit: a database/);
   assert.match(stdout, /kept .*backups.*: backups/);
+  assert.match(stdout, /kept .*past: an archive/);
+  assert.match(stdout, /If other hosts of shop still run, they wait for west/);
 });
 
 test("a host that leads what no other region can take over ends only by force", async (t) => {

@@ -25,12 +25,15 @@ export interface Belongings {
 
 /** Names in the state folders of each kind, and in the secrets folder. Each folder may hold more: the topology can name any. */
 const names = {
-  host: /^(audit|etcd|invitations|compile-cache|\.cache|plans|journal\.jsonl.*|(people|names|topology|fencers|runs)\.json|fencer-.*\.(json|sock)|run\.pid|holdfast\.log)$/,
+  host: /^(audit|etcd|invitations|compile-cache|\.cache|plans|journal\.jsonl.*|(people|names|topology|fencers|runs|delays)\.json|fencer-.*\.(json|sock)|run\.pid|holdfast\.log)$/,
   edge: /^(tables|evacuate|(names|trust|certificate)\.json|acme-(https|sql)\.pem)$/,
   router: /^(router\.lock|haproxy\.(cfg|sock)|holdfast\.map|servers\.state)$/,
   secrets:
     /^(token|holdfast\.(key|pub)|(postgres|rotation)\.json|acme\.key|etcd-(ca|cert|key)\.(pem|key)|trust)$/,
 } as const;
+
+/** What `replaceFile` leaves beside a file when its process is killed. */
+const unfinished = /\.[\da-z]{12}\.tmp$/;
 
 /** Of a data folder, a tablespace, a backup and WAL: a folder with one of them stays, whatever its name. */
 const ofData = /^(PG_VERSION|PG_\d+_\d+|backup_manifest|backup\.json|transactions\.json|[\dA-F]{24}(\..*)?)$/;
@@ -55,6 +58,7 @@ export function belongingsOf(host: HostFolders, topology: Topology | null, regio
     ...inState.filter((path) => existsSync(join(path, "PG_VERSION"))),
   ]);
   const backups = topology?.dataStores.flatMap(({ backups }) => backups?.folder ?? []) ?? [];
+  const places = topology?.dataStores.flatMap(({ archive }) => archive?.places ?? []) ?? [];
   const copies = topology === null ? [] : walCopiesIn(topology, region);
   const known: readonly Kept[] = [
     ...[...databases].flatMap((dataDir) => [
@@ -62,10 +66,11 @@ export function belongingsOf(host: HostFolders, topology: Topology | null, regio
       { path: `${dataDir}.holdfast`, what: "its epoch, and writes that were kept when it diverged" },
     ]),
     ...backups.map((path) => ({ path, what: "backups" })),
+    ...places.flatMap(({ to }) => (to.kind === "folder" ? [{ path: to.path, what: "an archive" }] : [])),
     ...copies.map(({ walCopy }) => ({ path: walCopy.folder, what: "the newest WAL" })),
   ].filter(({ path }) => existsSync(path));
   const ours = (folder: string, kind: keyof typeof names) =>
-    listed(folder).filter((path) => names[kind].test(basename(path)));
+    listed(folder).filter((path) => names[kind].test(basename(path).replace(unfinished, "")));
   const made = [
     ...unitsOf(host).map((file) => join(unitFolder, file)),
     ...(configDir === usualConfigDir ? [needrestartFile] : []),

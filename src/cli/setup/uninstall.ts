@@ -88,9 +88,11 @@ export async function uninstall(given: GivenUninstall): Promise<void> {
 function whatIsLeft({ name }: Topology, region: string, view: StatusView | null): string {
   const others = view?.regions.filter((one) => one.name !== region && one.agentAlive) ?? [];
   if (view !== null && others.length === 0) return `This was the last host of ${name} that ran.`;
-  const who = view === null ? "Other hosts that run" : others.map((one) => one.name).join(" and ");
-  const verb = others.length === 1 ? "waits" : "wait";
-  return `${who} of ${name} ${verb} for ${region}. For good: "holdfast apply" there, with a topology without it. For another host in its place: "holdfast invite ${region}".`;
+  const who =
+    view === null
+      ? `If other hosts of ${name} still run, they wait`
+      : `${others.map((one) => one.name).join(" and ")} of ${name} ${others.length === 1 ? "waits" : "wait"}`;
+  return `${who} for ${region}. For good: "holdfast apply" there, with a topology without it. For another host in its place: "holdfast invite ${region}".`;
 }
 
 function tellPlan(units: readonly string[], { made, kept }: Belongings, purge: boolean): void {
