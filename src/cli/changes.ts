@@ -13,7 +13,7 @@ const marks: Readonly<Record<Change["kind"], readonly [mark: string, ink: Ink]>>
 
 /** What changes, with its warning below it; a count at the end. `text`: the file with the new topology. */
 export function changeLines(changes: readonly Change[], paint: Paint, text: string): readonly string[] {
-  const parts = changes.some(isNew) ? partsIn(text) : new Map<string, object>();
+  const parts = changes.some(({ kind }) => kind === "added") ? partsIn(text) : new Map<string, object>();
   const lines = changes.flatMap((change) => {
     const [mark, ink] = marks[change.kind];
     const order = change.kind === "reordered" ? " order" : "";
@@ -21,7 +21,7 @@ export function changeLines(changes: readonly Change[], paint: Paint, text: stri
     const warning = change.beware === "" ? [] : [`    ${paint("yellow", "warning")}: ${change.beware}`];
     return isPart.test(change.path)
       ? [head, ...warning, ...(isNew(change) ? specLines(parts.get(change.path) ?? {}) : [])]
-      : [`${head}: ${valuesOf(change)}`, ...warning];
+      : [`${head}: ${addedIn(parts, change) ?? valuesOf(change)}`, ...warning];
   });
   const count = (kind: Change["kind"]) => changes.filter((change) => change.kind === kind).length;
   const changed = count("changed") + count("reordered");
@@ -38,6 +38,18 @@ const fields = [
 
 function asWritten(path: string): string {
   return fields.reduce((text, [name, word]) => text.replace(name, word), path);
+}
+
+/** A new field as its author wrote it, without the defaults and the names that it has inside. null: it is another change. */
+function addedIn(parts: ReadonlyMap<string, object>, { kind, path }: Change): string | null {
+  const [part = "", field = ""] = asWritten(path).split(" ");
+  const value = field
+    .split(".")
+    .reduce<unknown>(
+      (inside, key) => (inside as Record<string, unknown> | undefined)?.[key],
+      parts.get(part),
+    );
+  return kind === "added" && value !== undefined ? written(value, "") : null;
 }
 
 /** In one line, as in a topology file. */

@@ -241,6 +241,11 @@ test("diff shows a new service as it stands in the file, and of a removed one th
   assert.match(added.stdout, /^\+ Service\/billing\n {4}tier: 0\n {4}objectives:\n.*\n {6}rto: 15s\n/);
   const removed = await holdfast(["diff", after, before], inFolder);
   assert.equal(removed.stdout, "- Service/billing\n\n0 added, 0 changed, 1 removed\n");
+  const archive =
+    "archive: { places: [ { name: near, to: { folder: { region: eu-west, path: /srv/past } } } ] }";
+  const archived = write("archived.yaml", edit(three, "  members:", `  ${archive}\n  members:`));
+  const field = await holdfast(["diff", before, archived], inFolder);
+  assert.ok(field.stdout.startsWith(`+ DataStore/orders-db ${archive}\n`), field.stdout + field.stderr);
   const slower = write(
     "slower.yaml",
     edit(edit(three, "rto: 15s", "rto: 20s"), "Second: 3000", "Second: 4000"),
