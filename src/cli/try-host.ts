@@ -42,7 +42,9 @@ export async function tryHost(text: string, given: GivenHost): Promise<void> {
   process.stderr.write(`measuring this host as ${region} of ${topology.name}; nothing is changed\n`);
   const isOurEtcd = seen.hasOwnEtcd !== false;
   const member = isOurEtcd ? ownMember(topology, region) : null;
-  const { obstacles } = await surveyHost(topology, region, member, withUser(given), false);
+  const { obstacles, lacks, installer } = await surveyHost(topology, region, member, withUser(given), false);
+  // A new host has neither PostgreSQL nor etcd, and fits all the same.
+  const isInstalledLater = installer !== null;
   const usedBefore = whyUsedBefore(given, topology, region, member);
   const loop = watchLoop(topology);
   const [links] = await Promise.all([
@@ -59,13 +61,13 @@ export async function tryHost(text: string, given: GivenHost): Promise<void> {
       ...(usedBefore === "" ? [] : [usedBefore]),
       ...obstacles,
       ...(await closedPorts(topology, region, token.address.host, isOurEtcd)),
-    ].map(problemLine),
+    ].map((obstacle) => (obstacle === lacks && isInstalledLater ? laterLine(lacks) : problemLine(obstacle))),
     ...links.flat(),
     loop(),
     // It would disturb the links.
     ...(needs ? needLines(needs, await timeInviter(token, guest), given.stateDir) : []),
     ...(await diskLines(topology, here, guest)),
-    ...(await partLines(topology, here)),
+    ...(isInstalledLater ? [] : await partLines(topology, here)),
     ...topologyLines(topology, region, links.flat()),
     versionLine(seen.version),
   ];
@@ -82,6 +84,10 @@ export async function tryHost(text: string, given: GivenHost): Promise<void> {
 function problemLine(measured: string): DoctorLine {
   const fits = "a host on which everything can be set up";
   return { what: "set up", fit: "problem", measured, fits, advice: "", numbers: {} };
+}
+
+function laterLine(lacks: string): DoctorLine {
+  return { ...problemLine(lacks), fit: "warning", advice: "join offers to install what is missing" };
 }
 
 /** `perSecond`: bytes that arrived from the host that invited. */

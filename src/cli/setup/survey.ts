@@ -17,6 +17,8 @@ export interface HostSurvey {
   readonly found: readonly string[];
   /** What must change before anything is set up; each is a sentence with its remedy. */
   readonly obstacles: readonly string[];
+  /** The one of them that names missing programs; empty: none is missing. */
+  readonly lacks: string;
   readonly clusters: readonly FoundCluster[];
   /** What installs the missing programs, as words of a command; null: none is missing, or the distribution is not known. */
   readonly installer: readonly string[] | null;
@@ -59,10 +61,9 @@ export async function surveyHost(
     else found.push(`etcd in ${etcd}`);
   }
   const installer = missing.length > 0 ? installerOf(missing) : null;
-  if (missing.length > 0)
-    obstacles.push(
-      `this host lacks ${missing.join(" and ")}: ${installer?.join(" ") ?? "install them from your distribution"}`,
-    );
+  const how = installer?.join(" ") ?? "install them from your distribution";
+  const lacks = missing.length > 0 ? `this host lacks ${missing.join(" and ")}: ${how}` : "";
+  if (lacks !== "") obstacles.push(lacks);
   if (!canIssue())
     obstacles.push(
       "this installation of Holdfast cannot make certificates: install it again, without --omit=optional",
@@ -84,7 +85,7 @@ export async function surveyHost(
         `${stateDir} has ${freeMb} MB free, and needs ${neededMb} MB before any data of yours: free some, or mount a disk there`,
       );
   }
-  return { found, obstacles, clusters: hasData ? findClusters() : [], installer };
+  return { found, obstacles, lacks, clusters: hasData ? findClusters() : [], installer };
 }
 
 /** Of a new member: an empty cluster with its first WAL, and the two WAL files that etcd reserves. */
