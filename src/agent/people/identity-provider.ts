@@ -61,6 +61,8 @@ export async function claimsOf(provider: IdentityProvider, given: IdentityTokens
   const claims: JWTPayload = { ...more, ...payload };
   if (!("groups" in claims) && (isLeftOut(claims) || claims.hasgroups === true))
     unsure = `${issuer} leaves groups out of its token because there are too many: let it name only those that are assigned to the application`;
+  else if (!("groups" in claims))
+    unsure ||= `groups are read only from the claim "groups", and ${issuer} sends ${Object.keys(claims).join(", ")}`;
   const name = claims[claim];
   if (typeof name !== "string" || name === "")
     throw new Error(

@@ -72,3 +72,9 @@ test("groups that are left out because there are too many are not taken for none
   const left = { _claim_names: { groups: "src1" }, _claim_sources: { src1: { endpoint: "https://graph" } } };
   assert.match((await claimsFrom({ ...email, ...left }, {})).unsure, /too many/);
 });
+
+test("groups in a claim of another name are not taken for no groups", async () => {
+  const { groups, unsure } = await claimsFrom({ ...email, "cognito:groups": ["sre"] }, {});
+  assert.deepEqual(groups, []);
+  assert.match(unsure, /only from the claim "groups".*cognito:groups/);
+});
