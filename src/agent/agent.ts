@@ -36,6 +36,7 @@ import { createRehearsals, type Rehearsals } from "./rehearsals.ts";
 import { createReviews, type Reviews } from "./reviews.ts";
 import { createStirs, inspectRound, neighboursRound, type Round, rolesRound, startRound } from "./rounds.ts";
 import { createSecretsKeeper, type SecretsKeeper } from "./secrets.ts";
+import { withProblems } from "./service-view.ts";
 import { type RunningTrail, startTrail, type TrailMemory } from "./trail.ts";
 import { shownStatus } from "./view.ts";
 import { watchStore } from "./watching.ts";
@@ -198,12 +199,13 @@ export function startAgent(options: AgentOptions): Agent {
     ...{ region, parts, state: controller.state, places: archiving.view },
     signal: stopping.signal,
   });
+  const healthProblems = new Map<string, string>();
   const view = (): StatusView => {
     const archives = archiving.view();
     const alarm = notifying.alarm();
     const unsent = notifying.unsent();
     return {
-      ...losses.withoutSettled(shownStatus(controller.state(), parts)),
+      ...withProblems(losses.withoutSettled(shownStatus(controller.state(), parts)), healthProblems),
       saidAt: parts.clock.wall(),
       ...(alarm && {
         alarm: {
@@ -266,6 +268,7 @@ export function startAgent(options: AgentOptions): Agent {
     prober: parts.prober,
     clock: parts.clock,
     tell: controller.tell,
+    problems: healthProblems,
     signal: stopping.signal,
   });
 

@@ -22,6 +22,8 @@ export interface ProbingOptions {
   readonly prober: Pick<Prober, "http">;
   readonly clock: Pick<Clock, "now">;
   readonly tell: (event: AgentEventBody) => void;
+  /** Gets the reason for each target (`service/region`) whose last probe has failed. No decision depends on it. */
+  readonly problems: Map<string, string>;
   readonly signal: AbortSignal;
 }
 
@@ -56,7 +58,7 @@ interface Place {
 
 /** Resolves when the signal has aborted and all probes have ended. */
 export async function startProbing(options: ProbingOptions): Promise<void> {
-  const { everyMs, prober, clock, tell, signal } = options;
+  const { everyMs, prober, clock, tell, problems, signal } = options;
   const startedAt = clock.now();
   const places = placesOf(options.services);
   const settledMs = Math.max(everyMs, (places.length / looksPerSecond) * 1000);
@@ -104,13 +106,15 @@ export async function startProbing(options: ProbingOptions): Promise<void> {
     const before = place.window;
     place.isUnderWay = true;
     const timeoutMs = Math.max(500, everyMs);
-    const { ok, tookMs } = await prober.http(place.url, timeoutMs);
+    const { ok, tookMs, problem } = await prober.http(place.url, timeoutMs);
     place.isUnderWay = false;
     if (signal.aborted) return;
     if (!ok && timeoutMs + lateMs < tookMs) {
       place.dueAt = beganAt + everyMs + tookMs;
       return scanAt(place.dueAt);
     }
+    if (!ok) for (const target of place.targets) problems.set(target, problem);
+    else if (isTurn(before, ok)) for (const target of place.targets) problems.delete(target);
     place.window = observe(before, ok);
     const { sight } = place.window;
     const isSettled = sight === (ok ? "up" : "down");

@@ -1,6 +1,6 @@
 /** A service as `holdfast status` shows it: the regions that get its requests, and those where it does not answer. */
 import type { AgentState } from "../core/machine/state.ts";
-import type { RegionView, ServiceView } from "../core/model/status.ts";
+import type { RegionView, ServiceView, StatusView } from "../core/model/status.ts";
 import { majorityOf } from "../core/model/voters.ts";
 
 /** `regions`: as in the status, with what each region sees. */
@@ -39,4 +39,17 @@ export function viewServices(state: AgentState, regions: readonly RegionView[]):
       down,
     };
   });
+}
+
+/** Adds what this agent's own health checks got. `problems`: `service/region` -> reason. */
+export function withProblems(view: StatusView, problems: ReadonlyMap<string, string>): StatusView {
+  if (problems.size === 0) return view;
+  const services = view.services.map((service) => ({
+    ...service,
+    down: (service.down ?? []).map((place) => {
+      const problem = problems.get(`${service.name}/${place.region}`);
+      return problem === undefined ? place : { ...place, problem };
+    }),
+  }));
+  return { ...view, services };
 }

@@ -3,9 +3,12 @@ import assert from "node:assert/strict";
 import { afterEach, beforeEach, mock, test } from "node:test";
 import { setImmediate as turn } from "node:timers/promises";
 import { startProbing } from "../../src/agent/probing.ts";
+import { withProblems } from "../../src/agent/service-view.ts";
 import type { AgentEventBody } from "../../src/core/machine/event.ts";
 import type { Service } from "../../src/core/model/topology.ts";
+import { conditionsOf } from "../../src/core/review/conditions.ts";
 import { plainShape, topologyOf } from "../../src/sim/shapes.ts";
+import { statusView } from "./api/fake-handlers.ts";
 
 const everyMs = 1000;
 let stopping = new AbortController();
@@ -33,14 +36,17 @@ function start(services: readonly Service[]) {
   const looks: { readonly url: string; readonly at: number }[] = [];
   const told: Extract<AgentEventBody, { kind: "sighted" }>[] = [];
   const broken = new Set<string>();
+  const problems = new Map<string, string>();
   void startProbing({
     services,
+    problems,
     everyMs,
     clock: { now: () => Date.now() },
     prober: {
       http: async (url) => {
         looks.push({ url, at: Date.now() });
-        return { ok: ![...broken].some((part) => url.includes(part)), tookMs: 0, problem: "" };
+        const ok = ![...broken].some((part) => url.includes(part));
+        return { ok, tookMs: 0, problem: ok ? "" : `GET ${url}: status 400` };
       },
     },
     tell: (event) => {
@@ -54,7 +60,7 @@ function start(services: readonly Service[]) {
       await turn();
     }
   };
-  return { looks, told, broken, pass };
+  return { looks, told, broken, problems, pass };
 }
 
 test("a few places are each looked at every second, and a quiet day tells the machine one thing", async () => {
@@ -104,4 +110,23 @@ test("the loss of a region with a thousand services shows within half a minute, 
   broken.clear();
   await pass(60_000);
   assert.equal(count("down"), 0);
+});
+
+test("the status says what a failing health check got, until it passes again", async () => {
+  const { broken, problems, pass } = start(servicesAt(1, (_, region) => `http://${region}`));
+  const advice = (isDown: boolean) => {
+    const service = {
+      ...{ name: "s0", mode: "rw", level: 0, levelName: "", levels: 0, order: null, targets: ["east"] },
+      ...{ isDown, down: [{ region: "east", seenBy: ["east"] }] },
+    } as const;
+    const conditions = conditionsOf(withProblems({ ...statusView, services: [service] }, problems));
+    return conditions.find(({ key }) => key.startsWith("service-down/s0"))?.advice;
+  };
+  broken.add("//east");
+  await pass(4000);
+  assert.equal(advice(true), "look at the service itself: GET http://east/health: status 400");
+  assert.equal(advice(false), "look at the service there: GET http://east/health: status 400");
+  broken.clear();
+  await pass(2000);
+  assert.equal(problems.size, 0);
 });

@@ -17,6 +17,16 @@ import { connectWithinMs, request } from "./request.ts";
 /** The most that is read of an answer. */
 const bodyBytesMax = 1024 * 1024;
 
+/** What frameworks answer although the service is well. */
+function likelyMend(status: number, url: string): string {
+  if (300 <= status && status < 400) return " (health checks follow no redirect: exempt this path from it)";
+  if (status === 404) return " (name the service's health path in healthPath of its endpoints)";
+  if (status === 401) return " (health checks do not log in: exempt this path)";
+  if (status === 400 || status === 403 || status === 421)
+    return ` (if the service checks the header Host, let it accept ${new URL(url).host})`;
+  return "";
+}
+
 export class HttpProber implements Prober {
   readonly #looking = new Set<ClientRequest>();
   readonly #agent = new Agent({
@@ -49,7 +59,8 @@ export class HttpProber implements Prober {
         const get = url.startsWith("https:") ? getByTls : getPlain;
         looking = get(url, { agent: false }, (answer) => {
           const { statusCode = 0 } = answer;
-          if (statusCode < 200 || 299 < statusCode) return end(`status ${statusCode}, expected 200 to 299`);
+          if (statusCode < 200 || 299 < statusCode)
+            return end(`status ${statusCode}, expected 200 to 299${likelyMend(statusCode, url)}`);
           let left = bodyBytesMax;
           answer.on("data", (part: Buffer) => {
             left -= part.length;

@@ -151,7 +151,13 @@ const service = z.looseObject({
   targets: z.array(text),
   isDown: z.boolean().optional().describe("it answers in no region"),
   down: z
-    .array(z.looseObject({ region: text, seenBy: z.array(text) }))
+    .array(
+      z.looseObject({
+        region: text,
+        seenBy: z.array(text),
+        problem: text.optional().describe("what the last health check of this agent got"),
+      }),
+    )
     .optional()
     .describe("where it does not answer, and whose agents see that"),
 });

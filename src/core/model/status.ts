@@ -284,7 +284,18 @@ export interface ServiceView {
   /** True: it answers nobody anywhere. Absent: an agent of 0.1.0. */
   readonly isDown?: boolean;
   /** Where it does not answer, and whose agents see that. Absent: an agent of 0.1.0. */
-  readonly down?: readonly { readonly region: RegionName; readonly seenBy: readonly RegionName[] }[];
+  readonly down?: readonly {
+    readonly region: RegionName;
+    readonly seenBy: readonly RegionName[];
+    /** What the last health check of the reporting agent got there. Absent: that one has passed, or an agent before 0.3.0. */
+    readonly problem?: string;
+  }[];
+}
+
+/** Why a service fails its health check, in `region` if it does there; undefined: this agent has not seen it fail. */
+export function healthProblemOf({ down = [] }: ServiceView, region: RegionName): string | undefined {
+  const known = down.filter(({ problem }) => problem !== undefined);
+  return (known.find((place) => place.region === region) ?? known[0])?.problem;
 }
 
 /** Other regions that can take the requests that a service gets in `region`. */

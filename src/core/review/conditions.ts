@@ -12,7 +12,7 @@ import { isUnserved } from "../model/needed.ts";
 import type { Urgency } from "../model/notice.ts";
 import { lowFreePercent } from "../model/record.ts";
 import { remarksOf } from "../model/remark.ts";
-import type { DataStoreView, MemberView, StatusView } from "../model/status.ts";
+import { type DataStoreView, healthProblemOf, type MemberView, type StatusView } from "../model/status.ts";
 import type { SpanMs } from "../model/time.ts";
 import { majorityOf } from "../model/voters.ts";
 
@@ -238,7 +238,7 @@ function ofServices(view: StatusView): readonly Condition[] {
           `${name} ${failsEverywhere(1)}`,
           down.length > 0 && down.every(({ region }) => isSilent(view, region))
             ? "bring back its regions: their agents are silent too"
-            : "look at the service itself: its health path answers nowhere",
+            : `look at the service itself: ${healthProblemOf(service, view.region) ?? "its health path answers nowhere"}`,
         ),
       ];
     // Before the first table an agent does not know where requests go.
@@ -251,7 +251,7 @@ function ofServices(view: StatusView): readonly Condition[] {
           "end a drain, or allow another region in the topology",
         ),
       ];
-    const found = down.map(({ region, seenBy }) =>
+    const found = down.map(({ region, seenBy, problem }) =>
       within(
         region,
         name,
@@ -259,6 +259,7 @@ function ofServices(view: StatusView): readonly Condition[] {
           `service-down/${name}/${region}`,
           unlessPlanned(view, region, "look"),
           `${name} is down in ${region}, reported by ${seenBy.length > namedMax ? `${seenBy.length} regions` : seenBy.join(", ")}`,
+          problem === undefined ? "" : `look at the service there: ${problem}`,
         ),
       ),
     );

@@ -107,7 +107,9 @@ test("a probe is good exactly when the whole answer comes in time with 200 to 29
     return sample;
   };
   await check(`${base}/503`, 2000, /status 503, expected 200 to 299/);
-  await check(`${base}/302`, 2000, /status 302/);
+  await check(`${base}/302`, 2000, /status 302.*follow no redirect/);
+  await check(`${base}/404`, 2000, /status 404.*healthPath/);
+  await check(`${base}/400`, 2000, new RegExp(`status 400.*let it accept ${new URL(base).host}`));
   await check(`${base}/205`, 2000, /closed|reset/);
   const half = await check(`${base}/206`, 150, /no answer within 150 ms/);
   assert.ok(149 <= half.tookMs && half.tookMs < 2000, `${half.tookMs}`);
