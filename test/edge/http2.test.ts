@@ -228,6 +228,21 @@ test("an answer that HTTP/2 has no words for is a stream that is reset, and the 
   assert.equal((await ask(client, { ":path": "/200" })).headers["x-sound"], "\xfc");
 });
 
+test("a 204 that claims a body arrives as a 204, and its connection to the service is not used again", async () => {
+  using state = folder();
+  const sockets = new Set<unknown>();
+  await using it = await startWith(state.path, ({ socket }) => {
+    sockets.add(socket);
+    socket.write("HTTP/1.1 204 No Content\r\nContent-Length: 4\r\n\r\n");
+  });
+  using client = open(it.edge);
+  const { status, headers } = await ask(client, { ":path": "/" });
+  assert.deepEqual([status, headers["content-length"]], [204, undefined]);
+  // The four bytes may still come, and would be taken for the next answer.
+  assert.equal((await fetch(`${it.edge.http}/`)).headers.get("content-length"), null);
+  assert.equal(sockets.size, 2);
+});
+
 test("an edge that ends says GOAWAY, and lets what is under way finish", async () => {
   using state = folder();
   let finish: (() => void) | null = null;

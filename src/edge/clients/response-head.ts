@@ -28,6 +28,7 @@ export function parseResponseHead(text: string): ParsedHead | string {
   let end = text.indexOf("\r\n");
   const first = statusLine.exec(end < 0 ? text : text.slice(0, end));
   if (!first) return "no HTTP/1 status line";
+  const status = Number(first[2]);
   const headers: string[] = [];
   let contentLength: number | null = null;
   let chunked = false;
@@ -49,7 +50,8 @@ export function parseResponseHead(text: string): ParsedHead | string {
       case "length":
         if (contentLength !== null || !digits.test(value)) return "two lengths, or one that is no number";
         contentLength = Number(value);
-        headers.push(name, value);
+        // These have no length (RFC 9110 section 8.6), and clients of HTTP/2 refuse them with one.
+        if (200 <= status && status !== 204) headers.push(name, value);
         break;
       case "coding":
         if (chunked || value.toLowerCase() !== "chunked") return `the transfer coding ${value}`;
@@ -86,8 +88,10 @@ export function parseResponseHead(text: string): ParsedHead | string {
     }
   }
   if (chunked && contentLength !== null) return "a length beside a transfer coding";
+  // The body that it claims may follow, and would be taken for the next response.
+  if (status === 204 && 0 < (contentLength ?? 0)) keepAlive = false;
   if (named !== null) removeNamed(headers, named);
   const hint =
     said === "writer-changing" || said === "nothing-done" ? said : hasRetryAfter ? "retry-after" : "none";
-  return { status: Number(first[2]), headers, contentLength, chunked, keepAlive, keepAliveMs, hint };
+  return { status, headers, contentLength, chunked, keepAlive, keepAliveMs, hint };
 }
