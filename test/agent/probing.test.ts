@@ -5,6 +5,7 @@ import { setImmediate as turn } from "node:timers/promises";
 import { startProbing } from "../../src/agent/probing.ts";
 import { withProblems } from "../../src/agent/service-view.ts";
 import type { AgentEventBody } from "../../src/core/machine/event.ts";
+import type { ServiceView } from "../../src/core/model/status.ts";
 import type { Service } from "../../src/core/model/topology.ts";
 import { conditionsOf } from "../../src/core/review/conditions.ts";
 import { plainShape, topologyOf } from "../../src/sim/shapes.ts";
@@ -115,10 +116,10 @@ test("the loss of a region with a thousand services shows within half a minute, 
 test("the status says what a failing health check got, until it passes again", async () => {
   const { broken, problems, pass } = start(servicesAt(1, (_, region) => `http://${region}`));
   const advice = (isDown: boolean) => {
-    const service = {
+    const service: ServiceView = {
       ...{ name: "s0", mode: "rw", level: 0, levelName: "", levels: 0, order: null, targets: ["east"] },
       ...{ isDown, down: [{ region: "east", seenBy: ["east"] }] },
-    } as const;
+    };
     const conditions = conditionsOf(withProblems({ ...statusView, services: [service] }, problems));
     return conditions.find(({ key }) => key.startsWith("service-down/s0"))?.advice;
   };
