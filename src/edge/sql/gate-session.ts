@@ -268,7 +268,12 @@ export class GateSession implements Interviewed {
 
   /** SESSION-8. */
   get #isHeld(): boolean {
-    return this.#proof.isOpen || this.#interview?.isOpen === true || this.#interview?.isLeaving === true;
+    return this.#isAsked || this.#interview?.isLeaving === true;
+  }
+
+  /** PostgreSQL owes an answer to a question of ours. */
+  get #isAsked(): boolean {
+    return this.#proof.isOpen || this.#interview?.isOpen === true;
   }
 
   /** SESSION-3. If its edge has left, its end is behind what is kept, and that is no more than an edge says again. */
@@ -454,8 +459,8 @@ export class GateSession implements Interviewed {
       if (this.#judged !== chunk && !this.#isFit(chunk)) return;
       // SESSION-1: no statement may come between this question and the write.
       if (this.#isClientBlocked || !(this.#mayTell() || (this.#mayLogIn() && asksWhoItIs(chunk)))) {
-        // INTERVIEW-1: the answer must come in.
-        if (!this.#interview?.isOpen) this.#server?.pause();
+        // INTERVIEW-1, PROOFSQL-1: the answer must come in.
+        if (!this.#isAsked) this.#server?.pause();
         // It has logged in, or waits for its client: others need not wait for that.
         if (!isIn(this.#phase)) this.#owner.entered(this);
         return;

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { syncBuiltinESMExports } from "node:module";
 import net, { type Socket } from "node:net";
 import { type Duplex, duplexPair } from "node:stream";
-import { test } from "node:test";
+import { type TestContext, test } from "node:test";
 import { setImmediate as turn } from "node:timers/promises";
 import { GateSide } from "../../../src/edge/sql/gate-side.ts";
 import { Metrics } from "../../../src/edge/telemetry/metrics.ts";
@@ -18,7 +18,10 @@ const asSocket = (stream: Duplex) =>
     destroySoon: () => stream.end(),
   }) as unknown as Socket;
 
-test("a request to cancel that comes late, and finds the proof of a write, costs no session", async (t) => {
+const value = message("V", "\0\0\0\x06notice");
+
+/** PostgreSQL has answered a write whose client asked to cancel it, and the gate has asked its first question. */
+async function beginProof(t: TestContext) {
   const [toPostgres, postgres] = duplexPair();
   t.mock.method(net, "connect", () => asSocket(toPostgres));
   syncBuiltinESMExports();
@@ -32,7 +35,8 @@ test("a request to cancel that comes late, and finds the proof of a write, costs
   const common = { member: "pg-west", target, tls: null, edges, metrics: new Metrics() };
   const side = new GateSide({ ...common, isForReaders: false });
   const inAMinute = monotonicNow() + 60_000;
-  side.order({ epoch: 1, mode: "open", holdAt: inAMinute, cutAt: inAMinute });
+  const renew = () => side.order({ epoch: 1, mode: "open", holdAt: inAMinute, cutAt: inAMinute });
+  renew();
   const [accepted, client] = duplexPair();
   const session = side.admit(asSocket(accepted), asSocket(accepted)) ?? assert.fail();
 
@@ -53,15 +57,30 @@ test("a request to cancel that comes late, and finds the proof of a write, costs
   session.cancels();
   await says(postgres, done("INSERT 0 1"), ready("I"));
   assert.match(asked, /client_min_messages/, "its answer is to be proven");
-  const value = message("V", "\0\0\0\x06notice");
-  await says(postgres, value, ready("I"));
-  assert.match(asked, /holdfast/, "by a commit of the gate's own");
-  const warning = message("N", "SWARNING\0C01000\0Mcanceling wait\0RSyncRepWaitForLSN\0\0");
-  await says(postgres, warning, value, ready("I"));
-  assert.match(asked, /holdfast/, "that one was cancelled: it takes another");
-  assert.doesNotMatch(told, /INSERT/);
-  await says(postgres, value, ready("I"));
-  assert.match(told, /INSERT 0 1/);
-  assert.doesNotMatch(told, /canceling/);
+  const answer = (...messages: readonly Buffer[]) => says(postgres, ...messages, ready("I"));
+  return { side, session, renew, answer, told: () => told, asked: () => asked };
+}
+
+test("a request to cancel that comes late, and finds the proof of a write, costs no session", async (t) => {
+  const { session, answer, told, asked } = await beginProof(t);
+  await answer(value);
+  assert.match(asked(), /holdfast/, "by a commit of the gate's own");
+  await answer(message("N", "SWARNING\0C01000\0Mcanceling wait\0RSyncRepWaitForLSN\0\0"), value);
+  assert.match(asked(), /holdfast/, "that one was cancelled: it takes another");
+  assert.doesNotMatch(told(), /INSERT/);
+  await answer(value);
+  assert.match(told(), /INSERT 0 1/);
+  assert.doesNotMatch(told(), /canceling/);
   assert.equal(session.isOver, false);
 });
+
+for (const what of ["a renewal of the lease", "a drain"])
+  test(`${what} in the middle of a proof leaves no client waiting`, async (t) => {
+    const { side, renew, answer, told } = await beginProof(t);
+    await answer(value);
+    if (what === "a drain") await side.drain(0);
+    else renew();
+    assert.doesNotMatch(told(), /INSERT/);
+    await answer(value);
+    assert.match(told(), /INSERT 0 1/);
+  });
