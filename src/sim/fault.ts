@@ -48,6 +48,7 @@ export const faultKinds = {
   isolate: "nothing passes to or from a region",
   delay: "messages take longer, by `size` milliseconds",
   loss: "a share of the messages is lost",
+  resend: "a share of the packets between two regions is lost, and TCP sends them again",
   flap: "a link comes and goes, every `size` milliseconds",
   "store-down": "the store does not answer",
   "store-deaf": "the store does not answer one region",

@@ -198,6 +198,9 @@ export class Inflictor {
       case "loss":
         network.lose(site.region, other.region, fault.size);
         return this.#until(fault.lasts, () => network.lose(site.region, other.region, 0));
+      case "resend":
+        network.resend(site.region, other.region, fault.size);
+        return this.#until(fault.lasts, () => network.resend(site.region, other.region, 0));
       case "flap": {
         const span = Math.max(millis(10), millis(fault.size));
         for (let at = 0; at < fault.lasts && at < span * 400; at += 2 * span)
@@ -446,7 +449,7 @@ function around(site: Site, others: readonly Site[]): readonly (readonly [Site, 
 export function describeFault(fault: Fault, a: string, b: string): string {
   const lasts = fault.lasts > 0 ? ` for ${(fault.lasts / 1_000_000).toFixed(2)} s` : "";
   const size = fault.size > 0 ? ` (${Number(fault.size.toFixed(2))})` : "";
-  const between = fault.kind.startsWith("cut") || ["delay", "loss", "flap"].includes(fault.kind);
+  const between = fault.kind.startsWith("cut") || ["delay", "loss", "resend", "flap"].includes(fault.kind);
   return `${fault.kind} ${between ? `${a} - ${b}` : fault.kind.startsWith("store-") || fault.kind === "restart-all" ? "" : a}${size}${lasts}`.replace(
     "  ",
     " ",

@@ -1,7 +1,12 @@
 /** The network between regions: delay, jitter, loss, and cuts in one direction or both. */
 
 import type { Random } from "../core/model/random.ts";
-import type { Kernel, Micros } from "./kernel.ts";
+import { type Kernel, type Micros, millis } from "./kernel.ts";
+
+/** Linux sends a packet again after a round trip and this time (TCP_RTO_MIN), and waits twice as long after each further loss. */
+const resendAfter = millis(200);
+/** Linux's default of `tcp_retries2`. */
+const resendsMax = 15;
 
 export class Network {
   readonly #kernel: Kernel;
@@ -11,6 +16,7 @@ export class Network {
   readonly #cuts: Int32Array;
   readonly #extra: Float64Array;
   readonly #loss: Float64Array;
+  readonly #resent: Float64Array;
   /** Called after each change in which regions can reach each other. */
   readonly watchers: (() => void)[] = [];
 
@@ -23,6 +29,7 @@ export class Network {
     this.#cuts = new Int32Array(count * count);
     this.#extra = new Float64Array(count * count);
     this.#loss = new Float64Array(count * count);
+    this.#resent = new Float64Array(count * count);
     for (let a = 0; a < count; a++) for (let b = 0; b < count; b++) this.#base[a * count + b] = oneWay(a, b);
   }
 
@@ -38,11 +45,15 @@ export class Network {
     return this.reaches(a, b) && this.reaches(b, a);
   }
 
-  /** The delay in one direction, with jitter. */
+  /** The delay in one direction, with jitter, and with the time that lost packets take to be sent again. */
   delay(from: string, to: string): Micros {
     const index = this.#index(from, to);
     const base = (this.#base[index] as number) + (this.#extra[index] as number);
-    return Math.round(base * (1 + 0.1 * this.#chance.fraction())) + 20;
+    let span = base * (1 + 0.1 * this.#chance.fraction());
+    const share = this.#resent[index] as number;
+    for (let lost = 0; 0 < share && lost < resendsMax && this.#chance.chance(share); lost++)
+      span += (2 * base + resendAfter) * 2 ** lost;
+    return Math.round(span) + 20;
   }
 
   /** Calls `act` after the delay. False: the message is lost, and the receiver gets nothing. */
@@ -76,10 +87,18 @@ export class Network {
     this.#loss[this.#index(from, to)] = share;
   }
 
+  /** In both directions. Unlike `lose`, it also reaches the control store, whose messages are never dropped. */
+  resend(a: string, b: string, share: number): void {
+    if (a === b) return;
+    this.#resent[this.#index(a, b)] = share;
+    this.#resent[this.#index(b, a)] = share;
+  }
+
   mendAll(): void {
     this.#cuts.fill(0);
     this.#extra.fill(0);
     this.#loss.fill(0);
+    this.#resent.fill(0);
     this.changed();
   }
 

@@ -19,6 +19,7 @@ const leftOut: ReadonlySet<FaultKind> = new Set([
   "snapshot",
   "clone",
   "resume",
+  "resend",
 ]);
 const lastsLong: ReadonlySet<FaultKind> = new Set(["kill-region", "isolate", "cut", "store-down"]);
 
@@ -51,6 +52,7 @@ export function planFor(seed: number, tellStory = false, profile?: ProfileName):
   if (seed % 25 === 3 && plan.changesMax === null && !isStorePutBack) return withSnapshots(plan);
   if (seed % 25 === 11) return withClone(plan);
   if (seed % 25 === 22 && plan.changesMax === null) return withResumed(plan);
+  if (seed % 25 === 24 && plan.changesMax === null) return withResends(plan);
   if (seed % 25 === 21 && plan.changesMax === null) return withRestarts(plan);
   return seed % 25 === 16 && plan.changesMax === null ? withoutRoom(plan) : plan;
 }
@@ -156,6 +158,14 @@ function withClone(plan: Plan): Plan {
   const at = seconds(5) + chance.below(plan.healAt - seconds(5));
   const lasts = millis(chance.skewed(500, 30_000));
   return { ...plan, faults: [...plan.faults, fault("clone", at, { a: -1, lasts })] };
+}
+
+/** Lets a link of the primary's region lose packets, from a random stream of its own. */
+function withResends(plan: Plan): Plan {
+  const chance = new Random(plan.world.seed, "resend");
+  const at = seconds(5) + chance.below(plan.healAt - seconds(5));
+  const link = { a: -1, b: chance.below(3), lasts: plan.healAt - at, size: chance.pick([0.01, 0.05, 0.1]) };
+  return { ...plan, faults: [...plan.faults, fault("resend", at, link)] };
 }
 
 /** Lets the host of the first primary go back to a snapshot with its memory, from a random stream of its own. */
