@@ -29,7 +29,7 @@ export function startRound(
   const pause = () =>
     new Promise<void>((resolve) => {
       if (asked || signal.aborted) return resolve();
-      const timer = setTimeout(resolve, typeof everyMs === "number" ? everyMs : everyMs());
+      const timer = setTimeout(resolve, inStep(typeof everyMs === "number" ? everyMs : everyMs()));
       wake = () => {
         clearTimeout(timer);
         resolve();
@@ -45,6 +45,19 @@ export function startRound(
     }
   };
   return { now, ended: run() };
+}
+
+const stepMs = 250;
+/** A timer may fire a little early. */
+const slackMs = 2;
+
+/**
+ * Shortens a pause by at most half, so that it ends together with those of other rounds. To wake up costs an idle agent more than most
+ * rounds do.
+ */
+function inStep(pauseMs: number): number {
+  const earlyMs = (Math.floor(performance.now() + pauseMs + slackMs) % stepMs) - slackMs;
+  return pauseMs < stepMs || pauseMs < 2 * earlyMs ? pauseMs : pauseMs - earlyMs;
 }
 
 /** How often the agent inspects a member. */

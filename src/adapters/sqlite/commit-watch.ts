@@ -1,20 +1,16 @@
 /** Detects commits of other processes at once, so that watches need not poll the file. */
-import { type FSWatcher, watch as watchFolder } from "node:fs";
-import { basename, dirname } from "node:path";
+import { type FSWatcher, watch } from "node:fs";
 import { type Bell, ring, setRung } from "./protocol.ts";
 
 /**
- * Rings the bell at each commit. SQLite then empties the journal beside the file, and inotify reports that within 1 ms. Polling
- * takes 5 ms, and keeps an idle agent awake; the thread polls if this returns null or fails later.
+ * Rings the bell at each commit. SQLite writes the file itself last, under a lock that the thread then waits for, and inotify
+ * reports that within 1 ms. Its folder would also report each of the many writes to the journal before. Polling takes 5 ms, and
+ * keeps an idle agent awake; the thread polls if this returns null or fails later. It follows the file, not its path.
  */
 export function ringAtCommits(path: string, bell: Bell): FSWatcher | null {
   if (process.platform !== "linux") return null;
-  // What is written to the file itself comes before that, and would wake the thread for nothing.
-  const journal = `${basename(path)}-journal`;
   try {
-    const watcher = watchFolder(dirname(path), (_, changed) => {
-      if (changed === journal) ring(bell);
-    });
+    const watcher = watch(path, () => ring(bell));
     watcher.on("error", () => {
       setRung(bell, false);
       watcher.close();
@@ -22,7 +18,8 @@ export function ringAtCommits(path: string, bell: Bell): FSWatcher | null {
     setRung(bell, true);
     return watcher;
   } catch {
-    // The limit of watches is reached (fs.inotify.max_user_watches).
+    // The file is gone, or the limit of watches is reached (fs.inotify.max_user_watches).
+    setRung(bell, false);
     return null;
   }
 }

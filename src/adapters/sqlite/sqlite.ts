@@ -50,6 +50,7 @@ export interface SqliteStoreOptions {
 
 /** After this silence, the watch reports `lost`. The thread sends a sign of life every 400 ms. */
 const SILENCE_MAX_MS = 1000;
+/** How often a silence is checked that has lasted for half of that. */
 const SILENCE_CHECK_MS = 100;
 /** How long the thread may take to close before it is ended by force, for example when a disk hangs. */
 const CLOSE_TIMEOUT_MS = 2000;
@@ -83,7 +84,6 @@ class SqliteStore implements Store {
   #everOpened = false;
   #closing = false;
   #watchdog: NodeJS.Timeout | null = null;
-  #watchdogAt = 0;
   #kernel: FSWatcher | null = null;
   #restart: NodeJS.Timeout | null = null;
 
@@ -158,10 +158,13 @@ class SqliteStore implements Store {
     this.#bell = bell;
     this.#port = port1;
     const receive = (message: FromThread) => {
-      if (message.kind === "opened") {
-        this.#everOpened = true;
+      // A watch also gets a snapshot when another file has taken the place of the one before.
+      if (message.kind === "opened" || message.kind === "snapshot") {
         this.#kernel?.close();
         this.#kernel = ringAtCommits(this.#options.path, bell);
+      }
+      if (message.kind === "opened") {
+        this.#everOpened = true;
         onOpened(null);
       } else if (message.kind === "refused") onOpened(message.failure);
       else this.#receive(message);
@@ -214,7 +217,7 @@ class SqliteStore implements Store {
   #ended(): void {
     this.#closing = true;
     this.#kernel?.close();
-    if (this.#watchdog !== null) clearInterval(this.#watchdog);
+    if (this.#watchdog !== null) clearTimeout(this.#watchdog);
     this.#closed.resolve();
   }
 
@@ -266,7 +269,7 @@ class SqliteStore implements Store {
     forget: (subscription: Subscription): void => {
       this.#subscriptions.delete(subscription);
       if (0 < this.#subscriptions.size || this.#watchdog === null) return;
-      clearInterval(this.#watchdog);
+      clearTimeout(this.#watchdog);
       this.#watchdog = null;
     },
   };
@@ -274,19 +277,22 @@ class SqliteStore implements Store {
   /** The disk may block the thread, so its silence is measured here. */
   #watch(): void {
     if (this.#watchdog !== null) return;
-    this.#watchdogAt = performance.now();
-    this.#watchdog = setInterval(() => {
+    const listening = () => [...this.#subscriptions].filter(({ isListening }) => isListening);
+    const armedAt = performance.now();
+    const heardAt = Math.min(armedAt, ...listening().map((one) => one.heardAt));
+    const inMs = Math.max(SILENCE_CHECK_MS, Math.ceil(heardAt + SILENCE_MAX_MS / 2 - armedAt));
+    this.#watchdog = setTimeout(() => {
+      this.#watchdog = null;
       const now = performance.now();
       // Time in which this process itself was stopped does not count as silence of the store.
-      const asleepMs = Math.max(0, now - this.#watchdogAt - 2 * SILENCE_CHECK_MS);
-      this.#watchdogAt = now;
-      for (const subscription of this.#subscriptions) {
-        if (!subscription.isListening) continue;
+      const asleepMs = Math.max(0, now - armedAt - inMs - SILENCE_CHECK_MS);
+      for (const subscription of listening()) {
         subscription.heardAt += asleepMs;
         if (SILENCE_MAX_MS < now - subscription.heardAt)
           subscription.lose(`control store ${this.#options.path} has not answered for ${SILENCE_MAX_MS} ms`);
       }
-    }, SILENCE_CHECK_MS);
+      if (0 < this.#subscriptions.size) this.#watch();
+    }, inMs);
   }
 
   /** Never rejects. Resolves with `failed` and a timeout if the signal aborts first. */

@@ -27,7 +27,7 @@ import {
 /**
  * How often the thread checks for changes of other processes although the kernel reports each one, in case a report is missing.
  */
-const POLL_RUNG_MS = 50;
+const POLL_RUNG_MS = 150;
 /** How often it checks without the kernel's reports while there are changes ... */
 const POLL_BUSY_MS = 5;
 /** ... and how often after a second without changes. A check costs 40 to 100 microseconds, including its wake-up. */

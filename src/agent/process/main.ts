@@ -2,6 +2,7 @@
 import { mkdirSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
+import { setFlagsFromString } from "node:v8";
 import {
   createLogger,
   FileJournal,
@@ -46,6 +47,7 @@ const rolloutEveryMs = 500;
 export async function runAgentProcess(options: AgentProcessOptions): Promise<void> {
   const { region, stateDir, file } = options;
   comeFirst();
+  leaveParserUnoptimized();
   mkdirSync(stateDir, { recursive: true });
   const logger = createLogger({
     level: "info",
@@ -211,4 +213,12 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
   await kept.closeExcept([]);
   await logger.flush(500);
   process.exit(0);
+}
+
+/**
+ * The HTTP parser of undici is WebAssembly. To optimize it, V8 needs 22 MB for a moment, of which the process keeps 6; an agent reads too
+ * few answers to gain by it. Not before the modules are loaded: with other flags, Node compiles its own modules again.
+ */
+function leaveParserUnoptimized(): void {
+  for (const flag of ["--no-wasm-tier-up", "--no-wasm-dynamic-tiering"]) setFlagsFromString(flag);
 }
