@@ -5,7 +5,8 @@
  *
  * Needs Linux, root, pgbench, the package registry, and what `holdfast lab` needs. In the region of the first primary `pgbench` holds its
  * sessions open and works, and so do a pool of node-postgres and a job queue (graphile-worker); the primary changes again and again. Exits 1
- * when anybody sees an error, when a row is lost or doubled, or when a transaction of the pool takes longer than a second.
+ * when anybody sees an error, when a row is lost or doubled, or when a transaction of the pool or of `pgbench` takes longer than a second
+ * during a change. The leases fit their host, after an hour in which agents were never later than 20 ms.
  */
 import { execFile } from "node:child_process";
 import { randomUUID } from "node:crypto";
@@ -44,9 +45,12 @@ const targetMs = 1000;
 /** Of the load: what is measured is the pause, and not a machine without a core to spare. */
 const transactionsPerSecond = 200;
 
+/** Of a change and the return of the old primary. pgbench is ended after the last one. */
+const changeWithinSeconds = 120;
+
 const folder = mkdtempSync(join(tmpdir(), "holdfast-bench-"));
 const packages = values.packages ?? (await installPackages(folder));
-const { lab, signal } = await startBenchLab("balanced", delay);
+const { lab, signal } = await startBenchLab("fitted", delay);
 const { observer, world } = lab;
 
 async function change(): Promise<void> {
@@ -62,15 +66,22 @@ async function change(): Promise<void> {
   if (answer?.status !== "succeeded") throw new Error(`not changed: ${answer?.status}: ${answer?.detail}`);
 }
 
-/** How long the longest transaction of pgbench took. */
-function longestIn(place: string): number {
+/** From when to when, by the wall clock in milliseconds. */
+type Span = readonly [from: number, to: number];
+
+/** How long the longest transaction of pgbench took that ended in each span; 0: none did. */
+function longestIn(place: string, spans: readonly Span[]): number[] {
   const files = readdirSync(place).filter((name) => name.startsWith("pgbench"));
   const lines = files.flatMap((name) => readFileSync(join(place, name), "utf8").trim().split("\n"));
-  return lines.reduce((longest, line) => {
-    // Client, number, time since it was due, script, two of the clock, and how late it began: in microseconds.
-    const [, , took = 0, , , , late = 0] = line.split(" ").map(Number);
-    return Math.max(longest, Math.round((took - late) / 1000));
-  }, 0);
+  const longest = spans.map(() => 0);
+  for (const line of lines) {
+    // Client, number, time since it was due, script, its end in seconds and their fraction, and how late it began: in microseconds.
+    const [, , took = 0, , second = 0, fraction = 0, late = 0] = line.split(" ").map(Number);
+    const endedAt = second * 1000 + fraction / 1000;
+    const index = spans.findIndex(([from, to]) => from <= endedAt && endedAt <= to);
+    if (0 <= index) longest[index] = Math.max(longest[index] ?? 0, Math.round((took - late) / 1000));
+  }
+  return longest;
 }
 
 try {
@@ -79,14 +90,16 @@ try {
   if (!place) throw new Error("the region of the primary has no network");
   const url = world.databaseUrl(region.ports.edgeTcp, region.host);
   const [command = "", ...prefix] = place.prefix;
-  const pgbench = (...args: string[]) =>
-    promisify(execFile)(command, [...prefix, "pgbench", ...args, url], { signal }).catch(
-      (error: { stdout?: string; stderr?: string }) => ({
-        stdout: error.stdout ?? "",
-        stderr: error.stderr ?? "pgbench did not run",
-      }),
-    );
-  await pgbench("--initialize", "--quiet", "--scale=1");
+  const pgbench = (...args: string[]) => {
+    const running = promisify(execFile)(command, [...prefix, "pgbench", ...args, url], { signal });
+    const ended = running.catch((error: { stdout?: string; stderr?: string }) => ({
+      stdout: error.stdout ?? "",
+      stderr: error.stderr ?? "pgbench did not run",
+    }));
+    // As if its time were over.
+    return { ended, end: () => running.child.kill("SIGALRM") };
+  };
+  await pgbench("--initialize", "--quiet", "--scale=1").ended;
 
   const pool = new Pool({ connectionString: url, max: poolSize });
   const errors: string[] = [];
@@ -110,14 +123,13 @@ try {
   };
   const queue = await startJobQueue(url, packages);
   const workers = Array.from({ length: poolSize }, (_, who) => work(who));
-  const seconds = changes * 8;
   const benched = pgbench(
     "--no-vacuum",
     "--builtin=simple-update",
     "--protocol=prepared",
     `--client=${clients}`,
     `--rate=${transactionsPerSecond}`,
-    `--time=${seconds}`,
+    `--time=${(changes + 1) * changeWithinSeconds}`,
     "--log",
     `--log-prefix=${join(folder, "pgbench")}`,
   );
@@ -132,21 +144,27 @@ try {
   }
   await pause(1000);
   const gaps: number[] = [];
+  const spans: Span[] = [];
   for (let done = 0; done < changes; done++) {
     tookMs.length = 0;
+    const from = Date.now();
     await change();
     await pause(1000);
     // The one that led before is a standby by then, and may lead again.
     await untilRedundant(observer, lab.topology, 60_000, signal);
+    spans.push([from, Date.now()]);
     gaps.push(Math.round(Math.max(...tookMs)));
     console.error(
       `change ${done + 1}: the longest transaction took ${gaps.at(-1)} ms; ${errors.length + queue.errors.length} errors`,
     );
   }
   isOver = true;
+  benched.end();
   await Promise.all(workers);
   const jobs = await queue.end();
-  const said = await benched;
+  const said = await benched.ended;
+  const ofPgbench = longestIn(folder, spans);
+  console.error(`pgbench, in each change: ${ofPgbench.join(", ")} ms`);
   const { rows } = await pool.query("select count(*)::int as n from steps");
   await pool.end();
   const aborted = said.stderr.split("\n").filter((line) => /error|abort/i.test(line));
@@ -158,7 +176,8 @@ try {
     "job queue, errors": queue.errors.length,
     "job queue, jobs lost": jobs.added - jobs.different,
     "job queue, jobs done twice": jobs.written - jobs.different,
-    "pgbench, longest transaction, ms": longestIn(folder),
+    "pgbench, longest transaction, ms": Math.max(...ofPgbench),
+    "pgbench, in the median change": median(ofPgbench),
     "longest transaction, ms: median": median(gaps),
     "at most": Math.max(...gaps),
   };
@@ -168,7 +187,8 @@ try {
   writeResults(values.json, results);
   const failed = aborted.length + errors.length + queue.errors.length;
   const isWhole = rows[0].n === written && jobs.added === jobs.different;
-  if (failed > 0 || !isWhole || targetMs < Math.max(...gaps)) process.exitCode = 1;
+  const wasIdle = ofPgbench.includes(0);
+  if (failed > 0 || !isWhole || wasIdle || targetMs < Math.max(...gaps, ...ofPgbench)) process.exitCode = 1;
 } finally {
   if (values.logs) keepLogs(world.layout, values.logs);
   await lab.close();

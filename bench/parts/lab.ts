@@ -8,6 +8,9 @@ import { startLab } from "../../src/lab/scenarios/lab.ts";
 
 type Lab = Awaited<ReturnType<typeof startLab>>;
 
+/** Agents with fitted leases begin as if they had never been later than this in the hour before. */
+const measuredMs = 20;
+
 /** `delay`: in milliseconds, each way between two regions. `edit`: changes the topology, and writes its file. */
 export async function startBenchLab(
   profile: ProfileName,
@@ -17,7 +20,10 @@ export async function startBenchLab(
   const stop = new AbortController();
   for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => stop.abort());
   const lab = await startLab({
-    topology: { profile, witness: false, replication: "synchronous", rpo: 1000 },
+    topology: {
+      ...{ profile, witness: false, replication: "synchronous", rpo: 1000 },
+      ...(profile === "fitted" && { delays: measuredMs }),
+    },
     links: { delay, jitter: 0, lossPercent: 0, rateMbit: 0 },
     disks: null,
     withClocks: false,
