@@ -2,9 +2,11 @@
  * `npm run bench:footprint`: what the processes of a region cost while nothing happens, and Patroni's leader beside them.
  *
  * Our programs are compiled first, as people install them (`--program src/cli/cli.ts`: the sources, some 10 MB more a process).
+ * `--beside FILE` measures the compiled command line of another version too.
  *
  * Memory is the proportional set size (pages that processes share are divided among them); the processor's share is of one
- * core, PostgreSQL and etcd not counted. Profile `balanced`, the embedded store, the region that leads. Patroni wants root
+ * core, PostgreSQL and etcd not counted. The embedded store, the region that leads, and the default profile with its shortest
+ * leases, which cost most: agents begin after an hour without delays (`--profile balanced`: as on a new host). Patroni wants root
  * and its packages (`scripts/install-test-parts.sh --peers`).
  */
 import { execFileSync } from "node:child_process";
@@ -24,6 +26,8 @@ const values = benchFlags(import.meta.url, {
   seconds: { type: "string", default: "60" },
   settle: { type: "string", default: "20" },
   program: { type: "string" },
+  beside: { type: "string" },
+  profile: { type: "string" },
   "without-patroni": { type: "boolean", default: false },
   json: { type: "string" },
 });
@@ -63,20 +67,22 @@ function memoryMb(pid: number): number {
 }
 
 const rows: Row[] = [];
-for (const stores of values.stores.split(",").map((text) => numberFlag("stores", text))) {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-footprint-"));
-  try {
-    const system = await startIdleSystem(folder, stores, program);
+const programs = { holdfast: program, ...(values.beside !== undefined && { beside: values.beside }) };
+for (const stores of values.stores.split(",").map((text) => numberFlag("stores", text)))
+  for (const [which, file] of Object.entries(programs)) {
+    const folder = mkdtempSync(join(tmpdir(), "holdfast-footprint-"));
     try {
-      const name = `holdfast, ${stores} data ${stores === 1 ? "store" : "stores"}`;
-      rows.push(...(await measure(name, system.processes)));
+      const system = await startIdleSystem(folder, { stores, program: file, profile: values.profile });
+      try {
+        const name = `${which}, ${stores} data ${stores === 1 ? "store" : "stores"}`;
+        rows.push(...(await measure(name, system.processes)));
+      } finally {
+        await system.close();
+      }
     } finally {
-      await system.close();
+      rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
     }
-  } finally {
-    rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
   }
-}
 if (!values["without-patroni"]) {
   const signal = new AbortController().signal;
   const system = await patroni({ pace: "default", mode: "synchronous" }).start({

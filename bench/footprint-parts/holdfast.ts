@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { endTree } from "../../src/adapters/postgres/server/process-tree.ts";
 import { findFreePorts } from "../../src/adapters/system/free-port.ts";
+import { writeDelays } from "../../src/agent/kept-delays.ts";
 import type { StatusView } from "../../src/core/model/status.ts";
 import { packageFolder } from "../../src/host/program-file.ts";
 
@@ -19,8 +20,16 @@ export interface IdleSystem {
   close(): Promise<void>;
 }
 
-/** `program`: what `node` is given to run the command line. */
-export async function startIdleSystem(folder: string, stores: number, program: string): Promise<IdleSystem> {
+export interface IdleOptions {
+  readonly stores: number;
+  /** What `node` is given to run the command line. */
+  readonly program: string;
+  /** undefined: the program's default. */
+  readonly profile: string | undefined;
+}
+
+export async function startIdleSystem(folder: string, options: IdleOptions): Promise<IdleSystem> {
+  const { stores, program } = options;
   const ports = [...(await findFreePorts(regions.length * (3 + 3 * stores)))];
   const take = () => ports.pop() as number;
   const agents = Object.fromEntries(regions.map((region) => [region, take()]));
@@ -28,7 +37,11 @@ export async function startIdleSystem(folder: string, stores: number, program: s
   const topology = join(folder, "holdfast.yaml");
   mkdirSync(folder, { recursive: true });
   chmodSync(folder, 0o755);
-  writeFileSync(topology, describe(folder, stores, agents, take, dataDirs));
+  writeFileSync(topology, describe(folder, options, agents, take, dataDirs));
+  for (const region of regions) {
+    mkdirSync(join(folder, `state-${region}`));
+    await writeDelays(join(folder, `state-${region}`), { hours: [20], longestMs: 0, ranMs: 0 });
+  }
 
   const children: ChildProcess[] = [];
   const log = openSync(join(folder, "log"), "a");
@@ -91,7 +104,7 @@ async function untilWhole(agent: string, token: string): Promise<void> {
 
 function describe(
   folder: string,
-  stores: number,
+  { stores, profile }: IdleOptions,
   agents: Readonly<Record<string, number>>,
   take: () => number,
   dataDirs: string[],
@@ -103,7 +116,7 @@ function describe(
     return `    - { name: ${store}-${region}, region: ${region}, address: "127.0.0.1:${take()}", gate: "127.0.0.1:${take()}", dataDir: "${dataDir}" }`;
   };
   const documents = [
-    `kind: Topology\nmetadata: { name: idle }\nspec: { mode: auto, leaseProfile: balanced, store: { embedded: { path: "${folder}/store.db" } } }`,
+    `kind: Topology\nmetadata: { name: idle }\nspec: { mode: auto, ${profile ? `leaseProfile: ${profile}, ` : ""}store: { embedded: { path: "${folder}/store.db" } } }`,
     ...regions.map(
       (region) =>
         `kind: Region\nmetadata: { name: ${region} }\nspec: { jurisdiction: eu, agent: "127.0.0.1:${agents[region]}" }`,
