@@ -50,6 +50,7 @@ export const failureKinds: readonly FailureKind[] = [
       "agent-freeze",
       "postgres-freeze",
       "machine-busy",
+      "machine-busy-balanced",
       "machine-busy-fitted",
       "return-to-busy-machine",
     ],
@@ -88,7 +89,14 @@ export const failureKinds: readonly FailureKind[] = [
     name: "control-store",
     title: "The control store is silent",
     faults: ["store-loss"],
-    scenarios: ["etcd-down", "etcd-leader-stalls", "etcd-leader-stalls-far", "etcd-leader-moves"],
+    scenarios: [
+      "etcd-down",
+      "etcd-leader-stalls",
+      "etcd-leader-stalls-far",
+      "etcd-leader-moves",
+      "etcd-late-balanced",
+      "etcd-late-fitted",
+    ],
   },
   {
     name: "surroundings",
