@@ -100,7 +100,7 @@ export class GateSession implements Interviewed {
       .on("data", (chunk: Buffer) => this.#fromClient(chunk))
       .on("end", () => {
         // Its edge goes on elsewhere.
-        if (this.#interview?.hasToldAll && this.#interview.isToLeave) this.#finish();
+        if (this.#interview?.hasToldAll && this.#interview.isToLeave) this.#finish(this.#interview.isLeaving);
         else this.#flushToServer();
       })
       .on("error", () => this.destroy())
@@ -537,11 +537,12 @@ export class GateSession implements Interviewed {
     this.#owner.changed();
   };
 
-  /** PostgreSQL has said its last word, and it was passed on; or it ended without one. */
-  #finish(): void {
+  /** PostgreSQL has said its last word, and it was passed on; or it ended without one. `hasMoved`: its edge took an offer instead. */
+  #finish(hasMoved = false): void {
     if (this.#lastWord() !== null) return this.endBy(this.#owner.tellsUntil());
     this.#end();
     this.#client.destroySoon();
-    this.#server?.destroy();
+    if (hasMoved && this.#server !== null) this.#owner.moved(this.#server);
+    else this.#server?.destroy();
   }
 }

@@ -26,6 +26,7 @@ import { announce } from "../telemetry/own-log.ts";
 import type { HeardEdges } from "./edge-heartbeat.ts";
 import { GateEntry } from "./gate-entry.ts";
 import { GateSession } from "./gate-session.ts";
+import { LeftBackends } from "./left-backends.ts";
 import type { SessionOwner } from "./session-owner.ts";
 import { Setters } from "./setters.ts";
 import type { SqlTls } from "./sql-tls.ts";
@@ -66,6 +67,7 @@ export class GateSide implements SessionOwner<GateSession> {
   readonly #options: GateSideOptions;
   readonly #sessions = new Set<GateSession>();
   readonly #entry = new GateEntry();
+  readonly #left = new LeftBackends();
   readonly #waiters = new Waiters();
   /** Why sessions cannot move in this drain, each told once. */
   readonly #reasons = new Set<string>();
@@ -198,6 +200,7 @@ export class GateSide implements SessionOwner<GateSession> {
     if (this.#cutTimer) clearTimeout(this.#cutTimer);
     this.#state = { ...closedGate, epoch: this.#state.epoch };
     this.#cutAll();
+    this.#left.close();
   }
 
   // --- what a session asks ---
@@ -277,6 +280,11 @@ export class GateSide implements SessionOwner<GateSession> {
     return request;
   }
 
+  moved(server: Socket): void {
+    if (this.isDraining && !this.isForReaders) this.#left.keep(server);
+    else server.destroy();
+  }
+
   ended(session: GateSession): void {
     this.#sessions.delete(session);
     this.#entry.leave(session);
@@ -301,7 +309,8 @@ export class GateSide implements SessionOwner<GateSession> {
     // setTimeout takes 2^31 ms at most; an instant that never comes needs no timer.
     const inMs = this.#state.cutAt - monotonicNow();
     if (inMs < 2 ** 31) this.#cutTimer = setTimeout(() => this.#followState(), Math.max(1, Math.ceil(inMs)));
-    if (verdict === "hold" && !this.mayLogIn()) return;
+    if (this.mayLogIn()) this.#left.close();
+    else if (verdict === "hold") return;
     for (const session of this.#sessions) session.release();
   }
 }

@@ -31,5 +31,7 @@ export interface SessionOwner<Session> extends InterviewOwner {
   changed(): void;
   /** The same request, naming the session that took the place of the one that it names. */
   redirected(cancelRequest: Buffer): Buffer;
+  /** A session has gone on elsewhere: its connection to PostgreSQL is the gate's to close. */
+  moved(server: Socket): void;
   ended(session: Session): void;
 }

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { test } from "node:test";
+import { GateSide } from "../../../src/edge/sql/gate-side.ts";
 import { until } from "../parts/edges.ts";
 import { done, message, query, ready } from "../parts/wire-server.ts";
 import { answerOf, nothing, row, startAskedGate } from "./asked-gate.ts";
@@ -21,6 +22,25 @@ test("what came behind an offer is not executed here when the change is cancelle
   client.socket.end();
   await once(client.socket, "close");
   assert.deepEqual(gate.postgres.queries, []);
+});
+
+test("the process of a session that has moved is left to the stop, and ends when the change is cancelled", async (context) => {
+  await using gate = await startAskedGate();
+  using client = await gate.connect();
+  const moved = context.mock.method(gate.side, "moved");
+  assert.equal(await gate.side.drain(5000), 0);
+  const wasKept = new Promise((resolve) =>
+    moved.mock.mockImplementationOnce((server) => {
+      GateSide.prototype.moved.call(gate.side, server);
+      gate.order("closed");
+      const isKept = !server.destroyed;
+      gate.order("open");
+      resolve([isKept, !server.destroyed]);
+    }),
+  );
+  client.socket.end();
+  assert.deepEqual(await wasKept, [true, false]);
+  await until(() => gate.postgres.sockets.size === 0, "PostgreSQL hears of it");
 });
 
 test("a session whose edge does not leave goes on when the change is cancelled", async () => {
