@@ -30,6 +30,15 @@ test("a region that dies costs the time of the profile fast where agents were pu
   assert.ok(4000 < withoutWritesMs("balanced", [loss]));
 });
 
+test("FIT-2: the renewal that an agent sends as it wakes from a stall names the longer lease already", () => {
+  // The second stall begins before a further renewal is due, and is longer than the shortest lease.
+  const stalls = [
+    fault("pause-agent", seconds(15), { a: -1, lasts: millis(900) }),
+    fault("pause-agent", seconds(16), { a: -1, lasts: millis(2200) }),
+  ];
+  assert.ok(4000 < withoutWritesMs("fitted", [...stalls, loss]));
+});
+
 test("FIT-2: where an agent was late a moment ago, it costs the time of a longer lease, and no change before", () => {
   const busy = [300, 600, 900].map((ms, index) =>
     fault("pause-agent", seconds(15 + 3 * index), { a: -1, lasts: millis(ms) }),

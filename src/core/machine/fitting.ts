@@ -1,10 +1,17 @@
 /** An agent with fitted leases: it measures how late it is, and follows the length of the leases that it knows. */
 import { withDelay } from "../lease/fit.ts";
 import { inForce } from "../lease/lease.ts";
-import type { SpanMs } from "../model/time.ts";
+import type { InstantMs, SpanMs } from "../model/time.ts";
 import type { AgentState } from "./state.ts";
 import { fittedTiming } from "./timing.ts";
 import type { Transition } from "./turn.ts";
+
+/** FIT-2: before the event is taken, so that a renewal that follows a delay in the same transition names the longer lease. */
+export function countLateness({ at, state }: Transition): void {
+  if (state.delays === undefined || !isMeasuring(state, at)) return;
+  const lateMs = Math.max(0, at - state.wakeAt, at - (state.own.pending?.sentAt ?? at));
+  state.delays = withDelay(state.delays, at, lateMs);
+}
 
 /** `before`: the state at the beginning of the transition. */
 export function followFit(turn: Transition, before: AgentState): void {
@@ -22,12 +29,14 @@ export function followFit(turn: Transition, before: AgentState): void {
 /** FIT-2. It loads and compiles its own code meanwhile, and after an upgrade or a boot all others do too. */
 const startsForMs: SpanMs = 10_000;
 
-/** FIT-1: how much later than it should something happened that a renewal needs too. */
+function isMeasuring({ storeLoaded, startedAt }: AgentState, at: InstantMs): boolean {
+  return storeLoaded && startedAt + startsForMs <= at;
+}
+
+/** FIT-1: how long a renewal took that was confirmed in this transition. */
 function delayOf({ at, state }: Transition, before: AgentState): SpanMs {
-  if (!before.storeLoaded || at < before.startedAt + startsForMs) return 0;
-  let delayMs = Math.max(0, at - before.wakeAt);
-  const { pending } = before.own;
-  if (pending && pending !== state.own.pending) delayMs = Math.max(delayMs, at - pending.sentAt);
+  if (!isMeasuring(before, at)) return 0;
+  let delayMs = 0;
   for (const [name, { tenure }] of Object.entries(before.dataStores)) {
     const renewedAt = state.dataStores[name]?.tenure?.renewedAt ?? Number.NEGATIVE_INFINITY;
     // From the first try on.

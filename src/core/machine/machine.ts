@@ -19,7 +19,7 @@ import { regionOf } from "../model/topology.ts";
 import { observe, unseen } from "../observe/window.ts";
 import type { Command } from "./command.ts";
 import type { AgentEvent, WriteOutcome } from "./event.ts";
-import { followFit } from "./fitting.ts";
+import { countLateness, followFit } from "./fitting.ts";
 import { advanceFollower } from "./follower.ts";
 import { renewGuards } from "./guards.ts";
 import { advanceOwnRecord, takeOwnReply } from "./heartbeat.ts";
@@ -63,6 +63,7 @@ export interface Step {
 
 export function transition(state: AgentState, event: AgentEvent, tools: Tools): Step {
   const turn: Transition = { at: event.at, wall: event.wall, state: { ...state }, commands: [], tools };
+  countLateness(turn);
   absorb(turn, event);
   followFit(turn, state);
   advanceRouting(turn);
