@@ -123,7 +123,7 @@ const threads = [west, east].map((lab, at) => {
     sources: [
       {
         region: at === 0 ? "east" : "west",
-        way: (at === 0 ? east : west).wayIn("pg", "orders", sharingRole),
+        ways: [(at === 0 ? east : west).wayIn("pg", "orders", sharingRole)],
       },
     ],
   };

@@ -1,5 +1,5 @@
 /** Data that every region writes: how the writes of several regions to one row are joined. */
-import type { RegionName, StoreName } from "./id.ts";
+import type { MemberName, RegionName, StoreName } from "./id.ts";
 import { defaultDatabase, type PostgresWishes } from "./postgres.ts";
 import type { SpanMs, WallMs } from "./time.ts";
 
@@ -50,3 +50,9 @@ export interface LostVersion {
 /** The database whose tables are shared. */
 export const databaseOf = ({ databases }: Pick<PostgresWishes, "databases">): string =>
   databases?.[0]?.name ?? defaultDatabase;
+
+/** Of the part that `writer` leads at first: itself, then its standby. */
+export const membersOfPart = <M extends { readonly name: MemberName; readonly standbyOf?: MemberName }>(
+  writer: M,
+  all: readonly M[],
+): readonly M[] => [writer, ...all.filter(({ standbyOf }) => standbyOf === writer.name)];

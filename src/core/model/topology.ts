@@ -238,6 +238,8 @@ export interface Member {
   readonly dataDir: string;
   /** Whether it may become primary. */
   readonly promotable: boolean;
+  /** In a data store that every region writes: the member whose place it takes. Absent: it writes for its own region. */
+  readonly standbyOf?: MemberName;
 }
 
 export interface Service {

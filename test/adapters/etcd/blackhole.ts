@@ -16,8 +16,8 @@ export interface Relay extends AsyncDisposable {
   stall(yes: boolean): void;
 }
 
-/** `delayMs`: each way. */
-export async function startRelay(toPort: number, delayMs = 0): Promise<Relay> {
+/** `delayMs`: each way. `look`: gets all that passes. */
+export async function startRelay(toPort: number, delayMs = 0, look?: (data: Buffer) => void): Promise<Relay> {
   const sockets = new Set<Socket>();
   let stalls = false;
   let bytes = 0;
@@ -26,6 +26,7 @@ export async function startRelay(toPort: number, delayMs = 0): Promise<Relay> {
     if (stalls) from.pause();
     from.on("data", (data) => {
       bytes += data.length;
+      look?.(data as Buffer);
       if (delayMs === 0) to.write(data);
       else setTimeout(() => to.write(data), delayMs);
     });

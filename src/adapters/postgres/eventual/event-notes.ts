@@ -84,12 +84,12 @@ export const senderName = "holdfast-events";
 
 /**
  * For another region. Of the keys $1 with the states $2: those that wait there, and those that were sent (NOTES-1). With an empty key: whether
- * somebody sends events there.
+ * somebody sends events there; a standby has no such row.
  */
 export const askAbout = (table: SharedTable) => `
   select '' as key, exists (
     select from pg_stat_activity where datname = current_database() and usename = current_user and application_name = '${senderName}'
-  ) as waits union all
+  ) as waits where not pg_is_in_recovery() union all
   select w.key, e.key is not null as waits from unnest($1::text[], $2::text[]) w (key, seen)
   left join ${notes} e on e.tab = ${quoteText(table.name)} and e.key = w.key
   where e.key is not null

@@ -6,7 +6,7 @@
  * - A row that changes again before it was sent is sent once. The next event of a row leaves when the last one was accepted.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import type { QueryResultRow } from "pg";
+import type { ClientConfig, QueryResultRow } from "pg";
 import { eventText } from "../../../core/eventual/event.ts";
 import { type Seen, writtenAt } from "../../../core/eventual/version.ts";
 import type { RegionName, StoreName } from "../../../core/model/id.ts";
@@ -16,7 +16,7 @@ import { Session } from "../server/session.ts";
 import { textOptions } from "./absorb.ts";
 import { askAbout, forgetNotes, type Noted, nextNoted, notedSince, senderName } from "./event-notes.ts";
 import type { SharedTable } from "./shared-table.ts";
-import type { Source } from "./stream.ts";
+import type { Source } from "./source.ts";
 
 const contentType = "application/cloudevents+json; charset=utf-8";
 const rowsAtOnce = 500;
@@ -37,7 +37,7 @@ export interface EventWish {
   readonly region: RegionName;
   /** Its place among the regions, from 1 on. */
   readonly place: number;
-  readonly way: Source["way"];
+  readonly way: () => ClientConfig;
   /** The other regions, in the order of the topology. */
   readonly sources: readonly Source[];
 }
@@ -70,15 +70,15 @@ export class EventSender {
   constructor(wish: EventWish, tables: () => readonly SharedTable[]) {
     this.#wish = wish;
     this.#tables = tables;
-    const open = (way: Source["way"], name: string) =>
+    const open = (way: () => ClientConfig, name: string) =>
       new Session(() => [
         // Users who write a row again wait while its note is removed. One that a crash brings back is sent twice.
         { ...way(), options: `${textOptions} -c synchronous_commit=off`, application_name: name },
       ]);
     this.#own = open(wish.way, senderName);
-    this.#others = wish.sources.map(({ way }, at) => ({
-      ...{ session: open(way, `${senderName}-${wish.region}`.slice(0, 63)), isEarlier: at < wish.place - 1 },
-      ...{ silentSince: null, askAgainAt: 0 },
+    this.#others = wish.sources.map((source, at) => ({
+      session: open(() => source.way, `${senderName}-${wish.region}`.slice(0, 63)),
+      ...{ isEarlier: at < wish.place - 1, silentSince: null, askAgainAt: 0 },
     }));
   }
 
@@ -195,11 +195,13 @@ async function askOther(other: Other, table: SharedTable, values: readonly unkno
   if (performance.now() < other.askAgainAt) return null;
   try {
     const answer = await other.session.query<Answer>(askAbout(table), values, askMaxMs);
-    const isThere = answer.some(({ key, waits }) => key === "" && waits);
-    other.silentSince = isThere ? null : (other.silentSince ?? performance.now());
+    const sender = answer.find(({ key }) => key === "");
+    if (!sender) throw new Error("a standby may lack the newest notes");
+    other.silentSince = sender.waits ? null : (other.silentSince ?? performance.now());
     return answer;
   } catch {
-    // Also where there is no such table yet.
+    // Also where there is no such table yet. The next question may go to another member.
+    other.session.drop();
     other.silentSince ??= performance.now();
     other.askAgainAt = performance.now() + askAgainAfterMs;
     return null;

@@ -12,7 +12,7 @@ import { type Query, schema } from "./shared-table.ts";
 
 export interface Progress {
   readonly cursor: Cursor;
-  /** When the other server was started. */
+  /** When the other server was started: its standby has another time. */
   readonly since: string;
   /** Tables whose changes are read. */
   readonly followed: readonly string[];
@@ -33,12 +33,14 @@ interface There {
   readonly number: number;
   readonly now: string;
   readonly since: string;
+  readonly is_standby: boolean;
   /** What it was told last; null: its database is new, or its log went on without this region. */
   readonly read: string | null;
 }
 
 /** $1: the region that asks. A snapshot from the future is of another server, whose dump was restored there. */
-const lookThere = `select number, pg_current_snapshot()::text as now, pg_postmaster_start_time()::text as since, (
+const lookThere = `select number, pg_current_snapshot()::text as now, pg_postmaster_start_time()::text as since,
+  pg_is_in_recovery() as is_standby, (
     select read::text from ${schema}.readers where region = $1
       and pg_snapshot_xmax(read) > '1'::xid8 and pg_snapshot_xmax(read) <= pg_snapshot_xmax(pg_current_snapshot())
   ) as read from ${schema}.region`;
@@ -54,6 +56,7 @@ export async function beginWith(
 ): Promise<Begun> {
   const [found] = await there<There>(lookThere, [own.region]);
   if (!found) throw new Error("it has not begun yet");
+  if (found.is_standby) throw new Error("the server that answers there is a standby");
   const { number, read, now, since } = found;
   if (number === own.number)
     throw new Error(`it has the number ${number}, as this region: one of the two was copied from the other`);
@@ -67,7 +70,7 @@ export async function beginWith(
     return { number, progress, isNew: true };
   }
   const { progress } = known;
-  // A server that has crashed gives numbers of transactions again, if they were not on its disk. What it was told was.
+  // After a crash or a takeover, numbers of transactions that were not on this server's disk are given again. What it was told was on it.
   const cursor = progress.since === since ? progress.cursor : cursorAt(read);
   return { number, progress: { ...progress, since, cursor }, isNew: false };
 }

@@ -1,9 +1,10 @@
 /** Chooses the number of a region's database, with which its writes are marked: no two regions have the same. */
+import type { ClientConfig } from "pg";
 import { perTick } from "../../../core/eventual/version.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import { Session } from "../server/session.ts";
 import { schema } from "./shared-table.ts";
-import type { Source } from "./stream.ts";
+import type { Source } from "./source.ts";
 
 const answerWithinMs: SpanMs = 3000;
 /** SQLSTATE of a server that answers, and has no such database or table, or lets nobody in yet. */
@@ -19,25 +20,31 @@ export async function chooseNumber(
   others: readonly Source[],
   isPatient: boolean,
 ): Promise<number> {
-  const answers = await Promise.all(
-    others.map(async ({ way }) => {
-      const session = new Session(() => [{ ...way(), application_name: "holdfast-shares" }]);
-      const ask = session.query<{ readonly number: number }>(
-        `select number from ${schema}.region union select number from ${schema}.readers union select unnest(former) from ${schema}.readers`,
-        [],
-        answerWithinMs,
-      );
-      return ask
-        .catch((error) => (notBegun.test(String((error as { code?: unknown }).code)) ? [] : null))
-        .finally(() => session.close());
-    }),
-  );
-  const isBlind = answers.includes(null);
+  const answers = await Promise.all(others.map(({ ways }) => Promise.all(ways.map(takenAt))));
+  const isBlind = answers.some((ofMembers) => ofMembers.every((rows) => rows === null));
   if (isBlind && isPatient)
     throw new Error("it begins when the other regions have said which numbers are taken, or after 30 s");
-  const taken = new Set(answers.flatMap((rows) => rows ?? []).map((row) => row.number));
+  const taken = new Set(
+    answers
+      .flat()
+      .flatMap((rows) => rows ?? [])
+      .map((row) => row.number),
+  );
   const all = numbersFor(place, 1 + others.length);
   return all.find((one, at) => !taken.has(one) && !(isBlind && at === 0)) ?? place;
+}
+
+/** null: the member does not say. */
+function takenAt(way: ClientConfig): Promise<readonly { readonly number: number }[] | null> {
+  const session = new Session(() => [{ ...way, application_name: "holdfast-shares" }]);
+  const ask = session.query<{ readonly number: number }>(
+    `select number from ${schema}.region union select number from ${schema}.readers union select unnest(former) from ${schema}.readers`,
+    [],
+    answerWithinMs,
+  );
+  return ask
+    .catch((error) => (notBegun.test(String((error as { code?: unknown }).code)) ? [] : null))
+    .finally(() => session.close());
 }
 
 /** In the order in which the region at `place` of `regions` takes them, from 1 to 31. Since 31 is prime, regions meet late. */

@@ -5,8 +5,9 @@ import { describeSpan } from "../../../core/model/describe.ts";
 import type { MemberInspection } from "../../../core/model/inspection.ts";
 import { sharingRole } from "../../../core/model/postgres.ts";
 import type { Remark } from "../../../core/model/remark.ts";
-import { databaseOf, type SharedReport } from "../../../core/model/shared.ts";
+import { databaseOf, membersOfPart, type SharedReport } from "../../../core/model/shared.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
+import type { Member } from "../../../core/model/topology.ts";
 import { programFile } from "../../../host/program-file.ts";
 import type { Server } from "../server/server.ts";
 import { wayToShared } from "./rights.ts";
@@ -148,20 +149,28 @@ export class SharedTables {
     const { conf } = this.#server.place;
     const { shared, members } = conf.store;
     const all = shared?.members ?? members;
+    const writers = all.filter(({ standbyOf }) => standbyOf === undefined);
+    // A standby that has taken over writes for the region of its part.
+    const own = members[0] as Member;
     const database = databaseOf(conf.store);
     const { replicationTls, replicatorPassword: password } = this.#server.files;
     return {
       dataStore: shared?.of ?? conf.store.name,
-      region: this.#member.region,
-      place: 1 + all.findIndex(({ name }) => name === this.#member.name),
+      region: own.region,
+      place: 1 + writers.findIndex(({ name }) => name === own.name),
       tables: shared?.tables ?? {},
       own: wayToShared(this.#server, database),
       admin: this.#server.wayTo(database),
-      sources: all
-        .filter(({ name }) => name !== this.#member.name)
-        .map(({ region, address }) => ({
-          region,
-          way: { ...address, user: sharingRole, password, database },
+      sources: writers
+        .filter(({ name }) => name !== own.name)
+        .map((writer) => ({
+          region: writer.region,
+          ways: membersOfPart(writer, all).map(({ address }) => ({
+            ...address,
+            user: sharingRole,
+            password,
+            database,
+          })),
         })),
       ...(replicationTls && { trust: replicationTls.texts }),
     };

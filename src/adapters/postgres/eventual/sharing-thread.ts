@@ -5,6 +5,7 @@ import type { RegionName, StoreName } from "../../../core/model/id.ts";
 import type { TableRule } from "../../../core/model/shared.ts";
 import { Credentials, type TrustTexts } from "../../../host/trust/credentials.ts";
 import { Sharing } from "./sharing.ts";
+import { Source } from "./source.ts";
 
 export interface SharingOrder {
   readonly dataStore: StoreName;
@@ -13,7 +14,8 @@ export interface SharingOrder {
   readonly tables: Readonly<Record<string, TableRule>>;
   readonly own: ClientConfig;
   readonly admin: ClientConfig;
-  readonly sources: readonly { readonly region: RegionName; readonly way: ClientConfig }[];
+  /** The other regions, with a way to each of their members. */
+  readonly sources: readonly { readonly region: RegionName; readonly ways: readonly ClientConfig[] }[];
   /** Absent: members speak in plain text. */
   readonly trust?: TrustTexts;
 }
@@ -29,7 +31,13 @@ if (parentPort) {
     ...order,
     way: () => own,
     admin: () => admin,
-    sources: sources.map(({ region, way }) => ({ region, way: () => ({ ...way, ...(ssl && { ssl }) }) })),
+    sources: sources.map(
+      ({ region, ways }) =>
+        new Source(
+          region,
+          ways.map((way) => ({ ...way, ...(ssl && { ssl }) })),
+        ),
+    ),
   });
   const stopping = new AbortController();
   const port = parentPort;

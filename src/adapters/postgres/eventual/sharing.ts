@@ -24,7 +24,8 @@ import { forget } from "./forget.ts";
 import { chooseNumber } from "./region-number.ts";
 import { asOwner, makeRole } from "./rights.ts";
 import { hasKey, type SharedTable, schema, stateOf } from "./shared-table.ts";
-import { type Source, Stream, type StreamView } from "./stream.ts";
+import type { Source } from "./source.ts";
+import { Stream, type StreamView } from "./stream.ts";
 import { type Surveyed, surveyTable } from "./survey.ts";
 
 export interface SharingWish {

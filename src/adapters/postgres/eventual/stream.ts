@@ -4,7 +4,7 @@
  * Changes have a connection of their own. What takes longer (new columns, whole tables, comparing) never delays them.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { Client, type ClientConfig, type QueryResultRow } from "pg";
+import { Client, type QueryResultRow } from "pg";
 import type { RegionName } from "../../../core/model/id.ts";
 import { destroy, ownDefaults } from "../server/session.ts";
 import { textOptions } from "./absorb.ts";
@@ -26,17 +26,13 @@ import { Decisions } from "./decisions.ts";
 import { Intake, type Taker } from "./intake.ts";
 import { beginWith, save, tell } from "./progress.ts";
 import { type Query, type SharedTable, schema } from "./shared-table.ts";
+import type { Source } from "./source.ts";
 
 /** The region that gets the rows. */
 export interface Receiver extends Maker, Taker {
   /** Of this region. */
   number(): number;
   query: Query;
-}
-
-export interface Source {
-  readonly region: RegionName;
-  readonly way: () => ClientConfig;
 }
 
 export interface StreamView {
@@ -135,11 +131,16 @@ export class Stream {
           .finally(stop);
       const [changes, others] = clients;
       await untilEnd(
-        this.#connect(clients).then(() =>
-          Promise.all([
-            untilEnd(this.#follow(changes, ending.signal)),
-            untilEnd(this.#tend(others, ending.signal)),
-          ]),
+        this.#connect(clients).then(
+          () =>
+            Promise.all([
+              untilEnd(this.#follow(changes, ending.signal)),
+              untilEnd(this.#tend(others, ending.signal)),
+            ]),
+          (error) => {
+            this.#source.tryNext();
+            throw error;
+          },
         ),
       );
       this.#because = because;
@@ -151,7 +152,7 @@ export class Stream {
   #newClient(): Client {
     const client = new Client({
       ...ownDefaults,
-      ...this.#source.way(),
+      ...this.#source.way,
       options: textOptions,
       application_name: `holdfast-shares-${this.#own}`.slice(0, 63),
       connectionTimeoutMillis: connectWithinMs,

@@ -15,10 +15,11 @@ import type { Lab } from "../lab.ts";
 export interface Place {
   readonly name: string;
   readonly lab: Lab;
-  readonly member: string;
+  /** The one that is the primary now. */
+  member: string;
   readonly database: string;
-  /** Where other regions reach its server; absent: at its own port. */
-  readonly port?: number;
+  /** Where other regions reach its members; absent: at the port of `member`. */
+  readonly ports?: readonly number[];
 }
 
 export class SharingWorld {
@@ -84,9 +85,9 @@ export class SharingWorld {
   }
 
   /** As other regions come: over the network. */
-  #wayTo({ lab, member, database, port }: Place): ClientConfig {
-    const { address } = lab.member(member);
-    return { ...lab.wayIn(member, database, sharingRole), ...address, ...(port !== undefined && { port }) };
+  #waysTo({ lab, member, database, ports }: Place): readonly ClientConfig[] {
+    const way = { ...lab.wayIn(member, database, sharingRole), ...lab.member(member).address };
+    return ports?.map((port) => ({ ...way, port })) ?? [way];
   }
 
   /** Runs it as an agent does. */
@@ -101,7 +102,7 @@ export class SharingWorld {
       tables: this.#tables,
       sources: this.#places
         .filter((other) => other.name !== name)
-        .map((other) => ({ region: other.name, way: this.#wayTo(other) })),
+        .map((other) => ({ region: other.name, ways: this.#waysTo(other) })),
     };
     const thread = new Worker(programFile("src/adapters/postgres/eventual/sharing-thread.ts"), {
       workerData: order,

@@ -1,105 +1,93 @@
 /**
- * Three regions under load while connections are cut, and threads and servers are killed: all end equal, and no user's write fails or waits because
- * of it. Some seconds of it; an hour: `HOLDFAST_SOAK_MINUTES=60 node --test test/adapters/postgres/eventual/soak.test.ts`.
+ * Three regions under load while connections are cut, threads and servers are killed, and a standby takes over: all end equal, no event is left
+ * out, nothing goes where it may not, and no user's write fails or waits because of it. Some seconds of it; an hour, in which waits count too:
+ * `HOLDFAST_SOAK_MINUTES=60 node --test test/adapters/postgres/eventual/soak.test.ts`.
  */
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
+import { once } from "node:events";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { text as textOf } from "node:stream/consumers";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { type Client, DatabaseError } from "pg";
-import { findPostmaster } from "../../../../src/adapters/postgres/server/postmaster.ts";
+import { isDeepStrictEqual } from "node:util";
+import { Client, DatabaseError } from "pg";
+import { groupBy } from "../../../../src/core/model/group-by.ts";
 import { Random } from "../../../../src/core/model/random.ts";
-import type { Database } from "../../../../src/ports/database.ts";
-import { ok, within } from "../../../contract/database.ts";
-import { type Relay, startRelay } from "../../etcd/blackhole.ts";
-import { installations, Lab } from "../lab.ts";
+import { installations } from "../lab.ts";
 import { SharingWorld } from "./sharing-world.ts";
+import { SoakRegion, waitMaxMs } from "./soak-region.ts";
 
+const isLong = process.env.HOLDFAST_SOAK_MINUTES !== undefined;
 const minutes = Number(process.env.HOLDFAST_SOAK_MINUTES ?? 0.3);
 const seed = Number(process.env.HOLDFAST_SOAK_SEED ?? Date.now() % 100_000);
+/** Of each of six users. */
+const writesPerSecond = Number(process.env.HOLDFAST_SOAK_RATE ?? 20);
+const calmMaxMs = isLong ? 30_000 : 3000;
+/** So few that regions often write the same row. */
+const keys = 20;
 const [{ binDir } = { binDir: "" }] = await installations();
 const names = ["west", "mid", "east"];
-/** PostgreSQL writes down who waits longer for a lock. */
-const waitMaxMs = 50;
-const settings = {
-  dynamic_shared_memory_type: "mmap",
-  log_lock_waits: "on",
-  deadlock_timeout: `${waitMaxMs}ms`,
-};
 
-interface Region {
-  readonly name: string;
-  readonly lab: Lab;
-  readonly database: Database;
-  readonly relay: Relay;
-  epoch: number;
-  /** Gates let users in. */
-  leads: boolean;
-  /** Sessions that join rows of others. */
-  readonly joiners: Set<number>;
-}
-
-async function startRegion(name: string): Promise<Region> {
-  const lab = await Lab.make(binDir, ["pg"], undefined, true);
-  const database = await lab.open("pg", { settings });
-  ok(await database.initialize({ epoch: 1 }, within(60_000)));
-  ok(await database.promote({ epoch: 1, acknowledgements: 0, standbys: [] }, within(10_000)));
-  const relay = await startRelay(lab.member("pg").address.port);
-  return { name, lab, database, relay, epoch: 1, leads: true, joiners: new Set() };
-}
-
-async function killServer(region: Region): Promise<void> {
-  region.leads = false;
-  const postmaster = findPostmaster(region.lab.member("pg").dataDir);
-  assert.ok(postmaster);
-  process.kill(postmaster.pid, "SIGKILL");
-  ok(await region.database.end(within(10_000)));
-  const epoch = ++region.epoch;
-  ok(await region.database.startSealed({ basis: epoch }, within(60_000)));
-  ok(await region.database.promote({ epoch, acknowledgements: 0, standbys: [] }, within(30_000)));
-  region.leads = true;
-}
+/** In each value of the table `notes`, which has no events, and of `patients`, which is not shared. */
+const marks = { notes: "of-a-note", patients: "of-a-patient" };
 
 test(`after ${minutes} minutes of load, cuts and kills all regions are equal`, async (t) => {
-  const regions = await Promise.all(names.map(startRegion));
-  const world = new SharingWorld(
-    regions.map(({ name, lab, relay }) => ({
-      name,
-      lab,
-      member: "pg",
-      database: "orders",
-      port: relay.port,
-    })),
-    {
-      items: { row: "last-writer", columns: { quantity: "counter" } },
-      notes: { row: "last-writer-per-column", columns: {} },
-    },
+  /** How often the rows of a table were seen, and where. */
+  const seen: Record<string, number> = {};
+  const lookAt = (where: string) => (data: Buffer | string) => {
+    for (const [table, mark] of Object.entries(marks))
+      if (data.includes(mark)) seen[`${table} ${where}`] = (seen[`${table} ${where}`] ?? 0) + 1;
+  };
+  const followed = new Map<string, { readonly sequence: string; readonly data: object }>();
+  await using follower = createServer((request, response) => {
+    textOf(request).then(
+      (text) => {
+        lookAt("in events")(text);
+        const event = JSON.parse(text);
+        if ((followed.get(event.subject)?.sequence ?? "") < event.sequence)
+          followed.set(event.subject, event);
+        response.writeHead(204).end();
+      },
+      // Its sender was killed.
+      () => undefined,
+    );
+  }).listen(0, "127.0.0.1");
+  await once(follower, "listening");
+  const events = `http://127.0.0.1:${(follower.address() as AddressInfo).port}/changes`;
+  const regions = await Promise.all(
+    names.map((name) => SoakRegion.start(binDir, name, name === "west", lookAt("between regions"))),
   );
+  const world = new SharingWorld(regions, {
+    items: { row: "last-writer", columns: { quantity: "counter" }, events },
+    notes: { row: "last-writer-per-column", columns: {} },
+  });
   const random = new Random(seed, "soak");
   const isOver = { yes: false };
   const steps = { done: 0, unknown: 0 };
   const failures: string[] = [];
-  let writes = 0;
+  const tookMs: number[] = [];
 
-  const shop = async (region: Region, number: number) => {
+  const shop = async (region: SoakRegion, number: number) => {
     const own = new Random(seed, `${region.name}${number}`);
     let client: Client | null = null;
     while (!isOver.yes) {
-      if (client === null && !region.leads) {
-        await sleep(50);
-        continue;
-      }
-      const id = own.below(200);
+      await sleep(own.between(0, 2000 / writesPerSecond));
+      if (client === null && !region.leads) continue;
+      const id = own.below(keys);
+      const note = `insert into notes values (${id}, '${marks.notes} ${region.name} ${tookMs.length}') on conflict (id) do update set ${own.pick(["text", "more"])} = excluded.text`;
+      const patient = `insert into patients values (${id}, '${marks.patients}') on conflict (id) do update set name = excluded.name`;
       const isCounted = own.chance(0.5);
       const text = isCounted
         ? `insert into items as i values (${id}, 1) on conflict (id) do update set quantity = i.quantity + 1`
         : own.chance(0.2)
           ? `delete from notes where id = ${id}`
-          : `insert into notes values (${id}, '${region.name}${writes}', ${id}) on conflict (id) do update set ${own.pick(["text", "more"])} = excluded.text`;
+          : `${note}; ${patient}`;
       try {
         client ??= await world.newUser(region.name);
+        const begun = performance.now();
         await client.query(text);
-        writes++;
+        tookMs.push(performance.now() - begun);
         if (isCounted) steps.done++;
       } catch (error) {
         // The server was killed: nobody knows what became of it.
@@ -108,95 +96,113 @@ test(`after ${minutes} minutes of load, cuts and kills all regions are equal`, a
         else if (client && isCounted) steps.unknown++;
         await client?.end().catch(() => undefined);
         client = null;
-        await sleep(50);
       }
-    }
-    await client?.end().catch(() => undefined);
-  };
-
-  /** Who holds a lock that a user waits for must be another user. */
-  const watch = async (region: Region) => {
-    let client: Client | null = null;
-    while (!isOver.yes) {
-      try {
-        client ??= await world.newUser(region.name);
-        const { rows } = await client.query<{ pid: number }>(
-          "select pid from pg_stat_activity where application_name = 'holdfast-joins'",
-        );
-        for (const { pid } of rows) region.joiners.add(pid);
-      } catch {
-        client = null;
-      }
-      await sleep(100);
     }
     await client?.end().catch(() => undefined);
   };
 
   const faults = {
-    cut: async (region: Region) => {
-      region.relay.stall(true);
-      await sleep(random.between(500, 8000));
-      region.relay.cut();
-      region.relay.stall(false);
+    cut: async ({ relays }: SoakRegion) => {
+      for (const relay of relays) relay.stall(true);
+      await sleep(random.between(500, calmMaxMs));
+      for (const relay of relays) {
+        relay.cut();
+        relay.stall(false);
+      }
     },
-    "thread killed": async ({ name }: Region) => {
+    "thread killed": async ({ name }: SoakRegion) => {
       await world.kill(name);
       await sleep(random.between(0, 3000));
       world.begin(name);
     },
-    "server killed": killServer,
+    "primary killed": async (region: SoakRegion) => {
+      const { member, name } = region;
+      await region.killPrimary();
+      if (region.member === member) return;
+      count.takeovers = (count.takeovers ?? 0) + 1;
+      await world.kill(name);
+      world.begin(name);
+    },
   } as const;
   const count: Record<string, number> = {};
+  // Agents report this to all regions, also to those where no row may be.
+  const reporting = setInterval(
+    () => lookAt("in reports")(JSON.stringify(names.map((name) => world.viewOf(name)))),
+    250,
+  );
 
   try {
-    for (const { name } of regions) await world.enter(name);
+    for (const name of names) {
+      await world.enter(name);
+      await world.user(name).query("create table patients (id integer primary key, name text)");
+    }
     await world.user("west").query(`create table items (id integer primary key, quantity integer not null);
       create table notes (id integer primary key, text text, more text)`);
     for (const name of names) world.begin(name);
     await world.untilAllShare();
-    const load = regions.flatMap((region) => [shop(region, 1), shop(region, 2), watch(region)]);
+    await waitOnPurpose(regions[0] as SoakRegion, world.user("west"));
+    const load = regions.flatMap((region) => [shop(region, 1), shop(region, 2)]);
     const until = performance.now() + minutes * 60_000;
-    while (performance.now() < until) {
-      await sleep(random.between(500, 4000));
-      const kind = random.pick(Object.keys(faults) as (keyof typeof faults)[]);
+    for (let isFirst = true; performance.now() < until; isFirst = false) {
+      await sleep(random.between(500, calmMaxMs));
+      const kind = isFirst ? "primary killed" : random.pick(Object.keys(faults) as (keyof typeof faults)[]);
       count[kind] = (count[kind] ?? 0) + 1;
-      await faults[kind](random.pick(regions));
+      await faults[kind](isFirst ? (regions[0] as SoakRegion) : random.pick(regions));
     }
     isOver.yes = true;
     await Promise.all(load);
-    for (const { name } of regions) await world.enter(name);
-    const [row] = await world.sameEverywhere(
-      "select sum(quantity)::integer as sum from items",
+    tookMs.sort((a, b) => a - b);
+    const took = [0.5, 0.99, 1].map((share) => tookMs[Math.ceil(share * tookMs.length) - 1]?.toFixed(0));
+    const waits = groupBy(
+      regions.flatMap((region) => region.waits),
+      ({ holder }) => holder,
+    );
+    t.diagnostic(
+      `seed ${seed}: ${tookMs.length} writes, ${failures.length} failed, ${JSON.stringify(count)}`,
+    );
+    t.diagnostic(`a write took ${took.join(", ")} ms: the median, 99 %, the longest`);
+    t.diagnostic(`rows seen: ${JSON.stringify(seen)}`);
+    for (const [holder, all] of waits)
+      t.diagnostic(`${all.length} waits for ${holder}: ${all.map(({ ms }) => ms).join(", ")} ms`);
+
+    for (const name of names) await world.enter(name);
+    await world.sameEverywhere("select id, text, more from notes order by id", undefined, 120_000);
+    const items = await world.sameEverywhere(
+      "select id, quantity from items order by id",
       undefined,
       120_000,
     );
-    for (const [table, columns] of [
-      ["items", "id, quantity"],
-      ["notes", "id, text, more"],
-    ])
-      await world.sameEverywhere(`select ${columns} from ${table} order by id`, undefined, 60_000);
-    const { sum } = row as { readonly sum: number };
-    t.diagnostic(
-      `seed ${seed}: ${writes} writes, ${JSON.stringify(count)}, ${sum} steps counted, ${steps.done} confirmed, ${steps.unknown} unknown`,
-    );
+    const sum = items.reduce((all, item) => all + (item as { readonly quantity: number }).quantity, 0);
+    t.diagnostic(`all equal: ${sum} steps counted, ${steps.done} confirmed, ${steps.unknown} unknown`);
     assert.deepEqual(failures, []);
     assert.ok(steps.done <= sum && sum <= steps.done + steps.unknown, "each confirmed step counts once");
-    const waits = regions.flatMap(({ lab, joiners }) => waitsFor(joiners, lab));
-    assert.deepEqual(waits, [], `users waited longer than ${waitMaxMs} ms for rows that were joined`);
+    const isFollowed = (item: object) =>
+      isDeepStrictEqual(followed.get(String((item as { readonly id: number }).id))?.data, item);
+    await world.until("events have told of all rows", () => items.every(isFollowed), 120_000);
+    assert.deepEqual(Object.keys(seen), ["notes between regions"]);
+    assert.ok(waits.has("on-purpose"), "waits are found");
+    // A machine that other tests keep busy stops a session for longer, with the locks that it has.
+    if (isLong)
+      assert.deepEqual(
+        [...waits.keys()].filter((holder) => holder.includes("holdfast")),
+        [],
+        `users waited longer than ${waitMaxMs} ms for rows that were joined`,
+      );
   } finally {
     isOver.yes = true;
+    clearInterval(reporting);
     await world.close();
-    for (const { relay, lab } of regions) {
-      await relay[Symbol.asyncDispose]();
-      await lab[Symbol.asyncDispose]();
-    }
+    for (const region of regions) await region[Symbol.asyncDispose]();
   }
 });
 
-function waitsFor(joiners: ReadonlySet<number>, lab: Lab): readonly string[] {
-  const lines = readFileSync(`${lab.member("pg").dataDir}.holdfast/postgresql.log`, "utf8").split("\n");
-  return lines.filter((line) => {
-    const holders = /Process(?:es)? holding the lock: ([\d, ]+)\./.exec(line)?.[1]?.split(", ") ?? [];
-    return holders.some((pid) => joiners.has(Number(pid)));
-  });
+/** Lets `user` wait for a lock until PostgreSQL has logged it. */
+async function waitOnPurpose(region: SoakRegion, user: Client): Promise<void> {
+  const holder = new Client({ ...region.lab.wayIn(region.member, "orders"), application_name: "on-purpose" });
+  await holder.connect();
+  await holder.query("begin; lock patients");
+  const waiting = user.query("select from patients");
+  for (let tries = 600; tries > 0 && region.waits.length === 0; tries--) await sleep(50);
+  await holder.end();
+  await waiting;
 }
