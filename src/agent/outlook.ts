@@ -88,10 +88,16 @@ function ofStore(
   recoverMs: SpanMs,
 ): readonly Effect[] {
   const { name, primary, takeover, members, durable, partOf } = store;
-  if (partOf !== undefined)
-    return primary && lost.includes(primary.region) && takeover
-      ? [{ severity: takeover.needs === "nothing" ? "fine" : "down", text: takeover.text }]
-      : [];
+  if (partOf !== undefined) {
+    if (!primary || !lost.includes(primary.region) || !takeover) return [];
+    const isLeft = (one: DataStoreView) =>
+      one.partOf === partOf && one.primary && !lost.includes(one.primary.region);
+    if (takeover.region === null || !lost.includes(takeover.region))
+      return [{ severity: takeover.needs === "nothing" ? "fine" : "down", text: takeover.text }];
+    return view.dataStores.some(isLeft)
+      ? [{ severity: "fine", text: `other regions go on taking writes to ${partOf}` }]
+      : [{ severity: "down", text: `no other region takes writes to ${partOf}` }];
+  }
   if (primary === null) {
     const isCopy = members.some(({ region, role }) => lost.includes(region) && role === "standby");
     const isLed = store.phase !== "none" && store.phase !== "released";

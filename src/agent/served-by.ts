@@ -6,6 +6,7 @@ import { describeNames, describeSize, describeSpan } from "../core/model/describ
 import type { RegionName } from "../core/model/id.ts";
 import { replayLeftMaxBytes } from "../core/model/record.ts";
 import { unloggedKey } from "../core/model/remark.ts";
+import { writersOf } from "../core/model/shared.ts";
 import type { DataStoreView, MemberView, TakeoverView } from "../core/model/status.ts";
 import type { InstantMs, SpanMs } from "../core/model/time.ts";
 import { whyNotPermitted } from "../core/model/topology.ts";
@@ -64,17 +65,22 @@ function unserved(state: AgentState, store: DataStoreView, now: InstantMs): stri
 
 /** What happens if the region of the primary fails now. */
 export function takeoverOf(state: AgentState, store: DataStoreView, now: InstantMs): TakeoverView {
-  const none = (text: string): TakeoverView => ({ region: null, needs: "repair", text });
   const { shared } = state.topology.dataStores.find(({ name }) => name === store.name) ?? {};
-  if (shared) {
-    const others = shared.members.filter(
-      ({ region }) => region !== store.primary?.region && wasHeard(state, region),
-    );
-    const regions = others.map(({ region }) => region);
-    if (regions[0] === undefined) return none(`no other region takes writes to ${shared.of}`);
-    const text = `${describeNames(regions)} ${regions.length === 1 ? "goes" : "go"} on taking writes to ${shared.of}`;
-    return { region: regions[0], needs: "nothing", text };
-  }
+  if (!shared) return standbyTakeoverOf(state, store, now);
+  const ofStandby = 1 < store.members.length ? standbyTakeoverOf(state, store, now) : null;
+  if (ofStandby?.needs === "nothing") return ofStandby;
+  const regions = writersOf(shared.members)
+    .map(({ region }) => region)
+    .filter((region) => region !== store.members[0]?.region && region !== store.primary?.region)
+    .filter((region) => wasHeard(state, region));
+  if (regions[0] === undefined) return ofStandby ?? none(`no other region takes writes to ${shared.of}`);
+  const text = `${describeNames(regions)} ${regions.length === 1 ? "goes" : "go"} on taking writes to ${shared.of}`;
+  return { region: regions[0], needs: "nothing", text: ofStandby ? `${text}; ${ofStandby.text}` : text };
+}
+
+const none = (text: string): TakeoverView => ({ region: null, needs: "repair", text });
+
+function standbyTakeoverOf(state: AgentState, store: DataStoreView, now: InstantMs): TakeoverView {
   const unheardMs = storeLostFor(state, now);
   if (unheardMs !== null)
     return none(

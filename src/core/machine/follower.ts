@@ -19,8 +19,9 @@ import type { LeaseRecord } from "../model/record.ts";
 import { adoptAgain, beginAgain, bootstrap } from "./bootstrap.ts";
 import { claimIfRight, sealOwn } from "./claiming.ts";
 import { expectPrimary, followPrimary } from "./follow-primary.ts";
+import { reportsOf } from "./reports.ts";
 import { touchRouting } from "./routing.ts";
-import { type DataStoreDraft, note, runOp, type Transition, wakeBy } from "./turn.ts";
+import { type DataStoreDraft, isAlive, note, runOp, type Transition, wakeBy } from "./turn.ts";
 
 export function advanceFollower(turn: Transition, draft: DataStoreDraft): void {
   const { lease, local } = draft;
@@ -67,7 +68,7 @@ export function advanceFollower(turn: Transition, draft: DataStoreDraft): void {
   }
   if (lease.record.primary === null) return beginAgain(turn, draft, lease);
   // FOLLOWER-8
-  if (draft.dataStore.shared && local.sight?.state === "absent")
+  if (draft.dataStore.shared && local.sight?.state === "absent" && !hasOtherCopy(turn, draft))
     return beginAgain(turn, draft, { ...lease, record: withoutData(lease.record) });
   if (!draft.member || !local.sight) return;
   sealOwn(turn, draft, lease, local.sight);
@@ -96,7 +97,16 @@ function leaveAlone(turn: Transition, draft: DataStoreDraft, lease: SeenLease): 
 
 /**
  * FOLLOWER-8. A region that has lost its part of data that every region writes begins with an empty one, and gets the rows of the others.
+ *     With a standby, only if both members say that they are empty.
  */
+function hasOtherCopy(turn: Transition, draft: DataStoreDraft): boolean {
+  const reports = reportsOf(turn, draft);
+  return draft.dataStore.members.some(
+    ({ name, region }) =>
+      name !== draft.member && !(isAlive(turn, region) && reports.get(name)?.state === "absent"),
+  );
+}
+
 function withoutData(record: LeaseRecord): LeaseRecord {
   const durable = { acknowledgements: 0, standbys: [], position: 0, final: false };
   return { ...record, basis: 0, primary: null, durable, handover: null, because: "its data is gone" };

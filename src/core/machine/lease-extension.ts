@@ -10,7 +10,7 @@
  */
 import { observedMs } from "../lease/lease.ts";
 import type { RegionName } from "../model/id.ts";
-import { loneVoterOf, majorityOf, votersOf, votersOn } from "../model/voters.ts";
+import { majorityOf, votersOf, votersOn } from "../model/voters.ts";
 import { confirmedAt, renewGuards } from "./guards.ts";
 import { holdsBeatBack } from "./heartbeat.ts";
 import type { Tenure } from "./state.ts";
@@ -28,7 +28,8 @@ export function advanceAsking(turn: Transition, draft: DataStoreDraft): void {
     (tenure.asks.at(-1)?.sentAt ?? Number.NEGATIVE_INFINITY) + timing.askEveryMs,
   );
   if (turn.at < askAt) return wakeBy(draft, askAt);
-  if (loneVoterOf(draft.dataStore) === turn.state.self) {
+  // VOTER-4
+  if (draft.dataStore.shared && isMajority(turn, draft, tenure, [turn.state.self])) {
     patchTenure(draft, { extendedAt: turn.at });
     renewGuards(turn, draft);
     return wakeBy(draft, turn.at + timing.askEveryMs);

@@ -26,7 +26,8 @@ export function writeLease(
   unstamped: Omit<LeaseRecord, "stamp" | "voters" | "leaseMs">,
 ): void {
   const id = nextId(turn);
-  const voters = votersFor(turn, draft);
+  const alone = loneVoterOf(draft.dataStore, unstamped);
+  const voters = alone === null ? votersFor(turn, draft) : [alone];
   const leaseMs = lengthFor(turn, draft, unstamped.phase);
   const record: LeaseRecord = { ...unstamped, voters, leaseMs, stamp: `${turn.state.boot}/${id}` };
   const over = draft.write?.record;
@@ -51,10 +52,8 @@ function lengthFor(turn: Transition, { lease, tenure }: DataStoreDraft, phase: L
   return namedFittedMs(before, phase, topology.profile, fit(delays).leaseMs, turn.at - since);
 }
 
-/** VOTER-2, VOTER-3, VOTER-4. */
-function votersFor(turn: Transition, { lease, dataStore }: DataStoreDraft): readonly RegionName[] {
-  const alone = loneVoterOf(dataStore);
-  if (alone !== null) return [alone];
+/** VOTER-2, VOTER-3. */
+function votersFor(turn: Transition, { lease }: DataStoreDraft): readonly RegionName[] {
   const { agents, self, topology } = turn.state;
   const others = topology.regions.filter(({ name }) => name !== self && agents[name] !== undefined);
   // 0.1.0 counts every region of its file.

@@ -213,7 +213,7 @@ function factsOf(turn: Transition): RoutingFacts {
     const record = leaseOf(current);
     if (!record) continue;
     const committed = record.phase === "committed";
-    // Nobody takes its place, and its clients can write in another region.
+    // Its clients need not wait for a takeover: they can write in another region.
     if (current.dataStore.shared && (!committed || current.voted === current.lease?.revision)) {
       stores[current.dataStore.name] = { epoch: record.epoch, writer: null, changing: false };
       continue;

@@ -51,8 +51,17 @@ export interface LostVersion {
 export const databaseOf = ({ databases }: Pick<PostgresWishes, "databases">): string =>
   databases?.[0]?.name ?? defaultDatabase;
 
-/** Of the part that `writer` leads at first: itself, then its standby. */
-export const membersOfPart = <M extends { readonly name: MemberName; readonly standbyOf?: MemberName }>(
-  writer: M,
-  all: readonly M[],
-): readonly M[] => [writer, ...all.filter(({ standbyOf }) => standbyOf === writer.name)];
+interface Paired {
+  readonly name: MemberName;
+  readonly standbyOf?: MemberName;
+}
+
+/** Each of them has a part, which is named after its region. */
+export const writersOf = <M extends Paired>(all: readonly M[]): readonly M[] =>
+  all.filter(({ standbyOf }) => standbyOf === undefined);
+
+/** `writer`, then its standby. */
+export const membersOfPart = <M extends Paired>(writer: M, all: readonly M[]): readonly M[] => [
+  writer,
+  ...all.filter(({ standbyOf }) => standbyOf === writer.name),
+];

@@ -9,8 +9,9 @@
  *     failover needs as many of the other regions as before. Beside an agent of 0.1.0, which counts every region of its file, it has its
  *     vote at once. So have all regions of the file if most of those that voted before are not in it: they were renamed, and the one
  *     that writes first would otherwise decide alone, or nobody after its loss.
- * VOTER-4. On the lease of one region's part of data that every region writes, that region votes alone: no other member could lead it, and cut
- *     off from everybody it goes on.
+ * VOTER-4. On the lease of one region's part of data that every region writes, one region votes alone: that of the standby that commits wait
+ *     for, and without one that of the holder. So the part goes on while it is cut off from everybody else, and the standby takes over by its
+ *     own vote.
  */
 import type { RegionName } from "./id.ts";
 import type { LeaseRecord } from "./record.ts";
@@ -44,8 +45,14 @@ export function votersOn({ voters }: Pick<LeaseRecord, "voters">, topology: Regi
 }
 
 /** VOTER-4. null: the regions of the topology vote. */
-export function loneVoterOf({ shared, members }: Pick<DataStore, "shared" | "members">): RegionName | null {
-  return shared ? (members[0]?.region ?? null) : null;
+export function loneVoterOf(
+  { shared, members }: Pick<DataStore, "shared" | "members">,
+  { holder, durable }: Pick<LeaseRecord, "holder" | "durable">,
+): RegionName | null {
+  if (!shared) return null;
+  const isHeir = (name: string) => name !== holder && durable.standbys.some(({ member }) => member === name);
+  const heir = members.find(({ name, promotable }) => promotable && isHeir(name));
+  return (heir ?? members.find(({ name }) => name === holder) ?? members[0])?.region ?? null;
 }
 
 /** VOTER-3. `standing`: the lease that the next write replaces. */

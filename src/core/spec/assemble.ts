@@ -126,7 +126,11 @@ function dataStore(
       },
     }),
     ...assemblePostgres(postgres),
-    members: members.map((member) => ({ ...member, dataDir: absolutePath(baseDir, member.dataDir) })),
+    members: members.map(({ standbyOf, ...member }) => ({
+      ...member,
+      dataDir: absolutePath(baseDir, member.dataDir),
+      ...(standbyOf !== null && { standbyOf }),
+    })),
   };
   return assembleShared(store, { writes, tables });
 }

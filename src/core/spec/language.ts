@@ -250,6 +250,10 @@ const dataStoreKind = object({
           "true",
           "Whether the member may become primary. Commits wait for one that may not only while no other standby streams.",
         ),
+        standbyOf: optional(
+          name,
+          "With `writes: everywhere`: the member whose synchronous standby this one is. It takes over when that one fails. Absent: it is the primary of its own region.",
+        ),
       }),
       1,
     ),

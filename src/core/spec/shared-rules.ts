@@ -6,20 +6,41 @@ import { partName } from "./shared.ts";
 
 export function sharedBreaches(drafts: Drafts): readonly Breach[] {
   return drafts.DataStore.flatMap((draft) => {
-    if (draft.spec.writes !== "everywhere")
-      return draft.spec.tables == null
-        ? []
-        : [
-            {
-              ...{
-                draft,
-                path: ["spec", "tables"],
-                message: "only one member at a time writes these tables",
-              },
-              hint: 'add "writes: everywhere", or remove "tables"',
-            },
-          ];
-    return [...ofStore(draft, drafts), ...ofTables(draft)];
+    if (draft.spec.writes === "everywhere")
+      return [...ofStore(draft, drafts), ...ofStandbys(draft), ...ofTables(draft)];
+    const found = (draft.spec.members ?? []).flatMap((member, index): readonly Breach[] => {
+      const path = ["spec", "members", index, "standbyOf"];
+      const message = "every member of this data store is a standby of the one that writes";
+      return member?.standbyOf == null ? [] : [{ draft, path, message, hint: 'remove "standbyOf"' }];
+    });
+    if (draft.spec.tables == null) return found;
+    const message = "only one member at a time writes these tables";
+    const hint = 'add "writes: everywhere", or remove "tables"';
+    return [...found, { draft, path: ["spec", "tables"], message, hint }];
+  });
+}
+
+/** An agent runs one member of a part. */
+const ownRegion =
+  "a standby needs a host with an agent of its own: describe that host as a Region, and name it here";
+
+function ofStandbys(draft: Draft<"DataStore">): readonly Breach[] {
+  const { members = [] } = draft.spec;
+  const writers = members.filter((member) => member?.standbyOf === null);
+  return members.flatMap((member, index): readonly Breach[] => {
+    const of = member?.standbyOf;
+    if (member === undefined || of == null) return [];
+    const breach = (field: string, message: string, hint: string) => [
+      { draft, path: ["spec", "members", index, field], message, hint },
+    ];
+    const writer = writers.find((one) => one?.name === of);
+    const names = writers.flatMap((one) => one?.name ?? []).join(", ");
+    if (!writer) return breach("standbyOf", `${quote(of)} is no member that writes`, `name one of: ${names}`);
+    if (members.findIndex((one) => one?.standbyOf === of) < index)
+      return breach("standbyOf", `${quote(of)} has a standby already`, "remove one of them");
+    if (member.region !== undefined && member.region === writer.region)
+      return breach("region", `${quote(of)} is in ${quote(member.region)} too`, ownRegion);
+    return [];
   });
 }
 
@@ -28,15 +49,16 @@ function ofStore(draft: Draft<"DataStore">, drafts: Drafts): readonly Breach[] {
   const found: Breach[] = [];
   const tell = (path: Breach["path"], message: string, hint: string) =>
     void found.push({ draft, path: ["spec", ...path], message, hint });
-  const regions = members.map((member) => member?.region);
-  for (const [index, region] of regions.entries())
-    if (region !== undefined && regions.indexOf(region) < index)
+  const places = members.map((member) => (member?.standbyOf == null ? member?.region : undefined));
+  const regions = places.filter(isThere);
+  for (const [index, region] of places.entries())
+    if (region !== undefined && places.indexOf(region) < index)
       tell(
         ["members", index, "region"],
-        `${quote(region)} has a member already, and each region has one`,
-        "remove one of them",
+        `${quote(region)} has a member that writes already, and each region has one`,
+        `remove one of them, or make it a standby with "standbyOf"; ${ownRegion}`,
       );
-  if (new Set(regions).size === 1 && regions[0] !== undefined)
+  if (new Set(regions).size === 1)
     tell(
       ["members"],
       "there is only one region to write",
@@ -61,7 +83,7 @@ function ofStore(draft: Draft<"DataStore">, drafts: Drafts): readonly Breach[] {
     );
   if (draft.spec.tables == null)
     tell(["writes"], "it shares no table", "name its tables in spec.tables, such as carts: {}");
-  const parts = regions.filter(isThere).map((region) => partName(draft.name ?? "", region));
+  const parts = regions.map((region) => partName(draft.name ?? "", region));
   const taken = drafts.DataStore.find(({ name }) => name !== undefined && parts.includes(name));
   const tooLong = parts.find((name) => 63 < name.length);
   const path = ["metadata", "name"];
@@ -85,7 +107,11 @@ function ofStore(draft: Draft<"DataStore">, drafts: Drafts): readonly Breach[] {
   for (const edge of drafts.Edge)
     if (draft.name !== undefined && edge.spec.tcpReads?.[draft.name] !== undefined)
       found.push({
-        ...{ draft: edge, path: ["spec", "tcpReads", draft.name], message: `${draft.name} has no standbys` },
+        ...{
+          draft: edge,
+          path: ["spec", "tcpReads", draft.name],
+          message: `${draft.name} is read where it is written`,
+        },
         hint: 'clients read and write at the address in "tcp": remove this one',
       });
   return found;

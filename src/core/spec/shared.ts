@@ -1,5 +1,5 @@
 /** Data stores that every region writes: their fields, and the parts that they compile to, one a region. */
-import type { TableRule } from "../model/shared.ts";
+import { membersOfPart, type TableRule, writersOf } from "../model/shared.ts";
 import type { DataStore, Edge } from "../model/topology.ts";
 import { url } from "./notification.ts";
 import { byDefault, choice, map, object, optional, type ValueOf } from "./shape.ts";
@@ -16,7 +16,7 @@ const table = {
 export const sharedFields = {
   writes: optional(
     choice("everywhere"),
-    "`everywhere`: each member is the primary of its region, takes writes without waiting for the others, and sends them to the others afterwards. Absent: one member at a time takes writes.",
+    "`everywhere`: each member that is no standby is the primary of its region, takes writes without waiting for the others, and sends them to the others afterwards. Absent: one member at a time takes writes.",
   ),
   tables: optional(
     map(
@@ -57,21 +57,23 @@ export function assembleShared(store: DataStore, { writes, tables }: Spec): read
     return [name, { row: rule, columns, ...(home !== null && { home }), ...(events !== null && { events }) }];
   });
   const { backups, members, ...common } = store;
-  return members.map((member) => ({
+  const writers = writersOf(members);
+  const saved = [...writers, ...members].find(({ region }) => region === backups?.region);
+  return writers.map((writer) => ({
     ...common,
-    name: partName(store.name, member.region),
-    ...(backups?.region === member.region && { backups }),
-    members: [member],
+    name: partName(store.name, writer.region),
+    ...(backups && writer.name === (saved?.standbyOf ?? saved?.name) && { backups }),
+    members: membersOfPart(writer, members),
     shared: { of: store.name, tables: Object.fromEntries(rules), members },
   }));
 }
 
-/** Leads the SQL clients of an edge to the part of its own region, and else to the next. */
+/** Leads the SQL clients of an edge to the part of its own region, then to those whose standby is there, then to the others. */
 export function withParts(edge: Edge, dataStores: readonly DataStore[]): Edge {
   const tcp = Object.entries(edge.tcp).map(([name, address]) => {
     const parts = dataStores.filter(({ shared }) => shared?.of === name);
-    const isNear = ({ members }: DataStore) => members.some(({ region }) => region === edge.region);
-    const [first, ...others] = [...parts.filter(isNear), ...parts.filter((part) => !isNear(part))];
+    const near = (place: number) => parts.filter(({ members }) => members[place]?.region === edge.region);
+    const [first, ...others] = new Set([...near(0), ...near(1), ...parts]);
     return first ? [first.name, { ...address, or: others.map((part) => part.name) }] : [name, address];
   });
   return { ...edge, tcp: Object.fromEntries(tcp) };

@@ -2,12 +2,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command } from "../../../src/core/machine/command.ts";
-import { recordKeys } from "../../../src/core/model/record.ts";
-import type { DataStore, Topology } from "../../../src/core/model/topology.ts";
+import { type LeaseRecord, recordKeys } from "../../../src/core/model/record.ts";
+import type { DataStore, Member, Topology } from "../../../src/core/model/topology.ts";
 import { plainShape, storeName, topologyOf } from "../../../src/sim/shapes.ts";
 import { startAgent } from "../parts/agent.ts";
 import { committedLease } from "../parts/lease.ts";
-import { agentRecord, leadingInspection } from "../parts/member.ts";
+import { agentRecord, inspectionOf, leadingInspection } from "../parts/member.ts";
 
 const plain = topologyOf(plainShape);
 const [store] = plain.dataStores as [DataStore];
@@ -22,10 +22,28 @@ const shared: Topology = {
   ],
 };
 
-/** What an agent orders in five leases without an answer of the store; its first renewal was still written. */
-function cutOff(topology: Topology): readonly Command[] {
+const standby = { ...(store.members[1] as Member), standbyOf: "pg-west" };
+const pair = [store.members[0] as Member, standby];
+const paired: Topology = {
+  ...plain,
+  dataStores: [{ ...store, members: pair, shared: { of: "carts", tables: {}, members: pair } }],
+};
+const pairedLease: LeaseRecord = {
+  ...committedLease,
+  durable: { ...committedLease.durable, standbys: committedLease.durable.standbys.slice(0, 1) },
+  voters: ["central"],
+};
+
+/** What an agent orders in five leases without an answer of the store; its first renewal was still written. `promising`: answers it. */
+function cutOff(topology: Topology, promising?: string): readonly Command[] {
   const agent = startAgent("west", plainShape, topology);
-  const seen = { ...leadingInspection(), replicas: [], waitsFor: null };
+  const seen =
+    topology === paired
+      ? leadingInspection({
+          replicas: [{ member: "pg-central", streaming: true, flushed: 200 }],
+          waitsFor: { acknowledgements: 1, standbys: ["pg-central"] },
+        })
+      : leadingInspection({ replicas: [], waitsFor: null });
   const lease = {
     ...committedLease,
     durable: { ...committedLease.durable, standbys: [], acknowledgements: 0 },
@@ -41,7 +59,7 @@ function cutOff(topology: Topology): readonly Command[] {
     kind: "record-changed",
     key: recordKeys.lease(storeName),
     revision: 2,
-    record: { ...lease, voters },
+    record: topology === paired ? pairedLease : { ...lease, voters },
   });
   agent.tell({ kind: "store-loaded" });
   const all: Command[] = [];
@@ -51,6 +69,16 @@ function cutOff(topology: Topology): readonly Command[] {
   while (agent.at < until) {
     const commands = [...agent.look("pg-west", seen), ...agent.tell({ kind: "woken" })];
     for (const command of commands) {
+      if (command.kind === "ask-peers" && promising !== undefined)
+        all.push(
+          ...agent.tell({
+            kind: "peer-answered",
+            because: "",
+            id: command.id,
+            from: promising,
+            promised: true,
+          }),
+        );
       if (isCut) all.push(command);
       else if (command.kind === "write") {
         agent.tell({
@@ -79,4 +107,35 @@ test("it renews its guards by itself, and asks nobody", () => {
 
 test("any other primary is frozen and ended, unless a majority promises to wait", () => {
   assert.notDeepEqual(ends(cutOff(plain)), []);
+});
+
+test("with a standby it goes on only while the region of the standby promises to wait", () => {
+  assert.deepEqual(ends(cutOff(paired, "central")), []);
+  assert.notDeepEqual(ends(cutOff(paired, "east")), []);
+});
+
+test("the standby takes over by the vote of its own region, which then votes alone", () => {
+  const agent = startAgent("central", plainShape, paired);
+  agent.tell({ kind: "record-changed", key: recordKeys.lease(storeName), revision: 2, record: pairedLease });
+  agent.tell({ kind: "store-loaded" });
+  agent.wait(2 * paired.profile.leaseMs);
+  agent.tell({ kind: "store-heard" });
+  const sealed = inspectionOf("c#1", { streaming: false, sealedBasis: 2, sealedPosition: 100 });
+  let claim: LeaseRecord | undefined;
+  for (let revision = 3; !claim && agent.at < 5 * paired.profile.leaseMs; agent.wait(50))
+    for (const command of [...agent.look("pg-central", sealed), ...agent.tell({ kind: "store-heard" })]) {
+      if (command.kind !== "write") continue;
+      if (command.key === recordKeys.lease(storeName)) claim = command.record as LeaseRecord;
+      else
+        agent.tell({
+          kind: "write-replied",
+          id: command.id,
+          outcome: { kind: "succeeded", revision: ++revision },
+        });
+    }
+  assert.deepEqual(
+    [claim?.phase, claim?.holder, claim?.voters],
+    ["claimed", "pg-central", ["central"]],
+    agent.holding,
+  );
 });

@@ -100,6 +100,37 @@ for (const [words, message, hint] of [
     assert.match(problems.map((problem) => problem.hint).join("\n"), hint);
   });
 
+const withStandby = (member: string, of: string, text = saying(everywhere)) =>
+  edit(text, `name: ${member}\n`, `name: ${member}\n      standbyOf: ${of}\n`);
+
+test("a standby belongs to the part of its member, and the edge beside it leads there", () => {
+  const { dataStores, edges } = topologyOf(withStandby("pg-north", "pg-central"));
+  assert.deepEqual(
+    dataStores.map(({ name, members }) => [name, ...members.map((member) => member.name)]),
+    [
+      ["orders-db-eu-west", "pg-west"],
+      ["orders-db-eu-central", "pg-central", "pg-north"],
+    ],
+  );
+  const { tcp = {} } = edges.find(({ region }) => region === "eu-north") ?? {};
+  assert.deepEqual(tcp["orders-db-eu-central"]?.or, ["orders-db-eu-west"]);
+});
+
+test("a standby that could not work is refused, with a way out", () => {
+  const north = withStandby("pg-north", "pg-west");
+  for (const [text, expected] of [
+    [withStandby("pg-north", "pg-west", three), /is a standby of the one that writes.*remove \\"standbyOf/],
+    [withStandby("pg-north", "pg-wset"), /is no member that writes.*name one of: pg-west, pg-central/],
+    [withStandby("pg-north", "pg-north"), /is no member that writes/],
+    [withStandby("pg-central", "pg-west", north), /has a standby already/],
+    [
+      north.replace(/(standbyOf: pg-west\n\s+region:) eu-north/, "$1 eu-west"),
+      /describe that host as a Region/,
+    ],
+  ] as const)
+    assert.match(JSON.stringify(compile(text)), expected);
+});
+
 test("rows never go to a region outside of their jurisdictions", () => {
   const text = saying(
     `${everywhere}\n  sovereignty: { jurisdictions: [elsewhere] }`,

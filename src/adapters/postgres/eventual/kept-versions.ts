@@ -46,7 +46,7 @@ export class LostVersions implements KeptVersions {
       const numbers = await session.query<{ readonly number: number; readonly region: string }>(
         `select number, $1 as region from ${schema}.region union select number, region from ${schema}.readers
           union select unnest(former), region from ${schema}.readers`,
-        [this.#server.place.conf.member.region],
+        [this.#store.members[0]?.region],
         answerMaxMs,
       );
       const regionOf = (version: Version) =>
@@ -130,11 +130,11 @@ const askBy =
   <R extends object>(text: string, values: readonly unknown[]) =>
     session.query<R & Record<string, unknown>>(text, values, answerMaxMs);
 
-/** One for each version, however many others it lost against. */
+/** One for each version, however many others it lost against. A standby leaves them to its primary. */
 const rowsIn = (session: Session) =>
   session.query<Row & Record<string, unknown>>(
     `select * from (select distinct on (tab, key, part, version) * from ${schema}.lost order by tab, key, part, version, winner desc) each
-      order by version desc limit ${shownMax}`,
+      where not pg_is_in_recovery() order by version desc limit ${shownMax}`,
     [],
     answerMaxMs,
   );

@@ -5,7 +5,7 @@ import { describeSpan } from "../../../core/model/describe.ts";
 import type { MemberInspection } from "../../../core/model/inspection.ts";
 import { sharingRole } from "../../../core/model/postgres.ts";
 import type { Remark } from "../../../core/model/remark.ts";
-import { databaseOf, membersOfPart, type SharedReport } from "../../../core/model/shared.ts";
+import { databaseOf, membersOfPart, type SharedReport, writersOf } from "../../../core/model/shared.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import type { Member } from "../../../core/model/topology.ts";
 import { programFile } from "../../../host/program-file.ts";
@@ -149,7 +149,7 @@ export class SharedTables {
     const { conf } = this.#server.place;
     const { shared, members } = conf.store;
     const all = shared?.members ?? members;
-    const writers = all.filter(({ standbyOf }) => standbyOf === undefined);
+    const writers = writersOf(all);
     // A standby that has taken over writes for the region of its part.
     const own = members[0] as Member;
     const database = databaseOf(conf.store);
