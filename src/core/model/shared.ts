@@ -13,6 +13,8 @@ export interface TableRule {
   readonly home?: string;
   /** Columns with a rule of their own. `counter`: all steps add up. `set`: all elements stay that nobody removed. `larger`: it never falls. */
   readonly columns: Readonly<Record<string, ColumnRule>>;
+  /** Function of the database that decides about versions that lost; of `keep-both` alone. Absent: a person does. */
+  readonly decide?: string;
   /** Address that gets each changed row as a CloudEvent; absent: nobody does. */
   readonly events?: string;
 }

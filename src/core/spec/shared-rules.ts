@@ -128,6 +128,13 @@ function ofTables(draft: Draft<"DataStore">): readonly Breach[] {
           hint: "remove one of them",
         },
       ];
+    if (rule?.decide != null && rule.rule !== undefined && rule.rule !== "keep-both")
+      return [
+        {
+          ...{ draft, path: ["spec", "tables", name], message: `"decide" has no meaning with ${rule.rule}` },
+          hint: 'remove "decide", or use rule: keep-both',
+        },
+      ];
     const isHome = rule?.rule === "home-region";
     if (rule?.rule === undefined || isHome === (rule.home != null)) return [];
     return [

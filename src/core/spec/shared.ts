@@ -33,6 +33,14 @@ export const sharedFields = {
           "{}",
           "Columns with a rule of their own. `counter`: the steps of all regions add up. `set`: an array that keeps each element that nobody removed. `larger`: the value never falls.",
         ),
+        decide: optional(
+          {
+            ...table,
+            fits: "the name of a function, with its schema unless that is public",
+            example: "merge_notes",
+          },
+          "With `keep-both`: a function of the database that gets the row that counts and the one that lost, and returns the row to write. Absent: a person decides.",
+        ),
         events: optional(
           url("https://search.example.com/changes"),
           "Receives each changed row as a CloudEvent.",
@@ -53,8 +61,13 @@ export const partName = (store: string, region: string) => `${store}-${region}`;
 export function assembleShared(store: DataStore, { writes, tables }: Spec): readonly DataStore[] {
   if (writes === null) return [store];
   const rules = Object.entries(tables ?? {}).map(([name, table]): [string, TableRule] => {
-    const { rule, home, columns, events } = table;
-    return [name, { row: rule, columns, ...(home !== null && { home }), ...(events !== null && { events }) }];
+    const { rule, home, columns, decide, events } = table;
+    const named = {
+      ...(home !== null && { home }),
+      ...(decide !== null && { decide }),
+      ...(events !== null && { events }),
+    };
+    return [name, { row: rule, columns, ...named }];
   });
   const { backups, members, ...common } = store;
   const writers = writersOf(members);

@@ -88,6 +88,11 @@ for (const [words, message, hint] of [
     /no meaning with last-writer/,
     /remove "home"/,
   ],
+  [
+    "  writes: everywhere\n  tables: { carts: { decide: merge } }",
+    /"decide" has no meaning with last-writer/,
+    /rule: keep-both/,
+  ],
 ] as const)
   test(`refused, with a way out: ${words.trim().replaceAll("\n", ";")}`, () => {
     const text = words.includes("replication")

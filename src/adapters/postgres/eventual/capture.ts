@@ -10,6 +10,7 @@
 import { perTick } from "../../../core/eventual/version.ts";
 import { sharingRole } from "../../../core/model/postgres.ts";
 import { quoteIdentifier, quoteText } from "../server/quote.ts";
+import { alterationFoundation } from "./alterations.ts";
 import { beginNotes, noteFoundation, noteRemoved, noteWritten } from "./event-notes.ts";
 import { grantSchema, grantTable } from "./rights.ts";
 import {
@@ -106,6 +107,7 @@ export const foundation = `
   );
   ${noteFoundation}
   ${grantSchema}
+  ${alterationFoundation}
   create or replace function ${schema}.age_ms() returns double precision language sql volatile security definer set search_path = pg_catalog, pg_temp as
     $holdfast$ select greatest(0, 1000 * (extract(epoch from clock_timestamp()) - min(extract(epoch from whole))))::double precision from ${schema}.sources $holdfast$;
   alter function ${schema}.age_ms() owner to ${sharingRole};

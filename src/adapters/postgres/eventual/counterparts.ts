@@ -4,9 +4,11 @@
  * While a table has other columns there than here, it waits, and is read as a whole afterwards. The others go on.
  */
 import type { TableRule } from "../../../core/model/shared.ts";
+import { alterationsIn, lacking } from "./alterations.ts";
 import { additionsOf, definitionOf } from "./definition.ts";
 import type { Query, SharedColumn, SharedTable } from "./shared-table.ts";
 import { type Surveyed, surveyTable } from "./survey.ts";
+import type { TableMaker } from "./table-maker.ts";
 
 /** Up to where a table was read as a whole; removals come after the rows. */
 export interface Mark {
@@ -14,24 +16,22 @@ export interface Mark {
   readonly after: string | null;
 }
 
-export interface Maker {
+export interface OwnTables {
   /** Those that are shared here. */
   tables(): readonly SharedTable[];
   /** Those that are to be shared, and are not there. */
   missing(): ReadonlyMap<string, TableRule>;
   /** Also one that was dropped. */
   hadColumn(table: string, column: string): boolean;
-  /** As it is there, and shared from its first row on. Never rejects. */
-  makeTable(there: Surveyed, definition: string): Promise<void>;
-  /** A column of a table. Never rejects. */
-  addColumn(table: SharedTable, statement: string): Promise<void>;
+  readonly maker: TableMaker;
+  query: Query;
 }
 
 /** The other region gets a new column sooner. */
 const apartMaxMs = 15_000;
 
 export class Counterparts {
-  readonly #maker: Maker;
+  readonly #own: OwnTables;
   /** Tables whose changes are read, as they are there. */
   #alike: readonly SharedTable[] = [];
   #followed: ReadonlySet<string> = new Set();
@@ -41,8 +41,8 @@ export class Counterparts {
   /** Tables that are being read as a whole. */
   readonly copies = new Map<string, Mark>();
 
-  constructor(maker: Maker) {
-    this.#maker = maker;
+  constructor(own: OwnTables) {
+    this.#own = own;
   }
 
   get alike(): readonly SharedTable[] {
@@ -55,7 +55,7 @@ export class Counterparts {
 
   /** All rows of all shared tables are read, or on their way. */
   get isWhole(): boolean {
-    return this.copies.size === 0 && this.#maker.tables().every(({ name }) => this.#followed.has(name));
+    return this.copies.size === 0 && this.#own.tables().every(({ name }) => this.#followed.has(name));
   }
 
   get apart(): readonly { readonly name: string; readonly because: string }[] {
@@ -72,14 +72,24 @@ export class Counterparts {
   }
 
   async look(there: Query): Promise<void> {
-    for (const [name, rule] of this.#maker.missing()) {
+    for (const [name, rule] of this.#own.missing()) {
+      const made = async () => (await alterationsIn(there)).filter(({ tab }) => tab === name);
+      const before = await made();
       const found = await surveyTable(there, name, rule);
-      if (found?.isCaptured) await this.#maker.makeTable(found, await definitionOf(there, found.table));
+      if (!found?.isCaptured) continue;
+      const definition = await definitionOf(there, found.table);
+      if (before.length === (await made()).length) await this.#own.maker.makeTable(found, definition, before);
     }
     const alike: SharedTable[] = [];
-    for (const table of this.#maker.tables()) {
-      const found = await surveyTable(there, table.name, table.rule);
-      if (found?.isCaptured) await this.#addColumns(there, table, found.table);
+    const surveyed: [SharedTable, Surveyed | null][] = [];
+    for (const table of this.#own.tables())
+      surveyed.push([table, await surveyTable(there, table.name, table.rule)]);
+    // Afterwards: a column that one of them has brought must not be added by itself.
+    const [ordered, made] = [await alterationsIn(there), await alterationsIn(this.#own.query)];
+    for (const [table, found] of surveyed) {
+      const due = lacking(made, ordered, table);
+      for (const alteration of due) if (!(await this.#own.maker.alter(table, alteration))) break;
+      if (found?.isCaptured && due.length === 0) await this.#addColumns(there, table, found.table);
       if (found?.isCaptured && columnsOf(found.table) === columnsOf(table)) {
         alike.push(found.table);
         this.#apart.delete(table.name);
@@ -89,7 +99,7 @@ export class Counterparts {
       }
     }
     for (const name of this.#apart.keys())
-      if (!this.#maker.tables().some((table) => table.name === name)) this.#apart.delete(name);
+      if (!this.#own.tables().some((table) => table.name === name)) this.#apart.delete(name);
     for (const { name, shape } of alike) {
       const isAsBefore = this.#followed.has(name) && (this.#shapes.get(name) ?? shape) === shape;
       if (!isAsBefore) this.copies.set(name, { isGone: false, after: null });
@@ -101,11 +111,11 @@ export class Counterparts {
 
   async #addColumns(there: Query, table: SharedTable, other: SharedTable): Promise<void> {
     const isNew = ({ name }: SharedColumn) =>
-      !table.columns.some((column) => column.name === name) && !this.#maker.hadColumn(table.name, name);
+      !table.columns.some((column) => column.name === name) && !this.#own.hadColumn(table.name, name);
     const added = other.columns.filter(isNew);
     if (added.length === 0) return;
     for (const statement of await additionsOf(there, other, added))
-      await this.#maker.addColumn(table, statement);
+      await this.#own.maker.addColumn(table, statement);
   }
 }
 

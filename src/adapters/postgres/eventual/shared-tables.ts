@@ -61,18 +61,16 @@ export class SharedTables {
   /** What people should know, and figures. */
   get told(): { readonly remarks: readonly Remark[]; readonly shared?: SharedReport } {
     if (this.#view === null) return { remarks: [] };
-    const { tables, from, events } = this.#view;
+    const { tables, from, events, decisions } = this.#view;
+    const waiting = [
+      ["events", "events wait until they are accepted", events],
+      ["decisions", "versions that lost wait for their function", decisions],
+    ] as const;
     return {
       remarks: [
-        ...(events === ""
-          ? []
-          : [
-              {
-                key: "events",
-                urgency: "look" as const,
-                text: `events wait until they are accepted: ${events}`,
-              },
-            ]),
+        ...waiting.flatMap(([key, what, because]): Remark[] =>
+          because === "" ? [] : [{ key, urgency: "look", text: `${what}: ${because}` }],
+        ),
         ...tables.flatMap(({ name, because }): Remark[] =>
           because === ""
             ? []
@@ -95,7 +93,7 @@ export class SharedTables {
                 {
                   key: `differed ${region}`,
                   urgency: "note" as const,
-                  text: `rows differed from those of ${region} without a reason, and were made equal (${mended} times since it started): look for changes with session_replication_role = replica, and at the disks`,
+                  text: `rows differed from those of ${region} without a reason, and were made equal (${mended} since it started): "holdfast lost" shows them; look for changes with session_replication_role = replica, and at the disks`,
                 },
               ]
             : []),

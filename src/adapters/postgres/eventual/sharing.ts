@@ -19,14 +19,16 @@ import { destroy, ownDefaults, Session } from "../server/session.ts";
 import { type Absorbed, absorb, absorbingOptions, newPace, textOptions } from "./absorb.ts";
 import { captureOf, foundation, releaseOf } from "./capture.ts";
 import type { Found, SentRow } from "./changes.ts";
+import { Decider } from "./decider.ts";
 import type { EventSender } from "./event-sender.ts";
 import { forget } from "./forget.ts";
 import { chooseNumber } from "./region-number.ts";
-import { asOwner, makeRole } from "./rights.ts";
+import { makeRole } from "./rights.ts";
 import { hasKey, type SharedTable, schema, stateOf } from "./shared-table.ts";
 import type { Source } from "./source.ts";
 import { Stream, type StreamView } from "./stream.ts";
 import { type Surveyed, surveyTable } from "./survey.ts";
+import { TableMaker } from "./table-maker.ts";
 
 export interface SharingWish {
   readonly dataStore: StoreName;
@@ -53,6 +55,8 @@ export interface SharingView {
   readonly from: readonly StreamView[];
   /** Why events wait; empty: they do not. */
   readonly events: string;
+  /** Why a function does not decide about versions that lost; empty: it does. */
+  readonly decisions: string;
 }
 
 interface KnownTable {
@@ -62,7 +66,6 @@ interface KnownTable {
 
 const notDeclared: TableRule = { row: "last-writer", columns: {} };
 const notThere = "there is no such table yet: create it in one region";
-const makeIt = "create the table in this region too, with numbers that no other region gives";
 
 const lookEveryMs: SpanMs = 2000;
 const countEveryMs: SpanMs = 10_000;
@@ -76,20 +79,29 @@ const lostCountedMax = 100_000;
 /** A new database asks the others for its number for so long. */
 const askNumberMs: SpanMs = 30_000;
 
+const openSession = (way: () => ClientConfig) =>
+  new Session(() => [
+    {
+      ...way(),
+      options: `${textOptions} -c session_replication_role=replica -c lock_timeout=${changeLockMaxMs}`,
+      application_name: "holdfast-shares",
+    },
+  ]);
+
 export class Sharing {
   readonly #wish: SharingWish;
   readonly #streams: readonly Stream[];
   /** For everything but joining, which ends after a moment (ABSORB-2). */
   readonly #session: Session;
   readonly #admin: Session;
+  readonly #decider: Decider;
   #client: Client | null = null;
   #tables: readonly SharedTable[] = [];
   /** Declared, and not there yet. */
   #missing: ReadonlyMap<string, TableRule> = new Map();
   /** As they were shared last, with all columns that they ever had. */
   #known: ReadonlyMap<string, KnownTable> = new Map();
-  /** Table -> why it, or a column of it, could not be made as it is in another region. */
-  readonly #unmade = new Map<string, string>();
+  readonly #maker: TableMaker;
   #view: SharingView["tables"] = [];
   readonly #pace = newPace();
   #settled = "0";
@@ -107,38 +119,18 @@ export class Sharing {
 
   constructor(wish: SharingWish) {
     this.#wish = wish;
-    const [session, admin] = [wish.way, wish.admin].map(
-      (way) =>
-        new Session(() => [
-          {
-            ...way(),
-            options: `${textOptions} -c session_replication_role=replica -c lock_timeout=${changeLockMaxMs}`,
-            application_name: "holdfast-shares",
-          },
-        ]),
-    ) as [Session, Session];
-    this.#session = session;
-    this.#admin = admin;
+    this.#session = openSession(wish.way);
+    this.#admin = openSession(wish.admin);
+    const admin = <R extends object>(text: string) => this.#prepareBy<R>(text);
+    this.#maker = new TableMaker(admin, openSession(wish.way), (table) => this.#statementsFor(table));
+    this.#decider = new Decider(wish.way, admin);
     const receiver = {
       number: () => this.#number,
+      isCurrent: () => this.#streams.every(({ isCurrent }) => isCurrent),
       tables: () => this.#tables,
       missing: () => this.#missing,
       hadColumn: (table: string, column: string) => this.#known.get(table)?.columns.includes(column) === true,
-      makeTable: async (there: Surveyed, definition: string) => {
-        const { name } = there.table;
-        const counted = there.facts.columns.find(({ sequence }) => sequence !== null);
-        if (counted) this.#unmade.set(name, `a sequence counts ${counted.name}: ${makeIt}`);
-        else await this.#make(name, () => this.#prepareBy(`${definition}; ${this.#statementsFor(there)}`));
-      },
-      addColumn: (table: SharedTable, statement: string) =>
-        this.#make(table.name, () =>
-          asOwner(
-            (text) => this.#prepareBy(text),
-            table,
-            statement,
-            (name) => this.#query(`select ${name}(null, null)`),
-          ),
-        ),
+      maker: this.#maker,
       absorb: (table: SharedTable, rows: readonly SentRow[]) => this.#absorb(table, rows),
       query: <R extends object>(text: string, values: readonly unknown[] = []) =>
         this.#query<R>(text, values),
@@ -151,6 +143,7 @@ export class Sharing {
       tables: this.#view,
       from: this.#streams.map(({ view }) => view),
       events: this.#events?.because ?? "",
+      decisions: this.#decider.because,
     };
   }
 
@@ -172,11 +165,15 @@ export class Sharing {
         await sleep(againAfterMs, undefined, { signal }).catch(() => undefined);
       }
     }
+    this.#maker.close();
     await Promise.all(lanes);
     await this.#turn.catch(() => undefined);
     if (this.#client) destroy(this.#client);
     this.#session.close();
     this.#admin.close();
+    this.#decider.close();
+    // Once more, since a stream may have used it until its end.
+    this.#maker.close();
   }
 
   async #connected(): Promise<Client> {
@@ -241,6 +238,7 @@ export class Sharing {
     );
     for (const table of shared) await this.#settle(table, this.#settled);
     this.#settled = running?.oldest ?? this.#settled;
+    await this.#decider.step(shared);
     if (this.#countedAt + countEveryMs < performance.now()) {
       this.#countedAt = performance.now();
       await forget(
@@ -261,8 +259,8 @@ export class Sharing {
   /** `table`: null, if it cannot be shared; undefined: it is not there. */
   async #takeChanges(name: string, rule: TableRule) {
     const found = await surveyTable((text, values) => this.#query(text, values), name, rule);
-    if (found && this.#missing.has(name)) this.#unmade.delete(name);
-    const unmade = this.#unmade.get(name);
+    if (found && this.#missing.has(name)) this.#maker.forget(name);
+    const unmade = this.#maker.whyUnmade(name);
     if (!found) return { table: undefined, because: unmade ?? notThere };
     const refusals = whyNotShared(name, rule, found.facts);
     const [why] = refusals.map(({ because, instead }) => `${because}: ${instead}`);
@@ -334,15 +332,6 @@ export class Sharing {
     if (found) await this.#prepareBy(releaseOf(found.table.sql));
     await this.#query(`delete from ${schema}.events where tab = $1`, [name]);
     await this.#query(`delete from ${schema}.tables where name = $1`, [name]);
-  }
-
-  async #make(table: string, make: () => Promise<unknown>): Promise<void> {
-    try {
-      await make();
-      this.#unmade.delete(table);
-    } catch (error) {
-      this.#unmade.set(table, `it could not be made as in another region: ${(error as Error).message}`);
-    }
   }
 
   /**

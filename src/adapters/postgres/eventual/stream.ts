@@ -21,7 +21,7 @@ import {
   sentRows,
 } from "./changes.ts";
 import { Comparison } from "./compare.ts";
-import { Counterparts, type Maker } from "./counterparts.ts";
+import { Counterparts, type OwnTables } from "./counterparts.ts";
 import { Decisions } from "./decisions.ts";
 import { Intake, type Taker } from "./intake.ts";
 import { beginWith, save, tell } from "./progress.ts";
@@ -29,10 +29,11 @@ import { type Query, type SharedTable, schema } from "./shared-table.ts";
 import type { Source } from "./source.ts";
 
 /** The region that gets the rows. */
-export interface Receiver extends Maker, Taker {
+export interface Receiver extends OwnTables, Taker {
   /** Of this region. */
   number(): number;
-  query: Query;
+  /** All that any region has written some seconds ago is here. */
+  isCurrent(): boolean;
 }
 
 export interface StreamView {
@@ -45,7 +46,7 @@ export interface StreamView {
   readonly copying: readonly string[];
   /** Tables of which no rows come, and why. */
   readonly apart: readonly { readonly name: string; readonly because: string }[];
-  /** How often rows differed without a reason, and were brought again. */
+  /** Rows that differed without a reason, and were brought again. */
   readonly mended: number;
   /** Rows that could not be written here, with the last reason. */
   readonly refused: { readonly count: number; readonly because: string };
@@ -59,6 +60,8 @@ const againAfterMs = 1000;
 /** How often each task beside the changes is due. `tell`: with a wait for the disk. `compare`: a million rows in some minutes. */
 const everyMs = { survey: 3000, save: 1000, tell: 5000, refused: 10_000, compare: 1000 };
 const lookEveryMs = 100;
+/** Less than the comparison waits between its two looks. */
+const currentMs = 5000;
 const connectWithinMs = 3000;
 const answerMaxMs = 30_000;
 
@@ -94,8 +97,10 @@ export class Stream {
     this.#receiver = receiver;
     this.#tables = new Counterparts(receiver);
     this.#intake = new Intake(receiver);
-    this.#comparison = new Comparison(async (table, rows) => {
-      await this.#intake.take(table, rows);
+    this.#comparison = new Comparison({
+      take: (table, rows) => this.#intake.take(table, rows),
+      number: receiver.number,
+      isCurrent: receiver.isCurrent,
     });
   }
 
@@ -109,6 +114,12 @@ export class Stream {
       mended: this.#comparison.mended,
       refused: this.#intake.refused,
     };
+  }
+
+  /** All that it has written some seconds ago is here. */
+  get isCurrent(): boolean {
+    const { isWhole } = this.#tables;
+    return isWhole && this.#intake.refused.count === 0 && performance.now() < this.#wholeAt + currentMs;
   }
 
   /** Resolves when the signal aborts. */

@@ -19,6 +19,8 @@ function tableOf(rows: number, looked: number[]): Query {
     const end = Math.min(to ?? rows, rows, begin + Number(most ?? rows));
     const count = Math.max(0, end - begin);
     looked.push(count);
+    if (text.includes("as hash"))
+      return Array.from({ length: count }, (_, at) => ({ key: `["${begin + at + 1}"]`, hash: "0" }) as R);
     return [
       {
         last: count === 0 ? null : JSON.stringify([String(end)]),
@@ -38,7 +40,11 @@ for (const [own, other] of [
   test(`${own} rows here and ${other} there are compared to the end in parts`, async () => {
     const looked: number[] = [];
     const [here, there] = [tableOf(own, looked), tableOf(other, looked)];
-    const comparison = new Comparison(async () => undefined);
+    const comparison = new Comparison({
+      take: async () => undefined,
+      number: () => 1,
+      isCurrent: () => true,
+    });
     for (let step = 0; step < 4; step++) await comparison.step(here, there, [table], 2);
     assert.ok(Math.max(...looked) <= 5000, String(looked));
     assert.equal(looked.filter((count) => count > 0).length > 2, true);

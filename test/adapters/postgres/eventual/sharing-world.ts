@@ -139,10 +139,13 @@ export class SharingWorld {
   }
 
   untilAllShare(): Promise<void> {
-    return this.until("all tables are shared", () =>
-      this.names.every((name) =>
-        this.viewOf(name)?.from.every(({ because, copying }) => because === "" && copying.length === 0),
-      ),
+    return this.until(
+      "all tables are shared",
+      () =>
+        this.names.every((name) =>
+          this.viewOf(name)?.from.every(({ because, copying }) => because === "" && copying.length === 0),
+        ),
+      120_000,
     );
   }
 

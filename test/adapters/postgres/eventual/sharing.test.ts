@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
+import { isDeepStrictEqual } from "node:util";
 import { functionFor, schema } from "../../../../src/adapters/postgres/eventual/shared-table.ts";
 import type { TableRule } from "../../../../src/core/model/shared.ts";
 import { sharedDataAge } from "../../../../src/sdk/shared-data.ts";
@@ -19,6 +20,8 @@ const tables: Readonly<Record<string, TableRule>> = {
   missing: { row: "last-writer", columns: {} },
   "shop.prices": { row: "last-writer", columns: {} },
   readings: { row: "last-writer-per-column", columns: {} },
+  orders: { row: "last-writer", columns: {} },
+  wishes: { row: "keep-both", columns: {}, decide: "merge_wishes" },
   guarded: { row: "last-writer", columns: {} },
 };
 
@@ -114,6 +117,17 @@ test("what differs without a reason is found, and is equal again", async () => {
     "set session_replication_role = replica; delete from profiles where id = 'd7'; update profiles set name = 'other' where id = 'd8'; reset session_replication_role",
   );
   await sameEverywhere("select id, name from profiles order by id", (rows) => rows.length === 50);
+  const shown = await Promise.all(
+    regions.map((name) =>
+      user(name).query(
+        `select key, row, instead from ${schema}.lost where settled = 'differed without a reason'`,
+      ),
+    ),
+  );
+  const found = shown.flatMap(({ rows }) =>
+    rows.map(({ key, row, instead }) => `${key} ${row?.name} ${instead.name}`),
+  );
+  assert.deepEqual([...new Set(found)].sort(), ['["d7"] undefined same', '["d8"] other same']);
   await user("west").query("delete from profiles");
   await sameEverywhere("select id from profiles", (rows) => rows.length === 0);
 });
@@ -133,6 +147,79 @@ test("a table that one region makes, and a column that it gets, come to the othe
     "select count(*)::integer as count from pg_indexes where schemaname = 'shop'",
   );
   assert.equal(rows[0].count, 2);
+});
+
+test("what the owner changes everywhere is made once in each region, also in one that was away", async () => {
+  const everywhere = (statement: string, name: Name = "west", table = "orders") =>
+    user(name).query(`select ${schema}.everywhere($1, $2)`, [table, statement]);
+  await user("west").query(
+    "create table orders (id integer primary key, old text, n integer); alter table orders owner to shopper; insert into orders values (1, 'a', 7)",
+  );
+  await sameEverywhere("select id from orders", ({ length }) => length === 1);
+  await world.end("east");
+  await user("east").query("insert into orders values (2, 'b', 8)");
+  await user("west").query("set session authorization shopper");
+  await everywhere(
+    "alter table orders drop column old, add column fine boolean not null default is_ordinary()",
+  );
+  await everywhere("alter table orders alter n type text using n || '!'");
+  await assert.rejects(everywhere("update orders set n = ''"), /not its rows/);
+  await assert.rejects(everywhere("comment on table orders is ''; delete from orders"), /not its rows/);
+  await assert.rejects(everywhere("drop table items", "west", "items"), /only the owner/);
+  await assert.rejects(everywhere("drop table parents", "west", "parents"), /is not shared/);
+  await user("west").query("reset session authorization");
+  // As where migrations run in each region.
+  await everywhere(
+    "alter table orders drop column old, add column fine boolean not null default is_ordinary()",
+    "east",
+  );
+  world.begin("east");
+  const rows = await sameEverywhere(
+    "select to_jsonb(o) - 'holdfast' as row from orders o order by id",
+    ({ length }) => length === 2,
+    60_000,
+  );
+  assert.deepEqual(rows, [{ row: { id: 1, n: "7!", fine: true } }, { row: { id: 2, n: "8!", fine: true } }]);
+  await assert.rejects(
+    user("mid").query(`set role holdfast_shared; delete from ${schema}.alterations`),
+    /permission denied/,
+  );
+});
+
+test("a function decides about versions that lost, or leaves them to a person", async () => {
+  await user("west").query(
+    "create table wishes (id integer primary key, list text[], more jsonb); insert into wishes values (1), (2)",
+  );
+  await sameEverywhere("select id from wishes order by id", ({ length }) => length === 2);
+  const first = await world.newUser("west");
+  await first.query(`begin; update wishes set list = '{tea}', more = '{"a": 1}'`);
+  await user("mid").query(`update wishes set list = '{milk}', more = '{"b": 2}'`);
+  await first.query("commit");
+  await first.end();
+  await world.until("it is said that the function is missing", () =>
+    regions.some((name) =>
+      /wishes: .*merge_wishes.* does not exist/.test(world.viewOf(name)?.decisions ?? ""),
+    ),
+  );
+  await user("west").query(`select ${schema}.everywhere('wishes', $$
+    create function merge_wishes(counts wishes, lost wishes) returns wishes language plpgsql as $f$ begin
+      if counts.id = 2 then return null; end if;
+      counts.list := array(select distinct unnest(counts.list || lost.list) order by 1);
+      counts.more := counts.more || lost.more;
+      return counts;
+    end $f$ $$)`);
+  const merged = [
+    { list: ["milk", "tea"], more: { a: 1, b: 2 } },
+    { list: ["milk"], more: { b: 2 } },
+  ];
+  await sameEverywhere("select list, more from wishes order by id", (rows) =>
+    isDeepStrictEqual(rows, merged),
+  );
+  await world.until("only the second one is open", async () => {
+    const open = `select key from ${schema}.lost where tab = 'wishes' and settled = ''`;
+    const all = await Promise.all(regions.map((name) => user(name).query(open)));
+    return [...new Set(all.flatMap(({ rows }) => rows.map(({ key }) => key)))].join() === '["2"]';
+  });
 });
 
 test("while regions write the same rows, and one of them is away, no user's transaction fails, and all steps of all counters are there", async () => {
