@@ -1,7 +1,8 @@
 /** `holdfast demo --eventual`: two regions that hear nothing of each other both go on selling, and what their carts have afterwards. */
-import { mkdtempSync } from "node:fs";
+import { once } from "node:events";
+import { mkdirSync, mkdtempSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Client } from "pg";
 import { loadOrMakeSecrets } from "../adapters/adapters.ts";
@@ -16,6 +17,8 @@ export interface EventualDemo {
   readonly print: (text: string) => void;
   readonly compile: (text: string, file: string) => Topology;
   readonly signal: AbortSignal;
+  /** It goes on until the signal aborts, and commands find it by this file; null: it ends by itself. */
+  readonly stateFile: string | null;
 }
 
 interface Item {
@@ -30,13 +33,14 @@ const rows = "select product, quantity, note from cart_items order by product";
 const add = (product: string, quantity: number) =>
   `insert into cart_items values (7, '${product}', ${quantity}) on conflict (cart, product) do update set quantity = cart_items.quantity + ${quantity}`;
 
-export async function showEventual({ say, print, compile, signal }: EventualDemo): Promise<void> {
+export async function showEventual({ say, print, compile, signal, stateFile }: EventualDemo): Promise<void> {
   const root = mkdtempSync(join(tmpdir(), "holdfast-"));
   const layout = await layOut({
     ...({ root, profile: "fast", witness: false, store: "embedded", rtoMs: 5000 } as const),
     tables: { cart_items: { columns: { quantity: "counter" } } },
   });
   prepareFolders(layout);
+  if (stateFile) mkdirSync(dirname(stateFile), { recursive: true });
   const secrets = loadOrMakeSecrets(layout.secretsDir);
   const world = new World({
     layout,
@@ -44,13 +48,13 @@ export async function showEventual({ say, print, compile, signal }: EventualDemo
     secrets: { token: secrets.token, publicKeys: secrets.publicKeys, appPassword: secrets.postgres.app },
     withService: false,
     say,
-    stateFile: null,
+    stateFile,
     control: "http://127.0.0.1:1",
     removeFolder: true,
   });
-  /** As a service of the region does: through its edge. */
-  const ask = (region: string, text: string) =>
-    inSession({ connectionString: world.databaseUrl(world.region(region).ports.edgeTcp) }, text);
+  /** As a service of the region has it: through its edge. */
+  const urlOf = (region: string) => world.databaseUrl(world.region(region).ports.edgeTcp);
+  const ask = (region: string, text: string) => inSession({ connectionString: urlOf(region) }, text);
   const serverOf = async (region: string) =>
     (await ask(region, "select current_setting('cluster_name') as product"))[0]?.product;
   const until = async (what: string, holds: () => Promise<boolean>) => {
@@ -66,14 +70,16 @@ export async function showEventual({ say, print, compile, signal }: EventualDemo
     const [first, ...others] = await Promise.all(layout.regions.map(({ name }) => ask(name, rows)));
     return others.every((each) => JSON.stringify(each) === JSON.stringify(first));
   };
-  /** Other regions read with this role. */
-  const cut = (region: string, isCut: boolean) => {
+  const asAdmin = (region: string, text: string) => {
     const { member, ports } = world.region(region);
     const way = { host: `${member?.dataDir}.holdfast/socket`, port: ports.postgres, database: "orders" };
-    return inSession(
-      { ...way, user: "holdfast", password: secrets.postgres.admin },
-      `alter role ${sharingRole} ${isCut ? "nologin" : "login"}; select pg_terminate_backend(pid) from pg_stat_activity where usename = '${sharingRole}'`,
-    );
+    return inSession({ ...way, user: "holdfast", password: secrets.postgres.admin }, text);
+  };
+  /** Other regions read with this role. */
+  const cut = async (region: string, isCut: boolean) => {
+    await asAdmin(region, `alter role ${sharingRole} ${isCut ? "nologin" : "login"}`);
+    const sessions = `select pg_terminate_backend(pid, 5000) from pg_stat_activity where usename = '${sharingRole}'`;
+    if (isCut) await asAdmin(region, sessions);
   };
   try {
     say(`starting three regions in ${root}: each has a PostgreSQL of its own that takes writes`);
@@ -86,21 +92,38 @@ export async function showEventual({ say, print, compile, signal }: EventualDemo
       "create table cart_items (cart integer, product text, quantity integer not null, note text, primary key (cart, product))",
     );
     await until("all have the table", same);
+    await ask(west, add("jam", 1));
+    await until("the jam is everywhere", same);
     await ask(west, add("tea", 1));
     say(
-      `${west} puts a tea into cart 7: it is in all regions after ${await until("the tea is everywhere", async () => (await ask(central, rows)).length === 1 && same())} ms`,
+      `${west} puts a tea into cart 7: it is in all regions after ${await until("the tea is everywhere", same)} ms`,
     );
+    const before = await ask(west, rows);
     for (const region of [west, central]) await cut(region, true);
-    say(`nothing gets out of ${west} and ${central} any more; both go on selling`);
+    say(`${west} and ${central} are cut off from all other regions; both go on selling`);
     await ask(west, add("tea", 1));
     await ask(west, "update cart_items set note = 'a gift' where product = 'tea'");
+    await ask(west, "delete from cart_items where product = 'jam'");
+    say(`${west} adds a tea, notes "a gift", and removes the jam`);
     await ask(central, add("tea", 2));
     await ask(central, "update cart_items set note = 'fragile' where product = 'tea'");
     await ask(central, add("milk", 1));
-    const before = [await ask(west, rows), await ask(central, rows)] as const;
+    say(`${central} adds two teas, notes "fragile", and adds milk`);
+    const apart = [await ask(west, rows), await ask(central, rows)];
     for (const region of [west, central]) await cut(region, false);
     say(`they hear each other again: all regions are equal after ${await until("all are equal", same)} ms`);
-    print(tableOf(before, await ask(west, rows)));
+    print(tableOf([before, ...apart, await ask(west, rows)]));
+    const lost = "select row->>'note' as note from holdfast_shared.lost where row->>'note' is not null";
+    const kept = (await Promise.all(layout.regions.map(({ name }) => asAdmin(name, lost)))).flat();
+    for (const note of new Set(kept.map((one) => one.note)))
+      print(`  The note "${note}" lost, and is kept: "holdfast lost" shows it, and can bring it back.\n`);
+    if (stateFile === null)
+      return print("  To try that, and your own SQL: holdfast demo --eventual --no-load\n\n");
+    print(`\nWEST='${urlOf(west)}'\nCENTRAL='${urlOf(central)}'\n\n`);
+    say(
+      `ready: "holdfast lost --state ${stateFile}", or write as examples/cart does; Ctrl-C stops and removes everything`,
+    );
+    if (!signal.aborted) await once(signal, "abort");
   } finally {
     say("stopping all processes");
     await world.close();
@@ -118,31 +141,27 @@ async function inSession(way: object, text: string): Promise<readonly Item[]> {
   }
 }
 
-function tableOf(
-  [inWest, inCentral]: readonly [readonly Item[], readonly Item[]],
-  now: readonly Item[],
-): string {
+const reasons: Readonly<Record<string, string>> = {
+  jam: "removed in one region: removed everywhere",
+  milk: "added in one region: added everywhere",
+  tea: "a counter: 1 + 1 + 2; the later note counts",
+};
+
+/** `columns`: the cart before the cut, in the two regions during it, and afterwards. */
+function tableOf(columns: readonly (readonly Item[])[]): string {
   const show = (all: readonly Item[], product: string) => {
     const item = all.find((one) => one.product === product);
     return item ? `${item.quantity}${item.note ? `, "${item.note}"` : ""}` : "-";
   };
+  const widths = [8, 8, 14, 14, 16];
   const line = (...cells: readonly string[]) =>
-    `  ${cells
-      .map((cell) => cell.padEnd(18))
-      .join("")
-      .trimEnd()}`;
-  const lost = [...inWest, ...inCentral].filter(
-    ({ product, note }) => note !== null && !now.some((one) => one.product === product && one.note === note),
-  );
+    `  ${cells.map((cell, at) => cell.padEnd(widths[at] ?? 0)).join("")}`;
   return [
     "",
-    line("cart 7", west, central, "everywhere now"),
-    ...now.map(({ product }) =>
-      line(product, show(inWest, product), show(inCentral, product), show(now, product)),
+    line("cart 7", "before", west, central, "now everywhere", "why"),
+    ...Object.entries(reasons).map(([product, why]) =>
+      line(product, ...columns.map((all) => show(all, product)), why),
     ),
-    "",
-    "  quantity is a counter: the steps of both regions add up. Of two notes the later one counts.",
-    ...lost.map(({ note }) => `  "${note}" is kept: "holdfast lost" shows it, and brings it back.`),
-    "",
+    "\n",
   ].join("\n");
 }

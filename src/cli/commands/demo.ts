@@ -114,7 +114,7 @@ export function register(program: Command): void {
     )
     .option(
       "--eventual",
-      "show data that every region writes: two regions that are cut off from each other go on selling, and are joined afterwards",
+      "show data that every region writes: two regions that are cut off from each other go on selling, and are joined afterwards. With --no-load it then keeps running",
     )
     .option("--no-load", "generate no load; you bring clients and faults")
     .option(
@@ -167,10 +167,14 @@ async function run(options: Options): Promise<void> {
     else process.stderr.write(`${((Date.now() - startedAt) / 1000).toFixed(1).padStart(6)} s  ${text}\n`);
   };
   let demo: Demo | null = null;
+  let isShown = false;
   try {
     if (options.eventual) {
       const print = (text: string) => void process.stdout.write(text);
-      return await showEventual({ say, print, compile, signal: stop.signal });
+      const stateFile = options.load || options.once ? null : options.state;
+      await showEventual({ say, print, compile, signal: stop.signal, stateFile });
+      isShown = true;
+      return;
     }
     demo = await startDemo({
       profile: options.profile,
@@ -213,7 +217,7 @@ async function run(options: Options): Promise<void> {
     if (!options.eventual) say("stopping all processes");
     await demo?.close();
     if (options.state === demoStateFile) removeIfEmpty(dirname(demoStateFile));
-    if (stop.signal.aborted && (options.once || !demo)) exitWith(exit.interrupted);
+    if (stop.signal.aborted && (options.once || !(demo || isShown))) exitWith(exit.interrupted);
     // undici and pg keep sockets of processes that are gone for a while: nothing is left to wait for.
     setTimeout(() => process.exit(), 250).unref();
   }
