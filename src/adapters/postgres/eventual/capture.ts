@@ -134,7 +134,8 @@ export const foundation = `
       while clock_timestamp() < until
         and not exists (select from ${schema}.log where xid >= pg_snapshot_xmax(known))
         and not exists (select from ${schema}.log where xid = any (array(select pg_snapshot_xip(known))))
-      loop perform pg_sleep(0.005); end loop;
+      -- Less often the longer nothing comes: each look costs some processor time.
+      loop perform pg_sleep(least(0.03, 0.005 + date_part('epoch', clock_timestamp() - until + at_most) / 5)); end loop;
     end $holdfast$;
   create or replace function ${schema}.keep_column() returns event_trigger language plpgsql security definer set search_path = pg_catalog, pg_temp as
     $holdfast$ declare gone text[]; counters integer; begin

@@ -21,11 +21,11 @@ import { SoakRegion, waitMaxMs } from "./soak-region.ts";
 const isLong = process.env.HOLDFAST_SOAK_MINUTES !== undefined;
 const minutes = Number(process.env.HOLDFAST_SOAK_MINUTES ?? 0.3);
 const seed = Number(process.env.HOLDFAST_SOAK_SEED ?? Date.now() % 100_000);
-/** Of each of six users. */
-const writesPerSecond = Number(process.env.HOLDFAST_SOAK_RATE ?? 20);
+/** Of each of six users; for two seconds in each half minute they write 30 times as much. */
+const writesPerSecond = Number(process.env.HOLDFAST_SOAK_RATE ?? 10);
 const calmMaxMs = isLong ? 30_000 : 3000;
 /** So few that regions often write the same row. */
-const keys = 20;
+const keys = 8;
 const [{ binDir } = { binDir: "" }] = await installations();
 const names = ["west", "mid", "east"];
 
@@ -72,7 +72,8 @@ test(`after ${minutes} minutes of load, cuts and kills all regions are equal`, a
     const own = new Random(seed, `${region.name}${number}`);
     let client: Client | null = null;
     while (!isOver.yes) {
-      await sleep(own.between(0, 2000 / writesPerSecond));
+      const rush = performance.now() % 30_000 < 2000 ? 30 : 1;
+      await sleep(own.between(0, 2000 / writesPerSecond / rush));
       if (client === null && !region.leads) continue;
       const id = own.below(keys);
       const note = `insert into notes values (${id}, '${marks.notes} ${region.name} ${tookMs.length}') on conflict (id) do update set ${own.pick(["text", "more"])} = excluded.text`;
