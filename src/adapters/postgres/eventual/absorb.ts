@@ -51,7 +51,7 @@ const tooSlow = "57014";
 /** What one joining has learnt for the next. */
 export interface Pace {
   rows: number;
-  /** Most rows of the last statement were not here before. */
+  /** The rows of the last statement were not here before. */
   areNew: boolean;
 }
 export const newPace = (): Pace => ({ rows: batchRows.first, areNew: false });
@@ -139,10 +139,9 @@ async function absorbBatch(
   pace: Pace,
 ) {
   const rows = pace.areNew ? await absorbNew(client, table, all) : all;
-  pace.areNew = pace.areNew && rows.length < all.length / 2;
   if (rows.length === 0) return [];
   const mine = await readMine(client, table, rows, "");
-  pace.areNew ||= mine.size < rows.length / 2;
+  pace.areNew = mine.size === 0;
   const tasks = tasksOf(table, region, rows, mine);
   if (tasks.length === 0) return [];
   const done = await writeTasks(client, table, tasks);
@@ -151,12 +150,33 @@ async function absorbBatch(
 
 /** Writes rows without looking for them first. Returns those that have to be joined with what is here. */
 async function absorbNew(client: Client, table: SharedTable, rows: readonly SentRow[]) {
-  const tasks = rows
-    .filter(({ row }) => !row.isGone)
-    .map((sent) => ({ sent, live: null, gone: null, row: sent.row, lost: [] }));
-  if (tasks.length === 0) return rows;
-  const done = await writeTasks(client, table, tasks);
-  return rows.filter(({ key }) => !done.has(key));
+  const living = rows.filter(({ row }) => !row.isGone);
+  if (living.length === 0) return rows;
+  const texts = living.map(
+    ({ key, row }) => `[${JSON.stringify(key)},${key},${stateText(row)},${JSON.stringify(row.values)}]`,
+  );
+  const { rows: done } = await client.query<{ readonly count: number }>({
+    ...planned(insertStatement(table)),
+    values: [`[${texts.join(",")}]`],
+  });
+  // Joining one that was just written changes nothing.
+  return done[0]?.count === living.length ? rows.filter(({ row }) => row.isGone) : rows;
+}
+
+/** Of the JSON array $1: the text of a key, the key, the state and the values of each row. Counts those that were not here. */
+function insertStatement(table: SharedTable): string {
+  const names = [...table.key, ...table.columns].map(({ name }) => quoteIdentifier(name));
+  const values = [
+    ...table.key.map(({ type }, at) => `(i.row->1->>${at})::${type}`),
+    ...table.columns.map((column) => valueFrom(table, column, "i.row->3")),
+  ];
+  const noted = noteStatement(table, "select * from inserted");
+  return `with inserted as (
+    insert into ${table.sql} as r (${names.join(", ")}, ${stateColumn}) overriding system value
+    select ${values.join(", ")}, i.row->2 from jsonb_array_elements($1::jsonb) i (row)
+      where not exists (select from ${schema}.gone g where g.tab = ${quoteText(table.name)} and g.key = i.row->>0)
+    on conflict do nothing returning ${noted === "" ? "1" : `${keyOf(table, "r")}::text as key, r.${stateColumn}->'seen' as seen`}
+  )${noted === "" ? "" : `, noted as (${noted})`} select count(*)::integer as count from inserted`;
 }
 
 /** A row that users write all the time: it is locked for the moment between reading and writing it. */
@@ -222,13 +242,9 @@ function isSame(a: Row, b: Row): boolean {
   );
 }
 
+const ifAny = (part: object) => (Object.keys(part).length > 0 ? part : undefined);
 const stateText = ({ seen, at, shares, members }: Row) =>
-  JSON.stringify({
-    seen,
-    ...(Object.keys(at).length > 0 && { at }),
-    ...(Object.keys(shares).length > 0 && { shares }),
-    ...(Object.keys(members).length > 0 && { members }),
-  });
+  JSON.stringify({ seen, at: ifAny(at), shares: ifAny(shares), members: ifAny(members) });
 
 /** One statement, so that locks are held as short as can be. Returns the keys of the rows that were still as they had been read. */
 async function writeTasks(

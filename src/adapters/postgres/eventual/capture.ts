@@ -52,7 +52,8 @@ export const foundation = `
     keys jsonb not null,
     at timestamptz not null default clock_timestamp(),
     primary key (xid, number)
-  );
+    -- Entries live for seconds, and users would wait while they are compressed.
+  ) with (toast_tuple_target = 8160);
   create table if not exists ${schema}.gone (
     tab text not null,
     key text not null,
@@ -167,12 +168,16 @@ export function captureOf(table: SharedTable, region: number, name: string): str
   const entries = (rows: string) => `
         insert into ${schema}.log (tab, keys) select ${quoteText(table.name)}, jsonb_agg(key) from (
           select ${keyOf(table, "r")} as key, (row_number() over () - 1) / ${keysPerEntry} as piece from ${rows} r) pieces group by piece;`;
-  // Most statements change some rows, and users wait for this.
+  const firstKeys = (rows: string) =>
+    `(select ${keyOf(table, "r")} as key from ${rows} r limit ${keysPerEntry + 1}) k`;
+  const areFew = `count(*) between 1 and ${keysPerEntry}`;
+  const logFew = `insert into ${schema}.log (tab, keys) select ${quoteText(table.name)}, jsonb_agg(k.key) from`;
+  // Most statements change some rows, and users wait for this: one statement does it.
   const log = (rows: string) => `
-      few := (select jsonb_agg(key) from (select ${keyOf(table, "r")} as key from ${rows} r limit ${keysPerEntry + 1}) first_keys);
-      if jsonb_array_length(few) <= ${keysPerEntry} then insert into ${schema}.log (tab, keys) values (${quoteText(table.name)}, few);
-      else${entries(rows)}
+      ${logFew} ${firstKeys(rows)} having ${areFew};
+      if not found then${entries(rows)}
       end if;`;
+  const isGone = `${schema}.gone g on g.tab = ${quoteText(table.name)} and g.key`;
   // Without what the row had only while a column is just being dropped, until this function is made again.
   const bury = (
     rows: string,
@@ -197,6 +202,12 @@ export function captureOf(table: SharedTable, region: number, name: string): str
   const hasPlainKey = table.key.every(({ type }) => plainKey.test(type));
   const asJoiner = (isKeyOnly = false) =>
     `language plpgsql security definer set search_path = pg_catalog, pg_temp${isKeyOnly && hasPlainKey ? "" : settings.join("")}`;
+  // Each expression costs a transaction some microseconds.
+  const firstStamp = `
+      if TG_OP = 'INSERT' then
+        NEW.${stateColumn} := jsonb_build_object('seen', jsonb_build_array(greatest(${schema}.tick(), 1) * ${perTick} + ${region}));
+        return NEW;
+      end if;`;
   const hasDates = columnsOfKind(table, "set").some(({ element }) => element === "date");
   const counters = columnsOfKind(table, "counter").map(({ name }) => quoteText(name));
   const trigger = (does: string, when: string, rows: string, runs = "") => `
@@ -207,8 +218,9 @@ export function captureOf(table: SharedTable, region: number, name: string): str
   return `
   alter table ${table.sql} add column if not exists ${stateColumn} jsonb;
   create or replace function ${stamp}() returns trigger language plpgsql${hasDates ? " set datestyle = 'ISO'" : ""} as $holdfast$
-    declare was jsonb; newest bigint := 0; version bigint;
-    begin
+    declare was jsonb; newest bigint; version bigint;
+    begin${isParted(table) || table.rule.home !== undefined ? "" : firstStamp}
+      newest := 0;
       if TG_OP = 'UPDATE' then
         if ${isNewKey} then
           raise exception 'the key of a row of % cannot change: every region writes this table', ${quoteText(table.name)}
@@ -233,22 +245,23 @@ export function captureOf(table: SharedTable, region: number, name: string): str
     end $holdfast$;
   revoke execute on function ${again}(jsonb, jsonb, jsonb) from public;
   create or replace function ${changed}() returns trigger ${asJoiner(true)} as $holdfast$
-    declare hit record; few jsonb;
+    declare hit record;
     begin
       if TG_OP = 'INSERT' then
-        for hit in select g.key::jsonb as key, g.state, r.${stateColumn} as own from holdfast_rows r
-          join ${schema}.gone g on g.tab = ${quoteText(table.name)} and g.key = ${keyOf(table, "r")}::text
-        loop
-          perform ${again}(hit.key, hit.own, hit.state);
-        end loop;
-      end if;${log("holdfast_rows")}${noteWritten(table, "holdfast_rows")}
+        ${logFew} ${firstKeys("holdfast_rows")} left join ${isGone} = k.key::text having ${areFew} and count(g.key) = 0;
+        if not found then
+          for hit in select g.key::jsonb as key, g.state, r.${stateColumn} as own from holdfast_rows r join ${isGone} = ${keyOf(table, "r")}::text
+          loop
+            perform ${again}(hit.key, hit.own, hit.state);
+          end loop;${entries("holdfast_rows")}
+        end if;
+      else${log("holdfast_rows")}
+      end if;${noteWritten(table, "holdfast_rows")}
       return null;
     end $holdfast$;
   create or replace function ${removed}() returns trigger ${asJoiner()} as $holdfast$
-    declare few jsonb;
     begin${remove("holdfast_rows")} end $holdfast$;
   create or replace function ${emptied}() returns trigger ${asJoiner()} as $holdfast$
-    declare few jsonb;
     begin${remove(table.sql)} end $holdfast$;
   revoke execute on function ${list(closed)} from public;
   ${joiners.map((one) => `alter function ${one} owner to ${sharingRole};`).join("\n  ")}

@@ -4,9 +4,8 @@
  * A transaction that began early may commit late, behind others that were read. So a reader remembers a snapshot, not a number:
  * what was not visible in it comes next.
  */
-import { joinAll, type Row } from "../../../core/eventual/row.ts";
+import { join, type Row } from "../../../core/eventual/row.ts";
 import { withOwnShares } from "../../../core/eventual/write.ts";
-import { groupBy } from "../../../core/model/group-by.ts";
 import type { TableRule } from "../../../core/model/shared.ts";
 import { quoteIdentifier, quoteText } from "../server/quote.ts";
 import { hasKey, isAsKnown, keyOf, type SharedTable, schema, stateOf, valuesOf } from "./shared-table.ts";
@@ -50,7 +49,8 @@ export const cursorAt = (snapshot: string): Cursor => ({
 });
 
 export function rowOf({ is_gone, state, values }: Pick<Found, "is_gone" | "state" | "values">): Row {
-  return { at: {}, shares: {}, members: {}, ...state, isGone: is_gone, values };
+  const { seen, at = {}, shares = {}, members = {} } = state;
+  return { seen, at, shares, members, isGone: is_gone, values };
 }
 
 /**
@@ -135,11 +135,15 @@ export interface Changes {
 
 /** `region`: the number of the region that they are from. */
 export function sentRows(rule: TableRule, region: number, found: readonly Found[]): readonly SentRow[] {
-  return [...groupBy(found, ({ key }) => key)].map(([key, both]) => {
-    const known = both.map((one) => withOwnShares(rule, rowOf(one), region));
-    // Both where the row was inserted again, and its removal is still known.
-    return { key, row: joinAll(rule, known).row };
-  });
+  const rows = new Map<string, SentRow>();
+  for (const one of found) {
+    const { key } = one;
+    const row = withOwnShares(rule, rowOf(one), region);
+    // There are two where the row was inserted again, and its removal is still known.
+    const other = rows.get(key)?.row;
+    rows.set(key, { key, row: other ? join(rule, other, row).row : row });
+  }
+  return [...rows.values()];
 }
 
 /** What `changesSince` answered. `region`: the number of the region that was asked. */

@@ -248,7 +248,8 @@ export class Stream {
         await this.#intake.tryRefused(there, sought, this.#number);
         await this.#decisions.take(this.#receiver.query, there);
       }
-      if (!copied && isDue("compare"))
+      // Rows that are on their way differ anyway, and they come first.
+      if (!copied && this.#behindMs === 0 && isDue("compare"))
         await this.#comparison.step(this.#receiver.query, there, sought, this.#number);
       // PROGRESS-1.
       if (!this.#intake.isLate) {
