@@ -4,6 +4,7 @@ import {
   type Absorbed,
   absorb,
   absorbingOptions,
+  newPace,
   textOptions,
 } from "../../../../src/adapters/postgres/eventual/absorb.ts";
 import { captureOf, foundation } from "../../../../src/adapters/postgres/eventual/capture.ts";
@@ -32,6 +33,7 @@ export class Region {
   #joiner: Client;
   readonly #newJoiner: () => Promise<Client>;
   readonly #reader: Client;
+  readonly #pace = newPace();
   #cursor: Cursor | null = null;
 
   private constructor(
@@ -90,7 +92,7 @@ export class Region {
   async absorb(table: SharedTable, rows: readonly SentRow[]): Promise<Absorbed> {
     for (let tries = 10; ; tries--)
       try {
-        return await absorb(this.#joiner, table, this.number, rows);
+        return await absorb(this.#joiner, table, this.number, rows, this.#pace);
       } catch (error) {
         if (tries === 0) throw error;
         this.#joiner = await this.#newJoiner();
