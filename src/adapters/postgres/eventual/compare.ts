@@ -82,13 +82,15 @@ export class Comparison {
     const wasCurrent = this.#own.isCurrent();
     const now = await differingIn(here, there, table, doubt.range);
     const keys = [...now.keys()].filter((key) => doubt.rows.has(key));
+    // The shape is that of the other region.
+    const { shape: _, ...unshaped } = table;
     for (let at = 0; at < keys.length; at += mendedAtOnce) {
-      const read = async (ask: Query, region: number) => {
+      const read = async (ask: Query, of: SharedTable, region: number) => {
         const wanted = `[${keys.slice(at, at + mendedAtOnce).join(",")}]`;
-        return sentRows(table.rule, region, await ask<Found>(rowsWithKeys(table), [wanted]));
+        return sentRows(table.rule, region, await ask<Found>(rowsWithKeys(of), [wanted]));
       };
-      const theirs = await read(there, number);
-      const own = new Map((await read(here, this.#own.number())).map(({ key, row }) => [key, row]));
+      const theirs = await read(there, table, number);
+      const own = new Map((await read(here, unshaped, this.#own.number())).map(({ key, row }) => [key, row]));
       // Rows that users write all the time differ at each look, and each time in another way.
       const stuck = wasCurrent ? theirs.filter(({ key }) => now.get(key) === doubt.rows.get(key)) : [];
       const replaced = stuck.flatMap((sent) => replacedBy(table, sent, own.get(sent.key)));

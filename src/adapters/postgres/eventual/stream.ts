@@ -241,7 +241,8 @@ export class Stream {
     while (!signal.aborted) {
       if (isDue("survey")) await this.#tables.look(there);
       const { copies } = this.#tables;
-      const sought = this.#sought ?? [];
+      // Not those from before the survey: with another shape a table has no rows, and its copy would be over at once.
+      const sought = this.#sought === this.#tables.alike ? this.#sought : [];
       const copied = sought.find(({ name }) => copies.has(name));
       if (copied) await this.#copyPage(there, copied);
       if (isDue("refused")) {
