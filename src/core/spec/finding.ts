@@ -47,6 +47,7 @@ export const findingCodes = {
     "Commits wait for every standby: the loss of one stops writes or reduces redundancy.",
   "copy-single": "A data store has only one member.",
   "backup-none": "A data store has no backups.",
+  "tables-get-column": "Tables that every region writes get a column and triggers.",
   "members-together": "A region holds several members of one data store.",
   "store-fast-but-far": "The control store is too far away for the lease profile fast.",
   "store-sites": "An etcd cluster has fewer than three members, or an even number.",

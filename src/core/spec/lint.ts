@@ -1,6 +1,7 @@
 /** Computes whether a topology can keep its promises, before anything runs. */
 import { describeSpan } from "../model/describe.ts";
 import { leaseProfiles, lookEveryMs, type ProfileName } from "../model/profile.ts";
+import { writersOf } from "../model/shared.ts";
 import { copiesIn, type DataStore, type Service, type Topology } from "../model/topology.ts";
 import { hasAgent, majorityOf, votersOf, votingRegions } from "../model/voters.ts";
 import { type Finding, sortFindings } from "./finding.ts";
@@ -15,6 +16,7 @@ export function lint(topology: Topology, assumptions: Assumptions): readonly Fin
     ...topology.services.flatMap((service) => objectives(topology, service, assumptions)),
     // Of data that every region writes, the other regions are the copies.
     ...topology.dataStores.filter(({ shared }) => !shared).flatMap(redundancy),
+    ...topology.dataStores.flatMap(additions),
     ...topology.dataStores.flatMap((store) => publishing(store, assumptions)),
     ...voters(topology),
     ...lossFindings(topology),
@@ -195,6 +197,22 @@ function redundancy(store: DataStore): readonly Finding[] {
     add("backup-none", "info", sentence, "add spec.backups, unless another tool takes backups");
   }
   return found;
+}
+
+/** Once for all parts of a data store that every region writes. */
+function additions({ shared, members }: DataStore): readonly Finding[] {
+  if (!shared || writersOf(shared.members)[0]?.name !== members[0]?.name) return [];
+  const tables = Object.keys(shared.tables);
+  return [
+    {
+      code: "tables-get-column",
+      severity: "info",
+      subject: `DataStore/${shared.of}`,
+      sentence: `Holdfast adds triggers and a column "holdfast", which "select *" shows, to ${tables.join(", ")}`,
+      numbers: { tables: tables.length },
+      advice: "name the columns in insert and select, and tell your ORM to leave this one",
+    },
+  ];
 }
 
 function voters(topology: Topology): readonly Finding[] {

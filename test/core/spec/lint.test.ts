@@ -415,6 +415,15 @@ check(
   },
 );
 check(
+  "what shared tables get is said beforehand",
+  edit(
+    three,
+    "  members: # the first",
+    "  writes: everywhere\n  tables: { carts: {} }\n  members: # the first",
+  ),
+  { code: "tables-get-column", severity: "info", sentence: /a column "holdfast".* to carts/ },
+);
+check(
   "several copies in one region are a warning",
   edit(three, "      region: eu-north\n      address", "      region: eu-west\n      address"),
   {
