@@ -1,6 +1,6 @@
 /** `holdfast demo --eventual`: two regions that hear nothing of each other both go on selling, and what their carts have afterwards. */
 import { once } from "node:events";
-import { mkdirSync, mkdtempSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -72,7 +72,9 @@ export async function showEventual({ say, print, compile, signal, stateFile }: E
   };
   const asAdmin = (region: string, text: string) => {
     const { member, ports } = world.region(region);
-    const way = { host: `${member?.dataDir}.holdfast/socket`, port: ports.postgres, database: "orders" };
+    // Below a long path the socket is elsewhere: PostgreSQL names its folder in the fifth line.
+    const host = readFileSync(`${member?.dataDir}/postmaster.pid`, "utf8").split("\n")[4];
+    const way = { host, port: ports.postgres, database: "orders" };
     return inSession({ ...way, user: "holdfast", password: secrets.postgres.admin }, text);
   };
   /** Other regions read with this role. */
