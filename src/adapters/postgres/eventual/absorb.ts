@@ -2,8 +2,8 @@
  * Joins rows of other regions into this one, by the rules of `core/eventual`.
  *
  * ABSORB-1. A row is written only if it is still as it was read, so a user's write in between is never overwritten.
- * ABSORB-2. Users wait for one statement at most, which ends within `statementMaxMs`. It gives up a lock long before PostgreSQL looks for
- *     deadlocks, so it is never a user's transaction that fails.
+ * ABSORB-2. Users wait for one statement at most, which ends within `statementMaxMs`, and for its commit. It gives up a lock long before
+ *     PostgreSQL looks for deadlocks, so it is never a user's transaction that fails.
  * ABSORB-3. What lost is on disk before anybody can read the winner here: another region would take it for a replacement on purpose.
  *     Other joins wait for no disk: after a crash they are repeated.
  */
