@@ -101,7 +101,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
       kept,
       rollout,
       seenOrders,
-      state: () => life.agent.state(),
+      state: () => (life as RunningAgent | undefined)?.agent.state() ?? null,
       former,
     });
 

@@ -23,8 +23,8 @@ interface Options {
   readonly log: Log;
   readonly trust: AgentTrust;
   readonly kept: KeptMembers;
-  /** Of the agent that runs by then. */
-  readonly state: () => AgentState;
+  /** Of the agent that runs by then; null: the first one is still starting. */
+  readonly state: () => AgentState | null;
   readonly passwords: { readonly replicator: string };
   /** Ends what still uses a copy that is to be opened again. */
   readonly release: () => Promise<void>;
@@ -62,7 +62,7 @@ export async function openWalCopies(options: Options, members: Map<MemberName, M
 
 /** Where the WAL ends of the member that has the least; null: one has not said it. */
 function leastOf({ members }: DataStore, state: Options["state"]): number | null {
-  const { agents } = state();
+  const agents = state()?.agents ?? {};
   const ends = members.map(({ name, region }) => agents[region]?.record.members[name]?.position ?? 0);
   return Math.min(...ends) || null;
 }

@@ -70,7 +70,7 @@ export interface RunAgentOptions {
   readonly rollout: Rollout;
   readonly seenOrders: OrderTimes;
   /** Of the agent that runs by then. */
-  readonly state: () => AgentState;
+  readonly state: () => AgentState | null;
   /** The agent with the topology before. It decides until this one is ready to. Null: the process has just started. */
   readonly former: RunningAgent | null;
 }

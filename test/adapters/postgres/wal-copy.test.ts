@@ -179,3 +179,16 @@ test("what a copy has of another cluster is set aside whole, and it begins with 
   assert.match(refused.because, /it knows of epoch 5, so the control store is outdated/);
   await ahead.close();
 });
+
+test("a copy that follows nobody yet does not ask what members need: its agent may still be starting", async (t) => {
+  await using lab = await Lab.make("", [], walCopy);
+  // A start that has taken a minute.
+  const now = performance.now() + 60_000;
+  t.mock.method(performance, "now", () => now);
+  const copy = await openWalCopy({
+    ...{ walCopy: { ...walCopy, folder: join(lab.root, "wal") }, dataStore: "orders-db", secrets },
+    ...{ trust: new LiveTrust(null), neededFrom: () => assert.fail("it was asked"), note: () => undefined },
+  });
+  assert.equal((await copy.inspect(100)).state, "absent");
+  await copy.close();
+});

@@ -136,9 +136,10 @@ class WalCopyDatabase implements Database {
     if (performance.now() < this.#tidiedAt + tidyEveryMs) return;
     this.#tidiedAt = performance.now();
     this.#space.look();
+    if (this.#receiver === null) return;
     const isLow = (this.#space.found.freePercent ?? 100) < lowFreePercent;
     const position = isLow ? this.#folder.end : this.#request.neededFrom();
-    if (position !== null && this.#receiver !== null)
+    if (position !== null)
       void this.#folder.removeBefore(position).catch((error: Error) => this.#request.note(error.message));
   }
 
