@@ -14,11 +14,26 @@ import type { World } from "./world.ts";
 
 const table = "orders";
 
-/** An archive beside the regions, for a world that is to lose a table. */
-export function archiveIn(root: string): NonNullable<Composition["archive"]> {
-  const folder = join(root, "archive");
-  mkdirSync(folder, { mode: 0o711 });
-  return { places: [{ name: "near", to: { kind: "folder", region: regionNames[2], path: folder } }] };
+/** An archive beside the regions: a folder for each of `regions`. */
+export function archiveIn(
+  root: string,
+  regions: readonly string[] = [regionNames[2]],
+): NonNullable<Composition["archive"]> {
+  const places = regions.map((region) => {
+    const [name, folder] = regions.length === 1 ? ["near", "archive"] : [region, `archive-${region}`];
+    const path = join(root, folder);
+    mkdirSync(path, { mode: 0o711 });
+    return { name, to: { kind: "folder", region, path } as const };
+  });
+  return { places };
+}
+
+/** Resolves when each place of each archive has a base backup. */
+export async function untilBackedUp({ dataStores }: Topology, signal: AbortSignal): Promise<void> {
+  for (const { name, archive } of dataStores)
+    for (const place of archive?.places ?? [])
+      while ((await readCatalogue(openPlace(place, name), signal)).backups.length === 0)
+        await pause(200, signal);
 }
 
 /** Resolves when the table is back. `at`, `until`: without it, by CLOCK_MONOTONIC in milliseconds. */
@@ -37,9 +52,8 @@ export async function dropAndRestore({
   const [place] = store?.archive?.places ?? [];
   const [region] = world.layout.regions;
   if (!store || !place || !region) throw new Error("this lab has no archive to restore the table from");
-  const objects = openPlace(place, store.name);
   say("waiting for the first base backup in the archive");
-  while ((await readCatalogue(objects, signal)).backups.length === 0) await pause(200, signal);
+  await untilBackedUp(topology, signal);
   const client = new pg.Client({ connectionString: world.databaseUrl(region.ports.edgeTcp, region.host) });
   client.on("error", () => undefined);
   await client.connect();

@@ -32,6 +32,7 @@ export const failureKinds: readonly FailureKind[] = [
       "second-loss-cut",
       "page-corruption-then-region-kill",
       "region-lost-neighbour-doubtful",
+      "region-lost-rebuilt-from-archive",
     ],
   },
   {

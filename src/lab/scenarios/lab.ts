@@ -8,6 +8,7 @@ import { discover, findOsUser, loadOrMakeSecrets, openStore } from "../../adapte
 import { timing } from "../../core/machine/timing.ts";
 import type { ProfileName } from "../../core/model/profile.ts";
 import type { Topology } from "../../core/model/topology.ts";
+import { archiveIn, untilBackedUp } from "../dropped-table.ts";
 import { type LabLayout, layOut, regionNames } from "../layout.ts";
 import { type LabDisks, makeDisk, removeDisksBelow, settle } from "../net/disk.ts";
 import { asPlainUser, ownEnclosure, ownUserId } from "../net/enclosure.ts";
@@ -105,6 +106,7 @@ export async function startLab(options: LabOptions): Promise<Lab> {
       rtoMs: options.rtoMs,
       rpoMs: options.topology.replication === "asynchronous" ? options.topology.rpo : 0,
       withBackups: options.withBackups ?? false,
+      ...(options.topology.archive && { archive: archiveIn(root, regionNames) }),
       ...(hub ? { seedMegabytesPerSecondMax: seedThroughHubMegabytesPerSecond } : {}),
       networks: Object.fromEntries(places.map((place) => [place.name, place])),
     });
@@ -136,6 +138,7 @@ export async function startLab(options: LabOptions): Promise<Lab> {
     observer = new Observer(await openStorePatiently(byAddress(topology, layout), layout.secretsDir, signal));
     say("all processes run; creating the first primary and its standbys");
     await untilRedundant(observer, topology, 300_000, signal);
+    await untilBackedUp(topology, AbortSignal.any([signal, AbortSignal.timeout(300_000)]));
     world.publish();
     return { network, world, observer, topology, stateFile, close };
   } catch (error) {

@@ -124,6 +124,7 @@ export async function play(options: PlayOptions): Promise<Verdict> {
       loadAverage,
       stalls,
       statusSaid: said === null ? null : await said,
+      ...(scenario.expect.logSays !== undefined && { logs: logsOf(lab) }),
       asked: faults.flatMap(({ asked }) => asked ?? []),
       history: written ? withProblems(checkHistory(written.history), written.problems) : null,
     });
@@ -132,6 +133,12 @@ export async function play(options: PlayOptions): Promise<Verdict> {
     await workload?.result.catch(() => {});
     for (const { load } of clients) await load[Symbol.asyncDispose]();
   }
+}
+
+function logsOf({ world }: Lab): string {
+  return world.layout.regions
+    .map(({ name }) => readFileSync(world.one(name, "agent").spec.logFile, "utf8"))
+    .join("");
 }
 
 type Parts = Parameters<typeof breakIt>[0];

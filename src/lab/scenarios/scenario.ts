@@ -148,6 +148,8 @@ const scenario = z.strictObject({
       delays: span.optional(),
       /** Whether the third region has no copy and only votes. */
       witness: z.boolean().default(false),
+      /** Whether each region keeps an archive in a folder. */
+      archive: z.boolean().optional(),
       replication: z.enum(["synchronous", "asynchronous"]).default("synchronous"),
       /** Only for asynchronous replication. */
       rpo: span.default(1000),
@@ -191,6 +193,8 @@ const scenario = z.strictObject({
     wholeWithin: span.default(60_000),
     /** Regular expression that the agents' status must match during the fault. */
     statusSays: pattern.nullable().default(null),
+    /** Regular expression that a line in the log of some agent must match. */
+    logSays: pattern.optional(),
   }),
 });
 

@@ -43,6 +43,8 @@ export interface Evidence {
   readonly loadAverage: number;
   /** Stalls of the machine, from before the start of the clients to the end. */
   readonly stalls: Stalls;
+  /** Of all agents. Absent: the scenario asks for none. */
+  readonly logs?: string;
   /** The status of an agent during the fault; null: not requested. */
   readonly statusSaid: string | null;
   /** Requests of people during the run, with their answers. */
@@ -213,6 +215,16 @@ export function judge(evidence: Evidence): Verdict {
               : new RegExp(expect.statusSays, "i").test(evidence.statusSaid)
                 ? 0
                 : 1,
+          ),
+        ]),
+    ...(expect.logSays === undefined
+      ? []
+      : [
+          count(
+            "log",
+            `Logs without "${expect.logSays}"`,
+            0,
+            new RegExp(expect.logSays, "i").test(evidence.logs ?? "") ? 0 : 1,
           ),
         ]),
     ...(asked.length === 0
