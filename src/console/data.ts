@@ -1,5 +1,7 @@
 /** Data stores: who leads, how far the copies are behind, now and over the last hour. */
 import type { VNode } from "preact";
+import type { ArchiveView } from "../core/model/archive.ts";
+import { describeArchive } from "../core/model/archive-text.ts";
 import { describeSize, describeSpan } from "../core/model/describe.ts";
 import { lifeOf } from "../core/model/life.ts";
 import type { RecentView } from "../core/model/recent.ts";
@@ -17,7 +19,7 @@ export function Data(props: { readonly view: StatusView; readonly recent: Recent
   if (view.dataStores.length === 0)
     return html`<${Card} title="Data"><p class="quiet">The topology has no data store.</p><//>`;
   const heard = view.regions.flatMap((region) => (lifeOf(region) === "heard" ? [region.name] : []));
-  return html`${view.dataStores.map((store) => html`<${Store} key=${store.name} store=${store} heard=${heard} isStoreLost=${view.isStoreLost === true} recent=${recent} />`)}
+  return html`${view.dataStores.map((store) => html`<${Store} key=${store.name} store=${store} heard=${heard} archives=${view.archives ?? []} isStoreLost=${view.isStoreLost === true} recent=${recent} />`)}
     ${view.dataStores.some(({ partOf }) => partOf !== undefined) && html`<${LostVersions} />`}`;
 }
 
@@ -25,10 +27,11 @@ function Store(props: {
   readonly store: DataStoreView;
   /** Regions whose agent is heard now: what another said of its member may be over. */
   readonly heard: readonly string[];
+  readonly archives: readonly ArchiveView[];
   readonly isStoreLost: boolean;
   readonly recent: RecentView | null;
 }): VNode {
-  const { store, heard, isStoreLost, recent } = props;
+  const { store, heard, archives, isStoreLost, recent } = props;
   const { name, epoch, phase, primary, durable, members, holding, takeover, early, stalled } = store;
   const waits =
     durable.acknowledgements === 0
@@ -45,6 +48,7 @@ function Store(props: {
       <thead><tr><th>Member</th><th>State</th><th class="n">Behind</th><th class="n">Disk free</th><th><span class="hidden">Act</span></th></tr></thead>
       <tbody>${members.map((member) => html`<${Member} key=${member.name} store=${store} member=${member} isHeard=${heard.includes(member.region)} />`)}</tbody>
     </table>
+    ${archives.map((one) => one.dataStore === name && html`<${Archive} key=${one.place} archive=${one} />`)}
     ${isPending && html`<p class="buttons"><${ActButton} act=${() => restart(store)}>Restart one after the other\u2026<//></p>`}
     ${
       recent &&
@@ -53,6 +57,13 @@ function Store(props: {
       <${LagChart} store=${name} recent=${recent} lag=${receipt} /><${LagChart} store=${name} recent=${recent} lag=${replay} />`
     }
   <//>`;
+}
+
+function Archive({ archive }: { readonly archive: ArchiveView }): VNode {
+  const phrases = describeArchive(archive, Date.now());
+  const line = phrases.map(({ text }) => text).join("; ");
+  return html`<p class=${phrases.some(({ isBad }) => isBad) ? "warn-text" : "quiet"}>The ${line}.</p>
+    ${archive.note && html`<p class="warn-text">${archive.note}</p>`}`;
 }
 
 function whyNobody(phase: DataStoreView["phase"], isStoreLost: boolean): string {

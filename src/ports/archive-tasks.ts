@@ -1,5 +1,5 @@
 /** Port to what an agent has done in a process of its own, because it takes long and much: nothing of it may disturb a lease. */
-import type { ArchiveProof, ArchiveRecord } from "../core/model/archive.ts";
+import type { ArchiveProof, ArchiveRecord, RestoreRates } from "../core/model/archive.ts";
 import type { RegionName } from "../core/model/id.ts";
 import type { Lsn } from "../core/model/lsn.ts";
 import type { SpanMs, WallMs } from "../core/model/time.ts";
@@ -20,6 +20,8 @@ export interface BackUpOrder extends Order {
   readonly dueAfter: WallMs;
   /** The archive has no earlier WAL. */
   readonly walFrom: Lsn;
+  /** What the record of the place says, for one that cannot be read. */
+  readonly before?: ArchiveRecord["backups"];
 }
 
 /** Restores the archive on trial. */
@@ -28,6 +30,8 @@ export interface ProveOrder extends Order {
   readonly to: WallMs;
   /** Transactions that were committed before that moment, and begun after it. */
   readonly xids: { readonly before: string; readonly after: string };
+  /** What ended before it is not read: a gap that is known may follow it. */
+  readonly since: WallMs;
   /** Removed afterwards. */
   readonly folder: string;
 }
@@ -39,6 +43,8 @@ export interface RestoreOrder extends Order {
   readonly request: string;
   /** null: what the last restore has set aside. */
   readonly to: WallMs | null;
+  /** Of the last trial restore. Absent: none was made. */
+  readonly rates?: RestoreRates | undefined;
 }
 
 /** Removes such data, because nobody waits for it any more. */

@@ -22,6 +22,8 @@ export interface Objects {
   list(prefix: string, signal: AbortSignal, after?: string): Promise<readonly ObjectSight[]>;
   /** Whether the place puts another content under a name that is taken, although it is told not to. Absent: it does not. */
   replaces?(signal: AbortSignal): Promise<boolean>;
+  /** Whether it takes objects, and refuses to list them. Absent: it does not. */
+  isWriteOnly?(signal: AbortSignal): Promise<boolean>;
   /** False: the place keeps it, as under a lock, or by a key that may only write. */
   remove(name: string, signal: AbortSignal): Promise<boolean>;
 }

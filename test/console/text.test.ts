@@ -71,6 +71,25 @@ function status(): StatusView {
       },
     ],
     requests: [{ ...request, by: hostile("request by"), why: "", detail: hostile("request detail") }],
+    archives: [
+      {
+        ...{
+          dataStore: "orders",
+          place: "far",
+          by: "west",
+          from: at,
+          completeAt: at,
+          behindMs: 1,
+          problem: "",
+        },
+        ...{
+          restoreMs: 1,
+          restoreWithinMs: null,
+          note: hostile("archive"),
+          proof: { at, problem: hostile("trial") },
+        },
+      },
+    ],
     journeys: [{ service: "shop", name: "buy", at, tookMs: 1, failed: 2, problem: hostile("journey") }],
     dependencies: [
       {

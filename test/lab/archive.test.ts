@@ -1,4 +1,4 @@
-/** An archive under load: a region dies, a primary hands over, and every moment can still be restored, from each place. */
+/** An archive under load: a region dies, one stands still, a primary hands over, and every moment can still be restored, from each place. */
 import assert from "node:assert/strict";
 import { execFile, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -15,15 +15,20 @@ import {
   readCatalogue,
   restoreFromArchive,
   systemClock,
+  verifyArchive,
 } from "../../src/adapters/adapters.ts";
+import { statusOf } from "../../src/cli/status-of.ts";
 import { compileTopology } from "../../src/core/spec/spec.ts";
 import { digest } from "../../src/host/digest.ts";
 import { startDemo } from "../../src/lab/demo.ts";
 import { inject } from "../../src/lab/faults.ts";
 import { type S3Server, startS3, whyNoS3 } from "../adapters/objects/s3-server.ts";
+import { installations } from "../adapters/postgres/lab.ts";
 
-/** From each place; each takes some seconds. */
-const moments = Number(process.env.HOLDFAST_MOMENTS ?? 3);
+/** From each place, besides the last moment; each takes some seconds. */
+const moments = Number(process.env.HOLDFAST_MOMENTS ?? 1);
+/** With a number of moments, on each PostgreSQL of this machine. */
+const installed = (await installations()).slice(0, process.env.HOLDFAST_MOMENTS ? undefined : 1);
 
 interface Row {
   readonly n: number;
@@ -79,84 +84,160 @@ async function write(url: string, rows: Row[], signal: AbortSignal): Promise<voi
   await client?.end().catch(() => undefined);
 }
 
-test("with a region killed and a switchover under load, any moment is restored from a folder and from a bucket, with all that was acknowledged and nothing later", {
+for (const { name, binDir } of installed)
+  test(`${name}: with a region killed, one frozen and a switchover under load, any moment is restored from a folder and from a bucket, with all that was acknowledged and nothing later`, {
+    timeout: 600_000,
+  }, async (t) => {
+    const scratch = mkdtempSync(join(tmpdir(), "holdfast-moments-"));
+    // PostgreSQL runs as another user.
+    chmodSync(scratch, 0o755);
+    await using s3 = whyNoS3 === "" ? await startS3() : null;
+    if (!s3) t.diagnostic(`only from a folder: ${whyNoS3}`);
+    const signal = AbortSignal.timeout(580_000);
+    process.env.HOLDFAST_PG_BIN = binDir;
+    const demo = await demoIn(null, signal, s3);
+    const rows: Row[] = [];
+    const writing = new AbortController();
+    try {
+      const { world, topology } = demo;
+      const [store] = topology.dataStores;
+      const places = (store?.archive?.places ?? []).map((one) => openPlace(one, "orders-db"));
+      for (const place of places)
+        while ((await readCatalogue(place, signal)).backups.length === 0)
+          await sleep(200, undefined, { signal });
+      const from = Date.now();
+      const north = world.region("eu-north");
+      const written = write(world.databaseUrl(north.ports.edgeTcp, north.host), rows, writing.signal);
+      await sleep(4000);
+      await demo.rehearse({ fault: "region-kill", region: null, durationMs: 6000 });
+      await demo.rehearse({ fault: "region-freeze", region: null, durationMs: 4000 });
+      await demo.rehearse({ fault: "switchover", region: null, durationMs: null });
+      await sleep(3000);
+      const until = Date.now();
+      // Later commits show that everything before is there.
+      for (const place of places) await untilArchived(place, until, signal);
+      writing.abort();
+      await written;
+      assert.ok(rows.filter(({ done }) => done !== null).length > 1000);
+      for (const place of places) {
+        const { timelines } = await readCatalogue(place, signal);
+        t.diagnostic(`${place.title}: ${timelines.size} timelines`);
+        assert.ok(3 < timelines.size);
+        assert.ok([...timelines.values()].every(({ major }) => name.includes(` ${major} `)));
+        assert.deepEqual((await verifyArchive(place, () => undefined, signal)).damages, []);
+      }
+      for (const place of places)
+        for (let left = moments; left >= 0; left--) {
+          const to = left === 0 ? until : Math.round(from + Math.random() * (until - from));
+          t.diagnostic(await requireMoment(place, to, rows, scratch, signal));
+        }
+    } finally {
+      writing.abort();
+      await demo.close();
+      rmSync(scratch, { recursive: true, force: true });
+    }
+  });
+
+async function untilArchived(
+  place: ReturnType<typeof openPlace>,
+  to: number,
+  signal: AbortSignal,
+): Promise<void> {
+  while (!(await planRestore(place, to, signal).catch(() => null))?.isProven)
+    await sleep(500, undefined, { signal });
+}
+
+/** Each is a request to the store, at which the agent that has sent it is killed. */
+const steps = [
+  ["the record of a timeline", /^PUT .*\/timelines\//],
+  ["the history of a timeline", /^PUT .*\.history/],
+  ["a part of a segment", /^PUT .*\/[0-9A-F]{24}\.[0-9A-F]{8}-/],
+  ["a whole segment", /^PUT .*\/[0-9A-F]{24}\.zst/],
+  ["the removal of parts", /^DELETE .*\/wal\//],
+  ["a piece of a base backup", /^PUT .*\/base\.tar\.000002/],
+  ["the record of a base backup", /^PUT .*\/backups\//],
+  ["a trial restore", /^GET .*\/base\.tar\.000002/],
+] as const;
+
+test("an agent that is killed in the middle of each step leaves no gap, and the archive is proven afterwards", {
+  skip: whyNoS3 || (!process.env.HOLDFAST_KILLS && "takes minutes: HOLDFAST_KILLS=1"),
   timeout: 600_000,
 }, async (t) => {
-  const scratch = mkdtempSync(join(tmpdir(), "holdfast-moments-"));
-  // PostgreSQL runs as another user.
-  chmodSync(scratch, 0o755);
-  await using s3 = whyNoS3 === "" ? await startS3() : null;
-  if (!s3) t.diagnostic(`only from a folder: ${whyNoS3}`);
+  await using s3 = await startS3();
   const signal = AbortSignal.timeout(580_000);
-  const demo = await demoIn(null, signal, s3);
+  const started = demoIn(null, signal, s3);
+  const sight = async () => {
+    const { topology, world } = await started;
+    const status = await statusOf(topology, join(world.layout.secretsDir, "token"));
+    return status?.archives?.find(({ place }) => place === "far");
+  };
+  const left = new Set(steps);
+  s3.disturb(async (method, path): Promise<"pass"> => {
+    const step = [...left].find(([, pattern]) => pattern.test(`${method} ${path}`));
+    const by = step && (await sight())?.by;
+    if (!step || !by || !left.delete(step)) return "pass";
+    t.diagnostic(`the agent of ${by} is killed at ${step[0]}`);
+    await inject((await started).world, "agent-kill", by, 0);
+    return "pass";
+  });
+  const demo = await started;
   const rows: Row[] = [];
   const writing = new AbortController();
+  const scratch = mkdtempSync(join(tmpdir(), "holdfast-kills-"));
+  chmodSync(scratch, 0o755);
   try {
-    const { world, topology } = demo;
-    const [store] = topology.dataStores;
-    const places = (store?.archive?.places ?? []).map((one) => openPlace(one, "orders-db"));
-    for (const place of places)
-      while ((await readCatalogue(place, signal)).backups.length === 0)
-        await sleep(200, undefined, { signal });
-    const from = Date.now();
-    const north = world.region("eu-north");
-    const written = write(world.databaseUrl(north.ports.edgeTcp, north.host), rows, writing.signal);
-    await sleep(4000);
-    await demo.rehearse({ fault: "region-kill", region: null, durationMs: 6000 });
+    const { ports, host } = demo.world.region("eu-north");
+    const url = demo.world.databaseUrl(ports.edgeTcp, host);
+    const written = write(url, rows, writing.signal);
+    while (!(await sight())?.from) await sleep(500, undefined, { signal });
     await demo.rehearse({ fault: "switchover", region: null, durationMs: null });
-    await sleep(3000);
-    const until = Date.now();
-    // Later commits show that everything before is there.
-    await sleep(7000);
+    while (left.size > 0 || !(await sight())?.proof) await sleep(500, undefined, { signal });
+    assert.equal((await sight())?.proof?.problem, "");
+    const place = openPlace({ name: "far", to: s3.place }, "orders-db");
+    const to = Date.now();
+    await untilArchived(place, to, signal);
     writing.abort();
     await written;
-    assert.ok(rows.filter(({ done }) => done !== null).length > 1000);
-    for (const place of places)
-      for (let left = moments; left > 0; left--) {
-        const to = Math.round(from + Math.random() * (until - from));
-        const plan = await planRestore(place, to, signal);
-        assert.ok(plan.isProven);
-        const folder = mkdtempSync(join(scratch, "restored-"));
-        const { server } = await restoreFromArchive(
-          {
-            place,
-            plan,
-            folder,
-            binDir: undefined,
-            runAs: undefined,
-            clock: systemClock,
-            onProgress: () => undefined,
-          },
-          signal,
-        );
-        try {
-          const found = await server
-            .ask<"n">("orders", "select n from moments", 10_000, signal)
-            .catch((error) => {
-              // Before the first row there was no table.
-              if (rows.some(({ done }) => done !== null && done <= to)) throw error;
-              return [];
-            });
-          const have = new Set(found.map(({ n }) => Number(n)));
-          const missing = rows.filter(({ n, done }) => done !== null && done <= to && !have.has(n));
-          const late = rows.filter(({ n, sent }) => to < sent && have.has(n));
-          assert.deepEqual(
-            [missing.slice(0, 3), late.slice(0, 3)],
-            [[], []],
-            `${place.title} at ${new Date(to).toISOString()}`,
-          );
-          t.diagnostic(`${place.title}: ${have.size} rows at ${new Date(to).toISOString()}`);
-        } finally {
-          await server[Symbol.asyncDispose]();
-          rmSync(folder, { recursive: true, force: true });
-        }
-      }
+    assert.deepEqual((await verifyArchive(place, () => undefined, signal)).damages, []);
+    t.diagnostic(await requireMoment(place, to, rows, scratch, signal));
   } finally {
     writing.abort();
+    t.diagnostic(`steps that did not come: ${[...left].map(([step]) => step).join(", ") || "none"}`);
     await demo.close();
     rmSync(scratch, { recursive: true, force: true });
   }
 });
+
+/** Restores that moment, and holds it against what the client knows. Resolves with what it found, for people. */
+async function requireMoment(
+  place: ReturnType<typeof openPlace>,
+  to: number,
+  rows: readonly Row[],
+  scratch: string,
+  signal: AbortSignal,
+): Promise<string> {
+  const plan = await planRestore(place, to, signal);
+  assert.ok(plan.isProven);
+  const folder = mkdtempSync(join(scratch, "restored-"));
+  const request = { place, plan, folder, binDir: undefined, runAs: undefined, clock: systemClock };
+  const { server } = await restoreFromArchive({ ...request, onProgress: () => undefined }, signal);
+  try {
+    const found = await server.ask<"n">("orders", "select n from moments", 10_000, signal).catch((error) => {
+      // Before the first row there was no table.
+      if (rows.some(({ done }) => done !== null && done <= to)) throw error;
+      return [];
+    });
+    const have = new Set(found.map(({ n }) => Number(n)));
+    const missing = rows.filter(({ n, done }) => done !== null && done <= to && !have.has(n));
+    const late = rows.filter(({ n, sent }) => to < sent && have.has(n));
+    const where = `${place.title} at ${new Date(to).toISOString()}`;
+    assert.deepEqual([missing.slice(0, 3), late.slice(0, 3)], [[], []], where);
+    return `${where}: ${have.size} rows, timeline ${plan.timeline}`;
+  } finally {
+    await server[Symbol.asyncDispose]();
+    rmSync(folder, { recursive: true, force: true });
+  }
+}
 
 /** At first the WAL of the first backup is not there yet. */
 async function untilRestorable(place: ReturnType<typeof openPlace>, signal: AbortSignal): Promise<void> {

@@ -31,6 +31,11 @@ const contentMaxBytes = 32 * 2 ** 20;
 const tries = 3;
 const againAfterMs = 200;
 
+const probe: Question = {
+  ...{ method: "PUT", name: "probe", headers: { "if-none-match": "*" } },
+  content: Buffer.from("Whether this store keeps the first of two objects with one name.\n"),
+};
+
 export class BucketObjects implements Objects {
   readonly title: string;
   readonly #place: ArchiveBucket;
@@ -88,11 +93,15 @@ export class BucketObjects implements Objects {
 
   /** Some stores know no conditions, and answer as if they had kept them. */
   async replaces(signal: AbortSignal): Promise<boolean> {
-    const content = Buffer.from("Whether this store keeps the first of two objects with one name.\n");
-    const question = { method: "PUT", name: "probe", headers: { "if-none-match": "*" }, content } as const;
-    await this.#ask(question, signal);
-    const { status } = await this.#ask(question, signal);
+    await this.#ask(probe, signal);
+    const { status } = await this.#ask(probe, signal);
     return status === 200;
+  }
+
+  async isWriteOnly(signal: AbortSignal): Promise<boolean> {
+    const query = { "list-type": "2", prefix: `${this.#prefix}probe` };
+    if ((await this.#ask({ method: "GET", query }, signal)).status !== 403) return false;
+    return [200, 412].includes((await this.#ask(probe, signal)).status);
   }
 
   async remove(name: string, signal: AbortSignal): Promise<boolean> {
@@ -139,6 +148,8 @@ export class BucketObjects implements Objects {
       method,
       dispatcher,
       signal: within,
+      // A store that has gone silent is not waited for as long as a slow one.
+      ...(method !== "PUT" && { headersTimeout: answerWithinMs, bodyTimeout: answerWithinMs }),
       headers: signForAws({ method, url, headers, payload, region, service: "s3", at: new Date() }, key),
       ...(method === "PUT" && { body: content }),
     });

@@ -7,6 +7,10 @@ import type { ObjectSight, Objects } from "../../ports/objects.ts";
 
 const codeOf = (error: unknown) => String((error as NodeJS.ErrnoException).code);
 
+/** Files are written here before they get their name. Those of a process that was killed are removed after `abandonedMs`. */
+const unfinished = ".unfinished";
+const abandonedMs = 3_600_000;
+
 export class FolderObjects implements Objects {
   readonly title: string;
   readonly #base: string;
@@ -14,6 +18,7 @@ export class FolderObjects implements Objects {
   /** The disk that `base` was on, and the call that is under way. */
   #disk = "";
   #last: Promise<unknown> = Promise.resolve();
+  #sweptAt = 0;
 
   /** `base` must exist, so that a disk that is not mounted is no empty archive. `below`: made in it. */
   constructor(base: string, below: string) {
@@ -70,9 +75,10 @@ export class FolderObjects implements Objects {
 
   async #put(name: string, content: Buffer): Promise<"stored" | "there" | "differs"> {
     const path = join(this.#root, name);
-    const temporary = join(dirname(path), `.${makeId()}.tmp`);
+    const temporary = join(this.#root, unfinished, makeId());
     try {
       await this.#makeFolder(dirname(path));
+      await this.#sweep();
       const file = await open(temporary, "wx", 0o600);
       try {
         await file.writeFile(content);
@@ -90,6 +96,17 @@ export class FolderObjects implements Objects {
       throw this.#failure(error);
     } finally {
       await rm(temporary, { force: true }).catch(() => undefined);
+    }
+  }
+
+  async #sweep(): Promise<void> {
+    const [folder, now] = [join(this.#root, unfinished), Date.now()];
+    await mkdir(folder, { recursive: true, mode: 0o700 });
+    if (now < this.#sweptAt + abandonedMs) return;
+    this.#sweptAt = now;
+    for (const name of await readdir(folder)) {
+      const seen = await stat(join(folder, name)).catch(() => null);
+      if (seen && seen.mtimeMs + abandonedMs < now) await rm(join(folder, name), { force: true });
     }
   }
 
@@ -116,7 +133,6 @@ export class FolderObjects implements Objects {
       for (const entry of entries) {
         const name = folder === "" ? entry.name : `${folder}/${entry.name}`;
         const isWanted = name.startsWith(prefix) || (entry.isDirectory() && prefix.startsWith(`${name}/`));
-        // Another process may be writing it.
         if (!isWanted || entry.name.startsWith(".")) continue;
         if (entry.isDirectory()) folders.push(name);
         else if (after < name) {

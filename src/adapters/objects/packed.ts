@@ -10,7 +10,7 @@ import { type AgeKey, decrypt, encrypt } from "./age.ts";
 
 type Packer = (
   content: Buffer,
-  options: { readonly params?: Readonly<Record<number, number>> },
+  options: { readonly chunkSize: number; readonly params?: Readonly<Record<number, number>> },
   done: (error: Error | null, packed: Buffer) => void,
 ) => void;
 
@@ -20,8 +20,13 @@ const zstd =
   zstdCompress && zstdDecompress
     ? { pack: promisify(zstdCompress), unpack: promisify(zstdDecompress) }
     : null;
-/** `ZSTD_c_checksumFlag` of zstd.h: an altered object is known then. */
-const withChecksum = { params: { 201: 1 } };
+/**
+ * Of zstd.h. `ZSTD_c_compressionLevel`: on digits the usual 3 takes five times the CPU time of 1, and makes text a tenth smaller.
+ * `ZSTD_c_checksumFlag`: an altered object is known then.
+ */
+const params = { 100: 1, 201: 1 };
+/** Room for all that comes out: Node else goes to a thread and back for each 16 KB, and then copies the whole. */
+const roomFor = ({ length }: Buffer) => ({ chunkSize: length < 2 ** 16 ? 2 ** 18 : 17 * 2 ** 20 });
 const [gzip, gunzip] = [promisify(zlib.gzip), promisify(zlib.gunzip)];
 
 /** Small ones that people read, without rows. */
@@ -79,21 +84,25 @@ export class PackedObjects implements Objects {
     return (await this.#place.replaces?.(signal)) ?? false;
   }
 
+  async isWriteOnly(signal: AbortSignal): Promise<boolean> {
+    return (await this.#place.isWriteOnly?.(signal)) ?? false;
+  }
+
   remove(stored: string, signal: AbortSignal): Promise<boolean> {
     return this.#place.remove(stored, signal);
   }
 }
 
 async function pack(stored: string, content: Buffer): Promise<Buffer> {
-  if (stored.endsWith(".gz")) return gzip(content, { level: 1 });
+  if (stored.endsWith(".gz")) return gzip(content, { level: 1, ...roomFor(content) });
   if (!stored.endsWith(".zst") || zstd === null) return content;
-  return zstd.pack(content, withChecksum);
+  return zstd.pack(content, { params, ...roomFor(content) });
 }
 
 async function unpack(stored: string, packed: Buffer): Promise<Buffer> {
-  if (stored.endsWith(".gz")) return gunzip(packed);
+  if (stored.endsWith(".gz")) return gunzip(packed, roomFor(packed));
   if (!stored.endsWith(".zst")) return packed;
-  if (zstd) return zstd.unpack(packed, {});
+  if (zstd) return zstd.unpack(packed, roomFor(packed));
   throw new HoldfastError(
     "HOLDFAST_ARCHIVE_PLACE",
     `this Node (${process.version}) cannot read zstd: use Node 22.15 or later, or the program zstd`,

@@ -245,6 +245,10 @@ export const statusAnswer = z.looseObject({
         problem: text.describe("why it stands still, and what follows"),
         note: text.optional().describe("what people should know of the place itself"),
         restoreMs: millis.nullable().describe("what a restore of everything would take now"),
+        rates: z
+          .looseObject({ copy: z.number(), replay: z.number() })
+          .optional()
+          .describe("bytes a second in the last trial restore: of the base backup, and of WAL"),
         restoreWithinMs: millis.nullable().describe("what it may take; null: any time"),
         proof: z
           .looseObject({ at: millis, problem: text })

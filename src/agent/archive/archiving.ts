@@ -54,10 +54,17 @@ const archiveRecord = z.looseObject({
   schema: z.literal(1),
   by: z.string(),
   beat: z.number(),
-  upTo: z.looseObject({ timeline: z.string(), position: z.number() }).nullable(),
+  upTo: z
+    .looseObject({
+      timeline: z.string(),
+      position: z.number(),
+      lineage: z.array(z.looseObject({ id: z.string(), begin: z.number() })).optional(),
+    })
+    .nullable(),
   walFrom: z.number().optional(),
   completeAt: z.number().nullable(),
   problem: z.string(),
+  undone: z.string().optional(),
   replaces: z.literal(true).optional(),
   gap: z.looseObject({ at: z.number(), from: z.number(), to: z.number() }).optional(),
   backups: z.looseObject({ first: backupSight, last: backupSight }).optional(),
@@ -163,9 +170,10 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
       };
       const dueAfter = backupDueAfter(record, now, archive);
       const proof = nextProof(record, now, archive, Math.random());
+      const isBackupDue = (record.backups?.last.takenAt ?? 0) < dueAfter;
       isBusy = true;
       try {
-        if ((record.backups?.last.takenAt ?? 0) < dueAfter) {
+        if (isBackupDue) {
           const { keepMs } = archive;
           const order = {
             ...common,
@@ -173,10 +181,11 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
             keepMs,
             dueAfter,
             walFrom: record.walFrom ?? 0,
+            before: record.backups,
           } as const;
           const { backups } = await runArchiveTask(order, signal);
           log("info", `${objects.title} has the base backup ${backups?.last.name} of ${dataStore.name}`);
-          await add(() => ({ backups }));
+          await add(() => ({ backups, undone: undefined }));
         } else if (isMarkDue(record, now)) {
           const xid = await wal.mark(
             source.writer.member,
@@ -186,22 +195,22 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
           await add(({ marks }) => ({ marks: withMark(marks, mark) }));
         } else if (proof) {
           const folder = `${own.dataDir}.holdfast/proof`;
-          const outcome = await runArchiveTask({ ...common, ...proof, kind: "prove", folder }, signal);
+          const since = restorableFrom(record) ?? 0;
+          const outcome = await runArchiveTask({ ...common, ...proof, kind: "prove", folder, since }, signal);
           const problem = outcome.proof?.problem ?? "";
           log(
             problem === "" ? "info" : "alarm",
             `${objects.title} was restored on trial to ${new Date(proof.to).toISOString()}: ${problem || "everything was there"}`,
           );
-          await add(() => ({ proof: outcome.proof }));
+          await add(() => ({ proof: outcome.proof, undone: undefined }));
         }
       } catch (error) {
         if (signal.aborted) return;
         againAt = clock.now() + taskAgainMs;
         const because = error instanceof Error ? error.message : String(error);
-        log(
-          "warning",
-          `no base backup or trial restore of ${dataStore.name} in ${objects.title}: ${because}`,
-        );
+        const undone = `no ${isBackupDue ? "base backup" : "trial restore"} of ${dataStore.name} in ${objects.title}: ${because}`;
+        if (undone !== record.undone) log("warning", undone);
+        await add(() => ({ undone })).catch(() => undefined);
       } finally {
         isBusy = false;
       }
@@ -338,10 +347,12 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
             : record?.problem || (standsMs < stillMs ? "" : "no agent with a streaming member writes there");
           const problem = because === "" ? "" : tellStill(because, behindMs, kept.get(dataStore) ?? 0);
           const from = restorableFrom(record ?? null);
+          const note = [record?.undone, record?.replaces && replacesNote].filter(Boolean).join("; ");
           return {
             ...{ dataStore, place, by: record?.by ?? "", from, completeAt, behindMs, problem },
-            ...(record?.replaces && { note: replacesNote }),
+            ...(note !== "" && { note }),
             restoreMs: restoreMsOf(record ?? null),
+            ...(record?.proof && { rates: { copy: record.proof.copyRate, replay: record.proof.replayRate } }),
             restoreWithinMs: archive?.restoreWithinMs ?? null,
             proof: record?.proof ? { at: record.proof.at, problem: record.proof.problem } : null,
           };

@@ -68,7 +68,8 @@ function startStore(
     for (const place of placesFor(archive?.places ?? [], places(), name, to, from)) {
       say(to === null ? "preparing what was set aside" : `restoring from ${place.name}`);
       try {
-        await runArchiveTask?.({ ...order, kind: "restore", place, request: id, to }, ending, say);
+        const rates = places().find((one) => one.dataStore === name && one.place === place.name)?.rates;
+        await runArchiveTask?.({ ...order, kind: "restore", place, request: id, to, rates }, ending, say);
         log("info", `${own?.name} has restored data of ${name} beside its own, and begins with it`);
         return say(`${own?.name} begins with the restored data`);
       } catch (error) {

@@ -3,20 +3,18 @@ import { once } from "node:events";
 import { setPriority } from "node:os";
 import { createInterface } from "node:readline";
 import {
-  backupsOnWay,
   dropRestored,
   openPlace,
   planRestore,
   proveArchive,
   pruneArchive,
-  readCatalogue,
   readOwnPasswords,
   readReplicatorPassword,
   restoreBeside,
   systemClock,
   takeArchivedBase,
 } from "../../adapters/adapters.ts";
-import { describeProgress, usualRates } from "../../core/archive/estimate.ts";
+import { describeProgress, ratesOf, usualRates } from "../../core/archive/estimate.ts";
 import type { ArchivedBackup } from "../../core/model/archive.ts";
 import type { HoldfastError } from "../../core/model/error-code.ts";
 import type { RegionName } from "../../core/model/id.ts";
@@ -35,9 +33,8 @@ async function backUp(order: BackUpOrder, secretsDir: string): Promise<ArchiveOu
   const { signal } = ending;
   const { topology, region, store, dueAfter, walFrom } = order;
   const place = openPlace(order.place, store.name, order.keyFile);
-  const backups = backupsOnWay(await readCatalogue(place, signal));
-  if (!backups.some(({ takenAt }) => dueAfter <= takenAt))
-    await takeArchivedBase(
+  const take = async () =>
+    takeArchivedBase(
       {
         ...{ place, store, region, walFrom, clock: systemClock, by: version, onProgress: () => undefined },
         password: readReplicatorPassword(secretsDir),
@@ -45,7 +42,17 @@ async function backUp(order: BackUpOrder, secretsDir: string): Promise<ArchiveOu
       },
       signal,
     );
-  const left = await pruneArchive(place, order.keepMs, systemClock.wall(), signal);
+  const prune = () => pruneArchive(place, order.keepMs, systemClock.wall(), signal);
+  if (await place.isWriteOnly?.(signal)) {
+    const last = sightOf(await take());
+    // The bucket removes old ones by a rule of its own.
+    const known = [order.before?.first, order.before?.last];
+    const first = known.find((one) => one && last.takenAt - order.keepMs < one.takenAt) ?? last;
+    return { backups: { first, last } };
+  }
+  // First too, since a full disk would never come to it.
+  if (!(await prune()).some(({ takenAt }) => dueAfter <= takenAt)) await take();
+  const left = await prune();
   const [first, last] = [left[0], left.at(-1)];
   if (first === undefined || last === undefined) throw new Error("the new backup is not there");
   return { backups: { first: sightOf(first), last: sightOf(last) } };
@@ -56,31 +63,19 @@ function sightOf({ name, takenAt, endedAt, bytes, end }: ArchivedBackup) {
 }
 
 async function prove(order: ProveOrder, { pgBin, pgUser }: TaskInput): Promise<ArchiveOutcome> {
-  const { store, to, xids, folder } = order;
+  const { store, to, xids, folder, since } = order;
   const place = openPlace(order.place, store.name, order.keyFile);
+  if (await place.isWriteOnly?.(ending.signal))
+    throw new Error('its key may only write: run "holdfast restore --verify" with one that reads');
   const at = systemClock.wall();
   const known = { at, to, copyRate: usualRates.copy, replayRate: usualRates.replay, tables: 0, rows: 0 };
-  const request = { place, to, xids, folder, binDir: pgBin, runAs: pgUser, clock: systemClock };
+  const request = { place, to, xids, folder, since, binDir: pgBin, runAs: pgUser, clock: systemClock };
   try {
-    const { damages, bytes, walBytes, copyMs, recoveryMs, tables, rows } = await proveArchive(
-      request,
-      ending.signal,
-    );
+    const { damages, tables, rows, ...took } = await proveArchive(request, ending.signal);
     const [first] = damages;
-    return {
-      proof: {
-        ...{
-          at,
-          to,
-          tables,
-          rows,
-          problem: first ? `${first.file && `${first.file}: `}${first.because}` : "",
-        },
-        // A small archive says little of a large one.
-        copyRate: Math.round((1000 * bytes) / Math.max(1, copyMs)),
-        replayRate: Math.round((1000 * walBytes) / Math.max(1, recoveryMs)),
-      },
-    };
+    const problem = first ? `${first.file && `${first.file}: `}${first.because}` : "";
+    const { copy: copyRate, replay: replayRate } = ratesOf(took);
+    return { proof: { at, to, tables, rows, problem, copyRate, replayRate } };
   } catch (error) {
     const { code, message } = error as HoldfastError;
     // Its fault, and not that of this host.
@@ -99,9 +94,10 @@ async function restore(
   await restoreBeside(
     {
       ...{ member: memberIn(store, region), request, binDir: pgBin, runAs: pgUser, clock: systemClock },
+      rates: order.rates,
       passwords: readOwnPasswords(secretsDir),
       from: to === null ? null : { place, plan: await planRestore(place, to, signal) },
-      onProgress: (what, done, total) => tell({ progress: describeProgress(what, done, total) }),
+      onProgress: (progress) => tell({ progress: describeProgress(progress) }),
     },
     signal,
   );

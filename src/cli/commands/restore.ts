@@ -17,7 +17,8 @@ import {
   systemClock,
   verifyArchive,
 } from "../../adapters/adapters.ts";
-import { describeProgress, restoreMs, usualRates } from "../../core/archive/estimate.ts";
+import { describeEstimate, describeProgress, restoreMs, usualRates } from "../../core/archive/estimate.ts";
+import type { RestoreRates } from "../../core/model/archive.ts";
 import { describeSize, describeSpan } from "../../core/model/describe.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { defaultDatabase } from "../../core/model/postgres.ts";
@@ -40,6 +41,7 @@ interface Options {
   readonly secretsDir: string;
   readonly to?: WallMs | "latest";
   readonly plan?: boolean;
+  readonly beside?: boolean;
   readonly from?: string;
   readonly folder: string;
   readonly table?: string;
@@ -65,7 +67,18 @@ interface Beside {
   readonly port: number;
 }
 
+interface Chosen {
+  readonly place: ReturnType<typeof openPlace>;
+  readonly plan: RestorePlan;
+  /** Of the last trial restore, if an agent tells them. */
+  readonly rates: RestoreRates;
+}
+
 const besideFile = "beside.json";
+const ways = {
+  ...{ beside: "--beside", inPlace: "--in-place", asFirst: "--as-first", back: "--back" },
+  ...{ table: "--table", end: "--end", verify: "--verify" },
+};
 const dayMs = 24 * 3_600_000;
 
 export function register(program: Command): void {
@@ -77,6 +90,7 @@ export function register(program: Command): void {
     .argument("[data-store]", "data store; may be omitted if there is only one")
     .option("--to <moment>", "14:03, 2026-12-23 14:03:20, 10m ago, or latest", (text) => parseMoment(text))
     .option("--plan", "only say what would be done, how long it takes, and what would be missing")
+    .option("--beside", "start a copy beside the real data store; the default")
     .option("--table <name>", "copy this table from the restored copy to the primary")
     .option(
       "--as <name>",
@@ -121,10 +135,21 @@ export function register(program: Command): void {
 }
 
 async function run(named: string | undefined, options: Options): Promise<void> {
+  const [one, other] = Object.entries(ways).filter(
+    ([name]) => options[name as keyof typeof ways] !== undefined,
+  );
+  if (one && other)
+    return complain(`${one[1]} and ${other[1]} do different things: give one of them`, exit.usage);
+  // They would be carried out.
+  if (options.plan && one && ["--table", "--end", "--back"].includes(one[1]))
+    return complain(`--plan goes with --to, and not with ${one[1]}: nothing was done`, exit.usage);
   const topology = runningOrComplain(options.topology)?.topology;
   if (!topology) return;
   const store = storeOrComplain(topology, named);
   if (!store) return;
+  const places = store.archive?.places.map(({ name }) => name) ?? [];
+  if (options.from !== undefined && !places.includes(options.from))
+    return complain(`there is no place ${options.from}; the archive has ${places.join(", ")}`, exit.usage);
   const folder = join(resolve(options.folder), store.name);
   if (options.end) return orComplain(() => end(folder));
   if (options.table !== undefined) return orComplain(() => copyBack(topology, store, folder, options));
@@ -158,8 +183,8 @@ async function restoreInPlace(
   options: Options,
   signal: AbortSignal,
 ): Promise<void> {
-  const { place, plan } = await choose(topology, store, to, options, signal);
-  tellPlan(store, place.title, plan, "the host of the primary");
+  const chosen = await choose(topology, store, to, options, signal);
+  tellPlan(store, chosen, "the host of the primary");
   say(
     `${store.name} goes on meanwhile. Then writes pause for some seconds, and all regions go on from that moment. What was written after it is kept beside the data of the primary, until "holdfast restore ${store.name} --back" begins with it again or a person removes it`,
   );
@@ -204,16 +229,16 @@ async function restore(
       "HOLDFAST_RESTORE_IMPOSSIBLE",
       `${folder} has a copy already: look at it, or remove it with "holdfast restore ${store.name} --end"`,
     );
-  const { place, plan } = await choose(topology, store, to, options, signal);
-  const until = tellPlan(store, place.title, plan, folder);
+  const chosen = await choose(topology, store, to, options, signal);
+  const until = tellPlan(store, chosen, folder);
   say(`missing will be what was written after that moment. The real ${store.name} goes on unchanged`);
   if (options.plan) return;
-  const { server, copyMs, recoveryMs } = await carryOut(place, plan, folder, options, signal);
+  const { server, copyMs, recoveryMs } = await carryOut(chosen, folder, options, signal);
   const beside: Beside = { store: store.name, to: until, socketDir: server.socketDir, port: server.port };
   writeFileSync(join(folder, besideFile), `${JSON.stringify(beside)}\n`);
   process.stdout.write(
     [
-      `${store.name} as it was at ${until} runs beside the real one, after ${describeSpan(copyMs + recoveryMs)} (last commit: ${plan.stop.lastCommitAt ?? "none near it"})`,
+      `${store.name} as it was at ${until} runs beside the real one, after ${describeSpan(copyMs + recoveryMs)} (last commit: ${chosen.plan.stop.lastCommitAt ?? "none near it"})`,
       `look at it:         psql -h ${server.socketDir} -U holdfast ${defaultDatabase}`,
       `copy a table back:  holdfast restore ${store.name} --table NAME`,
       `remove it:          holdfast restore ${store.name} --end`,
@@ -237,14 +262,14 @@ async function restoreAsFirst(
       `this host has no member of ${store.name}: run the command on the host of ${store.members.map(({ name }) => name).join(" or ")}`,
     );
   await requireEmpty(member);
-  const { place, plan } = await choose(topology, store, to, options, signal);
-  const until = tellPlan(store, place.title, plan, member.dataDir);
+  const chosen = await choose(topology, store, to, options, signal);
+  const until = tellPlan(store, chosen, member.dataDir);
   say(
     `${store.name} begins with it on ${member.name}, and the other members copy it. Missing will be what was written after that moment`,
   );
   if (options.plan) return;
   const folder = await prepareFolder(member, options.pgUser);
-  const { server } = await carryOut(place, plan, folder, options, signal);
+  const { server } = await carryOut(chosen, folder, options, signal);
   await beginWithRestored({ server, folder, member, runAs: options.pgUser }, signal);
   process.stdout.write(
     `${member.name} has ${store.name} as it was at ${until}. Start the agents of all regions, or let the other hosts join: ${member.name} becomes the first primary then, and the others copy it\n`,
@@ -252,34 +277,21 @@ async function restoreAsFirst(
 }
 
 /** Resolves with the moment, for people. */
-function tellPlan(store: DataStore, from: string, plan: RestorePlan, into: string): string {
+function tellPlan(store: DataStore, { place, plan, rates }: Chosen, into: string): string {
   const { backup, segments, segmentBytes, to, stop } = plan;
   const walBytes = segments.length * segmentBytes;
-  const estimateMs = restoreMs({ bytes: backup.bytes, walBytes }, usualRates);
+  const estimateMs = restoreMs({ bytes: backup.bytes, walBytes }, rates);
   const until = to === null ? (stop.lastCommitAt ?? "the end of the archive") : new Date(to).toISOString();
   say(
-    `${store.name} as it was at ${until}, from ${from}: the base backup ${backup.name} (${describeSize(backup.bytes)}) and ${describeSize(walBytes)} of WAL, into ${into}; about ${describeSpan(estimateMs)}`,
+    `${store.name} as it was at ${until}, from ${place.title}: the base backup ${backup.name} (${describeSize(backup.bytes)}) and ${describeSize(walBytes)} of WAL, into ${into}; about ${describeEstimate(estimateMs)}`,
   );
   return until;
 }
 
-function carryOut(
-  place: ReturnType<typeof openPlace>,
-  plan: RestorePlan,
-  folder: string,
-  { pgBin, pgUser }: Options,
-  signal: AbortSignal,
-) {
-  let told = "";
+function carryOut(chosen: Chosen, folder: string, { pgBin, pgUser }: Options, signal: AbortSignal) {
+  const request = { ...chosen, folder, binDir: pgBin, runAs: pgUser, clock: systemClock };
   return restoreFromArchive(
-    {
-      ...{ place, plan, folder, binDir: pgBin, runAs: pgUser, clock: systemClock },
-      onProgress(what, done, total) {
-        const text = describeProgress(what, done, total);
-        if (text !== told) say(text);
-        told = text;
-      },
-    },
+    { ...request, onProgress: (progress) => say(describeProgress(progress)) },
     signal,
   );
 }
@@ -313,17 +325,13 @@ async function choose(
   for (const one of wanted) {
     const place = openPlace(one, store.name, keyFile);
     try {
-      return { place, plan: await provenPlan(topology, store, one.name, place, to, secretsDir, signal) };
+      return await provenPlan(topology, store, one.name, place, to, secretsDir, signal);
     } catch (error) {
       signal.throwIfAborted();
       failures.push(error instanceof Error ? error.message : String(error));
     }
   }
-  throw new HoldfastError(
-    "HOLDFAST_RESTORE_IMPOSSIBLE",
-    failures.join("; ") ||
-      `there is no place ${from}; the archive has ${places.map(({ name }) => name).join(", ")}`,
-  );
+  throw new HoldfastError("HOLDFAST_RESTORE_IMPOSSIBLE", failures.join("; "));
 }
 
 /** The newest writes are archived within this time. */
@@ -338,14 +346,15 @@ async function provenPlan(
   to: WallMs | null,
   secretsDir: string,
   signal: AbortSignal,
-): Promise<RestorePlan> {
+): Promise<Chosen> {
   const giveUpAt = performance.now() + archivedWithinMs;
   for (let isTold = false; ; isTold = true) {
-    const status = to === null ? null : await statusOf(topology, join(secretsDir, "token"));
+    const status = await statusOf(topology, join(secretsDir, "token"));
     const sight = status?.archives?.find((one) => one.dataStore === store.name && one.place === name);
     const completeAt = sight?.completeAt ?? null;
     const plan = await planRestore(place, to, signal);
-    if (plan.isProven || to === null || (completeAt !== null && to <= completeAt)) return plan;
+    if (plan.isProven || to === null || (completeAt !== null && to <= completeAt))
+      return { place, plan, rates: sight?.rates ?? usualRates };
     if (giveUpAt < performance.now())
       throw new HoldfastError(
         "HOLDFAST_RESTORE_IMPOSSIBLE",

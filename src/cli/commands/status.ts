@@ -4,6 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import type { Todo } from "../../core/model/account.ts";
 import type { ArchiveView } from "../../core/model/archive.ts";
+import { describeArchive } from "../../core/model/archive-text.ts";
 import { describeSpan, formatDuration } from "../../core/model/describe.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { lifeOf } from "../../core/model/life.ts";
@@ -202,19 +203,8 @@ function walCopyLine(
 }
 
 function archiveLine(archive: ArchiveView, paint: Paint): string {
-  const { place, from, behindMs, problem, restoreMs, restoreWithinMs, proof } = archive;
-  if (problem !== "") return `  ${paint("red", `archive ${place} stands still:`)} ${problem}`;
-  if (behindMs === null || from === null) return `  archive ${place}: its first base backup is under way`;
-  const ago = describeSpan(Math.round(behindMs / 1000) * 1000);
-  const isTooLong = (restoreWithinMs ?? Number.POSITIVE_INFINITY) < (restoreMs ?? 0);
-  const objective = restoreWithinMs === null ? "" : `, objective ${formatDuration(restoreWithinMs)}`;
-  const takes = `${describeSpan(restoreMs ?? 0)} to restore${objective}`;
-  const proven = !proof
-    ? "not proven yet"
-    : proof.problem !== ""
-      ? paint("red", `a trial restore failed: ${proof.problem}`)
-      : `proven ${describeSpan(Math.max(0, Date.now() - proof.at))} ago`;
-  return `  archive ${place}: restorable from ${new Date(from).toISOString().slice(0, 16)}Z to ${ago} ago; ${isTooLong ? paint("red", takes) : takes}; ${proven}`;
+  const phrases = describeArchive(archive, Date.now());
+  return `  ${phrases.map(({ text, isBad }) => (isBad ? paint("red", text) : text)).join("; ")}`;
 }
 
 /** For who was woken: what to do now, and what can wait. */

@@ -1,28 +1,78 @@
 /** How long a restore takes, from what the last ones took. */
-import { describeSize } from "../model/describe.ts";
+import type { RestoreRates } from "../model/archive.ts";
+import { describeSize, describeSpan } from "../model/describe.ts";
 import type { SpanMs } from "../model/time.ts";
-
-export interface RestoreRates {
-  /** Of the base backup, in bytes a second: fetched, unpacked, written. */
-  readonly copy: number;
-  /** Of WAL. */
-  readonly replay: number;
-}
 
 /** Of a small host with one disk, where nothing was restored yet. */
 export const usualRates: RestoreRates = { copy: 80e6, replay: 40e6 };
-/** From the end of the WAL to a server that takes connections. */
-const startMs: SpanMs = 2000;
+/** What no rate includes: finding the moment in the WAL, and a server that starts. */
+const startMs: SpanMs = 1000;
+/** Of less, the time is that of a thousand small files, or of the start of a server. */
+const tellingBytes = 64 * 2 ** 20;
 
-export function restoreMs(
-  { bytes, walBytes }: { readonly bytes: number; readonly walBytes: number },
-  { copy, replay }: RestoreRates,
-): SpanMs {
+export interface RestoreSizes {
+  readonly bytes: number;
+  readonly walBytes: number;
+}
+
+export function restoreMs({ bytes, walBytes }: RestoreSizes, { copy, replay }: RestoreRates): SpanMs {
   return Math.round(1000 * (bytes / copy + walBytes / replay) + startMs);
 }
 
-/** How far a restore is, in steps of 10 %. */
-export function describeProgress(what: "copy" | "recovery", doneBytes: number, totalBytes: number): string {
-  const percent = Math.min(100, Math.floor((10 * doneBytes) / Math.max(1, totalBytes)) * 10);
-  return `${what === "copy" ? "copied" : "handed to the recovery"}: ${percent} % of ${describeSize(totalBytes)}`;
+/** What a restore has shown. A small one says little of a large one. */
+export function ratesOf(
+  took: RestoreSizes & { readonly copyMs: SpanMs; readonly recoveryMs: SpanMs },
+): RestoreRates {
+  return {
+    copy: rateOf(took.bytes, took.copyMs, usualRates.copy),
+    replay: rateOf(took.walBytes, took.recoveryMs, usualRates.replay),
+  };
+}
+
+function rateOf(bytes: number, ms: SpanMs, otherwise: number): number {
+  return bytes < tellingBytes ? otherwise : Math.round((1000 * bytes) / Math.max(1, ms));
+}
+
+export interface RestoreProgress {
+  readonly what: "copy" | "recovery";
+  readonly doneBytes: number;
+  readonly totalBytes: number;
+  /** Until the whole restore is over. */
+  readonly leftMs: SpanMs;
+}
+
+/** `since`: what this step has done so far, and in what time. Its own pace counts once that says enough. */
+export function progressOf(
+  what: RestoreProgress["what"],
+  doneBytes: number,
+  since: { readonly bytes: number; readonly ms: SpanMs },
+  { bytes, walBytes }: RestoreSizes,
+  { copy, replay }: RestoreRates,
+): RestoreProgress {
+  const totalBytes = what === "copy" ? bytes : walBytes;
+  const rate = rateOf(since.bytes, since.ms, what === "copy" ? copy : replay);
+  const laterMs = restoreMs({ bytes: 0, walBytes: what === "copy" ? walBytes : 0 }, { copy, replay });
+  return {
+    what,
+    doneBytes,
+    totalBytes,
+    leftMs: (1000 * Math.max(0, totalBytes - doneBytes)) / rate + laterMs,
+  };
+}
+
+/** In steps of 10. */
+export function percentOf({ doneBytes, totalBytes }: RestoreProgress): number {
+  return Math.min(100, Math.floor((10 * doneBytes) / Math.max(1, totalBytes)) * 10);
+}
+
+export function describeProgress(progress: RestoreProgress): string {
+  const { what, totalBytes, leftMs } = progress;
+  const size = `${percentOf(progress)} % of ${describeSize(totalBytes)}`;
+  return `${what === "copy" ? `copied ${size}` : `replayed ${size} of WAL`}; about ${describeEstimate(leftMs)} left`;
+}
+
+/** No finer than it is known. */
+export function describeEstimate(ms: SpanMs): string {
+  const unit = ms < 120_000 ? 1000 : 60_000;
+  return describeSpan(Math.ceil(ms / unit) * unit);
 }

@@ -8,6 +8,8 @@ export interface ArchivedUpTo {
   /** Id of the timeline: see `core/archive/layout.ts`. */
   readonly timeline: string;
   readonly position: Lsn;
+  /** This timeline and the last ones before it, the oldest first, for a place whose records cannot be read. Absent: none is known. */
+  readonly lineage?: readonly { readonly id: string; readonly begin: Lsn }[] | undefined;
 }
 
 /**
@@ -28,6 +30,8 @@ export interface ArchiveRecord {
   readonly completeAt: WallMs | null;
   /** Why nothing more arrives; empty: it does. */
   readonly problem: string;
+  /** Why the last base backup or trial restore could not be made. Absent: it could. */
+  readonly undone?: string | undefined;
   /** The place replaces what is there, although it is told not to. Absent: it does not, or nobody has looked. */
   readonly replaces?: true | undefined;
   /** WAL that was removed before it was archived: nothing before `completeAt` of that time can be restored beyond it. */
@@ -62,6 +66,13 @@ export interface ArchiveProof {
   readonly replayRate: number;
   readonly tables: number;
   readonly rows: number;
+}
+
+export interface RestoreRates {
+  /** Of the base backup, in bytes a second: fetched, unpacked, written. */
+  readonly copy: number;
+  /** Of WAL. */
+  readonly replay: number;
 }
 
 /** A base backup in an archive, written down when all of it is there. */
@@ -122,10 +133,12 @@ export interface ArchiveView {
   readonly behindMs: SpanMs | null;
   /** Why it stands still, and what follows; empty: it does not. */
   readonly problem: string;
-  /** What people should know of the place itself. Absent: nothing. */
+  /** What people should know of the place itself, or why a base backup or a trial restore could not be made. Absent: nothing. */
   readonly note?: string;
   /** What a restore of everything would take now; null: nothing can be restored yet. */
   readonly restoreMs: SpanMs | null;
+  /** Of the last trial restore. Absent: none was made. */
+  readonly rates?: RestoreRates;
   /** What it may take; null: any time. */
   readonly restoreWithinMs: SpanMs | null;
   /** The last trial restore; null: none was made. */

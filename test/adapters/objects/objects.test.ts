@@ -1,7 +1,7 @@
 /** Places of an archive, a folder and a real store that speaks S3: what every one must do, also while it is disturbed. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { stat } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -39,6 +39,11 @@ test("a folder keeps each object under one name with one content, and leaves not
   await keepsItsPromises(place);
   assert.deepEqual(readdirSync(join(root, "orders-db", "a")).sort(), ["timeline.json", "wal"]);
   assert.deepEqual(readdirSync(join(root, "orders-db", "a", "wal")), []);
+  const unfinished = join(root, "orders-db", ".unfinished");
+  for (const name of ["abandoned", "being-written"]) writeFileSync(join(unfinished, name), "half");
+  utimesSync(join(unfinished, "abandoned"), 0, 0);
+  await new FolderObjects(root, "orders-db").put("b", Buffer.from("b"));
+  assert.deepEqual(readdirSync(unfinished), ["being-written"]);
 });
 
 test("a folder whose disk is not mounted is an error and no empty archive", async () => {

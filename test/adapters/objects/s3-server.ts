@@ -4,6 +4,7 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, type IncomingMessage, request, type ServerResponse } from "node:http";
 import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
+import { pipeline } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 import { BucketObjects } from "../../../src/adapters/objects/bucket.ts";
 import { findFreePorts } from "../../../src/adapters/system/free-port.ts";
@@ -28,12 +29,18 @@ export const whyNoS3 = program
  */
 export type Fault = "pass" | "half" | "never" | "slow" | "replace" | number;
 
+type Choice = (method: string, path: string) => Fault | Promise<Fault>;
+
 const ownKey = { id: "holdfast", secret: "secret", sessionToken: "" };
 
 export interface S3Server extends AsyncDisposable {
   readonly place: ArchiveBucket;
+  /** Credentials that may neither read nor list. */
+  readonly writeOnlyFile: string;
   /** Decides what happens to each request. */
-  disturb(choose: (method: string, path: string) => Fault): void;
+  disturb(choose: Choice): void;
+  /** Makes a bucket that keeps each object for a day. `destroy` resolves with the status of an attempt to remove one for good. */
+  lockedBucket(): Promise<{ readonly place: ArchiveBucket; destroy(name: string): Promise<number> }>;
 }
 
 export async function startS3(): Promise<S3Server> {
@@ -44,7 +51,14 @@ export async function startS3(): Promise<S3Server> {
     ...{ name: "holdfast", actions: ["Admin", "Read", "Write", "List"] },
     credentials: [{ accessKey: "holdfast", secretKey: "secret" }],
   };
-  writeFileSync(join(root, "s3.json"), JSON.stringify({ identities: [identity] }));
+  const writeOnlyFile = join(root, "write-only");
+  writeFileSync(writeOnlyFile, "[default]\naws_access_key_id = writer\naws_secret_access_key = other\n");
+  const writer = {
+    name: "writer",
+    actions: ["Write"],
+    credentials: [{ accessKey: "writer", secretKey: "other" }],
+  };
+  writeFileSync(join(root, "s3.json"), JSON.stringify({ identities: [identity, writer] }));
   const [master, volume, filer, s3, front] = (await findFreePorts(5)) as [
     number,
     number,
@@ -57,7 +71,7 @@ export async function startS3(): Promise<S3Server> {
   const server: ChildProcess = spawn(
     program ?? "weed",
     [
-      ...["server", `-dir=${root}`, "-ip=127.0.0.1", "-volume.max=20", "-master.volumeSizeLimitMB=64"],
+      ...["server", `-dir=${root}`, "-ip=127.0.0.1", "-volume.max=40", "-master.volumeSizeLimitMB=64"],
       ...[`-master.port=${master}`, `-master.port.grpc=${grpc[0]}`],
       ...[`-volume.port=${volume}`, `-volume.port.grpc=${grpc[1]}`],
       ...["-filer", `-filer.port=${filer}`, `-filer.port.grpc=${grpc[2]}`],
@@ -66,9 +80,9 @@ export async function startS3(): Promise<S3Server> {
     // Its logs go to the folder for temporary files.
     { stdio: "ignore", cwd: root, env: { ...process.env, TMPDIR: root } },
   );
-  let choose: (method: string, path: string) => Fault = () => "pass";
-  const relay = (asked: IncomingMessage, answer: ServerResponse) => {
-    const fault = choose(asked.method ?? "", asked.url ?? "");
+  let choose: Choice = () => "pass";
+  const relay = async (asked: IncomingMessage, answer: ServerResponse) => {
+    const fault = await choose(asked.method ?? "", asked.url ?? "");
     if (fault === "never") return;
     if (typeof fault === "number") {
       asked.resume();
@@ -96,9 +110,10 @@ export async function startS3(): Promise<S3Server> {
       });
     });
     onward.on("error", () => answer.destroy());
-    asked.pipe(onward);
+    // Its sender may be killed.
+    pipeline(asked, onward, () => undefined);
   };
-  const proxy = createServer(relay);
+  const proxy = createServer((asked, answer) => void relay(asked, answer));
   await new Promise<void>((resolve) => proxy.listen(front, "127.0.0.1", resolve));
   const place: ArchiveBucket = {
     ...{ kind: "s3", endpoint: `http://127.0.0.1:${front}`, bucket: "archive", prefix: "test" },
@@ -113,7 +128,7 @@ export async function startS3(): Promise<S3Server> {
     );
     rmSync(root, { recursive: true, force: true });
   };
-  for (let left = 150; ; left--) {
+  for (let left = 600; ; left--) {
     if (await makeBucket(place)) break;
     if (left === 0) {
       await close();
@@ -123,6 +138,8 @@ export async function startS3(): Promise<S3Server> {
   }
   return {
     place,
+    writeOnlyFile,
+    lockedBucket: () => lock({ ...place, bucket: "locked" }),
     disturb: (next) => {
       choose = next;
     },
@@ -143,19 +160,35 @@ function withoutCondition({ url: path = "", method = "", headers }: IncomingMess
   return { ...signForAws(asked, ownKey), "content-length": headers["content-length"] };
 }
 
-/** The client of the product makes no buckets. */
+/** The client of the product makes no buckets. `rest`: after the name of the bucket. */
+function ask({ endpoint, bucket, region }: ArchiveBucket, method: string, rest = "", own = {}, body = "") {
+  const url = new URL(`${endpoint}/${bucket}${rest}`);
+  const payload = sha256(body);
+  const headers = { ...own, "x-amz-content-sha256": payload };
+  const signed = signForAws({ method, url, headers, payload, region, service: "s3", at: new Date() }, ownKey);
+  return fetch(url, { method, headers: signed, signal: AbortSignal.timeout(20_000), ...(body && { body }) });
+}
+
+async function lock(place: ArchiveBucket) {
+  const rule = "<Rule><DefaultRetention><Mode>COMPLIANCE</Mode><Days>1</Days></DefaultRetention></Rule>";
+  const settings = `<ObjectLockConfiguration xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><ObjectLockEnabled>Enabled</ObjectLockEnabled>${rule}</ObjectLockConfiguration>`;
+  for (const answer of [
+    await ask(place, "PUT", "", { "x-amz-bucket-object-lock-enabled": "true" }),
+    await ask(place, "PUT", "?object-lock=", {}, settings),
+  ])
+    if (!answer.ok) throw new Error(`SeaweedFS locks no bucket: ${await answer.text()}`);
+  const destroy = async (name: string) => {
+    const path = `/${place.prefix}/${name}`;
+    const version = (await ask(place, "HEAD", path)).headers.get("x-amz-version-id");
+    return (await ask(place, "DELETE", `${path}?versionId=${version}`)).status;
+  };
+  return { place, destroy };
+}
+
 async function makeBucket(place: ArchiveBucket): Promise<boolean> {
-  const { endpoint, bucket, region } = place;
-  const url = new URL(`${endpoint}/${bucket}`);
-  const payload = sha256("");
-  const headers = { "x-amz-content-sha256": payload };
-  const signed = signForAws(
-    { method: "PUT", url, headers, payload, region, service: "s3", at: new Date() },
-    ownKey,
-  );
   const signal = AbortSignal.timeout(2000);
   // The first object shows that it has room for objects.
-  const isMade = await fetch(url, { method: "PUT", headers: signed, signal }).then(
+  const isMade = await ask(place, "PUT").then(
     ({ ok, status }) => ok || status === 409,
     () => false,
   );

@@ -1,11 +1,13 @@
 /** What an archive makes of files alone, without a server: WAL that was made by hand, and places that do not behave. */
 import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { type AddressInfo, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
+import { promisify } from "node:util";
 import { FolderObjects } from "../../../src/adapters/objects/folder.ts";
 import { PackedObjects } from "../../../src/adapters/objects/packed.ts";
 import { readCatalogue } from "../../../src/adapters/postgres/archive/catalogue.ts";
@@ -14,7 +16,9 @@ import { pruneArchive } from "../../../src/adapters/postgres/archive/prune.ts";
 import { restoreFromArchive } from "../../../src/adapters/postgres/archive/restore.ts";
 import { readArchived } from "../../../src/adapters/postgres/archive/segments.ts";
 import { WalShipper } from "../../../src/adapters/postgres/archive/ship.ts";
+import { WalFeed } from "../../../src/adapters/postgres/archive/wal-feed.ts";
 import { crc32c } from "../../../src/adapters/postgres/replication/crc32c.ts";
+import { findOsUser } from "../../../src/adapters/postgres/server/os-user.ts";
 import type { Server } from "../../../src/adapters/postgres/server/server.ts";
 import { walName } from "../../../src/core/archive/layout.ts";
 import type { ArchivedBackup, ArchivedTimeline, ArchivedUpTo } from "../../../src/core/model/archive.ts";
@@ -164,6 +168,63 @@ test("WAL that cannot be read ends no restore silently", async () => {
   await assert.rejects(planRestore(place, noon + 3000, within()), /cannot be read from .* on, and goes on/);
 });
 
+test("the moment of a restore is found by reading a few segments of many", async () => {
+  const place = placeIn();
+  const wal = new MadeWal();
+  wal.fill(100);
+  const commits = Array.from({ length: 50 }, (_, n) => {
+    wal.fill(2 * page);
+    const lsn = wal.at;
+    wal.commit(noon + 2000 + 10 * n);
+    return lsn;
+  });
+  await addTimeline(place, id);
+  await addBackup(place, "a", {});
+  await addWal(place, id, wal);
+  const get = place.get.bind(place);
+  let read = 0;
+  place.get = (name, signal) => {
+    if (name.startsWith("wal/")) read += 1;
+    return get(name, signal);
+  };
+  for (const [n, lsn] of commits.entries()) {
+    read = 0;
+    assert.equal((await planRestore(place, noon + 1995 + 10 * n, within())).stop.lsn, lsn);
+    assert.ok(read < 10, `${read} segments were read for commit ${n}`);
+  }
+});
+
+test("a recovery gets the segment of its first checkpoint, however far that is from its beginning", async () => {
+  const segmentBytes = 2 ** 24;
+  const segments = Array.from({ length: 18 }, (_, n) => {
+    const begin = n * segmentBytes;
+    return {
+      name: walName(1, begin, begin + segmentBytes, segmentBytes),
+      begin,
+      end: begin,
+      objects: [],
+      storedAt: 0,
+    };
+  });
+  const plan = { segments, segmentBytes, histories: new Map() } as unknown as Parameters<WalFeed["run"]>[1];
+  const feed = new WalFeed(join(root, "feed"), { ...findOsUser(undefined), switches: false });
+  await feed.prepare(plan);
+  const over = new AbortController();
+  const fed = feed.run(placeIn(), plan, () => undefined, over.signal).catch(() => undefined);
+  const command = feed.command.replace("%f", segments[17]?.name ?? "").replace("%p", join(root, "taken"));
+  await promisify(execFile)("sh", ["-c", command]).finally(() => over.abort());
+  await fed;
+});
+
+test("pieces of a base backup that was interrupted are removed, and those of one that is being taken stay", async () => {
+  const place = placeIn();
+  await place.put("base/20261201T120000Z/base.tar.000001", Buffer.from("piece"), within());
+  await pruneArchive(place, hour, Date.now(), within());
+  assert.equal((await place.list("base/", within())).length, 1);
+  await pruneArchive(place, hour, Date.now() + 2 * hour, within());
+  assert.deepEqual(await place.list("base/", within()), []);
+});
+
 test("a gap costs the moments behind it, and none before it", async () => {
   const place = placeIn();
   const wal = new MadeWal();
@@ -178,7 +239,10 @@ test("a gap costs the moments behind it, and none before it", async () => {
   const { isProven } = await planRestore(place, noon + 3000, within());
   assert.equal(isProven, true);
   for (const to of [noon + 5000, null])
-    await assert.rejects(planRestore(place, to, within()), /lacks the WAL .* and has what comes after it/);
+    await assert.rejects(
+      planRestore(place, to, within()),
+      /lacks the WAL .* and has what comes after it; "--to 2026-12-01T12:00:03.999Z"/,
+    );
 });
 
 test("a data store that began anew keeps its WAL, although the backups of the former one have later positions", async () => {
@@ -295,7 +359,8 @@ test("an archive whose record was lost says from where on it has WAL, so that no
   const server = memberWith(wal);
   const first = await new WalShipper(server, () => noon).ship(request, within());
   assert.equal(first.begins, 2 * segment);
-  assert.deepEqual(await new WalShipper(server, () => noon).ship(request, within()), first);
+  const { begins, upTo } = await new WalShipper(server, () => noon).ship(request, within());
+  assert.deepEqual([begins, upTo.timeline, upTo.position], [first.begins, id, first.upTo.position]);
 });
 
 test("a timeline with the number of another one is left", async () => {

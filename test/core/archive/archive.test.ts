@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
+import { describeProgress, progressOf, ratesOf, usualRates } from "../../../src/core/archive/estimate.ts";
 import {
   plainName,
   readWalName,
@@ -110,11 +111,11 @@ test("a base backup is due at its hour, after a gap, and when a restore would ta
   assert.equal(lastHour(noon, 13), noon - 23 * 3_600_000);
   assert.equal(backupDueAfter(record(), noon, policy), lastHour(noon, 2));
   assert.equal(backupDueAfter(record({ gap: { at: noon - 5, from: 0, to: 1 } }), noon, policy), noon - 5);
-  assert.equal(restoreMsOf(record()), 4000);
-  assert.equal(backupDueAfter(record(), noon, { ...policy, restoreWithinMs: 3000 }), noon - 3_600_000);
+  assert.equal(restoreMsOf(record()), 3000);
+  assert.equal(backupDueAfter(record(), noon, { ...policy, restoreWithinMs: 2000 }), noon - 3_600_000);
   assert.equal(restoreMsOf(null), null);
-  // The backup alone takes 3 s: another one each hour would change nothing.
-  assert.equal(backupDueAfter(record(), noon, { ...policy, restoreWithinMs: 2000 }), lastHour(noon, 2));
+  // The backup alone takes 2 s: another one each hour would change nothing.
+  assert.equal(backupDueAfter(record(), noon, { ...policy, restoreWithinMs: 1000 }), lastHour(noon, 2));
 });
 
 test("after a gap, the archive promises and proves only what comes after the next base backup", () => {
@@ -164,4 +165,18 @@ test("a trial restore goes to a moment between two known transactions", () => {
   assert.equal(isMarkDue(record(), noon), true);
   assert.equal(isMarkDue(record({ marks }), noon), false);
   assert.equal(withMark(Array(60).fill(marks[0]), marks[1] as never).length, 48);
+});
+
+test("a small restore sets no rate, and one that runs tells its time by its own pace", () => {
+  const took = { bytes: 1e9, copyMs: 2000, walBytes: 4e6, recoveryMs: 1000 };
+  assert.deepEqual(ratesOf(took), { copy: 5e8, replay: usualRates.replay });
+  const [sizes, rates] = [
+    { bytes: 1e9, walBytes: 1e9 },
+    { copy: 1e8, replay: 1e8 },
+  ];
+  assert.equal(progressOf("copy", 0, { bytes: 0, ms: 0 }, sizes, rates).leftMs, 21_000);
+  assert.match(
+    describeProgress(progressOf("recovery", 5e8, { bytes: 2e8, ms: 8000 }, sizes, rates)),
+    /^replayed 50 % of .* of WAL; about 21 s left$/,
+  );
 });

@@ -2,7 +2,9 @@
 import { historyFileName, recordName, timelineOf } from "../../../core/archive/layout.ts";
 import type { ArchivedBackup, ArchivedTimeline } from "../../../core/model/archive.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
+import type { WallMs } from "../../../core/model/time.ts";
 import type { Objects } from "../../../ports/objects.ts";
+import { manifestFile } from "../replication/base-backup.ts";
 import { parseHistory, type Stretch } from "../replication/local-timeline.ts";
 
 export interface Catalogue {
@@ -88,4 +90,51 @@ export function historiesOf(
       return history === "" ? [] : [[historyFileName(timeline), history]];
     }),
   );
+}
+
+/** Rejects if a timeline has WAL and no record: a restore would end before it, and look complete. */
+export async function requireNewest(
+  place: Objects,
+  { timelines }: Catalogue,
+  signal: AbortSignal,
+): Promise<void> {
+  const [id, newest] = [...timelines].at(-1) ?? [];
+  if (newest === undefined) return;
+  for (const { name } of await place.list(`wal/${newest.systemId}-`, signal, `wal/${id}/~`)) {
+    const [, later = ""] = name.split("/");
+    // A history is stored before its record, and WAL after it.
+    if (timelines.has(later) || name.endsWith(".history")) continue;
+    const record = recordName("timelines", later);
+    if ((await place.get(record, signal)) !== null) return;
+    throw new HoldfastError(
+      "HOLDFAST_ARCHIVE_DAMAGED",
+      `${record} in ${place.title} is missing, and the WAL of that timeline is there`,
+    );
+  }
+}
+
+/** Pieces of a base backup without its record. */
+export interface Unrecorded {
+  readonly name: string;
+  readonly pieces: readonly string[];
+  /** Of the newest piece. */
+  readonly storedAt: WallMs;
+  /** Its last file is there. False: it is being taken, or was interrupted. */
+  readonly isWhole: boolean;
+}
+
+export async function findUnrecorded(place: Objects, signal: AbortSignal): Promise<readonly Unrecorded[]> {
+  const found = new Map<string, Unrecorded & { readonly pieces: string[] }>();
+  for (const piece of await place.list("base/", signal)) {
+    const [, name, file = ""] = /^base\/(\d{8}T\d{6}Z)\/([\w.]+)\.\d{6}\./.exec(piece.name) ?? [];
+    if (name === undefined) continue;
+    const { pieces = [], storedAt = 0, isWhole = false } = found.get(name) ?? {};
+    pieces.push(piece.name);
+    found.set(name, {
+      ...{ name, pieces, storedAt: Math.max(storedAt, piece.storedAt) },
+      isWhole: isWhole || file === manifestFile,
+    });
+  }
+  const records = new Set((await place.list("backups/", signal)).map(({ name }) => name));
+  return [...found.values()].filter(({ name }) => !records.has(recordName("backups", name)));
 }

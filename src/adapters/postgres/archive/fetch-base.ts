@@ -16,7 +16,7 @@ export interface FetchRequest {
   /** What an earlier call has written of it: the file at which it was, and how much of that is whole. */
   readonly done: { readonly file: number; readonly bytes: number };
   readonly withManifest: boolean;
-  /** After each piece: the bytes of this call, and how far it is. */
+  /** After each piece: the bytes of the backup that are done, and where a later call goes on. */
   readonly onPiece: (doneBytes: number, at: FetchRequest["done"]) => Promise<void>;
 }
 
@@ -28,6 +28,7 @@ export async function fetchBase(request: FetchRequest, signal: AbortSignal): Pro
   let doneBytes = 0;
   for (const [file, { name, sums }] of backup.files.entries()) {
     const isManifest = name === manifestFile;
+    if (file < done.file) doneBytes += sums.length * backup.pieceBytes;
     if (file < done.file || (isManifest && !withManifest)) continue;
     const from = file === done.file ? done.bytes : 0;
     if (isManifest) await sink.beginManifest();
@@ -36,6 +37,7 @@ export async function fetchBase(request: FetchRequest, signal: AbortSignal): Pro
     const pieces = sums
       .slice(first)
       .map((sum, at) => ({ sum, name: pieceName(backup.name, name, first + at + 1) }));
+    doneBytes += first * backup.pieceBytes;
     let skip = from % backup.pieceBytes;
     for await (const piece of inOrder(pieces, (one) => fetchPiece(place, stored, one, signal))) {
       await sink.write(piece.subarray(skip));

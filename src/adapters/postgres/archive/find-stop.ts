@@ -42,15 +42,25 @@ export async function findStop(
 ): Promise<Stop> {
   const wanted = to ?? Number.POSITIVE_INFINITY;
   const late = segments.findIndex(({ storedAt }) => wanted - clockErrorMs <= storedAt);
-  const first = Math.max(0, (late < 0 ? segments.length : late) - 1);
+  let early = late < 0 ? segments.length : late;
+  // Ten minutes of a busy database are gigabytes.
+  for (let other = segments.length; early + 2 < other; ) {
+    const middle = Math.floor((early + other) / 2);
+    if (await isBefore(place, segments[middle] as Segment, wanted, segmentBytes, signal)) early = middle;
+    else other = middle;
+  }
+  // A commit is written a moment after its time was read, so two that are near each other may be out of order.
+  let first = Math.max(0, early - 1);
   const loaded = new Map<Lsn, Buffer>();
-  const source: WalSource = {
-    segmentBytes,
-    read(lsn, length) {
-      const begin = lsn - (lsn % segmentBytes);
-      return loaded.get(begin)?.subarray(lsn - begin, lsn - begin + length) ?? Buffer.alloc(0);
-    },
-  };
+  const source = sourceOf(loaded, segmentBytes);
+  // A record may be longer than a segment: one has to begin, and end, in what is read.
+  for (; 0 < first; first--) {
+    const { begin, end } = segments[first] as Segment;
+    const bytes = await readArchived(place, segments[first] as Segment, segmentBytes, signal);
+    const alone = sourceOf(new Map([[begin, bytes.subarray(0, end - begin)]]), segmentBytes);
+    const record = findFirstRecord(alone, begin);
+    if (record !== null && !readRecords(alone, record).next().done) break;
+  }
   let at: Lsn | null = null;
   let last: Lsn | null = null;
   let lastCommitAt: string | null = null;
@@ -80,4 +90,41 @@ export async function findStop(
   if (last === null)
     throw new HoldfastError("HOLDFAST_ARCHIVE_DAMAGED", `${place.title} has no WAL that can be read`);
   return { lsn: last, end: at ?? last, isIncluded: true, lastCommitAt };
+}
+
+/** Whether the segment has commits, and none after that moment. Damage in it matters only if the recovery comes so far. */
+async function isBefore(
+  place: Objects,
+  segment: Segment,
+  moment: WallMs,
+  segmentBytes: number,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const bytes = await readArchived(place, segment, segmentBytes, signal).catch((error: unknown) => {
+    if (error instanceof HoldfastError && error.code === "HOLDFAST_ARCHIVE_DAMAGED") return Buffer.alloc(0);
+    throw error;
+  });
+  const source = sourceOf(
+    new Map([[segment.begin, bytes.subarray(0, segment.end - segment.begin)]]),
+    segmentBytes,
+  );
+  const at = findFirstRecord(source, segment.begin);
+  let hasCommit = false;
+  for (const record of at === null ? [] : readRecords(source, at)) {
+    const commit = readCommit(record);
+    if (commit && moment < Date.parse(commit.committedAt)) return false;
+    hasCommit ||= commit !== null;
+  }
+  return hasCommit;
+}
+
+/** `loaded`: where a segment begins -> what is there of it. */
+function sourceOf(loaded: ReadonlyMap<Lsn, Buffer>, segmentBytes: number): WalSource {
+  return {
+    segmentBytes,
+    read(lsn, length) {
+      const begin = lsn - (lsn % segmentBytes);
+      return loaded.get(begin)?.subarray(lsn - begin, lsn - begin + length) ?? Buffer.alloc(0);
+    },
+  };
 }

@@ -4,9 +4,9 @@ import type { ArchivedBackup } from "../../../core/model/archive.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import type { WallMs } from "../../../core/model/time.ts";
 import type { Objects } from "../../../ports/objects.ts";
-import { backupsOnWay, historiesOf, lineageOf, readCatalogue } from "./catalogue.ts";
+import { backupsOnWay, historiesOf, lineageOf, readCatalogue, requireNewest } from "./catalogue.ts";
 import { findStop, type Stop } from "./find-stop.ts";
-import { type Segment, segmentsFrom } from "./segments.ts";
+import { type Segment, segmentsFrom, settlesWithinMs } from "./segments.ts";
 
 export interface RestorePlan {
   readonly backup: ArchivedBackup;
@@ -22,9 +22,6 @@ export interface RestorePlan {
   /** The archive goes beyond that moment. False: nothing was written since, or it is not archived yet. */
   readonly isProven: boolean;
 }
-
-/** Agents store some segments at a time, and a later one may be there first. */
-const settlesWithinMs = 2000;
 
 /** `to`: null: the end. Rejects with HOLDFAST_RESTORE_IMPOSSIBLE and what is possible. */
 export async function planRestore(
@@ -58,11 +55,12 @@ async function planOnce(place: Objects, to: WallMs | null, signal: AbortSignal):
     const { segmentBytes } = newest;
     const { segments, gap } = await segmentsFrom(place, lineage, backup.begin, segmentBytes, signal);
     const isWhole = backup.end <= (segments.at(-1)?.end ?? 0);
-    if (gap && (!isWhole || to === null)) throw gap;
+    if (gap && !isWhole) throw gap;
     if (!isWhole) continue;
     const stop = await findStop(place, segments, to, backup.end, segmentBytes, signal);
     // What is missing later does not matter.
-    if (stop.isIncluded && gap) throw gap;
+    if (stop.isIncluded && gap) throw withWayOut(gap, stop);
+    if (stop.isIncluded) await requireNewest(place, catalogue, signal);
     const last = segments.findIndex(({ end }) => stop.end <= end);
     // The one on which it stops: the restored data would else descend from a timeline that it never reached.
     const timeline = Number.parseInt((segments[last]?.name ?? "").slice(0, 8), 16);
@@ -81,4 +79,11 @@ async function planOnce(place: Objects, to: WallMs | null, signal: AbortSignal):
     "HOLDFAST_RESTORE_IMPOSSIBLE",
     `${place.title} can restore from ${new Date(first.endedAt).toISOString()} on, and not to ${new Date(to ?? 0).toISOString()}`,
   );
+}
+
+/** A moment is known to be whole only if a commit follows it. */
+function withWayOut(gap: HoldfastError, { lastCommitAt }: Stop): HoldfastError {
+  if (lastCommitAt === null) return gap;
+  const before = new Date(Date.parse(lastCommitAt) - 1).toISOString();
+  return new HoldfastError(gap.code, `${gap.message}; "--to ${before}" restores what comes before it`);
 }

@@ -3,9 +3,11 @@ import { plainName, readWalName } from "../../../core/archive/layout.ts";
 import type { ArchivedBackup } from "../../../core/model/archive.ts";
 import type { SpanMs, WallMs } from "../../../core/model/time.ts";
 import type { Objects } from "../../../ports/objects.ts";
-import { backupsOnWay, lineageOf, readCatalogue } from "./catalogue.ts";
+import { backupsOnWay, findUnrecorded, lineageOf, readCatalogue } from "./catalogue.ts";
 
 const dayMs = 24 * 3_600_000;
+/** A base backup that has stored nothing for so long was interrupted. */
+const abandonedMs = 3_600_000;
 
 /**
  * Resolves with the backups that are left and lead to the newest timeline. An object that the place keeps, as under a lock, is asked for
@@ -25,8 +27,12 @@ export async function pruneArchive(
   const isNeeded = ({ takenAt }: ArchivedBackup) => first === undefined || first.takenAt <= takenAt;
   for (const { name } of catalogue.backups.filter((one) => !isNeeded(one))) {
     // Without its record it is no backup any more.
-    if (!(await place.remove(`backups/${name}.json`, signal))) continue;
-    for (const piece of await place.list(`base/${name}/`, signal)) await place.remove(piece.name, signal);
+    await place.remove(`backups/${name}.json`, signal);
+  }
+  for (const { name, pieces, storedAt, isWhole } of await findUnrecorded(place, signal)) {
+    // A whole one that has only lost its record can still be restored by hand.
+    const isOver = name < (first?.name ?? "") || (!isWhole && storedAt + abandonedMs < now);
+    if (isOver) for (const piece of pieces) await place.remove(piece, signal);
   }
   const left = catalogue.backups.filter(isNeeded);
   const [id, newest] = [...catalogue.timelines].at(-1) ?? [];

@@ -6,6 +6,8 @@
 import { existsSync, statfsSync } from "node:fs";
 import { mkdir, readdir, readFile, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
+import { percentOf, progressOf, type RestoreProgress, usualRates } from "../../../core/archive/estimate.ts";
+import type { RestoreRates } from "../../../core/model/archive.ts";
 import { describeSize } from "../../../core/model/describe.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import { formatLsn, parseLsn } from "../../../core/model/lsn.ts";
@@ -17,7 +19,7 @@ import { DatabaseError } from "../database-error.ts";
 import { FolderSink } from "../replication/base-backup.ts";
 import { type Binaries, findBinaries } from "../server/binaries.ts";
 import { readControlFile } from "../server/coupled-settings.ts";
-import { makePrivateFolder, writeDurable } from "../server/durable-file.ts";
+import { makePrivateFolder, writeDurable, writeUnsynced } from "../server/durable-file.ts";
 import { findBarrier, findOsUser, type OsUser } from "../server/os-user.ts";
 import { treePlace } from "../server/postmaster.ts";
 import { endTree } from "../server/process-tree.ts";
@@ -33,7 +35,10 @@ export interface RestoreRequest {
   readonly binDir: string | undefined;
   readonly runAs: string | undefined;
   readonly clock: Clock;
-  readonly onProgress: (what: "copy" | "recovery", doneBytes: number, totalBytes: number) => void;
+  /** Of the last trial restore. Absent: none is known. */
+  readonly rates?: RestoreRates | undefined;
+  /** At each tenth of the copy, and of the recovery. */
+  readonly onProgress: (progress: RestoreProgress) => void;
 }
 
 export interface Restored {
@@ -57,7 +62,6 @@ interface Journal {
 }
 
 const journalName = "restore.json";
-const journalEveryBytes = 256 * 2 ** 20;
 
 export async function restoreFromArchive(request: RestoreRequest, signal: AbortSignal): Promise<Restored> {
   const { place, plan, folder, clock } = request;
@@ -80,7 +84,9 @@ export async function restoreFromArchive(request: RestoreRequest, signal: AbortS
   if (existsSync(dataDir)) await endTree(treePlace(dataDir), signal);
   await copyBase(request, dataDir, account, signal);
   const copied = clock.now();
-  const redo = readControlFile(dataDir)?.redo ?? 0;
+  // The control file of a backup has the last checkpoint before its end, and its recovery begins with the one before its start.
+  const isBegun = !existsSync(join(dataDir, "backup_label"));
+  const redo = isBegun ? (readControlFile(dataDir)?.redo ?? 0) : 0;
   const left = { ...plan, segments: segments.filter(({ end }) => redo < end) };
   const feed = new WalFeed(join(folder, "wal"), account);
   await feed.prepare(left);
@@ -106,7 +112,7 @@ export async function restoreFromArchive(request: RestoreRequest, signal: AbortS
     .run(
       place,
       left,
-      (done) => request.onProgress("recovery", done, walBytes),
+      reporter({ ...request, plan: left }, "recovery"),
       AbortSignal.any([signal, feeding.signal]),
     )
     .catch((error: unknown) => {
@@ -126,6 +132,24 @@ export async function restoreFromArchive(request: RestoreRequest, signal: AbortS
   }
   await rm(feed.folder, { recursive: true, force: true });
   return { server, copyMs: copied - begin, recoveryMs: clock.now() - copied, walBytes };
+}
+
+/** Takes the bytes that are done, also those from before an interruption. */
+function reporter(
+  { plan, clock, rates = usualRates, onProgress }: RestoreRequest,
+  what: RestoreProgress["what"],
+): (doneBytes: number) => void {
+  const sizes = { bytes: plan.backup.bytes, walBytes: plan.segments.length * plan.segmentBytes };
+  let first: { readonly bytes: number; readonly at: number } | null = null;
+  let told = -1;
+  return (doneBytes) => {
+    first ??= { bytes: doneBytes, at: clock.now() };
+    const since = { bytes: doneBytes - first.bytes, ms: clock.now() - first.at };
+    const progress = progressOf(what, doneBytes, since, sizes, rates);
+    if (percentOf(progress) <= told) return;
+    told = percentOf(progress);
+    onProgress(progress);
+  };
 }
 
 /** Nothing is changed or ended in a folder that no restore has made. */
@@ -150,11 +174,12 @@ function refusal(because: string, { version }: Binaries): HoldfastError {
 
 /** RESTORE-3 */
 async function copyBase(
-  { place, plan, folder, onProgress }: RestoreRequest,
+  request: RestoreRequest,
   dataDir: string,
   account: OsUser,
   signal: AbortSignal,
 ): Promise<void> {
+  const { place, plan, folder } = request;
   const { backup, stop } = plan;
   const journalFile = join(folder, journalName);
   const fresh: Journal = {
@@ -169,7 +194,7 @@ async function copyBase(
       "HOLDFAST_RESTORE_IMPOSSIBLE",
       `${dataDir} is there already, and no restore of this version has made it: name another folder`,
     );
-  // Neither the copy nor the recovery has synced anything before its end.
+  // Neither the copy nor the recovery syncs anything.
   const isSameLife = isSame && before.boot === fresh.boot && fresh.boot !== "";
   const isRecovering = isSameLife && before.isCopied && parseLsn(before.stop) <= stop.lsn;
   // The end of an archive, `--to latest`, is further on each time.
@@ -188,13 +213,17 @@ async function copyBase(
   const sink = new FolderSink(dataDir, join(dataDir, "pg_tblspc"), account, true, isAgain);
   try {
     await sink.begin();
+    const report = reporter(request, "copy");
     const onPiece = async (doneBytes: number, at: Pick<Journal, "file" | "bytes">) => {
-      onProgress("copy", doneBytes, backup.bytes);
-      const isFar = journal.file < at.file || journal.bytes + journalEveryBytes < at.bytes;
-      if (isFar && 0 < at.bytes) await write({ ...journal, ...at });
+      report(doneBytes);
+      const isFurther = journal.file < at.file || journal.bytes < at.bytes;
+      if (!isFurther || at.bytes === 0) return;
+      journal = { ...journal, ...at };
+      await writeUnsynced(journalFile, `${JSON.stringify(journal)}\n`, account);
     };
     await fetchBase({ place, backup, sink, done: journal, withManifest: true, onPiece }, signal);
-    await sink.finish(signal);
+    // What begins with this data syncs it after the recovery, which writes much of it again.
+    await sink.finishUnsynced();
   } finally {
     await sink.close();
   }
@@ -203,7 +232,8 @@ async function copyBase(
 
 async function readJournal(path: string): Promise<Journal | null> {
   const text = await readFile(path, "utf8").catch(() => "null");
-  const found = JSON.parse(text) as Journal | null;
+  // A power cut may leave it empty. It is ours then, and nothing goes on.
+  const found = JSON.parse(text.replaceAll("\0", "") || '{"schema":1}') as Journal | null;
   return found?.schema === 1 ? found : null;
 }
 

@@ -25,6 +25,9 @@ interface Segments {
   readonly gap: HoldfastError | null;
 }
 
+/** Agents store some segments at a time, and a later one may be there first. */
+export const settlesWithinMs = 2000;
+
 /** The segments from that of `from` on. */
 export async function segmentsFrom(
   place: Objects,
@@ -80,10 +83,11 @@ export async function readArchived(
   signal: AbortSignal,
 ): Promise<Buffer> {
   const { name, begin, end, objects } = segment;
-  const bytes = Buffer.alloc(segmentBytes);
   const contents = await Promise.all(objects.map(({ stored }) => place.get(stored, signal)));
   const newer = contents.includes(null) ? await lookAgain(place, segment, segmentBytes, signal) : null;
   if (newer) return readArchived(place, newer, segmentBytes, signal);
+  const whole = contents.find((content) => content?.length === segmentBytes);
+  const bytes = whole ?? Buffer.alloc(segmentBytes);
   for (const [index, { stored, from, to }] of objects.entries()) {
     const content = contents[index];
     if (content?.length !== to - from)
@@ -91,7 +95,7 @@ export async function readArchived(
         "HOLDFAST_ARCHIVE_DAMAGED",
         `${stored} in ${place.title} is ${content ? `${content.length} bytes long instead of ${to - from}` : "missing"}`,
       );
-    content.copy(bytes, from - begin);
+    if (content !== whole) content.copy(bytes, from - begin);
   }
   if (!isWalOf(bytes.subarray(0, end - begin), begin))
     throw new HoldfastError(

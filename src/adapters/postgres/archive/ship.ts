@@ -3,6 +3,7 @@
  *
  * - `upTo` rises only when everything before it is safe there. Whoever goes on from there leaves no gap, and what two agents store
  *   twice is the same.
+ * - With a key that may only write, nothing is looked at first: SHIP-2 and SHIP-3 do not hold there.
  * SHIP-1. The record and the history of a timeline are there before its WAL.
  * SHIP-2. A place that has lost what it had is an error, and gets nothing: its disk may not be mounted.
  * SHIP-3. Nothing is written beside the archive of another cluster that lives: a restore would take the newer of the two.
@@ -33,6 +34,7 @@ import { readControlFile } from "../server/coupled-settings.ts";
 import type { Server } from "../server/server.ts";
 import { readCatalogue } from "./catalogue.ts";
 import { readOwn, readWal } from "./wal-bytes.ts";
+import { unlessWriteOnly } from "./write-only.ts";
 
 /** Segments on their way at a time. Each is packed by one of the four threads that also do all that the agent does with files. */
 const atATime = 2;
@@ -44,6 +46,8 @@ const quietMs = 2 * 3_600_000;
 const bytesPerCall = 64 * 2 ** 20;
 /** Of the parts of a segment: one every five seconds. */
 const removedAtATime = 32;
+/** Primaries in a row that may turn out to have had no successor. */
+const lineageMax = 8;
 
 export class WalShipper {
   readonly #server: Server;
@@ -70,7 +74,7 @@ export class WalShipper {
 
   async #ship(request: ShipRequest, signal: AbortSignal): Promise<Shipped> {
     const { dataDir } = this.#server;
-    const { end, timeline, writer } = request;
+    const { place, end, timeline, writer } = request;
     const segmentBytes = segmentSize(join(dataDir, "pg_wal"));
     const systemId = readControlFile(dataDir)?.systemId;
     const history = readOwnHistory(dataDir, end);
@@ -84,13 +88,13 @@ export class WalShipper {
     // Another cluster has its own folder, and begins anew.
     if (upTo !== null && !upTo.timeline.startsWith(`${systemId}-`)) upTo = null;
     if (upTo === null) {
-      const found = await lastIn(request.place, systemId, segmentBytes, signal);
+      const found = await unlessWriteOnly(place, lastIn(place, systemId, segmentBytes, signal), signal);
       if (found !== null) {
         const shipped = await this.#ship({ ...request, upTo: found.upTo }, signal);
         return { ...shipped, begins: shipped.begins ?? found.from };
       }
-      if (request.upTo === null) await this.#requireAlone(request.place, signal);
-      upTo = { timeline: newest, position: startOf(end) };
+      if (request.upTo === null) await unlessWriteOnly(place, this.#requireAlone(place, signal), signal);
+      upTo = { timeline: newest, position: startOf(end), lineage: [{ id: newest, begin: last.begin }] };
       await this.#begin(request, last, null, segmentBytes, signal);
       const shipped = await this.#copy(request, upTo, end, { timeline, segmentBytes }, true, signal);
       return { ...shipped, begins: shipped.begins ?? upTo.position };
@@ -102,20 +106,20 @@ export class WalShipper {
     const number = timelineOf(upTo.timeline);
     const index = history.findIndex((one) => one.timeline === number);
     const [old, next] = [history[index], history[index + 1]];
-    const record = await request.place.get(recordName("timelines", upTo.timeline), signal);
-    if (record === null) throw lossOf(request.place);
-    const archived = JSON.parse(record.toString("utf8")) as Partial<ArchivedTimeline>;
+    const { begin, parent } = await originOf(place, upTo, signal);
     // Two primaries that do not know each other choose the same number.
-    const isSame = old?.begin === parseHistory(number, archived.history ?? "").at(-1)?.begin;
-    if (old === undefined || next === undefined || !isSame)
-      return this.#leave(request, upTo, history, archived);
+    if (old === undefined || next === undefined || old.begin !== begin)
+      return this.#leave(request, upTo, history, parent, segmentBytes);
     // The next timeline has the segment of the fork from its start on.
     const until = startOf(old.end);
     if (upTo.position < until)
       return this.#copy(request, upTo, until, { timeline: number, segmentBytes }, false, signal);
     await this.#begin(request, next, upTo.timeline, segmentBytes, signal);
     return {
-      upTo: { timeline: idOf(next), position: startOf(next.begin) },
+      upTo: {
+        ...{ timeline: idOf(next), position: startOf(next.begin) },
+        lineage: [...(upTo.lineage ?? []), { id: idOf(next), begin: next.begin }].slice(-lineageMax),
+      },
       isComplete: false,
       gap: null,
       begins: null,
@@ -141,18 +145,23 @@ export class WalShipper {
     { place }: ShipRequest,
     upTo: ArchivedUpTo,
     history: readonly Stretch[],
-    { parent, segmentBytes }: Partial<ArchivedTimeline>,
+    parent: string | null,
+    segmentBytes: number,
   ): Shipped {
     const number = timelineOf(parent ?? "");
     const shared = history.find((one) => one.timeline === number);
-    if (!parent || segmentBytes === undefined || shared === undefined)
+    if (!parent || shared === undefined)
       throw new HoldfastError(
         "HOLDFAST_ARCHIVE_DAMAGED",
         `${place.title} has WAL of a history that this data store does not share, up to ${formatLsn(upTo.position)} in ${upTo.timeline}: give the place another name in the topology, and it begins anew`,
       );
     const position = Math.min(upTo.position, shared.end);
     return {
-      upTo: { timeline: parent, position: position - (position % segmentBytes) },
+      upTo: {
+        timeline: parent,
+        position: position - (position % segmentBytes),
+        ...(upTo.lineage && { lineage: upTo.lineage.slice(0, -1) }),
+      },
       isComplete: false,
       gap: null,
       begins: null,
@@ -175,7 +184,7 @@ export class WalShipper {
     const name = recordName("timelines", id);
     if (parent === undefined) {
       // Looked for and not written, because some stores overwrite what is there.
-      if ((await place.list(name, signal)).length === 0) throw lossOf(place);
+      if ((await unlessWriteOnly(place, place.list(name, signal), signal))?.length === 0) throw lossOf(place);
       this.#begun.add(key);
       return;
     }
@@ -218,6 +227,8 @@ export class WalShipper {
       const pieces: { readonly from: Lsn; readonly to: Lsn }[] = [];
       for (let next = at; next < goal && pieces.length < atATime; next = pieces.at(-1)?.to as number) {
         const begin = next - (next % segmentBytes);
+        // A part is quicker than the segment before it. If the host is lost in between, the archive would end behind a gap.
+        if (end < begin + segmentBytes && pieces.length > 0) break;
         // A segment that is complete by now is stored whole, whatever parts of it are there.
         pieces.push(
           begin + segmentBytes <= end ? { from: begin, to: begin + segmentBytes } : { from: next, to: end },
@@ -236,7 +247,9 @@ export class WalShipper {
           if (bytes === null) return false;
           await this.#put(place, upTo.timeline, { timeline, from, to, segmentBytes }, bytes, signal);
           const segment = `wal/${upTo.timeline}/${segmentName(timeline, from, segmentBytes)}`;
-          if (from < begun) await this.#removeParts(place, segment, segmentBytes, signal);
+          // Parts that stay do no harm, and leave with their segment.
+          if (from < begun)
+            await this.#removeParts(place, segment, segmentBytes, signal).catch(() => undefined);
           return true;
         }),
       );
@@ -312,6 +325,28 @@ export class WalShipper {
       if ((await readOwn(dataDir, timeline, at, Math.min(8192, end - at), segmentBytes)) !== null) return at;
     return end - (end % segmentBytes);
   }
+}
+
+/** Where the timeline of `upTo` begins, and after which one. */
+async function originOf(
+  place: Objects,
+  { timeline, lineage = [] }: ArchivedUpTo,
+  signal: AbortSignal,
+): Promise<{ readonly begin: Lsn | undefined; readonly parent: string | null }> {
+  const read = async () => {
+    const record = await place.get(recordName("timelines", timeline), signal);
+    if (record === null) throw lossOf(place);
+    const { history = "", parent = null } = JSON.parse(record.toString("utf8")) as Partial<ArchivedTimeline>;
+    return { begin: parseHistory(timelineOf(timeline), history).at(-1)?.begin, parent };
+  };
+  const last = lineage.at(-1);
+  if (last?.id !== timeline) return read();
+  return (
+    (await unlessWriteOnly(place, read(), signal)) ?? {
+      begin: last.begin,
+      parent: lineage.at(-2)?.id ?? null,
+    }
+  );
 }
 
 /** SHIP-2 */

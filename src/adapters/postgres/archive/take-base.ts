@@ -67,24 +67,30 @@ async function take(
   const name = backupName(takenAt);
   const sink = new PieceSink(place, `base/${name}`, signal);
   let bytes = 0;
-  const { begin, end } = await streamBaseBackup(
-    {
-      from: source.target,
-      maxBytesPerSecond: (store.seedMegabytesPerSecondMax ?? 0) * 1e6,
-      withManifest: true,
-      withWal: false,
-      onBegin: (lsn) => {
-        if (lsn < walFrom) throw new BeginsTooEarly();
+  const copy = async () => {
+    const ends = await streamBaseBackup(
+      {
+        from: source.target,
+        maxBytesPerSecond: (store.seedMegabytesPerSecondMax ?? 0) * 1e6,
+        withManifest: true,
+        withWal: false,
+        onBegin: (lsn) => {
+          if (lsn < walFrom) throw new BeginsTooEarly();
+        },
+        onProgress: (doneBytes, totalBytes) => {
+          bytes = doneBytes;
+          request.onProgress(doneBytes, totalBytes);
+        },
       },
-      onProgress: (doneBytes, totalBytes) => {
-        bytes = doneBytes;
-        request.onProgress(doneBytes, totalBytes);
-      },
-    },
-    sink,
-    signal,
-  );
-  const files = await sink.finish();
+      sink,
+      signal,
+    );
+    return { ...ends, files: await sink.finish() };
+  };
+  const { begin, end, files } = await copy().catch(async (error: unknown) => {
+    await sink.abandon().catch(() => undefined);
+    throw error;
+  });
   const record: ArchivedBackup = {
     ...{ schema: 1, name, store: store.name, systemId: source.systemId, member: source.member.name },
     ...{ timeline, begin, end, takenAt, endedAt: clock.wall(), bytes, major: Number.parseInt(version, 10) },
@@ -108,6 +114,8 @@ class PieceSink implements BackupSink {
   #bytes = 0;
   readonly #open = new Set<Promise<void>>();
   #failure: unknown = null;
+  /** Another agent has begun one in the same second. */
+  #isShared = false;
 
   constructor(place: Objects, folder: string, signal: AbortSignal) {
     this.#place = place;
@@ -142,6 +150,14 @@ class PieceSink implements BackupSink {
     return this.#files;
   }
 
+  /** Removes its pieces: on a disk that they have filled, no WAL would be archived either. */
+  async abandon(): Promise<void> {
+    await Promise.all(this.#open);
+    if (this.#isShared || this.#files.length === 0) return;
+    for (const { name } of await this.#place.list(`${this.#folder}/`, this.#signal))
+      await this.#place.remove(name, this.#signal);
+  }
+
   async #cut(): Promise<void> {
     if (this.#failure !== null) throw this.#failure;
     const file = this.#files.at(-1);
@@ -154,6 +170,7 @@ class PieceSink implements BackupSink {
     const stored: Promise<void> = this.#place
       .put(name, piece, this.#signal)
       .then((outcome) => {
+        this.#isShared ||= outcome === "differs";
         if (outcome === "differs") throw new Error(`${name} is there already, with another content`);
       })
       .catch((error: unknown) => {

@@ -1,10 +1,12 @@
 /** Reads everything that an archive has, and tells what is missing, cut, swapped or altered. */
 import { createHash } from "node:crypto";
-import { plainName } from "../../../core/archive/layout.ts";
+import { setTimeout as pause } from "node:timers/promises";
+import { historyFileName, plainName, recordName } from "../../../core/archive/layout.ts";
 import type { Damage } from "../../../core/model/backup.ts";
+import type { WallMs } from "../../../core/model/time.ts";
 import type { Objects } from "../../../ports/objects.ts";
-import { backupsOnWay, lineageOf, readCatalogue } from "./catalogue.ts";
-import { readArchived, segmentsFrom } from "./segments.ts";
+import { backupsOnWay, findUnrecorded, lineageOf, readCatalogue, requireNewest } from "./catalogue.ts";
+import { readArchived, segmentsFrom, settlesWithinMs } from "./segments.ts";
 import { pieceName } from "./take-base.ts";
 
 export interface Verified {
@@ -15,11 +17,14 @@ export interface Verified {
 }
 
 const atATime = 4;
+const takenAgainMs = 900_000;
 
+/** `since`: backups that ended before it, and their WAL, are not read. */
 export async function verifyArchive(
   place: Objects,
   onProgress: (text: string) => void,
   signal: AbortSignal,
+  since: WallMs = 0,
 ): Promise<Verified> {
   const damages: Damage[] = [];
   const check = async (file: string, look: () => Promise<void>) => {
@@ -32,7 +37,8 @@ export async function verifyArchive(
   };
   const catalogue = await readCatalogue(place, signal);
   let bytes = 0;
-  for (const backup of catalogue.backups) {
+  const backups = catalogue.backups.filter(({ endedAt }) => since <= endedAt);
+  for (const backup of backups) {
     const listed = await place.list(`base/${backup.name}/`, signal);
     const stored = new Map(listed.map(({ name }) => [plainName(name), name]));
     const pieces = backup.files.flatMap(({ name, sums }) =>
@@ -49,27 +55,60 @@ export async function verifyArchive(
     );
     onProgress(`${backup.name}: ${pieces.length} pieces read`);
   }
-  const [first] = backupsOnWay(catalogue);
-  const newest = [...catalogue.timelines].at(-1);
-  let count = 0;
-  if (first && newest) {
-    const [id, { segmentBytes }] = newest;
-    await check("wal", async () => {
-      const lineage = lineageOf(catalogue, id);
-      const { segments, gap } = await segmentsFrom(place, lineage, first.begin, segmentBytes, signal);
-      if (gap) damages.push({ file: "wal", because: gap.message });
-      else if ((segments.at(-1)?.end ?? 0) < first.end)
-        throw new Error(`the WAL that ${first.name} needs is missing`);
-      await eachOf(segments, (segment) =>
-        check(segment.name, async () => {
-          await readArchived(place, segment, segmentBytes, signal);
-          count += 1;
-        }),
-      );
+  const onWay = backupsOnWay(catalogue).filter((one) => backups.includes(one));
+  const [id = "", newest] = [...catalogue.timelines].at(-1) ?? [];
+  const lineage = lineageOf(catalogue, id);
+  await check("timelines", () => requireNewest(place, catalogue, signal));
+  if (newest === undefined && backups.length > 0)
+    damages.push({ file: "timelines", because: "every record is missing" });
+  for (const { id: one, timeline } of lineage) {
+    const history = catalogue.timelines.get(one)?.history;
+    const file =
+      history === undefined ? recordName("timelines", one) : `wal/${one}/${historyFileName(timeline)}`;
+    await check(file, async () => {
+      if (history === undefined) throw new Error("it is missing");
+      const stored = history === "" ? "" : (await place.get(file, signal))?.toString("utf8");
+      if (stored !== history)
+        throw new Error(
+          stored === undefined ? "it is missing" : "it differs from the record of its timeline",
+        );
     });
+  }
+  for (const { name, isWhole, storedAt } of await findUnrecorded(place, signal)) {
+    const file = recordName("backups", name);
+    // An agent that was killed just before the record has taken the next one by then.
+    const isReplaced = catalogue.backups.some(
+      ({ takenAt }) => storedAt < takenAt && takenAt < storedAt + takenAgainMs,
+    );
+    if (!isWhole || isReplaced || storedAt < since) continue;
+    await check(file, async () => {
+      await pause(settlesWithinMs, undefined, { signal });
+      if ((await place.get(file, signal)) === null)
+        throw new Error("it is missing, and its pieces are there");
+    });
+  }
+  let count = 0;
+  // Behind a gap, the next backup begins again.
+  for (let [from] = onWay; from && newest; ) {
+    const { name, begin, end } = from;
+    const list = () => segmentsFrom(place, lineage, begin, newest.segmentBytes, signal);
+    const seen = await list();
+    const lacks = ({ segments, gap }: typeof seen) => gap !== null || (segments.at(-1)?.end ?? 0) < end;
+    const found = lacks(seen) ? await pause(settlesWithinMs, undefined, { signal }).then(list) : seen;
+    const { segments, gap } = found;
+    if (lacks(found))
+      damages.push({ file: "wal", because: gap?.message ?? `the WAL that ${name} needs is missing` });
+    await eachOf(segments, (segment) =>
+      check(segment.name, async () => {
+        await readArchived(place, segment, newest.segmentBytes, signal);
+        count += 1;
+      }),
+    );
+    const reached = Math.max(begin, segments.at(-1)?.end ?? 0);
+    from = gap ? onWay.find((one) => reached < one.begin) : undefined;
     onProgress(`${count} segments of WAL read`);
   }
-  return { backups: catalogue.backups.length, bytes, segments: count, damages };
+  return { backups: backups.length, bytes, segments: count, damages };
 }
 
 async function eachOf<T>(all: readonly T[], look: (one: T) => Promise<void>): Promise<void> {

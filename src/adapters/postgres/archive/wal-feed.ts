@@ -5,26 +5,29 @@
  * command says so only of files that are not part of the plan, and otherwise waits. If nothing comes any more, it ends with 255, which
  * stops the recovery.
  */
-import { readdir, rm } from "node:fs/promises";
+import { existsSync } from "node:fs";
+import { readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
+import { setTimeout as pause } from "node:timers/promises";
 import type { Objects } from "../../../ports/objects.ts";
 import { makePrivateFolder, writeUnsynced } from "../server/durable-file.ts";
 import type { OsUser } from "../server/os-user.ts";
-import { until } from "../until.ts";
 import type { RestorePlan } from "./plan-restore.ts";
-import { readArchived } from "./segments.ts";
+import { readArchived, type Segment } from "./segments.ts";
 
 const aheadBytes = 256 * 2 ** 20;
 const atATime = 4;
+const lookEveryMs = 20;
 
 /** `$1`: the file that is asked for; `$2`: where it goes. A file that was taken lies in the data from then on. */
 const script = (last: string) => `#!/bin/sh
 folder=\${0%/*}
 case $1 in
-  *.history) [ -e "$folder/$1" ] || exit 1; exec cp "$folder/$1" "$2" ;;
+  *.history) [ -e "$folder/$1" ] || exit 1; cp "$folder/$1" "$2" || exit 255; exit ;;
 esac
 segment=\${1#????????}
-expr "x$segment" \\> "x${last}" > /dev/null && exit 1
+[ "x$segment" \\> "x${last}" ] && exit 1
+echo "$1" > "$folder/wanted" || exit 255
 left=3000
 while [ ! -e "$folder/$1" ]; do
   [ -e "$folder/$1.taken" ] && exit 1
@@ -33,8 +36,7 @@ while [ ! -e "$folder/$1" ]; do
   [ $left -gt 0 ] || exit 255
   sleep 0.02
 done
-: > "$folder/$1.taken"
-exec mv "$folder/$1" "$2"
+true > "$folder/$1.taken" && mv "$folder/$1" "$2" || exit 255
 `;
 
 export class WalFeed {
@@ -48,7 +50,7 @@ export class WalFeed {
 
   /** PostgreSQL's `restore_command`. */
   get command(): string {
-    return `/bin/sh "${join(this.folder, "fetch")}" "%f" "%p"`;
+    return `exec /bin/sh "${join(this.folder, "fetch")}" "%f" "%p"`;
   }
 
   async prepare({ segments, histories }: Pick<RestorePlan, "segments" | "histories">): Promise<void> {
@@ -59,7 +61,10 @@ export class WalFeed {
     for (const [name, text] of histories) await this.#write(name, text);
   }
 
-  /** Resolves when the recovery has everything, or the signal aborts. */
+  /**
+   * Goes on until the signal aborts. It follows what the recovery asks for: that reads its first checkpoint before anything else, which may
+   * lie gigabytes after the position at which it then begins.
+   */
   async run(
     place: Objects,
     { segments, segmentBytes }: RestorePlan,
@@ -67,29 +72,40 @@ export class WalFeed {
     signal: AbortSignal,
   ): Promise<void> {
     const ahead = Math.max(atATime, Math.ceil(aheadBytes / segmentBytes));
-    let next = 0;
-    const work = async () => {
-      for (let index = next; index < segments.length; index = next) {
-        next += 1;
-        const segment = segments[index] as (typeof segments)[number];
-        if (index >= ahead)
-          await until(async () => ((await this.#waiting()) < ahead ? true : undefined), 50, signal);
-        const bytes = await readArchived(place, segment, segmentBytes, signal);
-        await this.#write(segment.name, bytes);
-        onProgress((index + 1) * segmentBytes);
+    const indexes = new Map(segments.map(({ name }, index) => [name, index]));
+    const begun = new Set<Segment>();
+    let wanted = 0;
+    const over = new AbortController();
+    const both = AbortSignal.any([signal, over.signal]);
+    const follow = async () => {
+      for (; ; await pause(lookEveryMs, undefined, { signal: both })) {
+        const name = await readFile(join(this.folder, "wanted"), "utf8").catch(() => "");
+        wanted = indexes.get(name.trim()) ?? wanted;
+        if (existsSync(join(this.folder, `${segments[wanted - 1]?.name}.taken`)))
+          onProgress(wanted * segmentBytes);
       }
     };
+    const work = async () => {
+      for (;;) {
+        both.throwIfAborted();
+        const segment = segments.slice(wanted, wanted + ahead).find((one) => !begun.has(one));
+        if (segment === undefined) await pause(lookEveryMs, undefined, { signal: both });
+        else {
+          begun.add(segment);
+          await this.#write(segment.name, await readArchived(place, segment, segmentBytes, both));
+        }
+      }
+    };
+    const all = [follow(), ...Array.from({ length: atATime }, work)];
     try {
-      await Promise.all(Array.from({ length: atATime }, work));
+      await Promise.all(all);
     } catch (error) {
       if (!signal.aborted) await this.#write("failed", "");
       throw error;
+    } finally {
+      over.abort();
+      await Promise.allSettled(all);
     }
-  }
-
-  async #waiting(): Promise<number> {
-    const names = await readdir(this.folder);
-    return names.filter((name) => /^[0-9A-F]{24}$/.test(name)).length;
   }
 
   #write(name: string, content: string | Buffer): Promise<void> {

@@ -248,12 +248,17 @@ export class FolderSink implements BackupSink {
     await file?.close();
   }
 
-  async finish(signal: AbortSignal): Promise<void> {
+  /** Like `finish`, without waiting for the disk. */
+  async finishUnsynced(): Promise<void> {
     await this.#closeFile();
     if (!this.#tar.isWhole || !this.#sawControl || this.#inManifest !== this.#withManifest)
       throw new DatabaseError("HOLDFAST_PG_SEED", "the base backup ended before it was complete", {
         retryable: true,
       });
+  }
+
+  async finish(signal: AbortSignal): Promise<void> {
+    await this.finishUnsynced();
     await syncTree(this.#root, signal);
     if (existsSync(this.#tablespaces)) await syncTree(this.#tablespaces, signal);
     await syncFolder(dirname(this.#root));

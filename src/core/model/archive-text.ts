@@ -1,0 +1,35 @@
+/** How a place of an archive stands, in the words of `status` and of the console. */
+import type { ArchiveView } from "./archive.ts";
+import { describeSpan, formatDuration } from "./describe.ts";
+import type { WallMs } from "./time.ts";
+
+export interface ArchivePhrase {
+  readonly text: string;
+  readonly isBad: boolean;
+}
+
+/** The parts of one line, with semicolons between them. */
+export function describeArchive(archive: ArchiveView, now: WallMs): readonly ArchivePhrase[] {
+  const { place, from, behindMs, problem, restoreMs, restoreWithinMs, proof } = archive;
+  if (problem !== "") return [{ text: `archive ${place} stands still: ${problem}`, isBad: true }];
+  if (behindMs === null || from === null)
+    return [{ text: `archive ${place}: its first base backup is under way`, isBad: false }];
+  const ago = describeSpan(Math.round(behindMs / 1000) * 1000);
+  const objective = restoreWithinMs === null ? "" : `, objective ${formatDuration(restoreWithinMs)}`;
+  const proven = !proof
+    ? "not proven yet"
+    : proof.problem !== ""
+      ? `a trial restore failed: ${proof.problem}`
+      : `proven ${describeSpan(Math.max(0, now - proof.at))} ago`;
+  return [
+    {
+      text: `archive ${place}: restorable from ${new Date(from).toISOString().slice(0, 16)}Z to ${ago} ago`,
+      isBad: false,
+    },
+    {
+      text: `${describeSpan(restoreMs ?? 0)} to restore${objective}`,
+      isBad: (restoreWithinMs ?? Number.POSITIVE_INFINITY) < (restoreMs ?? 0),
+    },
+    { text: proven, isBad: Boolean(proof?.problem) },
+  ];
+}

@@ -1,0 +1,27 @@
+/** `holdfast restore` with options that do not go together: nothing is done, and the message says which. */
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { archiveIn } from "../../src/lab/dropped-table.ts";
+import { layOut } from "../../src/lab/layout.ts";
+import { holdfast } from "./run.ts";
+
+const root = mkdtempSync(join(tmpdir(), "holdfast-restore-cli-"));
+after(() => rmSync(root, { recursive: true, force: true }));
+
+test("a plan carries nothing out, two ways are refused, and a place that does not exist is not called whole", async () => {
+  const options = { root, profile: "fast", witness: false, store: "embedded", rtoMs: 5000 } as const;
+  const { topologyFile, topologyText } = await layOut({ ...options, archive: archiveIn(root) });
+  writeFileSync(topologyFile, topologyText);
+  for (const [args, said] of [
+    ["--back --plan --why test", /--plan goes with --to, and not with --back/],
+    ["--to 14:03 --beside --in-place", /--beside and --in-place do different things/],
+    ["--verify --from fra", /there is no place fra; the archive has near/],
+  ] as const) {
+    const { code, stderr } = await holdfast(["restore", ...args.split(" "), "--topology", topologyFile]);
+    assert.match(stderr, said);
+    assert.equal(code, 2);
+  }
+});
