@@ -1,0 +1,24 @@
+/** What the bench asks of both tools. */
+import type { SpanMs, WallMs } from "../../src/core/model/time.ts";
+import type { Database } from "../../src/ports/database.ts";
+
+export const hour = AbortSignal.timeout(3_600_000);
+
+export interface Restore {
+  /** Until a server takes writes. */
+  readonly ms: SpanMs;
+  readonly rows: number;
+  /** Absent: the tool predicts nothing, or has restored nothing before. */
+  readonly predictedMs?: SpanMs;
+}
+
+export interface Archiver extends Disposable {
+  /** Of the member, from its start on. */
+  readonly settings: Readonly<Record<string, string>>;
+  /** Takes a base backup, and archives from then on. */
+  begin(member: Database): Promise<void>;
+  /** Resolves when the archive has all WAL up to now. */
+  catchUp(): Promise<void>;
+  /** Into an empty folder, which is removed afterwards. */
+  restore(to: WallMs): Promise<Restore>;
+}

@@ -1,0 +1,73 @@
+/** Holdfast's archive of a member of the lab, in a folder: what an agent does, without its lease. */
+import { mkdirSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as pause } from "node:timers/promises";
+import { openPlace, planRestore, restoreFromArchive } from "../../src/adapters/adapters.ts";
+import { ratesOf, restoreMs } from "../../src/core/archive/estimate.ts";
+import type { ArchivedUpTo } from "../../src/core/model/archive.ts";
+import type { WallMs } from "../../src/core/model/time.ts";
+import type { Database } from "../../src/ports/database.ts";
+import { backUp, clock, countRows, shipAll } from "../../test/adapters/postgres/archive/archived.ts";
+import type { Lab } from "../../test/adapters/postgres/lab.ts";
+import { type Archiver, hour, type Restore } from "./archiver.ts";
+
+const shipEveryMs = 5000;
+
+export class HoldfastArchiver implements Archiver {
+  readonly settings = {};
+  readonly #lab: Lab;
+  readonly #binDir: string;
+  readonly #place;
+  readonly #ending = new AbortController();
+  #member: Database | null = null;
+  #last: Promise<ArchivedUpTo | null> = Promise.resolve(null);
+  /** Of the trial restore. */
+  #rates: ReturnType<typeof ratesOf> | null = null;
+
+  constructor(lab: Lab, binDir: string) {
+    this.#lab = lab;
+    this.#binDir = binDir;
+    const path = join(lab.root, "archive");
+    mkdirSync(path);
+    this.#place = openPlace({ name: "disk", to: { kind: "folder", region: "region-0", path } }, "orders-db");
+  }
+
+  async begin(member: Database): Promise<void> {
+    this.#member = member;
+    await this.catchUp();
+    await backUp(this.#lab, this.#place, hour);
+    const { signal } = this.#ending;
+    const go = async () => {
+      for (;;) await pause(shipEveryMs, undefined, { signal }).then(() => this.catchUp());
+    };
+    // A failure is that of the next `catchUp` too.
+    go().catch(() => undefined);
+  }
+
+  async catchUp(): Promise<void> {
+    this.#last = this.#last.then((upTo) => shipAll(this.#member as Database, this.#place, upTo, hour));
+    await this.#last;
+  }
+
+  async restore(to: WallMs): Promise<Restore> {
+    const [place, binDir, folder] = [this.#place, this.#binDir, join(this.#lab.root, "restored")];
+    const begin = performance.now();
+    const plan = await planRestore(place, to, hour);
+    const { server, ...took } = await restoreFromArchive(
+      { place, plan, folder, binDir, runAs: undefined, clock, onProgress: () => undefined },
+      hour,
+    );
+    const ms = performance.now() - begin;
+    const rows = await countRows(server.socketDir);
+    await server[Symbol.asyncDispose]();
+    rmSync(folder, { recursive: true });
+    const sizes = { bytes: plan.backup.bytes, walBytes: took.walBytes };
+    const predicted = this.#rates && { predictedMs: restoreMs(sizes, this.#rates) };
+    this.#rates ??= ratesOf({ ...sizes, ...took });
+    return { ms, rows, ...predicted, ...sizes, ...took };
+  }
+
+  [Symbol.dispose](): void {
+    this.#ending.abort();
+  }
+}

@@ -1,0 +1,108 @@
+/**
+ * `npm run bench:restore`: what an archive costs the primary, and how long a restore takes, beside Debian's pgBackRest.
+ *
+ *     npm run bench:restore -- --megabytes 1000 --json FILE
+ *
+ * Each archives a PostgreSQL of its own with so many megabytes of data into a folder, while as many of WAL are written. Then it restores the
+ * last moment into an empty folder, three times (`--restores`), and the median counts. Exits 1 if the writes take more than 1.05 times the time or the CPU time that they take beside
+ * pgBackRest, if the restore takes longer, or if Holdfast's prediction is wrong by more than 30 %. That comes from a trial restore after a
+ * quarter of the WAL.
+ */
+import { execFileSync } from "node:child_process";
+import { cpus, loadavg } from "node:os";
+import { setTimeout as pause } from "node:timers/promises";
+import type { Client } from "pg";
+import { installations, Lab } from "../test/adapters/postgres/lab.ts";
+import { ok } from "../test/contract/database.ts";
+import { benchFlags, numberFlag } from "./parts/flags.ts";
+import { writeResults } from "./parts/results.ts";
+import { type Archiver, hour, type Restore } from "./restore-parts/archiver.ts";
+import { HoldfastArchiver } from "./restore-parts/holdfast.ts";
+import { PgBackRest } from "./restore-parts/pgbackrest.ts";
+
+const values = benchFlags(import.meta.url, {
+  megabytes: { type: "string", default: "1000" },
+  restores: { type: "string", default: "3" },
+  json: { type: "string" },
+});
+const megabytes = numberFlag("megabytes", values.megabytes, 20);
+const times = numberFlag("restores", values.restores, 1);
+const peer = execFileSync("pgbackrest", ["version"], { encoding: "utf8" }).trim();
+const [{ binDir, name: version } = { binDir: "", name: "" }] = await installations();
+
+const rowsPerMegabyte = 1000;
+
+/** Hexadecimal digits, which compression halves; a megabyte in each transaction. */
+async function write(client: Client, count: number): Promise<void> {
+  for (let at = 0; at < count; at++)
+    await client.query(
+      `insert into filler select n, (select string_agg(encode(sha512(int8send(seed + m)), 'hex'), '') from generate_series(1, 8) m)
+       from (select n, (random() * 1e15)::int8 as seed from generate_series(1, ${rowsPerMegabyte}) n) seeds`,
+    );
+}
+
+/** Of the whole machine: the database, and the archive beside it. */
+const busyMs = () => cpus().reduce((sum, { times }) => sum + times.user + times.nice + times.sys, 0);
+
+async function measure(make: (lab: Lab) => Archiver) {
+  await using lab = await Lab.make(binDir, ["pg-a"]);
+  using archiver = make(lab);
+  const member = await lab.open("pg-a", { settings: { max_wal_size: "4GB", ...archiver.settings } });
+  ok(await member.initialize({ epoch: 1 }, hour));
+  ok(await member.promote({ epoch: 1, acknowledgements: 0, standbys: [] }, hour));
+  const client = await lab.client("pg-a");
+  await client.query("create table filler (n int, text text) with (autovacuum_enabled = off)");
+  await write(client, megabytes);
+  await archiver.begin(member);
+  const cost = { writeMs: 0, cpuMs: 0 };
+  let written = megabytes;
+  /** Resolves with a moment after the last of these writes. */
+  const archive = async (count: number) => {
+    execFileSync("sync");
+    const [begin, busy] = [performance.now(), busyMs()];
+    await write(client, count);
+    cost.writeMs += performance.now() - begin;
+    written += count;
+    const to = Date.now() + 1;
+    await pause(10);
+    // A restore to a moment needs a commit after it.
+    await client.query("create table later (); drop table later");
+    await archiver.catchUp();
+    cost.cpuMs += busyMs() - busy;
+    return to;
+  };
+  const restore = async (to: number) => {
+    execFileSync("sync");
+    const restored = await archiver.restore(to);
+    if (restored.rows !== written * rowsPerMegabyte)
+      throw new Error(`${restored.rows} of ${written * rowsPerMegabyte} rows were restored`);
+    return restored;
+  };
+  const quarter = Math.ceil(megabytes / 4);
+  const trial = await restore(await archive(quarter));
+  const to = await archive(megabytes - quarter);
+  await client.end();
+  const restores: Restore[] = [];
+  while (restores.length < times) restores.push(await restore(to));
+  return {
+    ...cost,
+    trial,
+    restores,
+    restore: restores.toSorted((a, b) => a.ms - b.ms)[Math.floor(times / 2)] as Restore,
+  };
+}
+
+const load = (loadavg()[0] ?? 0).toFixed(1);
+const theirs = await measure((lab) => new PgBackRest(lab, binDir));
+const ours = await measure((lab) => new HoldfastArchiver(lab, binDir));
+const seconds = (ms: number) => `${(ms / 1000).toFixed(1)} s`.padEnd(10);
+const line = (name: string, { writeMs, cpuMs, restore }: typeof ours) =>
+  `${name.padEnd(17)}${[writeMs, cpuMs, restore.ms].map(seconds).join("")}`;
+const { predictedMs = 0, ms } = ours.restore;
+console.log(`${megabytes} MB of data, ${megabytes} MB of WAL, ${version}, load average ${load} before`);
+console.log(`${"".padEnd(17)}writes    CPU time  restore   predicted`);
+console.log(`${line("Holdfast", ours)}${seconds(predictedMs).trim()}`);
+console.log(line(peer, theirs).trim());
+writeResults(values.json, { megabytes, holdfast: ours, pgBackRest: theirs }, version);
+const isCheap = ours.writeMs <= 1.05 * theirs.writeMs && ours.cpuMs <= 1.05 * theirs.cpuMs;
+process.exitCode = isCheap && ms <= theirs.restore.ms && Math.abs(predictedMs / ms - 1) <= 0.3 ? 0 : 1;
