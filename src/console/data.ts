@@ -60,7 +60,7 @@ function Store(props: {
 }
 
 function Archive({ archive }: { readonly archive: ArchiveView }): VNode {
-  const phrases = describeArchive(archive, Date.now());
+  const phrases = describeArchive(archive, Date.now(), (at) => new Date(at).toISOString());
   const line = phrases.map(({ text }) => text).join("; ");
   return html`<p class=${phrases.some(({ isBad }) => isBad) ? "warn-text" : "quiet"}>The ${line}.</p>
     ${archive.note && html`<p class="warn-text">${archive.note}</p>`}`;

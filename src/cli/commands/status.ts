@@ -203,7 +203,7 @@ function walCopyLine(
 }
 
 function archiveLine(archive: ArchiveView, paint: Paint): string {
-  const phrases = describeArchive(archive, Date.now());
+  const phrases = describeArchive(archive, Date.now(), (at) => new Date(at).toISOString());
   return `  ${phrases.map(({ text, isBad }) => (isBad ? paint("red", text) : text)).join("; ")}`;
 }
 

@@ -9,7 +9,11 @@ export interface ArchivePhrase {
 }
 
 /** The parts of one line, with semicolons between them. */
-export function describeArchive(archive: ArchiveView, now: WallMs): readonly ArchivePhrase[] {
+export function describeArchive(
+  archive: ArchiveView,
+  now: WallMs,
+  iso: (at: WallMs) => string,
+): readonly ArchivePhrase[] {
   const { place, from, behindMs, problem, restoreMs, restoreWithinMs, proof } = archive;
   if (problem !== "") return [{ text: `archive ${place} stands still: ${problem}`, isBad: true }];
   if (behindMs === null || from === null)
@@ -23,7 +27,7 @@ export function describeArchive(archive: ArchiveView, now: WallMs): readonly Arc
       : `proven ${describeSpan(Math.max(0, now - proof.at))} ago`;
   return [
     {
-      text: `archive ${place}: restorable from ${new Date(from).toISOString().slice(0, 16)}Z to ${ago} ago`,
+      text: `archive ${place}: restorable from ${iso(from).slice(0, 16)}Z to ${ago} ago`,
       isBad: false,
     },
     {
