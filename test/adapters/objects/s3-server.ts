@@ -76,6 +76,8 @@ export async function startS3(): Promise<S3Server> {
       ...[`-volume.port=${volume}`, `-volume.port.grpc=${grpc[1]}`],
       ...["-filer", `-filer.port=${filer}`, `-filer.port.grpc=${grpc[2]}`],
       ...["-s3", `-s3.port=${s3}`, `-s3.port.grpc=${grpc[3]}`, `-s3.config=${join(root, "s3.json")}`],
+      // Its port is the same for all, and a second server would end.
+      "-s3.port.iceberg=0",
     ],
     // Its logs go to the folder for temporary files.
     { stdio: "ignore", cwd: root, env: { ...process.env, TMPDIR: root } },

@@ -224,11 +224,11 @@ export class WalShipper {
     const goal = Math.min(end, upTo.position + bytesPerCall);
     let at = upTo.position;
     while (at < goal) {
+      // A later one may be there first, and stay behind a gap if the host is lost or the disk is full: only a backlog is worth that.
+      const most = bytesPerCall < end - at ? atATime : 1;
       const pieces: { readonly from: Lsn; readonly to: Lsn }[] = [];
-      for (let next = at; next < goal && pieces.length < atATime; next = pieces.at(-1)?.to as number) {
+      for (let next = at; next < goal && pieces.length < most; next = pieces.at(-1)?.to as number) {
         const begin = next - (next % segmentBytes);
-        // A part is quicker than the segment before it. If the host is lost in between, the archive would end behind a gap.
-        if (end < begin + segmentBytes && pieces.length > 0) break;
         // A segment that is complete by now is stored whole, whatever parts of it are there.
         pieces.push(
           begin + segmentBytes <= end ? { from: begin, to: begin + segmentBytes } : { from: next, to: end },
