@@ -70,6 +70,9 @@ export function noticeOf(
   const worth = worthTo(notifier, all);
   const isOpen = alarm.acknowledged === null && (about === "opened" || about === "worse");
   const acknowledge = isOpen ? (acknowledgeAt?.({ alarm: alarm.id, notifier: notifier.name }) ?? []) : [];
+  const { you, now: todos } = accountOf(view, () => ({ regions: [] }));
+  // While the lease of a silent primary lasts, no condition names the decision that will be needed.
+  const foreseen = todos.filter(({ key }) => unsure.some(({ name }) => key === `writes-stopped/${name}`));
   return {
     id: `${alarm.id}-${notifier.name}-${number}`,
     alarm: alarm.id,
@@ -78,7 +81,8 @@ export function noticeOf(
     title: titleOf(alarm, isAgain ? "again" : about, worth, view),
     lines: [
       served,
-      stands.length === 0 ? "" : restTexts[accountOf(view, () => ({ regions: [] })).you],
+      stands.length === 0 ? "" : restTexts[you],
+      ...shortList(foreseen.map(({ text, advice }) => `${text}: ${advice}`)),
       ...shortList(causesOf(stands).map(lineOf)),
       ...shortList(over),
     ].filter((line) => line !== ""),
@@ -149,8 +153,10 @@ function titleOf(
     }
     case "acknowledged":
       return `${view.topology}: acknowledged by ${alarm.acknowledged?.by ?? "somebody"}: ${first}`;
-    case "over":
-      return `${view.topology}: over: ${first}`;
+    case "over": {
+      const isHurt = verdictOf(view, conditionsOf(view)).tone === "bad";
+      return `${view.topology}: over: ${first}${isHurt ? forCustomers(view, "") : ""}`;
+    }
     default:
       return about satisfies never;
   }

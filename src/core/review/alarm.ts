@@ -6,7 +6,7 @@
  * ALARM-2. A message is written into the record before it is sent, and marked afterwards. Its id stays the same when another agent
  *     sends it again, so that a receiver can drop the repetition.
  * ALARM-3. An open alarm sends `worse` only for a condition that it has not had in the last `calmMs`, as urgent as the notifier asks for,
- *     and at most once in `againAfterMs`.
+ *     and at most once in `againAfterMs`, unless it ends an acknowledgement.
  * ALARM-4. Less urgent conditions may stand for weeks. So a notifier hears that it is over once all that it wants to hear of has been
  *     calm for `calmMs`, and what comes later opens the alarm again for it.
  * ALARM-5. An acknowledgement covers what had begun by then, and what follows within `againAfterMs` without hurting customers. Anything
@@ -65,11 +65,12 @@ export function nextAlarm(last: AlarmRecord | null, facts: AlarmFacts): AlarmSte
   const open = isOpen ? before : null;
   if (open === null && worth.length === 0) return { record: null, due: [] };
   const followed = stillAcknowledged(follow(open ?? opened(facts), worth, facts.now));
+  const hasLapsed = Boolean(open?.acknowledged) && followed.acknowledged === null;
   const alarm = isCalm(Object.values(followed.conditions), facts.now)
     ? { ...followed, closedAt: followed.closedAt ?? facts.now }
     : followed;
   const due = facts.notifiers.flatMap((notifier) => {
-    const due = dueTo(notifier, alarm, facts.now);
+    const due = dueTo(notifier, alarm, facts.now, hasLapsed);
     if (due === null) return [];
     const last = alarm.told[notifier.name];
     const isAnother = due.about === "worse" && last?.number !== due.number && hasGrown(alarm, newsAt(last));
@@ -138,11 +139,13 @@ function follow(alarm: AlarmRecord, standing: AlarmFacts["standing"], now: WallM
     const isRisen = known !== undefined && isMoreUrgent(condition, known);
     // The text of a condition may change while it stands, such as how much of a link is lost.
     if (known?.until === null && !isRisen) continue;
+    // ALARM-5: customers were served in between, and the person who acknowledged it may be asleep.
+    const isRelapse = known !== undefined && alarm.acknowledged !== null && isHurting(condition.key);
     // It flaps: the same trouble still.
-    const same = known && !isRisen && now - (known.until ?? now) < calmMs ? known : null;
+    const same = known && !isRisen && !isRelapse && now - (known.until ?? now) < calmMs ? known : null;
     // Whoever heard of a lost region knows what that brings with it.
     const cause = condition.within && conditions[`region-silent/${condition.within.region}`];
-    const knownAt = cause?.until === null ? cause.joinedAt : undefined;
+    const knownAt = cause?.until === null && !isRelapse ? cause.joinedAt : undefined;
     conditions[condition.key] = {
       urgency: condition.urgency,
       text: condition.text,
@@ -222,7 +225,7 @@ function notAfter(alarm: AlarmRecord, now: WallMs): AlarmRecord {
   };
 }
 
-function dueTo(notifier: Notifier, alarm: AlarmRecord, now: WallMs): Due | null {
+function dueTo(notifier: Notifier, alarm: AlarmRecord, now: WallMs, hasLapsed: boolean): Due | null {
   const last = alarm.told[notifier.name];
   const worth = worthTo(notifier, Object.values(alarm.conditions));
   if (last === undefined)
@@ -240,7 +243,8 @@ function dueTo(notifier: Notifier, alarm: AlarmRecord, now: WallMs): Due | null 
   if (alarm.acknowledged !== null && last.at < alarm.acknowledged.at && last.about !== "acknowledged")
     return next("acknowledged");
   // ALARM-3. Who has acknowledged it hears at once of what that does not cover.
-  if (isNew && (last.about === "acknowledged" || now - last.at >= againAfterMs)) return next("worse");
+  if (isNew && (hasLapsed || last.about === "acknowledged" || now - last.at >= againAfterMs))
+    return next("worse");
   // ALARM-6.
   const isForgotten = alarm.acknowledged === null && remindAfter(alarm) <= now - last.at;
   return isForgotten ? { ...next("opened"), isAgain: true } : null;

@@ -2,11 +2,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { AlarmRecord, Notice, Notifier, Urgency } from "../../../src/core/model/notice.ts";
-import type { DataStoreView } from "../../../src/core/model/status.ts";
+import type { DataStoreView, StatusView } from "../../../src/core/model/status.ts";
 import { markedSent, nextAlarm, sendWithinMs, withAcknowledgement } from "../../../src/core/review/alarm.ts";
 import { headlineOf, headOf } from "../../../src/core/review/alarm-text.ts";
 import type { Condition } from "../../../src/core/review/conditions.ts";
 import { statusView } from "../../agent/api/fake-handlers.ts";
+import { led, regions, whole } from "./worlds.ts";
 
 const pager: Notifier = { name: "pager", urgency: "page", to: { kind: "slack", urlFile: "/a" } };
 const chat: Notifier = { ...pager, name: "chat", urgency: "look" };
@@ -17,6 +18,7 @@ class World {
   record: AlarmRecord | null = null;
   readonly sent: Notice[] = [];
   isLost = false;
+  view: StatusView = statusView;
   notifiers: readonly Notifier[] = [pager, chat];
   /** How long a condition has stood when it becomes worth a message. */
   stoodMs = 0;
@@ -43,7 +45,7 @@ class World {
         now: this.now,
         self: "west",
         standing: conditions,
-        view: statusView,
+        view: this.view,
         notifiers: this.notifiers,
         link: "",
       });
@@ -374,4 +376,41 @@ test("an alarm is named after what stands, and after the worst of all once it is
   assert.equal(headline(), "link/a/b is wrong");
   world.tick({}, 200);
   assert.equal(headline(), "writes-stopped/orders is wrong");
+});
+
+test("writes that stop again after an acknowledgement wake people at once", () => {
+  const world = new World();
+  world.tick({ "region-silent/west": "page", "writes-stopped/orders": "page" }, 5);
+  world.record = withAcknowledgement(world.record as AlarmRecord, "on-call", world.now);
+  world.tick({ "region-silent/west": "page" }, 5);
+  world.tick({ "region-silent/west": "page", "disk/pg-east": "page" }, 5);
+  assert.deepEqual(world.to("pager"), ["opened", "acknowledged", "worse"]);
+  world.tick({ "region-silent/west": "page", "writes-stopped/orders": "page" });
+  assert.equal(world.record?.acknowledged, null);
+  assert.deepEqual(world.to("pager"), ["opened", "acknowledged", "worse", "worse"]);
+  assert.equal(world.sent.findLast(({ id }) => id.includes("-pager-"))?.alert, 2);
+});
+
+test("the first message names the approval that writes will wait for", () => {
+  const world = new World();
+  world.view = {
+    ...whole,
+    regions: regions.map((one) =>
+      one.name === "east" ? { ...one, agentAlive: false, beatMsAgo: 4000 } : one,
+    ),
+    dataStores: [{ ...led, takeover: { region: "north", needs: "approval", text: "north, once approved" } }],
+  };
+  world.tick({ "region-silent/east": "page" });
+  assert.deepEqual(world.sent[0]?.lines.slice(1, 3), [
+    "Somebody has to act now",
+    "writes to orders wait for your approval: holdfast approve orders",
+  ]);
+});
+
+test("the title of an end says so if customers are still not served", () => {
+  const world = new World();
+  world.view = { ...whole, dataStores: [{ ...led, primary: null }] };
+  world.tick({ "control-store-silent/west": "page" });
+  world.tick({}, 130);
+  assert.match(world.sent.at(-1)?.title ?? "", /: over: .*; writes to orders are not served$/);
 });
