@@ -101,6 +101,8 @@ function ofStore(
   if (primary === null) {
     const isCopy = members.some(({ region, role }) => lost.includes(region) && role === "standby");
     const isLed = store.phase !== "none" && store.phase !== "released";
+    if (isLed && ofVotes(topology, view, lost).length > 0)
+      return [{ severity: "down", text: `writes to ${name} stay stopped until a region is back` }];
     return isLed && isCopy
       ? [{ severity: "worse", text: `${name} would lose a copy that may take over` }]
       : [];

@@ -95,7 +95,7 @@ test("beside etcd the loss of the second region of three stops writes, also just
 test("a region that is silent already takes nothing more with it", () => {
   const found = outlook({ dataStores: [{ ...store, primary: null }] }, ["west", "central"]);
   assert.deepEqual([found.get("west")?.severity, found.get("central")?.severity], ["gone", "gone"]);
-  assert.equal(found.get("east")?.severity, "worse");
+  assert.equal(found.get("east")?.severity, "down");
 });
 
 test("agents that are hidden by a silent control store are not counted as lost", () => {
@@ -144,6 +144,10 @@ test("a region that has died is gone, and one with a copy that may take over is 
     writesWithinMs: null,
     effects: ["nothing is served from there now"],
   });
-  assert.match(found.get("central")?.effects.join() ?? "", /^orders-db would lose a copy that may take over/);
-  assert.equal(found.get("central")?.severity, "worse");
+  // One agent of three promotes nobody.
+  assert.equal(found.get("central")?.effects[0], "writes to orders-db stay stopped until a region is back");
+  assert.equal(found.get("central")?.severity, "down");
+  const withAll = outlook({ dataStores: [stopped] }).get("central");
+  assert.deepEqual(withAll?.effects, ["orders-db would lose a copy that may take over"]);
+  assert.equal(withAll?.severity, "worse");
 });

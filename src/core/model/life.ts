@@ -1,4 +1,5 @@
 /** What can be known of a region's agent now: one answer for all who speak of it. */
+import type { RegionName } from "./id.ts";
 import type { RegionView } from "./status.ts";
 
 /**
@@ -10,6 +11,11 @@ import type { RegionView } from "./status.ts";
  * - `none`: the region serves without an agent.
  */
 export type Life = "heard" | "late" | "silent" | "hidden" | "new" | "none";
+
+/** Regions whose agent counts as running. `agentAlive` alone lasts until the lease ends, long after people hear of the silence. */
+export function livingOf(regions: readonly RegionView[]): readonly RegionName[] {
+  return regions.flatMap((one) => (one.agentAlive && lifeOf(one) !== "silent" ? [one.name] : []));
+}
 
 export function lifeOf({
   agentAlive,

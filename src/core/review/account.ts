@@ -9,7 +9,7 @@
 import type { AccountView, Todo } from "../model/account.ts";
 import { describeNames } from "../model/describe.ts";
 import type { RegionName } from "../model/id.ts";
-import { lifeOf } from "../model/life.ts";
+import { lifeOf, livingOf } from "../model/life.ts";
 import type { OutlookView, RegionOutlook } from "../model/recent.ts";
 import { remarksOf } from "../model/remark.ts";
 import { type DataStoreView, isFullText, returnsAlone, type StatusView } from "../model/status.ts";
@@ -104,7 +104,7 @@ function handingOver({ dataStores }: StatusView): readonly DataStoreView[] {
 
 /** Whether writes can be expected back without anybody. */
 function isOnItsWay({ unledMs = 0, members }: DataStoreView, view: StatusView): boolean {
-  const heard = view.regions.flatMap(({ name, agentAlive }) => (agentAlive ? [name] : []));
+  const heard = livingOf(view.regions);
   const hasCopy = members.length === 0 || members.some(({ region }) => heard.includes(region));
   return hearsMajority(view) && hasCopy && unledMs < takeoverMaxMs;
 }
@@ -156,7 +156,7 @@ function byItself(view: StatusView): readonly string[] {
   if (isStoreLost) return [`${self} knows more once the control store answers it`];
   const silent = ledInSilence(view);
   const leaving = handingOver(view);
-  const heard = new Set(regions.flatMap(({ name, agentAlive }) => (agentAlive ? [name] : [])));
+  const heard = new Set(livingOf(regions));
   return [
     ...dataStores.flatMap((store) => {
       const { name, primary, holding, asks, phase, takeover } = store;
@@ -191,7 +191,8 @@ function byItself(view: StatusView): readonly string[] {
 
 /** The worst that the loss of one more region would bring. */
 function oneMore({ regions }: StatusView, outlooks: readonly RegionOutlook[]): string {
-  const left = outlooks.filter(({ region }) => regions.some((one) => one.name === region && one.agentAlive));
+  const living = livingOf(regions);
+  const left = outlooks.filter(({ region }) => living.includes(region));
   const worst =
     left.find(({ severity }) => severity === "down") ?? left.find(({ severity }) => severity === "worse");
   const [effect = "something would be given up"] = worst?.effects ?? [];

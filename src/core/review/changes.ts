@@ -26,6 +26,8 @@ export interface Watched {
     string,
     { readonly condition: Condition; readonly since: WallMs; readonly isTold: boolean }
   >;
+  /** Announced, and neither standing nor over: their data store has no primary to measure them by. */
+  readonly open?: readonly Condition[];
 }
 
 const toldAfterMs: SpanMs = 3000;
@@ -39,7 +41,8 @@ export function watch(
   const changes: Change[] =
     before === null ? [] : [...leaders(before.view, view, at), ...states(before.view, view, at)];
   for (const condition of conditionsOf(view)) {
-    const known = before?.standing.get(condition.key) ?? { condition, since: at, isTold: false };
+    const isTold = before?.open?.some(({ key }) => key === condition.key) === true;
+    const known = before?.standing.get(condition.key) ?? { condition, since: at, isTold };
     const isRisen = isMoreUrgent(condition, known.condition);
     // The clock may have been set back.
     const since = isRisen ? at : Math.min(known.since, at);
@@ -47,9 +50,19 @@ export function watch(
     if (isDue) changes.push(changeOf("began", condition, since));
     standing.set(condition.key, { condition, since, isTold: known.isTold || isDue });
   }
-  for (const [key, { condition, isTold }] of before?.standing ?? [])
-    if (isTold && !standing.has(key)) changes.push(changeOf("ended", condition, at));
-  return { next: { view, standing }, changes };
+  const told = [...(before?.standing.values() ?? [])].flatMap((one) => (one.isTold ? [one.condition] : []));
+  const gone = [...(before?.open ?? []), ...told].filter(({ key }) => !standing.has(key));
+  const open = gone.filter(({ key }) => lacksPrimary(view, key));
+  for (const condition of gone) if (!open.includes(condition)) changes.push(changeOf("ended", condition, at));
+  return { next: { view, standing, open }, changes };
+}
+
+function lacksPrimary({ dataStores }: StatusView, key: string): boolean {
+  return dataStores.some(
+    ({ name, primary, members }) =>
+      primary === null &&
+      (key === `unprotected/${name}` || members.some((member) => key === `not-streaming/${member.name}`)),
+  );
 }
 
 function changeOf(kind: Change["kind"], { key, urgency, text }: Condition, at: WallMs): Change {

@@ -5,6 +5,7 @@ import type { DataStoreView, StatusView } from "../../../src/core/model/status.t
 import { type Change, type Watched, watch } from "../../../src/core/review/changes.ts";
 import { conditionsOf } from "../../../src/core/review/conditions.ts";
 import { statusView } from "../../agent/api/fake-handlers.ts";
+import { member } from "./worlds.ts";
 
 const store: DataStoreView = {
   name: "orders",
@@ -106,4 +107,18 @@ test("what people have planned wakes nobody", () => {
   ]);
   const released = { ...store, primary: null, phase: "released" } as const;
   assert.deepEqual(conditionsOf({ ...calm, dataStores: [released] }), []);
+});
+
+test("a standby that does not stream is not called well because its primary is gone", () => {
+  const copy = (streaming: boolean) => [member("pg-east", "east", { streaming })];
+  const broken = { ...calm, dataStores: [{ ...store, members: copy(false) }] };
+  const unled = { ...calm, dataStores: [{ ...store, members: copy(false), primary: null }] };
+  const well = { ...calm, dataStores: [{ ...store, members: copy(true) }] };
+  let watched: Watched | null = null;
+  const told = [broken, broken, unled, unled, broken, unled, well].flatMap((view, step) => {
+    const { next, changes } = watch(watched, view, 5000 * step);
+    watched = next;
+    return changes.filter(({ key }) => key === "not-streaming/pg-east").map(({ kind }) => `${step} ${kind}`);
+  });
+  assert.deepEqual(told, ["1 began", "6 ended"]);
 });

@@ -148,3 +148,9 @@ test("no sentence that promises or reassures is without such a world", () => {
       title,
     );
 });
+
+test("a region that has just fallen silent is not the one that may fail too", () => {
+  const gone = regions.map((one) => (one.name === "east" ? { ...one, isGone: true } : one));
+  assert.match(about(lost).until, /^if east failed too/);
+  assert.doesNotMatch(about({ ...whole, regions: gone }).until, /east/);
+});
