@@ -86,6 +86,7 @@ test("the folder for auditors has it all, and one changed byte is found without 
   await done("review", change?.id ?? "", "--action", "tell the shops before", "--owner", "ada");
   await done("review", change?.id ?? "", "--done", "1", "--how", "a page for the shops");
   const out = join(folder, "year");
+  assert.match((await command("evidence", "--to", "2026-02-30", out)).stderr, /2026-02-30 is no day/);
   await eventually("all of it is in the audit", 30_000, async () => {
     rmSync(out, { recursive: true, force: true });
     await done("evidence", out);
@@ -104,11 +105,11 @@ test("the folder for auditors has it all, and one changed byte is found without 
   execFileSync("openssl", ["pkeyutl", "-verify", "-pubin", "-inkey", "key.pem", "-rawin", ...sign], {
     cwd: out,
   });
-  for (const name of ["audit.jsonl", "evidence.json", "index.html", "SHA256SUMS"]) {
+  for (const name of ["audit.jsonl", "evidence.json", "index.html", "SHA256SUMS", "key.pem"]) {
     const file = join(out, name);
     const whole = readFileSync(file);
     const changed = Buffer.from(whole);
-    changed[100] = (changed[100] ?? 0) ^ 1;
+    changed[whole.length - 1] = (changed.at(-1) ?? 0) ^ 1;
     writeFileSync(file, changed);
     const { code, stderr } = await check();
     assert.equal(code, 8, stderr);

@@ -38,7 +38,7 @@ async function run(folder: string, options: Options): Promise<void> {
   if (options.check) return check(folder);
   const today = new Date().toISOString().slice(0, 10);
   const { to = today, from = new Date(Date.now() - 396 * dayMs).toISOString().slice(0, 10) } = options;
-  const wrong = [from, to].find((day) => !/^\d{4}-\d\d-\d\d$/.test(day) || Number.isNaN(Date.parse(day)));
+  const wrong = [from, to].find((day) => new Date(Date.parse(day) || 0).toISOString().slice(0, 10) !== day);
   if (wrong !== undefined) return complain(`${wrong} is no day such as 2026-12-31`, exit.usage);
   if (to < from) return complain(`--to ${to} is before --from ${from}`, exit.usage);
   try {
@@ -98,9 +98,18 @@ async function auditSince(connection: Connection, from: number) {
 
 function check(folder: string): void {
   const file = (name: string) => readFileSync(join(folder, name));
+  let text: Buffer;
+  try {
+    text = file(sums);
+  } catch (error) {
+    return complain(`${folder} has no evidence: ${(error as Error).message}`, exit.invalid);
+  }
   const flaws: string[] = [];
   try {
-    const [text, key] = [file(sums), createPublicKey(file("key.pem"))];
+    const key = createPublicKey(file("key.pem"));
+    // A parser of keys passes over some changes.
+    if (key.export({ type: "spki", format: "pem" }) !== file("key.pem").toString())
+      flaws.push("key.pem was changed");
     if (!verify(null, text, key, file(signature))) flaws.push(`${sums} is not what was signed`);
     for (const line of text.toString().split("\n").filter(Boolean)) {
       const [sum, name = ""] = line.split("  ");
@@ -116,7 +125,8 @@ function check(folder: string): void {
         `${folder} is as it was signed by key ${id}. It is yours if key.pem is the same as holdfast.pub of your hosts\n`,
       );
   } catch (error) {
-    return complain(`${folder} has no whole evidence: ${(error as Error).message}`, exit.invalid);
+    const { path, message } = error as NodeJS.ErrnoException;
+    flaws.push(path === undefined ? `key.pem has no key: ${message}` : message);
   }
   complain(`${folder} is damaged: ${flaws.join("; ")}`, exit.damaged);
 }

@@ -8,7 +8,7 @@ import type { AuditDraft, AuditEntry } from "../model/audit.ts";
 import { describeSpan } from "../model/describe.ts";
 import type { DrillObjective, DrillRecord } from "../model/drill.ts";
 import { groupBy } from "../model/group-by.ts";
-import { splitKey } from "../model/record.ts";
+import { type RequestRecord, splitKey } from "../model/record.ts";
 import type { EvidenceRecord, ReviewAction, ReviewRecord } from "../model/review.ts";
 import type { Run } from "../model/run.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
@@ -58,6 +58,10 @@ export function evidenceIn(key: string, value: string): Pick<AuditDraft, "why" |
       const told = { ...run, steps: undefined, keyId: undefined, signature: undefined };
       // Once all others are forgotten, a run may get the id of an earlier one.
       return keep(`${key}/${run.at}`, JSON.stringify(told));
+    }
+    case "request": {
+      const { kind, status = "pending" } = read<RequestRecord>(value) ?? {};
+      return kind === "restore" && (status === "succeeded" || status === "failed") ? keep(key, value) : null;
     }
     case "archive": {
       const proof = read<{ readonly proof?: ArchiveProof }>(value)?.proof;
@@ -126,6 +130,7 @@ export function evidenceOf(
     ...of<DrillRecord>("drill").map(drilled),
     ...runs.map(ran),
     ...of<ArchiveProof>("archive").map(restored),
+    ...of<RequestRecord>("request").map(restoredInPlace),
   ]
     .filter(({ at }) => from <= at && at < until)
     .toSorted((a, b) => a.at - b.at);
@@ -251,6 +256,18 @@ function restored(kept: Kept<ArchiveProof>): EvidenceItem {
     reason: "each archive is restored regularly, to a moment chosen by chance",
     outcome: problem === "" ? `${tables} tables with ${rows} rows were read` : problem,
     objectives: [objective("Problems found", "count", 0, problem === "" ? 0 : 1)],
+    ...sourceOf([kept]),
+  };
+}
+
+function restoredInPlace(kept: Kept<RequestRecord>): EvidenceItem {
+  const { id, at, dataStore, by, why, status, detail, restore } = kept.record;
+  return {
+    ...{ id, kind: "restore", at, lastedMs: Math.max(0, kept.entry.at - at), reason: why },
+    ...{ scenario: `restore of ${dataStore} in place`, scope: [dataStore ?? ""], findings: [] },
+    ...{ outcome: `${status}: ${detail}`, people: [`${by}: asked for it`] },
+    steps: restore?.to ? [{ at: restore.to, text: "the moment whose data was restored" }] : [],
+    objectives: [objective("Problems found", "count", 0, status === "succeeded" ? 0 : 1)],
     ...sourceOf([kept]),
   };
 }

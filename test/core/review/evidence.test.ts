@@ -91,6 +91,26 @@ test("without a service there is no time to keep, and none is called missed", ()
   );
 });
 
+test("a restore in place is kept when it has ended, with who wanted it and why", () => {
+  const wish = {
+    id: "r",
+    kind: "restore",
+    dataStore: "orders-db",
+    at: march,
+    by: "ada",
+    why: "a lost table",
+  };
+  const entries = audit(
+    ["request/r", { ...wish, status: "running" }],
+    ["request/s", { ...wish, kind: "reseed", status: "succeeded" }],
+    ["request/r", { ...wish, status: "succeeded", detail: "it leads", restore: { to: 5, from: null } }],
+  );
+  assert.deepEqual(
+    evidenceOf(entries, year).map((one) => [one.kind, one.reason, one.people, one.lastedMs, one.entries]),
+    [["restore", "a lost table", ["ada: asked for it"], 60_000, [3]]],
+  );
+});
+
 test("each kind of record answers an article", () => {
   const answered = new Set(articles.flatMap(({ kinds }) => kinds));
   assert.deepEqual([...answered].toSorted(), ["drill", "incident", "plan", "restore", "switchover"]);
