@@ -116,9 +116,11 @@ export async function breakIt(parts: BreakParts, fault: ScenarioFault): Promise<
     case "names-lost": {
       const hostsFile = hostsFileOf(parts.world.layout, region);
       const letGo = fault.answers === "empty" ? await answerNothing(parts.network, region, forMs) : null;
+      // The name server takes a while to start.
+      const lostAt = monotonicNow();
       knowNames(hostsFile, []);
       return {
-        at,
+        at: lostAt,
         text: `the names of regions have no addresses in ${region}${letGo ? ", says a name server" : ""}`,
         async end() {
           knowNames(hostsFile, parts.network.regions);
