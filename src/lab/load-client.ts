@@ -22,7 +22,8 @@ export interface Place {
 export interface ClientTimes {
   /**
    * Longest wait for the head of a response, and then again for its end, before the client tries the next edge. It doubles after
-   * each try, because clients that all start again every second would keep a slow service down.
+   * each try, because clients that all start again every second would keep a slow service down. The wait for a connection
+   * doubles only after all edges were tried: an edge that has vanished must not use up the time of the others.
    */
   readonly attemptTimeoutMs: SpanMs;
   /** Longest wait in total, from the instant at which the request was due. */
@@ -77,12 +78,12 @@ export class Client {
     const deadline = ask.dueAt + this.#times.deadlineMs;
     let last: Told | null = null;
     let withinMs = this.#times.attemptTimeoutMs;
-    for (let tries = 0; ; ) {
+    for (let tries = 0, connectMs = withinMs; ; connectMs = Math.min(withinMs, 2 * connectMs)) {
       for (const edge of this.#edges()) {
         const now = monotonicNow();
         if (last !== null && now >= deadline) return { ...last, doneAt: now };
         tries += 1;
-        const attempt = await this.#attempt(edge, ask, deadline, withinMs);
+        const attempt = await this.#attempt(edge, ask, deadline, { connectMs, withinMs });
         last = { ...attempt, edge, tries, lastTryAt: now, doneAt: monotonicNow() };
         if (attempt.failure === "") return last;
         if (attempt.failure === "timeout") withinMs *= 2;
@@ -104,7 +105,7 @@ export class Client {
     return [...edges.filter((edge) => !avoided(edge)), ...edges.filter(avoided)];
   }
 
-  #attempt(edge: string, ask: Ask, deadline: InstantMs, withinMs: SpanMs): Promise<Attempt> {
+  #attempt(edge: string, ask: Ask, deadline: InstantMs, { connectMs, withinMs }: Waits): Promise<Attempt> {
     const { promise, resolve } = deferred<Attempt>();
     const state: { sent: boolean; timer?: NodeJS.Timeout } = { sent: false };
     const failed = (failure: string) =>
@@ -114,11 +115,13 @@ export class Client {
       headers: { ...ask.headers, "content-length": Buffer.byteLength(ask.body) },
       agent: this.#agents.get(edge),
     });
+    let sinceAt = monotonicNow();
     const limit = () => {
       clearTimeout(state.timer);
       // A request that must not be repeated waits until the deadline once it is sent.
       const leftMs = Math.max(1, deadline - monotonicNow());
-      const ms = ask.repeatable || !state.sent ? Math.min(leftMs, withinMs) : leftMs;
+      const answerMs = ask.repeatable ? Math.max(1, sinceAt + withinMs - monotonicNow()) : leftMs;
+      const ms = Math.min(leftMs, state.sent ? answerMs : connectMs);
       state.timer = setTimeout(() => {
         failed("timeout");
         request.destroy();
@@ -127,12 +130,13 @@ export class Client {
     request.on("socket", (socket) => {
       const connected = () => {
         state.sent = true;
-        if (!ask.repeatable) limit();
+        limit();
       };
       if (socket.connecting) socket.once("connect", connected);
       else connected();
     });
     request.on("response", (response) => {
+      sinceAt = monotonicNow();
       limit();
       const chunks: Buffer[] = [];
       let bytes = 0;
@@ -169,6 +173,11 @@ function lookupBy(server: string): LookupFunction {
       (error: NodeJS.ErrnoException) => found(error, []),
     );
   };
+}
+
+interface Waits {
+  readonly connectMs: SpanMs;
+  readonly withinMs: SpanMs;
 }
 
 interface Attempt {
