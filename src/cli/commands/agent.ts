@@ -1,7 +1,10 @@
 /** `holdfast agent`: run the agent of one region until it is stopped. */
 
+import { existsSync } from "node:fs";
+import { join } from "node:path";
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { votersOf } from "../../core/model/voters.ts";
+import { comeFirst } from "../../host/priority.ts";
 import { complain } from "../connect.ts";
 import { exit } from "../exit.ts";
 import { describeFailure } from "../failure.ts";
@@ -58,6 +61,8 @@ export function register(program: Command): void {
         .default({}, "none"),
     )
     .action(async (options: Options) => {
+      // An agent that restarts beside a primary has to be back within the lease, and loading takes most of that time.
+      if (existsSync(join(options.stateDir, "journal.jsonl"))) comeFirst();
       const inForce = inForceOrComplain(options.topology, options.stateDir);
       if (!inForce) return;
       logDoubts(inForce.loaded);
