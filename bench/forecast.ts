@@ -3,9 +3,9 @@
  *
  *     npm run bench:forecast -- [--profile fast] [--json FILE]
  *
- * Three regions under a constant load. First one failure of each kind, from which the forecasts are made; then ten drills. A forecast of a
- * pause counts as right within 20 %, and "writes go on" if no write waits for 300 ms. The same holds for the requests a second that are left
- * to the other regions. Exits 1 when fewer than nine of ten are right.
+ * Three regions under a constant load. First 45 s without a fault and one failure of each kind, from which the forecasts are made; then ten
+ * drills. A forecast of a pause counts as right within 20 %, and "writes go on" if no write waits for 300 ms. The same holds for the requests
+ * a second that are left to the other regions. Exits 1 when fewer than nine of ten are right.
  */
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
@@ -49,7 +49,8 @@ const rates = { orders: 40, reads: 60 };
 const rightMin = 9;
 const noticedMs = 300;
 const tolerance = 0.2;
-/** A count of the edges. */
+/** Agents count what lasts for three spans of ten seconds. */
+const ordinaryMs = 45_000;
 const settleMs = 12_000;
 const storeLossMs = 10_000;
 
@@ -95,6 +96,7 @@ const client = new AgentClient({
 
 const played: (EventWindow & { readonly region: string; readonly forecast: Forecast | undefined })[] = [];
 try {
+  await pause(ordinaryMs, undefined, { signal: stopping.signal });
   for (const fault of lesson) {
     console.log(`first ${fault}`);
     await play(fault, regionOf(true));

@@ -2,6 +2,7 @@
 import { z } from "zod";
 import type { DemandHour, DemandRecord } from "../core/model/demand.ts";
 import type { RegionName, StoreName } from "../core/model/id.ts";
+import { lifeOf } from "../core/model/life.ts";
 import { recordKeys } from "../core/model/record.ts";
 import type { StatusView } from "../core/model/status.ts";
 import type { InstantMs, SpanMs } from "../core/model/time.ts";
@@ -14,7 +15,9 @@ import {
   isNews,
   loadOfCopies,
   ratesBetween,
-  withDemand,
+  recorded,
+  steady,
+  steadyCounts,
 } from "../core/review/demand.ts";
 import { readAs } from "../host/read-as.ts";
 import type { AgentParts } from "./parts.ts";
@@ -29,7 +32,6 @@ export interface Demand {
   look(): Promise<void>;
 }
 
-/** Long enough for a short burst to be none, and shorter than a drill. */
 export const countEveryMs: SpanMs = 10_000;
 const readTimeoutMs = 2000;
 
@@ -38,7 +40,17 @@ const demandRecord = z.looseObject({
   schema: z.literal(1),
   runs: z.looseObject({ version: z.string(), topology: z.string(), since: z.number() }),
   holds: rates,
-  hours: z.array(z.looseObject({ at: z.number(), asked: z.number(), carried: rates, wrote: rates })),
+  hours: z.array(
+    z.looseObject({
+      at: z.number(),
+      away: z.string().optional(),
+      asked: z.number(),
+      carried: rates,
+      wrote: rates,
+    }),
+  ),
+  changedAt: z.array(z.number()).optional(),
+  days: z.array(z.looseObject({ at: z.number(), asked: z.number(), holds: rates })).optional(),
 });
 
 type Parts = Pick<AgentParts, "store" | "clock" | "planes" | "members" | "log">;
@@ -47,8 +59,6 @@ type Parts = Pick<AgentParts, "store" | "clock" | "planes" | "members" | "log">;
 interface Counted {
   readonly at: InstantMs;
   readonly edges: EdgeCounts;
-  /** Requests that waited for a new primary. */
-  readonly held: number;
   /** Data stores that are led from here -> end of their WAL. */
   readonly wal: Readonly<Record<StoreName, number>>;
 }
@@ -61,7 +71,7 @@ export function createDemand(
   topology: Topology,
   region: RegionName,
   parts: Parts,
-  view: () => Pick<StatusView, "dataStores">,
+  view: () => Pick<StatusView, "dataStores" | "regions">,
 ): Demand {
   const { store, clock, planes, members, log } = parts;
   // Every agent tends the edges of regions without one: the first region counts them.
@@ -71,7 +81,7 @@ export function createDemand(
   );
   let last: Counted | null = null;
   let written: DemandHour | null = null;
-  let wasHeld = false;
+  let counts: readonly DemandHour[] = [];
 
   const ledHere = () => view().dataStores.filter(({ primary }) => primary?.region === region);
   const count = async (): Promise<Counted> => {
@@ -85,7 +95,6 @@ export function createDemand(
       edges: new Map(
         each.flatMap(({ name, counts }) => (counts && !others.has(name) ? [[name, counts]] : [])),
       ),
-      held: each.reduce((sum, { counts }) => sum + (counts?.held ?? 0), 0),
       wal: Object.fromEntries(wal),
     };
   };
@@ -122,29 +131,21 @@ export function createDemand(
         const [before, now] = [last, await count()];
         last = now;
         if (before === null || now.at - before.at < countEveryMs / 2) return;
-        // What has waited comes all at once, and says nothing of an ordinary moment.
-        const isHeld = before.held < now.held;
-        const isBurst = isHeld || wasHeld;
-        wasHeld = isHeld;
-        if (isBurst) return;
-        const hour = {
+        const gone = view().regions.filter((one) => lifeOf(one) === "silent" || one.drains?.length);
+        const newest = {
           at: clock.wall(),
+          ...(gone.length > 0 && { away: gone.map(({ name }) => name).join() }),
           ...ratesBetween(before.edges, now.edges, now.at - before.at),
           wrote: growthOf(before.wal, now.wal, now.at - before.at),
         };
+        counts = [...counts, newest].slice(-steadyCounts);
+        const hour = steady(counts, newest);
         if (written !== null && !isNews(hour, written)) return;
         const signal = AbortSignal.timeout(readTimeoutMs);
         const key = recordKeys.demand(region);
         const found = await store.get(key, signal);
         const known = readAs<DemandRecord>(demandRecord, found?.value ?? "");
-        const isSame = known?.runs.version === version && known.runs.topology === topology.digest;
-        const next: DemandRecord = {
-          ...known,
-          schema: 1,
-          runs: isSame ? known.runs : { version, topology: topology.digest, since: known ? clock.wall() : 0 },
-          holds: { ...known?.holds, ...(await sizes()) },
-          hours: withDemand(known?.hours ?? [], hour),
-        };
+        const next = recorded(known, { version, topology: topology.digest }, hour, await sizes());
         const outcome = await writeUntilKnown(store, key, found?.revision ?? 0, JSON.stringify(next), signal);
         if (outcome.kind === "succeeded") written = next.hours.at(-1) ?? null;
       } catch (error) {

@@ -4,10 +4,11 @@ import { degradationsOf } from "../core/model/degradation.ts";
 import { nobody } from "../core/model/people.ts";
 import type { ReadinessView } from "../core/model/readiness.ts";
 import type { StatusView } from "../core/model/status.ts";
+import { planNames } from "../core/plan/expand.ts";
 import { viewRun } from "../core/plan/run-view.ts";
 import { headlineOf } from "../core/review/alarm-text.ts";
 import { type IncidentRecord, titleOf } from "../core/review/incident.ts";
-import { readinessOf } from "../core/review/readiness.ts";
+import { type ReadinessFacts, readinessOf } from "../core/review/readiness.ts";
 import { trendsOf } from "../core/review/trends.ts";
 import { lateMs } from "../host/trust/credentials.ts";
 import type { Agent } from "./agent.ts";
@@ -62,16 +63,26 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
     Object.values(agent.state().levels).flatMap(({ record }) => degradationsOf(record));
 
   let judged: ReadinessView | null = null;
+  let records: Pick<ReadinessFacts, "incidents" | "drills" | "demand"> | null = null;
   const readiness = async () => {
+    try {
+      const [changes, drills, demand] = await Promise.all([
+        incidents(),
+        agent.rehearsals.all(),
+        agent.demand.all(),
+      ]);
+      records = { incidents: changes, drills, demand };
+    } catch (error) {
+      // A silent control store must lower the grade: what was read last still says what was proven.
+      if (records === null) throw error;
+    }
     const [{ topology }, view] = [agent.state(), status()];
     judged = readinessOf({
-      ...{ topology, view, now: clock.wall(), certificateLateMs: lateMs },
+      ...{ ...records, topology, view, runs: runs(), now: clock.wall(), certificateLateMs: lateMs },
+      planNames: planNames(topology),
       people: parts.people?.() ?? nobody,
       computed: computedFor(topology),
       outlook: (lost) => outlookWithout(topology, view, lost),
-      incidents: await incidents(),
-      drills: await agent.rehearsals.all(),
-      demand: await agent.demand.all(),
     });
     return judged;
   };

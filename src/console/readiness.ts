@@ -8,11 +8,12 @@ import { Card, Command, Mark, type Tone } from "./parts.ts";
 const tones: Readonly<Record<Grade, Tone>> = { proven: "good", unproven: "warn", weak: "bad", down: "bad" };
 
 export function Readiness(): VNode | null {
-  const { answer } = useAnswer<ReadinessView>("/v1/readiness");
+  const { answer, problem } = useAnswer<ReadinessView>("/v1/readiness");
   if (answer === null) return null;
-  const { grade, forecasts, findings } = answer;
+  const { grade, forecasts, findings, assumptions, standbys } = answer;
   return html`<${Card} title="Are you ready?">
     <p class="lead"><${Mark} tone=${tones[grade]} title=${grade} /> ${gradeTexts[grade]}</p>
+    ${problem && html`<p class="bad" role="alert">This is what the agent said last: ${problem}</p>`}
     <ul class="conditions">${forecasts.map(
       (one) =>
         html`<li key=${one.key}><${Mark} tone=${tones[one.grade]} title=${one.grade} /><div class="cause">${one.text}</div></li>`,
@@ -25,5 +26,17 @@ export function Readiness(): VNode | null {
             ${advice.startsWith("holdfast ") ? html`<br /><${Command} line=${advice} />` : advice && html`<br />${advice}`}</div></li>`,
       )}</ul>`
     }
+    <details class="more"><summary>Assumptions, growth and standby modes</summary>
+      <ul class="conditions">${assumptions.map(
+        ({ what, says, is, holds }) =>
+          html`<li key=${what + says}><${Mark} tone=${holds ? "good" : "warn"} title=${holds ? "holds" : "fails"} />
+            <div class="cause">${what}: ${is} <span class="quiet">(by the topology: ${says})</span></div></li>`,
+      )}</ul>
+      <table class="rows">
+        <thead><tr><th>Region</th><th>Mode</th><th>After a loss elsewhere</th><th class="n">A month</th></tr></thead>
+        <tbody>${standbys.map(
+          ({ region, mode, text, pricePerMonth }) =>
+            html`<tr key=${region}><th>${region}</th><td>${mode}</td><td>${text}</td><td class="n" data-name="a month">${pricePerMonth ?? "no price"}</td></tr>`,
+        )}</tbody></table></details>
   <//>`;
 }

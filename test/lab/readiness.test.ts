@@ -1,9 +1,10 @@
 /** Readiness of real regions: it rises with drills, and falls with a missing region and with a load that doubles. */
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import type { Forecast, ReadinessView } from "../../src/core/model/readiness.ts";
 import { startLoad } from "../../src/lab/load.ts";
 import { holdfast } from "../cli/run.ts";
@@ -29,6 +30,11 @@ after(
 
 const command = (...args: readonly string[]) =>
   holdfast([...args, "--state", demo.stateFile], { timeoutMs: 120_000 });
+
+async function done(...args: readonly string[]): Promise<void> {
+  const { code, stderr } = await command(...args);
+  assert.equal(code, 0, stderr);
+}
 
 async function readiness(): Promise<ReadinessView & { readonly code: number | null }> {
   const { code, stdout, stderr } = await command("readiness", "--json");
@@ -82,19 +88,35 @@ test("twice the requests are more than the others have carried, until a drain sh
     readsPerSecond: 50,
     recordFile: join(records, "load.json"),
   });
-  const asked = async () => of(await readiness(), "region/eu-central").loadRps ?? 0;
-  await eventually("the edges have counted", 60_000, async () => 25 < (await asked()));
-  const drained = await command("drain", "eu-central", "--reason", "rehearsal", "--for", "25s");
-  assert.equal(drained.code, 0, drained.stderr);
-  await eventually("the others have carried all", 60_000, async () => {
-    const view = await readiness();
-    return (of(view, "region/eu-central").load ?? 9) < 1.2;
-  });
-  const before = await asked();
+  const central = async () => of(await readiness(), "region/eu-central");
+  const counted = (what: string, holds: (forecast: Forecast) => boolean) =>
+    eventually(what, 120_000, async () => {
+      // Agents count every ten seconds, and each look is a process.
+      await sleep(3000);
+      return holds(await central());
+    });
+  await done("drain", "eu-central", "--reason", "rehearsal");
+  await counted(
+    "the others have carried all",
+    ({ loadRps, load }) => 50 < (loadRps ?? 0) && (load ?? 9) < 1.1,
+  );
+  await done("undrain", "eu-central");
+  const review = join(records, "review.json");
+  writeFileSync(review, (await command("readiness", "--json")).stdout);
+
   clients.setRates({ ordersPerSecond: 20, readsPerSecond: 100 });
-  await eventually("the doubled load is counted", 90_000, async () => 1.5 * before < (await asked()));
-  const { grade, findings } = await readiness();
-  assert.notEqual(grade, "proven");
-  const load = findings.find(({ key }) => key.startsWith("load/region/"));
-  assert.match(load?.advice ?? "", /^holdfast drain /);
+  await counted(
+    "the doubled load is counted",
+    ({ loadRps, load }) => 100 < (loadRps ?? 0) && 1.2 < (load ?? 0),
+  );
+  const { code, stdout } = await command("readiness", "--since", review);
+  assert.equal(code, 7);
+  assert.match(stdout, /the others get 1\d\d requests a second, .*\n +holdfast drain /);
+  assert.match(stdout, /^requests a second at the peak: \d\d, now 1\d\d$/m);
+  assert.match((await command("readiness", "--since", demo.stateFile)).stderr, /is no review/);
+
+  const headers = { authorization: `Bearer ${readFileSync(demo.state.tokenFile, "utf8").trim()}` };
+  const metrics = await (await fetch(`${demo.state.regions[0]?.agent}/metrics`, { headers })).text();
+  assert.match(metrics, /^holdfast_readiness [012]$/m);
+  assert.match(metrics, /^holdfast_forecast_pause_seconds\{failure="crash\/orders-db"\} \d/m);
 });

@@ -155,7 +155,7 @@ const trendsAnswer = z.looseObject({
 
 const grade = word("proven", "unproven", "weak", "down");
 
-const readinessAnswer = z.looseObject({
+export const readinessAnswer = z.looseObject({
   at: millis.describe("when it was judged, since 1970"),
   grade: grade.describe("the lowest of all"),
   forecasts: z
@@ -174,7 +174,7 @@ const readinessAnswer = z.looseObject({
     .describe("what each failure would bring now"),
   findings: z
     .array(z.looseObject({ key: text, grade, text, advice: text }))
-    .describe("what lowers the grade, with what mends it; the worst first"),
+    .describe("what lowers the grade, with what mends it; what is wrong now first, then the worst"),
   assumptions: z
     .array(z.looseObject({ what: text, says: text, is: text, holds: z.boolean(), advice: text }))
     .describe("what the topology takes for granted, and what was measured of it"),
@@ -182,12 +182,19 @@ const readinessAnswer = z.looseObject({
     .array(
       z.looseObject({
         region: text,
-        mode: word("active", "hot", "warm", "pilot-light", "witness"),
-        pricePerMonth: z.number(),
+        mode: word("active", "hot", "warm", "pilot-light", "archive", "witness"),
+        pricePerMonth: z.number().nullable(),
+        servesAfterMs: span.describe("after the loss of the region that leads; null: not measured"),
+        provenAt: span,
         text,
       }),
     )
-    .describe("of regions with a price"),
+    .describe("what each region is ready for"),
+  basis: z
+    .looseObject({ version: text, topology: text, peakRps: z.number(), bytes: z.number() })
+    .describe(
+      "what all of it was judged for: the digest of the topology, the peak of the last week, all data",
+    ),
 });
 
 export const reviewRoutes = {

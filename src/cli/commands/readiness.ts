@@ -1,4 +1,5 @@
 /** `holdfast readiness`: what each failure would bring now, how well that is known, and what to do about it. */
+import { readFileSync } from "node:fs";
 import { type Command, Option } from "commander";
 import {
   type Assumption,
@@ -7,14 +8,17 @@ import {
   gradeTexts,
   type ReadinessView,
 } from "../../core/model/readiness.ts";
+import { changesSince } from "../../core/review/since.ts";
+import { readAs } from "../../host/read-as.ts";
 import { columns } from "../columns.ts";
-import { askAgents, type ConnectOptions, withConnection } from "../connect.ts";
+import { askAgents, type ConnectOptions, complain, withConnection } from "../connect.ts";
 import { exit, exitWith } from "../exit.ts";
 import { type Ink, type Paint, paintFor } from "../paint.ts";
 
 interface Options extends ConnectOptions {
   readonly atLeast: Grade;
   readonly assumptions?: boolean;
+  readonly since?: string;
   readonly json?: boolean;
 }
 
@@ -29,26 +33,45 @@ export function register(program: Command): void {
         .choices(grades.slice(0, -1))
         .default("proven"),
     )
-    .option("--assumptions", "print also what the topology takes for granted, beside what was measured")
+    .option("--assumptions", "print also what the topology takes for granted, growth, and standby modes")
+    .option("--since <file>", "print also what has changed since the review that --json wrote to this file")
     .option("--json", "print all of it as JSON")
-    .action((options: Options) =>
-      askAgents(options, async (connection) => {
-        const view = await connection.ask((client) => client.readiness());
-        const shown = options.assumptions ? view : { ...view, assumptions: [], standbys: [] };
-        process.stdout.write(
-          options.json
-            ? `${JSON.stringify(view, null, 2)}\n`
-            : readinessText(shown, paintFor(process.stdout)),
-        );
-        const isEnough = grades.indexOf(view.grade) <= grades.indexOf(options.atLeast);
-        exitWith(isEnough ? exit.ok : exit.objectivesNotMet);
-      }),
-    );
+    .action(run);
 }
+
+async function run(options: Options): Promise<void> {
+  const before = options.since === undefined ? null : await reviewIn(options.since);
+  if (typeof before === "string") return complain(before, exit.invalid);
+  await askAgents(options, async (connection) => {
+    const view = await connection.ask((client) => client.readiness());
+    const shown = options.assumptions ? view : { ...view, assumptions: [], standbys: [] };
+    const since = before && { at: before.at, changes: changesSince(before, view) };
+    process.stdout.write(
+      options.json
+        ? `${JSON.stringify({ ...view, ...(since && { since }) }, null, 2)}\n`
+        : readinessText(shown, since, paintFor(process.stdout)),
+    );
+    const isEnough = grades.indexOf(view.grade) <= grades.indexOf(options.atLeast);
+    exitWith(isEnough ? exit.ok : exit.objectivesNotMet);
+  });
+}
+
+/** A text: why the file has none. */
+async function reviewIn(file: string): Promise<ReadinessView | string> {
+  const { readinessAnswer } = await import("../../agent/api/review-routes.ts");
+  try {
+    const review = readAs<ReadinessView>(readinessAnswer, readFileSync(file, "utf8"));
+    return review ?? `${file} is no review: write one with "holdfast readiness --json > FILE"`;
+  } catch (error) {
+    return `cannot read ${file}: ${(error as Error).message}`;
+  }
+}
+
+type Since = { readonly at: number; readonly changes: readonly string[] } | null;
 
 const inks: Readonly<Record<Grade, Ink>> = { proven: "green", unproven: "yellow", weak: "red", down: "red" };
 
-function readinessText(view: ReadinessView, paint: Paint): string {
+function readinessText(view: ReadinessView, since: Since, paint: Paint): string {
   const { grade, forecasts, findings, assumptions, standbys } = view;
   const section = (title: string, lines: readonly string[]) =>
     lines.length === 0 ? [] : ["", paint("bold", title), ...lines];
@@ -58,11 +81,22 @@ function readinessText(view: ReadinessView, paint: Paint): string {
     ...forecasts.map((one) => `${paint(inks[one.grade], one.grade.padEnd(9))} ${one.text}`),
     ...section("Taken for granted", assumptionLines(assumptions)),
     ...section(
-      "What regions cost a month",
+      "What regions are ready for",
       aligned(
-        standbys.map(({ region, mode, pricePerMonth, text }) => [region, mode, String(pricePerMonth), text]),
+        standbys.map(({ region, mode, pricePerMonth, text }) => [
+          region,
+          mode,
+          pricePerMonth === null ? "" : `${pricePerMonth} a month`,
+          text,
+        ]),
       ),
     ),
+    ...(since
+      ? section(
+          `Since the review of ${new Date(since.at).toISOString().slice(0, 10)}`,
+          since.changes.length === 0 ? ["nothing has changed"] : since.changes,
+        )
+      : []),
     ...section(
       "To do, in this order",
       findings.flatMap(({ text, advice }, at) => [

@@ -19,19 +19,32 @@ export interface ReadinessView {
   /** The lowest of all: there is no average. */
   readonly grade: Grade;
   readonly forecasts: readonly Forecast[];
-  /** What lowers the grade. The worst first, and of each grade what is mended with the least effort. */
+  /** What lowers the grade. What is wrong now first, then the worst, and of each grade what is mended with the least effort. */
   readonly findings: readonly ReadinessFinding[];
   /** What the topology takes for granted, as far as it was measured. */
   readonly assumptions: readonly Assumption[];
-  /** Of regions with a price. */
   readonly standbys: readonly StandbyView[];
+  /** What all of it was judged for. */
+  readonly basis: {
+    readonly version: string;
+    /** Its digest. */
+    readonly topology: string;
+    /** At all edges, in the busiest hour of the last week. */
+    readonly peakRps: number;
+    /** Of all data stores. */
+    readonly bytes: number;
+  };
 }
 
-/** `warm`: its services are started by a plan. `pilot-light`: it has the data alone. */
+/** What a region is ready for. */
 export interface StandbyView {
   readonly region: RegionName;
-  readonly mode: "active" | "hot" | "warm" | "pilot-light" | "witness";
-  readonly pricePerMonth: number;
+  readonly mode: "active" | "hot" | "warm" | "pilot-light" | "archive" | "witness";
+  /** null: not declared. */
+  readonly pricePerMonth: number | null;
+  /** After the loss of the region that leads. null: a part of it was never measured. */
+  readonly servesAfterMs: SpanMs | null;
+  readonly provenAt: WallMs | null;
   readonly text: string;
 }
 

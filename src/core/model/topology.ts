@@ -88,6 +88,13 @@ export interface Region {
   readonly failureDomains: Readonly<Record<string, string>>;
   /** Requests per second that the region can serve; 0: not declared. */
   readonly capacityRps: number;
+  /** What it is ready for. Absent: not declared. */
+  readonly standby?: {
+    readonly mode: "hot" | "warm" | "pilot-light" | "archive";
+    /** Scales or starts its services. */
+    readonly plan?: string;
+    readonly withinMs?: SpanMs;
+  };
   /** In any currency. Absent: not declared. */
   readonly pricePerMonth?: number;
   /** Where its agent listens (API, console, peers). Absent: it has none, and so serves without a vote (`voters.ts`). */

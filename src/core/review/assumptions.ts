@@ -1,13 +1,12 @@
 /** What the topology takes for granted, beside what was measured of it. */
-import type { DemandRecord } from "../model/demand.ts";
-import { describeNames, describeSpan } from "../model/describe.ts";
+import { describeNames, describeSize, describeSpan } from "../model/describe.ts";
 import { groupBy } from "../model/group-by.ts";
 import type { Assumption } from "../model/readiness.ts";
 import type { StatusView } from "../model/status.ts";
-import type { SpanMs, WallMs } from "../model/time.ts";
-import type { Topology } from "../model/topology.ts";
+import type { SpanMs } from "../model/time.ts";
 import { peakDemand } from "./demand.ts";
-import { crashesIn, type IncidentRecord, measured, silencesIn } from "./incident.ts";
+import { crashesIn, measured, silencesIn } from "./incident.ts";
+import { type ProofFacts, recentMax } from "./proofs.ts";
 
 /** As `holdfast check` computes them: a write until another region sees it, and the worst recovery of each kind. */
 export interface Computed {
@@ -16,17 +15,13 @@ export interface Computed {
   readonly crashMs: SpanMs;
 }
 
-export interface AssumedFacts {
-  readonly topology: Topology;
+export interface AssumedFacts extends ProofFacts {
   readonly view: StatusView;
-  readonly demand: readonly DemandRecord[];
-  readonly incidents: readonly IncidentRecord[];
   readonly computed: Computed;
-  readonly now: WallMs;
 }
 
 export function assumptionsOf(facts: AssumedFacts): readonly Assumption[] {
-  return [...recoveries(facts), ...links(facts), ...demands(facts), ...dependencies(facts)];
+  return [...recoveries(facts), ...links(facts), ...demands(facts), ...growth(facts), ...dependencies(facts)];
 }
 
 const span = (ms: SpanMs) => describeSpan(Math.round(ms));
@@ -37,7 +32,10 @@ function recoveries({ computed, incidents, topology }: AssumedFacts): readonly A
     ["writes are back after a crash of PostgreSQL", computed.crashMs, crashesIn(incidents, topology)],
   ] as const;
   return kinds.flatMap(([what, worstMs, incidents]) => {
-    const spans = incidents.flatMap(({ chronicle }) => measured(chronicle).writableMs ?? []);
+    const spans = incidents
+      .toSorted((a, b) => b.impactAt - a.impactAt)
+      .flatMap(({ chronicle }) => measured(chronicle).writableMs ?? [])
+      .slice(0, recentMax);
     if (spans.length === 0) return [];
     const longestMs = Math.max(...spans);
     return [
@@ -66,42 +64,65 @@ function links({ view, topology, computed: { roundTripMs } }: AssumedFacts): rea
   ];
 }
 
-/** Weeks between two looks at the demand, so that the same days are compared. */
-const weekMs: SpanMs = 7 * 86_400_000;
-
 function demands({ topology, demand, now }: AssumedFacts): readonly Assumption[] {
   const declared = topology.services.reduce((sum, { demandRps }) => sum + demandRps, 0);
   const peak = Math.round(peakDemand(demand, now));
-  const before = Math.round(peakDemand(demand, now - weekMs));
-  const growth = before === 0 ? 0 : Math.round((peak / before - 1) * 100);
+  if (declared === 0 || peak === 0) return [];
   return [
-    ...(declared === 0 || peak === 0
-      ? []
-      : [
-          {
-            what: "requests a second at the busiest hour",
-            says: String(declared),
-            is: String(peak),
-            holds: peak <= declared,
-            advice: "set demand.requestsPerSecond of the services, since drains and degradation go by it",
-          },
-        ]),
-    ...(before === 0
-      ? []
-      : [
-          {
-            what: "requests at the busiest hour of this week",
-            says: "as many as the week before",
-            is: `${growth < 0 ? "" : "+"}${growth} %`,
-            holds: growth < growthMax,
-            advice: `at this pace they double in ${Math.ceil(Math.log(2) / Math.log(peak / before))} weeks: see what the others would carry then`,
-          },
-        ]),
+    {
+      ...{ what: "requests a second at the busiest hour", says: String(declared), is: String(peak) },
+      holds: peak <= declared,
+      advice: "set demand.requestsPerSecond of the services: drains and degradation use it",
+    },
   ];
 }
 
-/** Percent in a week. */
-const growthMax = 10;
+const monthMs: SpanMs = 30 * 86_400_000;
+/** Growth is read from so many months, and carried on for as many. */
+const months = 3;
+
+/** The last months' growth, carried on in a straight line: a rate that compounds makes much of one good week. */
+function growth({ topology, view, demand, extents, now }: AssumedFacts): readonly Assumption[] {
+  // The first days of all do not have a whole week behind them.
+  const from = Math.max(now - months * monthMs, (extents[0]?.at ?? 0) + 6 * 86_400_000);
+  const [first, last] = [extents.find(({ at }) => from <= at), extents.at(-1)];
+  if (!first || !last || last.at - first.at < monthMs / 2) return [];
+  const trend = (what: "rps" | "bytes") => {
+    const perMonth = last[what] && ((1 - first[what] / last[what]) * monthMs) / (last.at - first.at);
+    const text = `at ${perMonth < 0 ? "" : "+"}${Math.round(perMonth * 100)} % a month`;
+    return { ratio: Math.max(0, 1 + months * perMonth), text };
+  };
+  const [rps, bytes] = [trend("rps"), trend("bytes")];
+  const peak = Math.round(peakDemand(demand, now) * rps.ratio);
+  const capacities = topology.regions.map(({ capacityRps }) => capacityRps);
+  const left = capacities.reduce((sum, one) => sum + one, 0) - Math.max(...capacities);
+  const restores = (view.archives ?? []).flatMap(({ dataStore, place, restoreMs, restoreWithinMs }) =>
+    restoreMs === null || restoreWithinMs === null
+      ? []
+      : {
+          what: `a restore of ${dataStore} from ${place} in ${months} months`,
+          ...{
+            says: `within ${span(restoreWithinMs)}`,
+            is: `${span(restoreMs * bytes.ratio)}, ${bytes.text}`,
+          },
+          holds: restoreMs * bytes.ratio <= restoreWithinMs,
+          advice: "give the archive a faster place, or allow restores more time",
+        },
+  );
+  return [
+    {
+      what: `requests a second in ${months} months`,
+      says: left === 0 ? "no capacity declared" : `${left} without the largest region`,
+      ...{ is: `${peak}, ${rps.text}`, holds: left === 0 || peak <= left },
+      advice: "add capacity to the regions, and set their capacity.requestsPerSecond",
+    },
+    {
+      ...{ what: `data in ${months} months`, says: "no limit", holds: true, advice: "" },
+      is: `${describeSize(last.bytes * bytes.ratio)}, ${bytes.text}`,
+    },
+    ...restores,
+  ];
+}
 
 /** A slow dependency has no room for a bad day, and one that several services need stops all of them. */
 function dependencies({ topology, view }: AssumedFacts): readonly Assumption[] {

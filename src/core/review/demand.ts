@@ -1,14 +1,20 @@
 /** Requests that edges have counted: what customers ask for at most, and what each region has carried. */
-import type { DemandHour, DemandRecord } from "../model/demand.ts";
+import type { DemandDay, DemandHour, DemandRecord } from "../model/demand.ts";
+import { groupBy } from "../model/group-by.ts";
 import type { RegionName, StoreName } from "../model/id.ts";
 import type { TrafficCounts } from "../model/plane.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
 
 const hourMs: SpanMs = 3_600_000;
+const dayMs: SpanMs = 24 * hourMs;
 /** Four weeks: each hour of the week four times. */
 const hoursMax = 672;
 /** A service that needs less was not used for a week. */
-const weekMs: SpanMs = 7 * 24 * hourMs;
+const weekMs: SpanMs = 7 * dayMs;
+/** 13 months. */
+const daysMax = 396;
+/** Three changes a day, for as long as a proof counts. */
+const changesMax = 100;
 
 type Rates = Readonly<Record<string, number>>;
 
@@ -58,35 +64,79 @@ export function growthOf(before: Rates, after: Rates, spanMs: SpanMs): Rates {
   return Object.fromEntries(growth);
 }
 
+/** Counts of ten seconds. A burst of held requests, or a short outage elsewhere, touches two at most. */
+export const steadyCounts = 3;
+
+/** What all of the last counts have seen; no requests while they are too few, or regions went or came. `last` ends with `newest`. */
+export function steady(last: readonly DemandHour[], newest: DemandHour): DemandHour {
+  if (last.length < steadyCounts || last.some(({ away }) => away !== newest.away))
+    return { ...newest, asked: 0, carried: {} };
+  const least = (rateOf: (count: DemandHour) => number) => Math.min(...last.map(rateOf));
+  const carried = Object.keys(newest.carried).map((name) => [name, least((one) => one.carried[name] ?? 0)]);
+  return { ...newest, asked: least(({ asked }) => asked), carried: Object.fromEntries(carried) };
+}
+
 /** Less than this is not worth a write. */
 const newsRatio = 1.05;
 
 /** `known`: of the hour that was written last. */
-export function isNews({ at, asked, carried, wrote }: DemandHour, known: DemandHour): boolean {
+export function isNews({ at, away, asked, carried, wrote }: DemandHour, known: DemandHour): boolean {
   const isMore = (now: Rates, before: Rates) =>
     Object.entries(now).some(([name, rate]) => (before[name] ?? 0) * newsRatio < rate);
   return (
     known.at + hourMs <= at ||
+    known.away !== away ||
     isMore({ asked, ...carried }, { asked: known.asked, ...known.carried }) ||
     isMore(wrote, known.wrote)
   );
 }
 
+/** The record after one more count. `holds`: sizes that were measured now. */
+export function recorded(
+  known: DemandRecord | null,
+  { version, topology }: Omit<DemandRecord["runs"], "since">,
+  hour: DemandHour,
+  holds: Rates,
+): DemandRecord {
+  const { runs, changedAt = [], days = [] } = known ?? {};
+  const isSame = runs?.version === version && runs.topology === topology;
+  const begin = Math.floor(hour.at / dayMs) * dayMs;
+  const today = days.find(({ at }) => at === begin);
+  return {
+    ...known,
+    schema: 1,
+    runs: isSame ? runs : { version, topology, since: runs ? hour.at : 0 },
+    changedAt: !isSame && runs?.since ? [...changedAt, runs.since].slice(-changesMax) : changedAt,
+    holds: { ...known?.holds, ...holds },
+    hours: withDemand(known?.hours ?? [], hour),
+    days: [
+      ...days.filter(({ at }) => begin - daysMax * dayMs < at && at < begin),
+      {
+        at: begin,
+        asked: Math.max(today?.asked ?? 0, hour.away ? 0 : hour.asked),
+        holds: { ...today?.holds, ...holds },
+      },
+    ],
+  };
+}
+
 /** The busiest moment of an hour is what is kept of it. */
 export function withDemand(
   known: readonly DemandHour[],
-  { at, asked, carried, wrote }: DemandHour,
+  { at, away, asked, carried, wrote }: DemandHour,
 ): readonly DemandHour[] {
   const begin = Math.floor(at / hourMs) * hourMs;
-  const before = known.find((one) => one.at === begin);
+  const before = known.find((one) => one.at === begin && one.away === away);
   const hour = {
     at: begin,
+    ...(away !== undefined && { away }),
     asked: Math.max(before?.asked ?? 0, asked),
     carried: larger(before?.carried, carried),
     wrote: larger(before?.wrote, wrote),
   };
   // The clock may have been set back: hours of the future would stay for ever.
-  return [...known.filter((one) => begin - hoursMax * hourMs < one.at && one.at < begin), hour];
+  const kept = known.filter((one) => begin - hoursMax * hourMs < one.at && one.at <= begin && one !== before);
+  return [...kept, hour].slice(-2 * hoursMax);
 }
 
 function larger(known: Rates = {}, now: Rates): Rates {
@@ -99,6 +149,31 @@ export function peakDemand(records: readonly DemandRecord[], end: WallMs): numbe
   const recent = records.flatMap(({ hours }) => hours.filter(({ at }) => end - weekMs < at && at <= end));
   return most(recent, ({ asked }) => asked);
 }
+
+/** The whole installation on one day. */
+export interface Extent {
+  readonly at: WallMs;
+  /** The sum of each region's busiest moment in the week up to that day, so that a Sunday compares with a Monday. */
+  readonly rps: number;
+  /** Of all data stores, as each was measured last. */
+  readonly bytes: number;
+}
+
+/** The oldest first. */
+export function extentsOf(records: readonly DemandRecord[]): readonly Extent[] {
+  const all: readonly DemandDay[] = records.flatMap(({ days = [] }) => days);
+  const byDay = [...groupBy(all, ({ at }) => String(at)).values()]
+    .map((days) => ({ at: days[0]?.at ?? 0, asked: sumOf(days.map(({ asked }) => asked)), days }))
+    .sort((a, b) => a.at - b.at);
+  const sizes: Record<StoreName, number> = {};
+  return byDay.map(({ at, days }, index) => {
+    Object.assign(sizes, ...days.map(({ holds }) => holds));
+    const week = byDay.slice(Math.max(0, index - 6), index + 1).filter((day) => at - weekMs < day.at);
+    return { at, rps: Math.max(...week.map(({ asked }) => asked)), bytes: sumOf(Object.values(sizes)) };
+  });
+}
+
+const sumOf = (values: readonly number[]) => values.reduce((sum, value) => sum + value, 0);
 
 /** What the region has answered well in its busiest hour. */
 export function mostCarried(records: readonly DemandRecord[], region: RegionName): number {
@@ -120,9 +195,12 @@ export function loadOfCopies(
   return bytes === 0 ? null : { perSecond, bytes };
 }
 
-/** Edges of several regions send to the same one, in the same hour. */
+/** Edges add up within an hour, but only while the same regions are away: clients of those come to other edges, and would count twice. */
 function most(hours: readonly DemandHour[], rpsOf: (hour: DemandHour) => number): number {
-  const sums = new Map<WallMs, number>();
-  for (const hour of hours) sums.set(hour.at, (sums.get(hour.at) ?? 0) + rpsOf(hour));
+  const sums = new Map<string, number>();
+  for (const hour of hours) {
+    const key = `${hour.at} ${hour.away}`;
+    sums.set(key, (sums.get(key) ?? 0) + rpsOf(hour));
+  }
   return Math.max(0, ...sums.values());
 }

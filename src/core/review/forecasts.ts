@@ -3,6 +3,7 @@ import { describeNames, describeSize, describeSpan } from "../model/describe.ts"
 import type { RegionName, StoreName } from "../model/id.ts";
 import type { PeopleRecord } from "../model/people.ts";
 import { percentile } from "../model/percentile.ts";
+import { fittedTo } from "../model/profile.ts";
 import type { Forecast, ReadinessFinding } from "../model/readiness.ts";
 import type { RegionOutlook } from "../model/recent.ts";
 import type { DataStoreView, StatusView } from "../model/status.ts";
@@ -11,7 +12,7 @@ import type { Topology } from "../model/topology.ts";
 import type { Computed } from "./assumptions.ts";
 import { mostCarried, peakDemand } from "./demand.ts";
 import { crashesIn, type IncidentRecord, isSilence, measured, silencesIn } from "./incident.ts";
-import { departure, type Proof, type ProofFacts, provenText, rehearsal } from "./proofs.ts";
+import { departure, type Proof, type ProofFacts, provenText, recentMax, rehearsal } from "./proofs.ts";
 
 export interface ForecastFacts extends ProofFacts {
   readonly view: StatusView;
@@ -53,6 +54,13 @@ export function lossOf(facts: ForecastFacts, key: string, name: string, lost: re
     found.push({ key: `${kind}/${key}`, grade, text: `without ${name}, ${text}`, advice });
   if (severity === "down" || severity === "worse")
     lacks("outlook", severity === "down" ? "down" : "weak", effects[0] ?? "", "holdfast check");
+  for (const domain of unanswered(facts.topology, lost))
+    lacks(
+      "names",
+      "down",
+      `no name server answers for ${domain}`,
+      "add an edge of another region to its servers",
+    );
   if (!isStop && rtoMs < pauseMs)
     lacks("objective", "weak", `writes pause for longer than ${describeSpan(rtoMs)}`, "holdfast check");
   if (load !== null && loadMax < load)
@@ -104,16 +112,18 @@ const unmeasured = { pauseMs: 0, measured: 0, loadRps: null, load: null } as con
 
 /** What regions share with one another, and need only for some things. */
 export function outsideLosses(facts: ForecastFacts): readonly Judged[] {
-  const told = (key: string, kind: string, what: string): Judged => {
-    const { at, lacks } = rehearsal(facts, kind, []);
+  const told = (key: string, { at, lacks }: Proof, what: string): Judged => {
     const text = `${what}, ${provenText(facts, at)}`;
     return { ...unmeasured, key, provenAt: at || null, text, findings: lacks };
   };
   const store = "the control store lost now: writes go on, and no region takes over until it is back";
-  const names = "name servers lost now: hosts go on with the addresses that they know";
+  const domains = describeNames((facts.topology.dnsZones ?? []).map(({ domain }) => domain));
+  const names = `name servers lost now: hosts go on with the addresses that they know${domains && `, customers find ${domains} only until its TTL ends`}`;
   return [
-    told("control-store", "control-store", store),
-    ...(usesNames(facts.topology) ? [told("names", "surroundings", names)] : []),
+    told("control-store", rehearsal(facts, "control-store", []), store),
+    ...(usesNames(facts.topology)
+      ? [told("names", rehearsal(facts, "surroundings", [], "names-"), names)]
+      : []),
     ...(facts.people.provider === null ? [] : [providerLoss(facts)]),
   ];
 }
@@ -144,6 +154,16 @@ function usesNames({ regions, dnsZones }: Topology): boolean {
   return dnsZones !== undefined || regions.some(({ agent }) => agent && !/^[\d.]+$|:/.test(agent.host));
 }
 
+/** Domains whose name servers are all in these regions. */
+function unanswered({ dnsZones = [], edges }: Topology, lost: readonly RegionName[]): readonly string[] {
+  const isLost = (edge: string) => edges.some(({ name, region }) => name === edge && lost.includes(region));
+  return dnsZones.flatMap(({ domain, servers, secondaries = [] }) =>
+    servers.length > 0 && servers.every(({ edge }) => isLost(edge)) && secondaries.every(({ name }) => !name)
+      ? [domain]
+      : [],
+  );
+}
+
 export const isLed = ({ primary, partOf }: DataStoreView) => primary !== null && partOf === undefined;
 
 function loadWithout(
@@ -165,15 +185,17 @@ function objectiveOf({ services }: Topology, led: readonly DataStoreView[]): Spa
 /** Until an agent has seen a crash, or has stopped the writes of its primary for a planned change. */
 const noticeMs: SpanMs = 100;
 
-/** A chronicle begins with the last renewal that was seen. Where no lease had to end, writes went on after it. */
+/**
+ * A chronicle begins with the last renewal that was seen, and writes went on after it: until the crash or the planned change, or on average
+ * for half the time to the next renewal.
+ */
 function pauseIn(incident: IncidentRecord, topology: Topology): readonly SpanMs[] {
   const { writableMs, ttdMs } = measured(incident.chronicle);
-  if (writableMs === null) return [];
-  return [ttdMs === null || isSilence(incident, topology) ? writableMs : writableMs - ttdMs + noticeMs];
+  if (writableMs === null || ttdMs === null) return writableMs === null ? [] : [writableMs];
+  if (!isSilence(incident, topology)) return [writableMs - ttdMs + noticeMs];
+  const { renewMs } = topology.profile.name === "fitted" ? fittedTo(ttdMs) : topology.profile;
+  return [writableMs - renewMs / 2];
 }
-
-/** The newest say most of the next one. */
-const recentMax = 5;
 
 interface Pause {
   readonly medianMs: SpanMs;

@@ -6,6 +6,7 @@ import type { RegionName, StoreName } from "../model/id.ts";
 import type { ReadinessFinding } from "../model/readiness.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
 import { regionOf, type Topology } from "../model/topology.ts";
+import type { Extent } from "./demand.ts";
 import { drillCommand, rehearsedForMs, rehearsedOf } from "./failures.ts";
 import type { IncidentRecord } from "./incident.ts";
 
@@ -14,6 +15,8 @@ export interface ProofFacts {
   readonly incidents: readonly IncidentRecord[];
   readonly drills: readonly DrillRecord[];
   readonly demand: readonly DemandRecord[];
+  /** Of `demand`. */
+  readonly extents: readonly Extent[];
   readonly now: WallMs;
 }
 
@@ -24,12 +27,25 @@ export interface Proof {
   readonly lacks: readonly ReadinessFinding[];
 }
 
-/** A change of version or topology seldom matters: a proof from before it counts for one more week. */
+/** A change seldom matters: a proof from before it counts for one more week. */
 const afterChangeMs: SpanMs = 7 * 86_400_000;
+/** So much more data or demand is a change. */
+const grownRatio = 1.5;
+/** Below these any machine copes, and a little more is many times as much. */
+const small = { rps: 10, bytes: 100 * 2 ** 20 } as const;
+/** The newest measurements say most of the next one. */
+export const recentMax = 5;
 
-/** `kind`: of `failureKinds`. `real`: failures of this kind that the installation has met. */
-export function rehearsal(facts: ProofFacts, kind: string, real: readonly IncidentRecord[]): Proof {
-  const found = rehearsedOf(facts.drills).find((one) => one.kind.name === kind);
+/** `kind`: of `failureKinds`. `real`: failures of this kind that the installation has met. `only`: how the drills that count begin. */
+export function rehearsal(
+  facts: ProofFacts,
+  kind: string,
+  real: readonly IncidentRecord[],
+  only = "",
+): Proof {
+  const found = rehearsedOf(facts.drills.filter(({ failure }) => failure.startsWith(only))).find(
+    (one) => one.kind.name === kind,
+  );
   if (found === undefined) return { at: 0, lacks: [] };
   const { last } = found;
   const { title, faults, scenarios } = found.kind;
@@ -52,28 +68,43 @@ export function departure(facts: ProofFacts, name: StoreName, lost: readonly Reg
   const left = facts.incidents.filter((one) => one.dataStore === name && isLost(one.from) && !isLost(one.to));
   const at = Math.max(0, ...left.map(({ impactAt }) => impactAt));
   if (!isOld(facts, at)) return { at, lacks: [] };
+  // Left to themselves, agents may choose a region that fails together with this one.
+  const far = store?.members.find(({ promotable, region }) => promotable && !lost.includes(region));
+  const to = far && lost.length > 1 ? ` --to ${far.region}` : "";
   const lack: ReadinessFinding = {
     key: `move/${name}`,
     grade: "unproven",
     text: `${name} led from elsewhere than ${describeNames(lost)}: ${provenText(facts, at)}`,
-    advice: `holdfast switchover ${name} --why rehearsal; holdfast failback ${name} --why rehearsal`,
+    advice: `holdfast switchover ${name}${to} --why rehearsal; holdfast failback ${name} --why rehearsal`,
   };
   return { at, lacks: [lack] };
 }
 
 export function provenText(facts: ProofFacts, at: WallMs): string {
   if (at === 0) return "never proven";
-  const before = changedAfter(facts, at) === null ? "" : ", before the last change of version or topology";
-  return `proven ${describeDaysAgo(facts.now - at)}${before}`;
+  const change = changeAfter(facts, at);
+  return `proven ${describeDaysAgo(facts.now - at)}${change ? `, before ${change.text}` : ""}`;
 }
 
-function isOld(facts: ProofFacts, at: WallMs): boolean {
-  const changedAt = changedAfter(facts, at);
-  return rehearsedForMs < facts.now - at || (changedAt !== null && afterChangeMs < facts.now - changedAt);
+export function isOld(facts: ProofFacts, at: WallMs): boolean {
+  const change = changeAfter(facts, at);
+  return rehearsedForMs < facts.now - at || (change !== undefined && afterChangeMs < facts.now - change.at);
 }
 
-/** When a region got another version or topology for the first time after that; null: none did. */
-function changedAfter({ demand }: ProofFacts, at: WallMs): WallMs | null {
-  const changes = demand.flatMap(({ runs }) => (at < runs.since ? [runs.since] : []));
-  return changes.length === 0 ? null : Math.min(...changes);
+/** The first one: later changes do not give a proof more time. */
+function changeAfter({ demand, extents }: ProofFacts, at: WallMs) {
+  const [then, last] = [extents.findLast((day) => day.at <= at), extents.at(-1)];
+  const grown = (what: "rps" | "bytes", text: string) => {
+    const hasGrown = (day?: Extent) =>
+      grownRatio * Math.max(small[what], then?.[what] ?? 0) <= (day?.[what] ?? 0);
+    const first = then && hasGrown(last) && extents.find((day) => at < day.at && hasGrown(day));
+    return first ? [{ at: first.at, text }] : [];
+  };
+  return [
+    ...demand
+      .flatMap(({ runs, changedAt = [] }) => [...changedAt, runs.since])
+      .flatMap((since) => (at < since ? [{ at: since, text: "a change of version or topology" }] : [])),
+    ...grown("bytes", "the data grew by half"),
+    ...grown("rps", "the peak of demand grew by half"),
+  ].sort((a, b) => a.at - b.at)[0];
 }

@@ -9,18 +9,21 @@ import { describeNames, describeSpan } from "../model/describe.ts";
 import { sharedDomains } from "../model/failure-domain.ts";
 import { type Grade, grades, type ReadinessFinding, type ReadinessView } from "../model/readiness.ts";
 import type { SpanMs } from "../model/time.ts";
+import { version } from "../model/version.ts";
 import { type AssumedFacts, assumptionsOf } from "./assumptions.ts";
 import { conditionsOf } from "./conditions.ts";
+import { extentsOf, peakDemand } from "./demand.ts";
 import { changesOf, type ForecastFacts, isLed, lossOf, outsideLosses } from "./forecasts.ts";
-import { standbysOf } from "./standbys.ts";
+import { type StandbyFacts, standbysOf } from "./standbys.ts";
 import { isHurting } from "./verdict.ts";
 
-export interface ReadinessFacts extends ForecastFacts, AssumedFacts {
+export interface ReadinessFacts extends Omit<ForecastFacts & AssumedFacts & StandbyFacts, "extents"> {
   /** With less time left, a certificate should have been renewed. */
   readonly certificateLateMs: SpanMs;
 }
 
-export function readinessOf(facts: ReadinessFacts): ReadinessView {
+export function readinessOf(given: ReadinessFacts): ReadinessView {
+  const facts = { ...given, extents: extentsOf(given.demand) };
   const { topology, view, now } = facts;
   const judged = [
     ...topology.regions.map(({ name }) => lossOf(facts, `region/${name}`, name, [name])),
@@ -35,16 +38,18 @@ export function readinessOf(facts: ReadinessFacts): ReadinessView {
   const wrong = standing(facts);
   // A drain of one region shows what the others can, and most of the rest with it.
   const heaviest = Math.max(...judged.map(({ load }) => load ?? 0));
+  const pauses = judged.flatMap(({ key, pauseMs }) => (key.startsWith("region/") ? [pauseMs] : []));
+  const standbys = standbysOf(facts, pauses.includes(null) ? null : Math.max(0, ...pauses.map(Number)));
   const found = [
-    ...wrong,
     ...judged.flatMap(({ findings, load }) =>
       findings.filter(
-        ({ key }) =>
-          // What is wrong now explains what a loss would bring.
-          (wrong.length === 0 || !key.startsWith("outlook/")) &&
+        ({ key, grade }) =>
+          // What is wrong now explains what a loss would bring, but hides nothing that is worse.
+          (rank(lowest(wrong)) < rank(grade) || !key.startsWith("outlook/")) &&
           (load === heaviest || !key.startsWith("load/")),
       ),
     ),
+    ...standbys.flatMap(({ findings }) => findings),
     ...failing.map(({ what, says, is, advice }): ReadinessFinding => {
       const text = `${what}: ${says} by the topology, and ${is} as measured`;
       return { key: `assumption/${what}`, grade: "unproven", text, advice };
@@ -52,14 +57,24 @@ export function readinessOf(facts: ReadinessFacts): ReadinessView {
   ];
   return {
     at: now,
-    grade: lowest(found),
+    grade: lowest([...wrong, ...found]),
     forecasts: judged.map(({ findings, ...forecast }) => ({ ...forecast, grade: lowest(findings) })),
-    findings: [...new Map(found.map((one) => [one.key, one])).values()].sort(
-      (a, b) => grades.indexOf(b.grade) - grades.indexOf(a.grade) || effortOf(a) - effortOf(b),
-    ),
+    findings: [...ordered(wrong), ...ordered(found)],
     assumptions,
-    standbys: standbysOf(topology, view, Math.max(0, ...judged.map(({ pauseMs }) => pauseMs ?? 0))),
+    standbys: standbys.map(({ findings: _, ...standby }) => standby),
+    basis: {
+      ...{ version, topology: topology.digest },
+      ...{ peakRps: peakDemand(facts.demand, now), bytes: facts.extents.at(-1)?.bytes ?? 0 },
+    },
   };
+}
+
+const rank = (grade: Grade) => grades.indexOf(grade);
+
+function ordered(findings: readonly ReadinessFinding[]): readonly ReadinessFinding[] {
+  return [...new Map(findings.map((one) => [one.key, one])).values()].sort(
+    (a, b) => rank(b.grade) - rank(a.grade) || effortOf(a) - effortOf(b),
+  );
 }
 
 function lowest(findings: readonly ReadinessFinding[]): Grade {
@@ -67,7 +82,7 @@ function lowest(findings: readonly ReadinessFinding[]): Grade {
 }
 
 /** A drill beside the installation costs nobody anything, a planned change a moment, and a drain is worth most at the busiest hour. */
-const efforts = ["rehearse", "move", "load"];
+const efforts = ["rehearse", "move", "standby", "load"];
 const effortOf = ({ key }: ReadinessFinding) => efforts.indexOf(key.split("/")[0] ?? "");
 
 /** What people do, and what they have ordered, is no fault. */

@@ -1,46 +1,165 @@
-/** What each region with a price is ready for, and how much sooner that is than a restore from the archive. */
-import { describeNames, describeSpan } from "../model/describe.ts";
-import type { StandbyView } from "../model/readiness.ts";
+/** What each region is ready for: how soon it serves after a loss elsewhere, when that was shown, and what it costs. */
+import { describeSpan } from "../model/describe.ts";
+import { percentile } from "../model/percentile.ts";
+import type { ReadinessFinding, StandbyView } from "../model/readiness.ts";
+import type { Run } from "../model/run.ts";
 import type { StatusView } from "../model/status.ts";
-import type { SpanMs } from "../model/time.ts";
-import type { Region, Topology } from "../model/topology.ts";
+import type { SpanMs, WallMs } from "../model/time.ts";
+import { type Region, regionOf } from "../model/topology.ts";
+import { isOld, type ProofFacts, provenText, recentMax } from "./proofs.ts";
 
-/** `pauseMs`: of writes, when a region is lost. */
-export function standbysOf(
-  topology: Topology,
-  { archives = [] }: Pick<StatusView, "archives">,
-  pauseMs: SpanMs,
-): readonly StandbyView[] {
-  const restoreMs = Math.max(0, ...archives.map((one) => one.restoreMs ?? 0));
-  const saves =
-    restoreMs === 0
-      ? "without any copy the data would be gone: there is no archive yet"
-      : `${describeSpan(Math.max(0, restoreMs - pauseMs))} sooner than a restore from the archive`;
-  const starts = startingPlans(topology);
-  const texts: Readonly<Record<StandbyView["mode"], string>> = {
-    active: `takes over by itself, ${saves}`,
-    hot: `takes over by itself, ${saves}`,
-    warm: `takes writes by itself, ${saves}; requests once the plan ${describeNames(starts)} has started its services`,
-    "pilot-light": `takes writes by itself, ${saves}; its services are not set up`,
-    witness: "votes, so that others can take over",
-  };
-  return topology.regions.flatMap((region) => {
-    const { name, pricePerMonth } = region;
-    const mode = modeOf(topology, region, starts.length > 0);
-    return pricePerMonth === undefined ? [] : [{ region: name, mode, pricePerMonth, text: texts[mode] }];
+export interface StandbyFacts extends ProofFacts {
+  readonly view: Pick<StatusView, "archives" | "dataStores">;
+  readonly runs: readonly Pick<Run, "plan" | "at" | "ended">[];
+  /** As `holdfast plan run` takes them. */
+  readonly planNames: readonly string[];
+}
+
+export type JudgedStandby = StandbyView & { readonly findings: readonly ReadinessFinding[] };
+
+/** What has to happen before a region serves. */
+interface Part {
+  readonly name: string;
+  /** null: never measured. */
+  readonly tookMs: SpanMs | null;
+  /** 0: never. */
+  readonly provenAt: WallMs;
+  /** The command that proves it. */
+  readonly advice: string;
+}
+
+/** `pauseMs`: of writes, when the region of a primary is lost; null: they stop until a person acts. */
+export function standbysOf(facts: StandbyFacts, pauseMs: SpanMs | null): readonly JudgedStandby[] {
+  const all = facts.topology.regions.map((region) => {
+    const mode = modeOf(facts, region);
+    const parts = [
+      ...(mode === "witness" ? [] : [mode === "archive" ? restore(facts) : takeover(facts, region, pauseMs)]),
+      ...(region.standby?.plan === undefined ? [] : [start(facts, region.standby.plan)]),
+    ];
+    // Nobody knows how long it takes to set services up without a plan.
+    const isTimed = mode !== "witness" && (mode !== "pilot-light" || parts.length > 1);
+    const spans = parts.flatMap(({ tookMs }) => tookMs ?? []);
+    const servesAfterMs = isTimed && spans.length === parts.length ? spans.reduce((a, b) => a + b, 0) : null;
+    return { region, mode, parts, servesAfterMs };
+  });
+  const coldest = all.find(({ mode }) => mode === "archive");
+  const coldMs = coldest?.servesAfterMs ?? restore(facts).tookMs;
+  return all.map(({ region, mode, parts, servesAfterMs }) => {
+    const { name, standby, pricePerMonth = null } = region;
+    const provenAt = parts.length === 0 ? 0 : Math.min(...parts.map((part) => part.provenAt));
+    const sum = parts.map(({ name, tookMs }) => `${name} ${tookMs === null ? "not measured" : span(tookMs)}`);
+    const avoidsMs =
+      mode === "archive" || coldMs === null || servesAfterMs === null ? 0 : coldMs - servesAfterMs;
+    const extra = (pricePerMonth ?? 0) - (coldest?.region.pricePerMonth ?? 0);
+    const perMinute = Number((extra / (avoidsMs / 60_000)).toPrecision(3));
+    const text = [
+      `${servesAfterMs === null ? "serves after an unknown time" : `serves after ${span(servesAfterMs)}`} (${sum.join(" + ")}${mode === "pilot-light" && !standby ? " + no plan that starts its services" : ""})`,
+      provenText(facts, provenAt),
+      ...(0 < avoidsMs ? [`${span(avoidsMs)} sooner than from the archive`] : []),
+      ...(0 < avoidsMs && 0 < extra
+        ? [`${perMinute} a month for each minute of an outage that it avoids`]
+        : []),
+    ].join(", ");
+    return {
+      ...{ region: name, mode, pricePerMonth, servesAfterMs, provenAt: provenAt || null },
+      text: mode === "witness" ? "votes, so that others can take over" : text,
+      findings: standby ? findingsOf(facts, name, standby, parts, servesAfterMs) : [],
+    };
   });
 }
 
-function modeOf({ services }: Topology, { name, role }: Region, hasStart: boolean): StandbyView["mode"] {
-  if (role === "witness") return "witness";
-  if (!services.some(({ endpoints }) => endpoints.some(({ region }) => region === name)))
-    return "pilot-light";
-  return role === "active" ? "active" : hasStart ? "warm" : "hot";
+const span = (ms: SpanMs) => describeSpan(Math.round(ms / 10) * 10);
+
+/** A mode that is declared is a promise, and needs its proofs. */
+function findingsOf(
+  facts: ProofFacts,
+  region: string,
+  { mode, withinMs }: NonNullable<Region["standby"]>,
+  parts: readonly Part[],
+  servesAfterMs: SpanMs | null,
+): readonly ReadinessFinding[] {
+  const found = parts
+    .filter(({ provenAt }) => isOld(facts, provenAt))
+    .map(({ name, provenAt, advice }): ReadinessFinding => {
+      const text = `${region}, ${mode}: ${name}: ${provenText(facts, provenAt)}`;
+      return { key: `standby/${region}/${name}`, grade: "unproven", text, advice };
+    });
+  if (withinMs === undefined || servesAfterMs === null || servesAfterMs <= withinMs) return found;
+  const text = `${region}, ${mode}: serves after ${span(servesAfterMs)}, and has to within ${span(withinMs)}`;
+  const advice = "shorten its plan, or choose a warmer standby.mode";
+  return [{ key: `standby-late/${region}`, grade: "weak", text, advice }, ...found];
 }
 
-/** Plans that run a command by themselves when a region is lost, such as one that starts more servers. */
-function startingPlans({ plans = [] }: Topology): readonly string[] {
-  return plans.flatMap(({ name, afterFailover, steps }) =>
-    afterFailover && steps.some((step) => step.do.kind === "command") ? [name] : [],
-  );
+function modeOf({ topology }: ProofFacts, { name, role, standby }: Region): StandbyView["mode"] {
+  if (standby) return standby.mode;
+  if (role === "witness") return role;
+  if (!topology.services.some(({ endpoints }) => endpoints.some(({ region }) => region === name)))
+    return "pilot-light";
+  return role === "active" ? role : "hot";
+}
+
+/** Proven when each data store that it may lead was led from there. */
+function takeover(
+  { topology, view, incidents, now }: StandbyFacts,
+  region: Region,
+  tookMs: SpanMs | null,
+): Part {
+  const led = topology.dataStores
+    .filter(({ members }) => members.some((one) => one.region === region.name && one.promotable))
+    .map((store) => {
+      const isHere = (member: string | null) => member !== null && regionOf(store, member) === region.name;
+      const turns = incidents.filter(
+        (one) => one.dataStore === store.name && (isHere(one.to) || isHere(one.from)),
+      );
+      const isLeading = view.dataStores.some(
+        (one) => one.name === store.name && isHere(one.primary?.member ?? null),
+      );
+      return {
+        store: store.name,
+        at: isLeading ? now : Math.max(0, ...turns.map(({ impactAt }) => impactAt)),
+      };
+    });
+  const { store = "", at = now } = led.toSorted((a, b) => a.at - b.at)[0] ?? {};
+  const advice = `holdfast switchover ${store} --to ${region.name} --why rehearsal; holdfast failback ${store} --why rehearsal`;
+  return { name: "takeover", tookMs, provenAt: at, advice };
+}
+
+/** Each data store comes from its fastest place, all at the same time. */
+function restore({ view: { archives = [] } }: StandbyFacts): Part {
+  const stores = [...new Set(archives.map(({ dataStore }) => dataStore))].map((name) => {
+    const places = archives.filter(({ dataStore }) => dataStore === name);
+    return {
+      tookMs: Math.min(...places.map(({ restoreMs }) => restoreMs ?? Number.POSITIVE_INFINITY)),
+      at: Math.max(...places.map(({ proof }) => (proof?.problem === "" ? proof.at : 0))),
+    };
+  });
+  const tookMs = Math.max(...stores.map((one) => one.tookMs));
+  return {
+    ...{
+      name: "restore",
+      tookMs: Number.isFinite(tookMs) ? tookMs : null,
+      advice: "holdfast restore --verify; holdfast status",
+    },
+    provenAt: stores.length === 0 ? 0 : Math.min(...stores.map(({ at }) => at)),
+  };
+}
+
+/** A run in which a person skipped a step proves nothing. */
+function start({ planNames, runs }: StandbyFacts, plan: string): Part {
+  const isMeant = (name: string) => name.split(" ")[0] === plan;
+  const done = runs
+    .flatMap(({ plan: name, at, ended }) =>
+      isMeant(name) && ended?.how === "done" ? [{ at, ms: ended.at - at }] : [],
+    )
+    .sort((a, b) => b.at - a.at)
+    .slice(0, recentMax);
+  return {
+    name: `plan ${plan}`,
+    tookMs: percentile(
+      done.map(({ ms }) => ms).sort((a, b) => a - b),
+      0.5,
+    ),
+    provenAt: done[0]?.at ?? 0,
+    advice: `holdfast plan run ${planNames.find(isMeant) ?? plan} --why rehearsal`,
+  };
 }

@@ -69,9 +69,16 @@ function controlStore(store: SpecOf<"Topology">["store"], baseDir: string): Cont
 }
 
 function region(draft: Draft<"Region">): Region {
-  const { jurisdiction, role, failureDomains, capacity, pricePerMonth, agent } = whole(draft);
+  const { jurisdiction, role, failureDomains, capacity, standby, pricePerMonth, agent } = whole(draft);
   return {
     ...{ name: nameOf(draft), jurisdiction, role, failureDomains, capacityRps: capacity.requestsPerSecond },
+    ...(standby && {
+      standby: {
+        mode: standby.mode,
+        ...(standby.plan !== null && { plan: standby.plan }),
+        ...(standby.within !== null && { withinMs: standby.within }),
+      },
+    }),
     ...(pricePerMonth !== null && { pricePerMonth }),
     ...(agent && { agent }),
   };

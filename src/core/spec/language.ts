@@ -137,6 +137,17 @@ const regionKind = object({
     "{}",
     "What the region can carry.",
   ),
+  standby: optional(
+    object({
+      mode: required(
+        choice("hot", "warm", "pilot-light", "archive"),
+        "`hot`: data and services run. `warm`: services are scaled down. `pilot-light`: only the data is there. `archive`: nothing runs, and the data comes from the archive.",
+      ),
+      plan: optional(name, "Plan that scales or starts its services. Every mode but `hot` needs one."),
+      within: optional(duration("15m"), "How soon the region has to serve after a loss elsewhere."),
+    }),
+    "What a region with the role `standby` is ready for. `holdfast readiness` times it, and asks for its proofs. Absent: nothing is promised.",
+  ),
   pricePerMonth: optional(
     amount(1e9, 800),
     "What the region costs, in any currency. `holdfast readiness --assumptions` sets it against the time that the region saves.",

@@ -13,6 +13,7 @@ import { planBreaches } from "./plans/breaches.ts";
 import { postgresBreaches } from "./postgres-rules.ts";
 import { quote } from "./scalar.ts";
 import { sharedBreaches } from "./shared-rules.ts";
+import { standbyBreaches } from "./standby-rules.ts";
 import { requestLimitBreaches } from "./traffic-rules.ts";
 import { walCopyBreaches } from "./wal-copy-rules.ts";
 
@@ -24,6 +25,7 @@ export function breaches(drafts: Drafts, baseDir: string): readonly Breach[] {
     ...placements(drafts),
     ...archiveBreaches(drafts),
     ...walCopyBreaches(drafts),
+    ...standbyBreaches(drafts),
     ...postgresBreaches(drafts),
     ...sharedBreaches(drafts),
     ...withoutAgent(drafts),

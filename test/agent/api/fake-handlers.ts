@@ -66,6 +66,7 @@ export function fakeHandlers(more: Partial<ApiHandlers> = {}): FakeHandlers {
     readiness: async () => ({
       at: 1,
       grade: "proven",
+      basis: { version: "0.3.0", topology: "t", peakRps: 0, bytes: 0 },
       forecasts: [],
       findings: [],
       assumptions: [],

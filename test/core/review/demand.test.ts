@@ -1,15 +1,18 @@
 /** Requests that edges have counted: the busiest moment of each hour, of four weeks. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { DemandHour } from "../../../src/core/model/demand.ts";
+import type { DemandHour, DemandRecord } from "../../../src/core/model/demand.ts";
 import {
   type EdgeCounts,
+  extentsOf,
   growthOf,
   isNews,
   loadOfCopies,
   mostCarried,
   peakDemand,
   ratesBetween,
+  recorded,
+  steady,
   withDemand,
 } from "../../../src/core/review/demand.ts";
 
@@ -71,6 +74,56 @@ test("of each hour its busiest moment is kept, for four weeks, and nothing of th
   for (let hour = 1; hour < 1000; hour++) hours = withDemand(hours, sample(hour * hourMs, hour));
   assert.deepEqual([hours.length, hours[0]?.at], [672, 328 * hourMs]);
   assert.equal(withDemand(hours, sample(500 * hourMs, 1)).at(-1)?.at, 500 * hourMs);
+});
+
+test("the peak and the size of each day are kept for 13 months, and each change of topology", () => {
+  let record: DemandRecord | null = null;
+  for (let day = 0; day < 500; day++)
+    for (const [hour, asked] of [
+      [9, day],
+      [20, 1],
+    ] as const) {
+      const at = (day * 24 + hour) * hourMs;
+      const runs = { version: "0.3.0", topology: String(Math.floor(day / 200)) };
+      record = recorded(
+        record,
+        runs,
+        { at, asked, carried: {}, wrote: {} },
+        day < 499 ? { orders: day } : {},
+      );
+    }
+  assert.ok(record);
+  assert.deepEqual([record.changedAt, record.runs.since], [[4809 * hourMs], 9609 * hourMs]);
+  const extents = extentsOf([record, record]);
+  assert.equal(extents.length, 396);
+  assert.deepEqual(extents.at(-1), { at: 499 * 24 * hourMs, rps: 998, bytes: 498 });
+});
+
+test("a burst is no demand, and nothing is counted while regions go or come", () => {
+  const count = (asked: number, away?: string): DemandHour => ({
+    ...{ at: 0, asked, carried: { west: asked }, wrote: {}, ...(away && { away }) },
+  });
+  const of = (...last: readonly DemandHour[]) => steady(last, last.at(-1) as DemandHour);
+  assert.deepEqual(of(count(33), count(60), count(45)), count(33));
+  assert.equal(of(count(33), count(33)).asked, 0);
+  assert.deepEqual(of(count(33), count(66, "east"), count(66, "east")).carried, {});
+  assert.deepEqual(of(count(66, "east"), count(66, "east"), count(66, "east")), count(66, "east"));
+});
+
+test("clients of a lost region who come to another edge count once", () => {
+  const region = (...counts: readonly (readonly [asked: number, away?: string])[]) =>
+    counts.reduce<DemandRecord | null>(
+      (known, [asked, away]) =>
+        recorded(
+          known,
+          { version: "", topology: "" },
+          { at: 1, asked, carried: {}, wrote: {}, ...(away && { away }) },
+          {},
+        ),
+      null,
+    ) ?? [];
+  const records = [region([30], [60, "east"]), region([30], [30, "east"]), region([30])].flat();
+  assert.deepEqual([peakDemand(records, 2), extentsOf(records)[0]?.rps], [90, 90]);
 });
 
 test("only a busier moment or a new hour is worth a write", () => {

@@ -8,6 +8,7 @@ import { nobody, type PeopleRecord } from "../../../src/core/model/people.ts";
 import type { DataStoreView, MemberView, StatusView } from "../../../src/core/model/status.ts";
 import { emptyChronicle, type IncidentRecord } from "../../../src/core/review/incident.ts";
 import { type ReadinessFacts, readinessOf } from "../../../src/core/review/readiness.ts";
+import { changesSince } from "../../../src/core/review/since.ts";
 import { plainShape, storeName, topologyOf } from "../../../src/sim/shapes.ts";
 import { statusView } from "../../agent/api/fake-handlers.ts";
 
@@ -73,12 +74,20 @@ function demandOf(rps: number, since = 0): readonly DemandRecord[] {
   }));
 }
 
+const archive = {
+  ...{ dataStore: storeName, place: "nas", by: "west", from: 1, completeAt: 1, behindMs: 0, problem: "" },
+  ...{ restoreMs: 2_580_000, restoreWithinMs: null, proof: { at: now - 2 * dayMs, problem: "" } },
+};
+
+/** A chronicle begins half a renewal, 500 ms, before the average fault. */
 const proven: ReadinessFacts = {
   ...{ topology, view, now, certificateLateMs: 8 * dayMs },
   people: nobody,
+  runs: [],
+  planNames: ["scale west", "rebuild"],
   computed: computedFor(topology),
   outlook: (lost) => outlookWithout(topology, proven.view, lost),
-  incidents: [failover(12, leaseMs + 20, 2310), failover(20, leaseMs, 2290), failover(12.5, 90, 400)],
+  incidents: [failover(12, leaseMs + 20, 2810), failover(20, leaseMs, 2790), failover(12.5, 90, 400)],
   drills: [drill("store-loss", 5), drill("names-lost", 5)],
   demand: demandOf(70),
 };
@@ -133,9 +142,93 @@ test("a proof grows old with time, and sooner after a change of version or topol
   assert.equal(changed(6).grade, "proven");
   assert.match(
     changed(6).textOf("region/west") ?? "",
-    /12 days ago, before the last change of version or topology$/,
+    /12 days ago, before a change of version or topology$/,
   );
   assert.ok(changed(8).keys.includes("rehearse/region"));
+  const again = demandOf(70, now - dayMs).map((one) => ({ ...one, changedAt: [now - 8 * dayMs] }));
+  assert.ok(
+    readiness({ demand: again }).keys.includes("rehearse/region"),
+    "a second change gives no more time",
+  );
+});
+
+/** A hundred days, of which `dayOf` says what was asked of each region and what west held. */
+function withDays(
+  dayOf: (daysAgo: number) => readonly [rps: number, bytes: number],
+): readonly DemandRecord[] {
+  return demandOf(70).map((record, index) => ({
+    ...record,
+    days: Array.from({ length: 101 }, (_, day) => {
+      const [asked, bytes] = dayOf(100 - day);
+      return { at: now - (100 - day) * dayMs, asked, holds: index === 0 ? { [storeName]: bytes } : {} };
+    }),
+  }));
+}
+
+test("a proof grows old a week after the data or the peak of demand has grown by half", () => {
+  const grown = (daysAgo: number, rps: number, bytes: number, before = 2 ** 30) =>
+    readiness({ demand: withDays((ago) => (daysAgo < ago ? [40, before] : [rps, bytes])) });
+  assert.deepEqual(grown(8, 55, 1.4 * 2 ** 30).keys, []);
+  assert.deepEqual(grown(8, 40, 2 ** 26, 2 ** 20).keys, [], "a small database is as good as an empty one");
+  assert.deepEqual(grown(13, 70, 2 ** 31).keys, [], "it had grown before the proofs");
+  assert.deepEqual(grown(6, 70, 2 ** 31).keys, []);
+  assert.match(grown(8, 40, 2 ** 31).findings[0]?.text ?? "", /12 days ago, before the data grew by half$/);
+  assert.match(grown(8, 70, 2 ** 30).findings[0]?.text ?? "", /before the peak of demand grew by half$/);
+});
+
+test("only a drill that takes names away proves the loss of name servers", () => {
+  const regions = topology.regions.map((one) => ({ ...one, agent: { host: `${one.name}.test`, port: 1 } }));
+  const after = (failure: string) =>
+    readiness({ topology: { ...topology, regions }, drills: [drill("store-loss", 5), drill(failure, 5)] });
+  assert.deepEqual(after("names-empty").keys, []);
+  assert.deepEqual(after("clock-ahead-at-primary").keys, ["rehearse/surroundings"]);
+});
+
+test("a region that has all name servers of a domain takes the domain with it", () => {
+  const [edge] = topology.edges;
+  assert.ok(edge);
+  const servers = [{ name: "ns1", edge: edge.name, addresses: [] }];
+  const zone = { name: "shop", domain: "shop.test", servers, regions: {}, names: {}, failingTtlMs: 1 };
+  const { grade, findings, textOf } = readiness({ topology: { ...topology, dnsZones: [zone] } });
+  assert.equal(grade, "down");
+  assert.equal(findings[0]?.text, `without ${edge.region}, no name server answers for shop.test`);
+  assert.match(textOf("names") ?? "", /customers find shop.test only until its TTL ends/);
+});
+
+test("the growth of three months is carried on, and held against capacity and the time for a restore", () => {
+  const regions = topology.regions.map((region) => ({ ...region, capacityRps: 130 }));
+  const archives = [{ ...archive, restoreWithinMs: 3_000_000 }];
+  const { assumptions, keys } = readiness({
+    topology: { ...topology, regions },
+    view: { ...view, archives },
+    demand: withDays((ago) => [70 - ago * 0.233, (20 - ago / 9) * 2 ** 30]),
+  });
+  assert.deepEqual(
+    assumptions
+      .filter(({ what }) => what.endsWith("months"))
+      .map((one) => `${one.says}: ${one.is}, ${one.holds}`),
+    [
+      "260 without the largest region: 273, at +10 % a month, false",
+      "no limit: 30 GiB, at +17 % a month, true",
+      "within 50 min: 64.5 min, at +17 % a month, false",
+    ],
+  );
+  assert.equal(keys.length, 2);
+});
+
+test("a review names what has changed since an earlier one, and not the noise of measurements", () => {
+  const before = readiness();
+  assert.deepEqual(changesSince(before, readiness({ demand: demandOf(75) })), []);
+  const later = readiness({ demand: demandOf(140), topology: { ...topology, digest: "0123456789abcdef" } });
+  const changes = changesSince(before, later);
+  assert.deepEqual(changes.slice(0, 4), [
+    "grade: proven, now unproven",
+    `topology: ${topology.digest.slice(0, 12)}, now 0123456789ab`,
+    "requests a second at the peak: 210, now 420",
+    "region/west, load of the others: 100 %, now 150 %",
+  ]);
+  assert.match(changes.at(-1) ?? "", /^new: without east, the others get 420/);
+  assert.match(changesSince(later, before).at(-1) ?? "", /^closed: without east/);
 });
 
 test("twice the demand is more than the others have ever carried", () => {
@@ -168,6 +261,14 @@ test("regions that share a failure domain are lost together, and with them the v
   }));
   const { grade, textOf } = readiness({ topology: { ...topology, regions } });
   assert.equal(grade, "down");
+  const certificates = [{ process: "agent west", endsAt: now + 5 * dayMs }];
+  const both = readiness({ topology: { ...topology, regions }, view: { ...view, certificates } });
+  assert.deepEqual(
+    [both.grade, ...both.keys.slice(0, 2)],
+    ["down", "certificate-late/agent west", "outlook/power/grid-1"],
+    "a lesser fault does not hide it",
+  );
+  assert.match(both.findings[2]?.advice ?? "", /^holdfast switchover \S+ --to east /);
   assert.match(
     textOf("power/grid-1") ?? "",
     /^power grid-1 with west and central lost now: writes to .* stop until one of these regions is back/,
@@ -236,24 +337,62 @@ test("what the topology takes for granted is compared with what was measured", (
   assert.equal(found.findings.filter(({ key }) => key.startsWith("assumption/")).length, 3);
 });
 
-test("a region with a price is set against the time that a restore would take", () => {
-  const regions = topology.regions.map((region, at) => ({
-    ...region,
-    ...(at === 1 && { pricePerMonth: 120 }),
-    ...(at === 2 && { pricePerMonth: 30, role: "witness" as const }),
-  }));
-  const archive = { dataStore: storeName, place: "nas", by: "west", from: 1, completeAt: 1, behindMs: 0 };
-  const archives = [{ ...archive, problem: "", restoreMs: 2_580_000, restoreWithinMs: null, proof: null }];
-  const services = topology.services.map((one) => ({ ...one, endpoints: one.endpoints.slice(0, 1) }));
-  const { standbys } = readiness({
-    topology: { ...topology, regions, services },
-    view: { ...view, archives },
-  });
+test("each standby mode has its own arithmetic, proof and price", () => {
+  const [west, central, east] = topology.regions;
+  assert.ok(west && central && east);
+  const regions = [
+    west,
+    { ...central, role: "standby", pricePerMonth: 900, standby: { mode: "hot" } },
+    {
+      ...east,
+      role: "standby",
+      pricePerMonth: 420,
+      standby: { mode: "warm", plan: "scale", withinMs: 120_000 },
+    },
+    {
+      ...{ jurisdiction: "eu", failureDomains: {}, capacityRps: 0 },
+      name: "far",
+      role: "standby",
+      pricePerMonth: 20,
+      standby: { mode: "archive", plan: "rebuild" },
+    },
+  ] as const;
+  const ran = (plan: string, daysAgo: number, ms: number, how: "done" | "with-exceptions" = "done") => {
+    const at = now - daysAgo * dayMs;
+    return { plan, at, ended: { how, at: at + ms, because: "" } };
+  };
+  const judged = (...runs: ReadinessFacts["runs"]) =>
+    readiness({ topology: { ...topology, regions }, view: { ...view, archives: [archive] }, runs });
+
+  const untried = judged(ran("scale west", 1, 1000, "with-exceptions"));
+  assert.equal(
+    untried.standbys[2]?.text,
+    "serves after an unknown time (takeover 2.29 s + plan scale not measured), never proven",
+  );
   assert.deepEqual(
-    standbys.map(({ region, mode, text }) => `${region}, ${mode}: ${text}`),
+    untried.findings.map(({ advice }) => advice.split(" --why")[0]),
     [
-      "central, pilot-light: takes writes by itself, 43 min sooner than a restore from the archive; its services are not set up",
-      "east, witness: votes, so that others can take over",
+      `holdfast switchover ${storeName} --to east`,
+      "holdfast plan run scale west",
+      "holdfast plan run rebuild",
     ],
   );
+
+  const { standbys, keys } = judged(ran("scale west", 3, 177_710), ran("rebuild", 9, 420_000));
+  assert.deepEqual(
+    standbys.map(({ mode, text }) => `${mode}: ${text}`),
+    [
+      "active: serves after 2.29 s (takeover 2.29 s), proven today, 50 min sooner than from the archive",
+      "hot: serves after 2.29 s (takeover 2.29 s), proven 12 days ago, 50 min sooner than from the archive, 17.6 a month for each minute of an outage that it avoids",
+      "warm: serves after 3 min (takeover 2.29 s + plan scale 2.96 min), never proven, 47 min sooner than from the archive, 8.51 a month for each minute of an outage that it avoids",
+      "archive: serves after 50 min (restore 43 min + plan rebuild 7 min), proven 9 days ago",
+    ],
+  );
+  assert.deepEqual(keys, ["standby-late/east", "standby/east/takeover"]);
+});
+
+test("a region with data and no services is a pilot light, and nothing is promised of it", () => {
+  const services = topology.services.map((one) => ({ ...one, endpoints: one.endpoints.slice(0, 2) }));
+  const { standbys, keys } = readiness({ topology: { ...topology, services } });
+  assert.deepEqual([standbys[2]?.mode, standbys[2]?.servesAfterMs, keys], ["pilot-light", null, []]);
 });
