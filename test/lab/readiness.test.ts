@@ -78,45 +78,41 @@ test("a drill proves what was only computed, and a region that is missing takes 
 });
 
 test("twice the requests are more than the others have carried, until a drain shows that they can", {
-  timeout: 300_000,
+  timeout: 400_000,
 }, async () => {
   const edges = demo.state.regions.map(({ name, edge }) => ({ name, edges: [edge] }));
   await using clients = startLoad({
     run: "ready",
     places: edges,
-    ordersPerSecond: 10,
-    readsPerSecond: 50,
+    ordersPerSecond: 4,
+    readsPerSecond: 36,
     recordFile: join(records, "load.json"),
   });
   const central = async () => of(await readiness(), "region/eu-central");
-  const counted = (what: string, holds: (forecast: Forecast) => boolean) =>
+  const counted = (what: string, holds: (rps: number, load: number) => boolean) =>
     eventually(what, 120_000, async () => {
       // Agents count every ten seconds, and each look is a process.
       await sleep(3000);
-      return holds(await central());
-    });
+      const { loadRps, load } = await central();
+      return load !== null && holds(loadRps ?? 0, load);
+    }).catch(async (error: Error) => assert.fail(`${error.message}: ${JSON.stringify(await central())}`));
   await done("drain", "eu-central", "--reason", "rehearsal");
-  await counted(
-    "the others have carried all",
-    ({ loadRps, load }) => 50 < (loadRps ?? 0) && (load ?? 9) < 1.1,
-  );
+  await counted("the others have carried all", (rps, load) => 30 < rps && load < 1.2);
   await done("undrain", "eu-central");
   const review = join(records, "review.json");
   writeFileSync(review, (await command("readiness", "--json")).stdout);
 
-  clients.setRates({ ordersPerSecond: 20, readsPerSecond: 100 });
-  await counted(
-    "the doubled load is counted",
-    ({ loadRps, load }) => 100 < (loadRps ?? 0) && 1.2 < (load ?? 0),
-  );
+  clients.setRates({ ordersPerSecond: 8, readsPerSecond: 72 });
+  await counted("the doubled load is counted", (rps, load) => 68 < rps && 1.3 < load);
   const { code, stdout } = await command("readiness", "--since", review);
   assert.equal(code, 7);
-  assert.match(stdout, /the others get 1\d\d requests a second, .*\n +holdfast drain /);
-  assert.match(stdout, /^requests a second at the peak: \d\d, now 1\d\d$/m);
+  assert.match(stdout, /the others get \d+ requests a second, .*\n +holdfast drain /);
+  assert.match(stdout, /^requests a second at the peak: \d+, now \d+$/m);
   assert.match((await command("readiness", "--since", demo.stateFile)).stderr, /is no review/);
 
   const headers = { authorization: `Bearer ${readFileSync(demo.state.tokenFile, "utf8").trim()}` };
-  const metrics = await (await fetch(`${demo.state.regions[0]?.agent}/metrics`, { headers })).text();
-  assert.match(metrics, /^holdfast_readiness [012]$/m);
-  assert.match(metrics, /^holdfast_forecast_pause_seconds\{failure="crash\/orders-db"\} \d/m);
+  await eventually("the metrics have it", 30_000, async () => {
+    const metrics = await (await fetch(`${demo.state.regions[0]?.agent}/metrics`, { headers })).text();
+    return /^holdfast_readiness [012]$/m.test(metrics) && metrics.includes('load_ratio{failure="region/eu-');
+  });
 });

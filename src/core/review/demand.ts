@@ -2,6 +2,7 @@
 import type { DemandDay, DemandHour, DemandRecord } from "../model/demand.ts";
 import { groupBy } from "../model/group-by.ts";
 import type { RegionName, StoreName } from "../model/id.ts";
+import { percentile } from "../model/percentile.ts";
 import type { TrafficCounts } from "../model/plane.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
 
@@ -64,16 +65,20 @@ export function growthOf(before: Rates, after: Rates, spanMs: SpanMs): Rates {
   return Object.fromEntries(growth);
 }
 
-/** Counts of ten seconds. A burst of held requests, or a short outage elsewhere, touches two at most. */
+/** Counts of ten seconds. A burst of held requests, or a short outage elsewhere, raises one of them. */
 export const steadyCounts = 3;
 
-/** What all of the last counts have seen; no requests while they are too few, or regions went or came. `last` ends with `newest`. */
+/** The median of the last counts; no requests while they are too few, or regions went or came. `last` ends with `newest`. */
 export function steady(last: readonly DemandHour[], newest: DemandHour): DemandHour {
   if (last.length < steadyCounts || last.some(({ away }) => away !== newest.away))
     return { ...newest, asked: 0, carried: {} };
-  const least = (rateOf: (count: DemandHour) => number) => Math.min(...last.map(rateOf));
-  const carried = Object.keys(newest.carried).map((name) => [name, least((one) => one.carried[name] ?? 0)]);
-  return { ...newest, asked: least(({ asked }) => asked), carried: Object.fromEntries(carried) };
+  const median = (rateOf: (count: DemandHour) => number) =>
+    percentile(
+      last.map(rateOf).sort((a, b) => a - b),
+      0.5,
+    ) ?? 0;
+  const carried = Object.keys(newest.carried).map((name) => [name, median((one) => one.carried[name] ?? 0)]);
+  return { ...newest, asked: median(({ asked }) => asked), carried: Object.fromEntries(carried) };
 }
 
 /** Less than this is not worth a write. */

@@ -104,7 +104,7 @@ test("a burst is no demand, and nothing is counted while regions go or come", ()
     ...{ at: 0, asked, carried: { west: asked }, wrote: {}, ...(away && { away }) },
   });
   const of = (...last: readonly DemandHour[]) => steady(last, last.at(-1) as DemandHour);
-  assert.deepEqual(of(count(33), count(60), count(45)), count(33));
+  assert.deepEqual(of(count(20), count(60), count(33)), count(33));
   assert.equal(of(count(33), count(33)).asked, 0);
   assert.deepEqual(of(count(33), count(66, "east"), count(66, "east")).carried, {});
   assert.deepEqual(of(count(66, "east"), count(66, "east"), count(66, "east")), count(66, "east"));
