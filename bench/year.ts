@@ -34,7 +34,7 @@ for (const word of clockPrefix(library, clock).slice(1)) {
   process.env[name] = value;
 }
 
-let demo: DemoProcess | undefined;
+let demo = undefined as DemoProcess | undefined;
 const command = (...args: readonly string[]) =>
   holdfast([...args, "--state", demo?.stateFile ?? ""], { timeoutMs: 120_000 });
 async function done(...args: readonly string[]): Promise<string> {
@@ -137,10 +137,12 @@ async function certificate(): Promise<void> {
 }
 
 try {
-  await year().finally(() => demo?.remove());
+  await year();
+  await demo?.remove();
   await audit(join(out, "evidence"));
-  await certificate().finally(() => demo?.remove());
+  await certificate();
 } finally {
+  await demo?.remove();
   await browser.close();
   rmSync(root, { recursive: true, force: true });
   dropClocksOfTheDead();

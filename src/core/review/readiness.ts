@@ -61,7 +61,7 @@ export function readinessOf(given: ReadinessFacts): ReadinessView {
     forecasts: judged.map(({ findings, ...forecast }) => ({ ...forecast, grade: lowest(findings) })),
     findings: [...ordered(wrong), ...ordered(found)],
     assumptions,
-    standbys: standbys.map(({ findings: _, ...standby }) => standby),
+    standbys: standbys.map(({ standby }) => standby),
     basis: {
       ...{ version, topology: topology.digest },
       ...{ peakRps: peakDemand(facts.demand, now), bytes: facts.extents.at(-1)?.bytes ?? 0 },

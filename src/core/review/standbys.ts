@@ -15,7 +15,10 @@ export interface StandbyFacts extends ProofFacts {
   readonly planNames: readonly string[];
 }
 
-export type JudgedStandby = StandbyView & { readonly findings: readonly ReadinessFinding[] };
+export interface JudgedStandby {
+  readonly standby: StandbyView;
+  readonly findings: readonly ReadinessFinding[];
+}
 
 /** What has to happen before a region serves. */
 interface Part {
@@ -61,8 +64,10 @@ export function standbysOf(facts: StandbyFacts, pauseMs: SpanMs | null): readonl
         : []),
     ].join(", ");
     return {
-      ...{ region: name, mode, pricePerMonth, servesAfterMs, provenAt: provenAt || null },
-      text: mode === "witness" ? "votes, so that others can take over" : text,
+      standby: {
+        ...{ region: name, mode, pricePerMonth, servesAfterMs, provenAt: provenAt || null },
+        text: mode === "witness" ? "votes, so that others can take over" : text,
+      },
       findings: standby ? findingsOf(facts, name, standby, parts, servesAfterMs) : [],
     };
   });
