@@ -269,6 +269,7 @@ function idleRegions(drafts: Drafts): readonly Doubt[] {
     ...drafts.DataStore.flatMap(({ spec }) => (spec.members ?? []).map((member) => member?.region)),
     ...drafts.Service.flatMap(({ spec }) => (spec.endpoints ?? []).map((endpoint) => endpoint?.region)),
     ...[...drafts.Edge, ...drafts.Router].map(({ spec }) => spec.region),
+    ...drafts.Region.flatMap(({ name, spec }) => (spec.standby?.mode === "archive" ? [name] : [])),
   ]);
   // A new file may have only regions so far.
   if (used.size === 0) return [];
