@@ -1,10 +1,12 @@
 /** What a failure would bring: measured where it was measured, and never better than its weakest part. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { readinessAnswer } from "../../../src/agent/api/review-routes.ts";
 import { computedFor, outlookWithout } from "../../../src/agent/outlook.ts";
 import type { DemandRecord } from "../../../src/core/model/demand.ts";
 import type { DrillRecord } from "../../../src/core/model/drill.ts";
 import { nobody, type PeopleRecord } from "../../../src/core/model/people.ts";
+import type { ReadinessView } from "../../../src/core/model/readiness.ts";
 import type { DataStoreView, MemberView, StatusView } from "../../../src/core/model/status.ts";
 import { emptyChronicle, type IncidentRecord } from "../../../src/core/review/incident.ts";
 import { type ReadinessFacts, readinessOf } from "../../../src/core/review/readiness.ts";
@@ -217,7 +219,7 @@ test("the growth of three months is carried on, and held against capacity and th
 });
 
 test("a review names what has changed since an earlier one, and not the noise of measurements", () => {
-  const before = readiness();
+  const before = readinessAnswer.parse(JSON.parse(JSON.stringify(readiness()))) as ReadinessView;
   assert.deepEqual(changesSince(before, readiness({ demand: demandOf(75) })), []);
   const later = readiness({ demand: demandOf(140), topology: { ...topology, digest: "0123456789abcdef" } });
   const changes = changesSince(before, later);
