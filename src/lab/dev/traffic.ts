@@ -2,7 +2,7 @@
 import { monotonicNow } from "../../host/monotonic.ts";
 import { complaintIn } from "./complaint.ts";
 import { isGood, type Route } from "./routes.ts";
-import { isWrite } from "./shape.ts";
+import { isWrite, routeOf } from "./shape.ts";
 import type { Told, Visitor } from "./visitor.ts";
 
 /** How a request ended. */
@@ -39,7 +39,8 @@ export class Traffic {
   readonly #word: (number: number) => string;
   readonly #timer: NodeJS.Timeout;
   readonly #underWay = new Set<Promise<void>>();
-  #sent = 0;
+  #reads = 0;
+  #writes = 0;
 
   constructor(
     routes: readonly Route[],
@@ -62,13 +63,16 @@ export class Traffic {
   }
 
   #send(): void {
-    const number = this.#sent++;
+    const number = this.#reads + this.#writes;
     const writes = this.#routes.filter(({ shape }) => isWrite(shape));
     const reads = this.#routes.filter(({ shape }) => !isWrite(shape));
     const isWriting = reads.length === 0 || (writes.length > 0 && number % (readsEach + 1) === 0);
     const among = isWriting ? writes : reads;
-    const route = among[Math.floor(number / (isWriting ? readsEach + 1 : 1)) % among.length];
-    const visitor = this.#visitors[(number * 7) % this.#visitors.length];
+    const turn = isWriting ? this.#writes++ : this.#reads++;
+    const [round, at] = [Math.floor(turn / among.length), turn % among.length];
+    const route = among[at];
+    // Each route comes from each visitor in turn, and so reaches every region.
+    const visitor = this.#visitors[(round + at * 7) % this.#visitors.length];
     if (!route || !visitor || underWayMax <= this.#underWay.size) return;
     const visit = this.#visit(route, visitor, this.#word(number));
     this.#underWay.add(visit);
@@ -83,10 +87,10 @@ export class Traffic {
     const at = monotonicNow();
     const told = await visitor.ask(shape, { word, ...((needsKey || keepsKeys === true) && { key: word }) });
     this.visits.push({
-      route: name,
+      route: told.page === undefined ? name : routeOf("GET", told.page),
       at,
       ...endOf(told),
-      word: rows === null ? null : word,
+      word: rows === null || told.page !== undefined ? null : word,
     });
   }
 }
@@ -94,14 +98,16 @@ export class Traffic {
 function endOf(told: Told): Omit<Visit, "route" | "at" | "word"> {
   const { ms, status, failure, headers, text } = told;
   const type = String(headers["content-type"]);
-  const isProblem = type.includes("problem+json");
+  const region = String(headers["x-holdfast-region"] ?? "");
+  // The SDK has codes too, and its answers come from a region.
+  const isOfEdge = type.includes("problem+json") && region === "";
   return {
     ms,
     status,
     failure,
-    region: String(headers["x-holdfast-region"] ?? ""),
+    region,
     heldMs: Number(headers["x-holdfast-held-ms"] ?? 0),
-    code: isProblem && !isGood(told) ? (/"code":"(HOLDFAST_\w+)"/.exec(text)?.[1] ?? null) : null,
+    code: isOfEdge && !isGood(told) ? (/"code":"(HOLDFAST_\w+)"/.exec(text)?.[1] ?? null) : null,
     complaint: isGood(told) ? complaintIn(text, type) : null,
   };
 }

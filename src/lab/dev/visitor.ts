@@ -17,6 +17,8 @@ export interface Told {
   readonly ms: SpanMs;
   /** The answer had not ended when the visitor left. */
   readonly isEndless: boolean;
+  /** The page of a form, if this is its answer: it failed, so the form was not sent. */
+  readonly page?: string;
 }
 
 const textMax = 2 ** 18;
@@ -60,6 +62,7 @@ export class Visitor {
         {},
         withinMs,
       );
+      if (page.failure !== "" || 400 <= page.status) return { ...page, page: shape.page };
       const hidden = hiddenFieldsIn(page.text, shape.page, shape.path).map(
         ([name, value]): [string, string] => [name, value],
       );

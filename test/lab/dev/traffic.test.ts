@@ -1,0 +1,72 @@
+/** What a drill sends, and to whom it attributes an answer. */
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer, type RequestListener } from "node:http";
+import type { AddressInfo } from "node:net";
+import { type TestContext, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Route } from "../../../src/lab/dev/routes.ts";
+import { parseRequest, type Shape } from "../../../src/lab/dev/shape.ts";
+import { Traffic, type Visit } from "../../../src/lab/dev/traffic.ts";
+import { Visitor } from "../../../src/lab/dev/visitor.ts";
+import { writerChanging } from "../../../src/sdk/problem.ts";
+
+const route = (name: string, more: Partial<Shape> = {}): Route => ({
+  name,
+  shape: { ...(parseRequest(name) as Shape), ...more },
+  status: 200,
+  complaint: null,
+  firstMs: 0,
+  isEndless: false,
+  rows: 1,
+  needsKey: false,
+  keepsKeys: null,
+});
+
+async function visitsOf(
+  t: TestContext,
+  routes: readonly Route[],
+  count: number,
+  answer: RequestListener,
+): Promise<readonly Visit[]> {
+  const server = createServer(answer);
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const { port } = server.address() as AddressInfo;
+  const visitors = Array.from({ length: 6 }, (_, number) => new Visitor(port, number, {}));
+  t.after(() => {
+    for (const visitor of visitors) visitor.close();
+    server.close();
+  });
+  const traffic = new Traffic(routes, visitors, { perSecond: 500, word: (number) => `w${number}` });
+  while (traffic.visits.length < count) await sleep(5);
+  return await traffic.stop();
+}
+
+test("every visitor sends every route", async (t) => {
+  const routes = ["POST /a", "GET /a", "GET /b", "GET /c"].map((name) => route(name));
+  const asked = new Set<string>();
+  await visitsOf(t, routes, 54, ({ method, url, socket }, response) => {
+    asked.add(`${socket.remoteAddress} ${method} ${url}`);
+    response.end();
+  });
+  assert.equal(asked.size, 6 * routes.length);
+});
+
+test("a refusal of the SDK is the service's answer, and one without a region is the edge's", async (t) => {
+  const { status, headers, body } = writerChanging("unknown", "the database is away");
+  const visits = await visitsOf(t, [route("POST /sdk"), route("GET /edge")], 3, ({ url }, response) => {
+    if (url === "/sdk") response.setHeader("x-holdfast-region", "eu-west");
+    response.writeHead(status, Object.fromEntries(headers)).end(body);
+  });
+  assert.deepEqual(Object.fromEntries(visits.map(({ route: name, code }) => [name, code])), {
+    "POST /sdk": null,
+    "GET /edge": "HOLDFAST_WRITER_CHANGING",
+  });
+});
+
+test("a form whose page fails is not sent, and the page is to blame", async (t) => {
+  const [visit] = await visitsOf(t, [route("POST /todos", { page: "/new" })], 1, ({ method }, response) =>
+    response.writeHead(method === "GET" ? 500 : 403).end(),
+  );
+  assert.deepEqual([visit?.route, visit?.status, visit?.word], ["GET /new", 500, null]);
+});
