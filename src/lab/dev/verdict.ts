@@ -167,19 +167,19 @@ function explain(reason: Reason, group: readonly Visit[], here: readonly Visit[]
       return {
         kind: "hurt",
         route,
-        text: `${route} answered ${statuses} to ${share}${where}, ${until}: it passes errors of its database on${logged}. ${instead}`,
+        text: `${route} answered ${statuses} to ${share}${where}, ${until}${known}${logged}${story.keepsData ? `. ${instead}` : ""}`,
       };
     case "complaint":
       return {
         kind: "hurt",
         route,
-        text: `${route} answered ${statuses} to ${share}${where}, ${until}, and said "${group[0]?.complaint}"${known}: its visitors get an error that no edge can know for one${logged}. ${instead}`,
+        text: `${route} answered ${statuses} to ${share}${where}, ${until}, and said "${group[0]?.complaint}"${known}: an edge cannot see an error behind this status${logged}. ${instead}`,
       };
     case "session":
       return {
         kind: "hurt",
         route,
-        text: `${route} answered ${statuses} to ${share}${where}, as it never did before: what it knew of the visitor was in the region that is gone. Keep sessions in the database, or in a signed cookie`,
+        text: `${route} answered ${statuses} to ${share}${where}, ${until}, as it never did before${logged}. If it keeps sessions in one region, move them to the database or a signed cookie. If it could not read the session, it should answer 503`,
       };
     case "refused":
       return {
@@ -227,7 +227,7 @@ function died({ region, how, lastWords }: Story["ended"][number]): Finding {
   return {
     kind: "note",
     route: null,
-    text: `the service in ${region} ended (${how}) although its region lived${lastWords && `: ${lastWords}`}. A connection that breaks must not end the process: handle the errors of the pool`,
+    text: `the service in ${region} ended (${how}) although its region lived, and was started again${lastWords && `: ${lastWords}`}. A connection that breaks must not end the process: handle the errors of the pool`,
   };
 }
 
@@ -263,6 +263,12 @@ function rowFindings(during: readonly Visit[], { rows, routes, visits }: Story):
       route: null,
       text: `writes acknowledged: ${written.length}; lost: none; done twice: none`,
     });
+  if (during.length > 0 && !during.some(({ route }) => isWrite({ method: route.split(" ")[0] ?? "" })))
+    found.push({
+      kind: "note",
+      route: null,
+      text: `no write was sent, so this holds for reads only. Name one: --request 'POST /todos {"title":"tea"}'`,
+    });
   const blind = routes.filter(({ shape, rows: each }) => each === null && shape.method === "POST");
   if (during.length > 0 && blind.length > 0)
     found.push({
@@ -288,7 +294,7 @@ function summary(during: readonly Visit[], { change, visits, faultAt }: Story): 
     {
       kind: "good" as const,
       route: null,
-      text: `writes went on after ${seconds(change.afterMs)}, led by ${change.leader}`,
+      text: `the database had a new primary after ${seconds(change.afterMs)}, in ${change.leader}`,
     },
   ];
   return [

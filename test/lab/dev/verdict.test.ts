@@ -56,14 +56,14 @@ const hurts = (of: Story) =>
   judge(of).findings.flatMap(({ kind, route: name, text }) => (kind === "hurt" ? [[name, text]] : []));
 
 test("a service whose requests wait and succeed has survived", () => {
-  const verdict = judge(story([visit("GET /todos", 1100, { ms: 5000, heldMs: 4900 })]));
+  const verdict = judge(story([visit("POST /todos", 1100, { status: 201, ms: 5000, heldMs: 4900 })]));
   assert.equal(verdict.headline, "your service survived the loss of eu-west");
   assert.deepEqual(
     verdict.findings.map(({ kind, text }) => [kind, text]),
     [
       ["good", "writes acknowledged: 1; lost: none; done twice: none"],
       ["good", "requests answered well: 1 of 1; 1 waited, 5.0 s at most"],
-      ["good", "writes went on after 4.8 s, led by eu-north"],
+      ["good", "the database had a new primary after 4.8 s, in eu-north"],
     ],
   );
 });
@@ -76,13 +76,18 @@ test("without a request meanwhile nothing is proved", () => {
   );
 });
 
+test("a verdict without a write says so", () => {
+  const [first] = judge(story([visit("GET /todos", 1100)])).findings;
+  assert.match(first?.text ?? "", /^no write was sent, so this holds for reads only/);
+});
+
 test("each way to fail is told apart, with its route", () => {
   const cases: readonly (readonly [Partial<Visit>, RegExp])[] = [
     [
       { status: 500 },
-      /^GET \/todos answered 500 to 1 of 2 requests in eu-west, until 110 ms after the fault: it passes errors/,
+      /^GET \/todos answered 500 to 1 of 2 requests in eu-west, until 110 ms after the fault\. Answer 503/,
     ],
-    [{ status: 302 }, /^GET \/todos answered 302 .* what it knew of the visitor/],
+    [{ status: 302 }, /^GET \/todos answered 302 .* If it keeps sessions in one region/],
     [{ status: 0, failure: "ECONNRESET" }, /^GET \/todos: 1 of 2 requests got no answer \(ECONNRESET\)/],
     [
       { status: 503, code: "HOLDFAST_HOLD_ENDED" },
@@ -110,7 +115,7 @@ test("a page that tells of an error with status 200 is no good answer, and its w
   assert.deepEqual(hurts(found), [
     [
       "POST /todos",
-      'POST /todos answered 200 to 1 of 1 requests in eu-north, until 110 ms after the fault, and said "An error occurred." (0 of them were done): its visitors get an error that no edge can know for one. Its log says "error: terminating connection". Answer 503 with "x-holdfast-retry: nothing-done" while the database is away, and edges hold the request instead',
+      'POST /todos answered 200 to 1 of 1 requests in eu-north, until 110 ms after the fault, and said "An error occurred." (0 of them were done): an edge cannot see an error behind this status. Its log says "error: terminating connection". Answer 503 with "x-holdfast-retry: nothing-done" while the database is away, and edges hold the request instead',
     ],
   ]);
 });
