@@ -149,6 +149,7 @@ async function run(command: readonly string[], options: Options): Promise<void> 
       signal: stop.signal,
     });
     say(`ready: your service is at ${paint("bold", `http://localhost:${port}`)}`);
+    say(`its database is at ${dev.databaseUrl}`);
     await tellRoutes(dev, say);
     if (endsByItself) {
       const verdict = await (options.check ? checkContract : drill)(dev, options.fault);

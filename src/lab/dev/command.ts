@@ -3,13 +3,15 @@ import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { findTool } from "../net/tool.ts";
 import type { ProcessSpec } from "../process.ts";
-import { type Login, leadTo, type Variables } from "./database-variables.ts";
+import { type Login, leadTo, urlOf, type Variables } from "./database-variables.ts";
 
 export interface CommandPlace {
   readonly region: string;
   /** Where the service should listen. */
   readonly port: number;
   readonly login: Login;
+  /** Databases besides that of `login`. */
+  readonly further: readonly string[];
   /** Of the files beside it (`surroundings.ts`). */
   readonly variables: Variables;
   readonly pidFile: string;
@@ -41,14 +43,13 @@ export function isFound(command: string, folder: string): boolean {
 }
 
 /** What is set here wins over `.env` in the frameworks that we know. */
-export function environmentOf({ region, port, login, variables, pidFile }: CommandPlace): Variables {
+export function environmentOf({ region, port, login, further, variables, pidFile }: CommandPlace): Variables {
   const { host, role, password, database } = login;
-  const [user, secret, name] = [role, password, database].map(encodeURIComponent);
   const text = String(port);
   return {
     PORT: text,
     REGION: region,
-    DATABASE_URL: `postgresql://${user}:${secret}@${host}:${login.port}/${name}`,
+    DATABASE_URL: urlOf(login),
     // Frameworks that do not read PORT.
     SERVER_PORT: text,
     FLASK_RUN_PORT: text,
@@ -57,9 +58,15 @@ export function environmentOf({ region, port, login, variables, pidFile }: Comma
     // Rails refuses to start beside the file of another instance.
     PIDFILE: pidFile,
     PGSSLMODE: "disable",
-    SPRING_DATASOURCE_URL: `jdbc:postgresql://${host}:${login.port}/${name}`,
+    SPRING_DATASOURCE_URL: `jdbc:postgresql://${host}:${login.port}/${encodeURIComponent(database)}`,
     SPRING_DATASOURCE_USERNAME: role,
     SPRING_DATASOURCE_PASSWORD: password,
     ...leadTo(login, { ...usual, ...variables }),
+    ...Object.fromEntries(further.map((name) => [variableOf(name), urlOf({ ...login, database: name })])),
   };
+}
+
+/** Holds the address of a further database. */
+export function variableOf(database: string): string {
+  return `DATABASE_URL_${database.toUpperCase().replace(/\W/g, "_")}`;
 }

@@ -61,7 +61,7 @@ export async function checkContract(dev: Dev, fault: DevFault): Promise<Verdict>
         const [name = ""] = one.split(": ");
         return note(
           name,
-          `${name} does not begin to answer within 10 s. If it waits on purpose, it begins anew when its region is lost; edges wait ${answerWithinMs({ tryTimeoutMs: 0 }) / 1000} s (rules.answerTimeout)`,
+          `${name} does not begin to answer within 10 s. If it waits on purpose, it begins again when its region is lost; edges wait ${answerWithinMs({ tryTimeoutMs: 0 }) / 1000} s (rules.answerTimeout)`,
         );
       }),
     ...(await sessions(dev, routes)),
@@ -105,7 +105,7 @@ function starts(dev: Dev): readonly Finding[] {
 }
 
 async function unlogged(dev: Dev): Promise<readonly Finding[]> {
-  const tables = await unloggedTables(dev.databaseUrl);
+  const tables = await unloggedTables(dev.databaseUrls);
   if (tables.length === 0) return [];
   return [hurt(`unlogged tables are empty after each change of primary: ${tables.join(", ")}`)];
 }
@@ -128,7 +128,7 @@ function judgeRoute({ name, firstMs, isEndless, keepsKeys }: Route): readonly Fi
       ? [
           note(
             name,
-            `${name} takes ${seconds} s to answer. When its region is lost, a read begins anew in another one, and a write fails`,
+            `${name} takes ${seconds} s to answer. When its region is lost, a read begins again in another one, and a write fails`,
           ),
         ]
       : []),

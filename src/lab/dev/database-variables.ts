@@ -21,6 +21,9 @@ const words =
 const single =
   /^(?:\w+_)?(?:DB|DATABASE|POSTGRES|POSTGRESQL|PG|PSQL|SQL|TYPEORM)_?(HOST|HOSTNAME|SERVER|ADDRESS|PORT|USER|USERNAME|PASSWORD|PASS|PWD|DB|DATABASE|NAME|DBNAME)$/i;
 
+/** Such as `DB_CLIENT=pg`, by which a service that knows several databases chooses this one. */
+const choice = /^(?:\w+_)?(?:DB|DATABASE)\w*=(?:pg|pgsql|postgres|postgresql)$/i;
+
 const partOf: Readonly<Record<string, Part>> = {
   host: "host",
   hostname: "host",
@@ -40,6 +43,10 @@ const partOf: Readonly<Record<string, Part>> = {
   dbname: "database",
 };
 
+export function urlOf(login: Login): string {
+  return urlTo(login, "postgresql://");
+}
+
 /** Those of `variables` that lead to a PostgreSQL, with the values that lead to `login`. */
 export function leadTo(login: Login, variables: Variables): Variables {
   const found: Record<string, string> = {};
@@ -48,6 +55,7 @@ export function leadTo(login: Login, variables: Variables): Variables {
     if (url.test(value)) found[name] = urlTo(login, value);
     else if (isWords(value)) found[name] = wordsTo(login, value);
     else if (part !== null) found[name] = String(login[part]);
+    else if (choice.test(`${name}=${value}`)) found[name] = value;
   }
   return found;
 }

@@ -18,13 +18,13 @@ import { Observer } from "../observer.ts";
 import { untilRedundant } from "../rehearsal.ts";
 import { World } from "../world.ts";
 import { adviceOn, isAboutLock } from "./advice.ts";
-import { isFound, wordsOf as wordsOfCommand } from "./command.ts";
-import type { Login } from "./database-variables.ts";
+import { isFound, variableOf, wordsOf as wordsOfCommand } from "./command.ts";
+import { type Login, urlOf } from "./database-variables.ts";
 import type { DoorState } from "./door.ts";
 import { loadDump } from "./dump.ts";
 import { lockedFolders, ownFolders } from "./own-folder.ts";
 import { ownNetwork, portsBeside } from "./own-network.ts";
-import type { DevPlaces } from "./places.ts";
+import { type DevPlaces, furtherDatabases } from "./places.ts";
 import { type Prepared, prepare, processesOf } from "./processes.ts";
 import { type Found, findRoutes, type Route } from "./routes.ts";
 import { ServiceLog } from "./service-log.ts";
@@ -143,6 +143,11 @@ export class Dev {
   async #begin(dumps: readonly string[]): Promise<void> {
     const { say, signal } = this.options;
     say(`starting three regions with PostgreSQL in ${this.places.layout.root}`);
+    const further = furtherDatabases(this.topology).map(variableOf);
+    if (further.length > 0)
+      say(
+        `note: the further databases of holdfast.yaml are in the same PostgreSQL here: ${further.join(", ")}`,
+      );
     await this.world.start(signal);
     this.#observer = new Observer(
       await openStore(
@@ -195,8 +200,14 @@ export class Dev {
 
   /** Through the edge in front, as a person would. */
   get databaseUrl(): string {
-    const { host, port, role, password, database } = this.login;
-    return `postgresql://${encodeURIComponent(role)}:${encodeURIComponent(password)}@${host}:${port}/${encodeURIComponent(database)}`;
+    return urlOf(this.login);
+  }
+
+  /** Of all databases of the service. */
+  get databaseUrls(): readonly string[] {
+    return (this.topology.dataStores[0]?.databases ?? []).map(({ name }) =>
+      urlOf({ ...this.login, database: name }),
+    );
   }
 
   get observer(): Observer {
@@ -226,7 +237,7 @@ export class Dev {
     const { requests } = this.options;
     this.brief(true);
     try {
-      this.#found = await findRoutes(visitor, requests, makeRun(), this.databaseUrl);
+      this.#found = await findRoutes(visitor, requests, makeRun(), this.databaseUrls);
       await this.#warm(this.#found.routes);
     } finally {
       this.brief(false);

@@ -74,7 +74,7 @@ export async function drill(dev: Dev, fault: DevFault): Promise<Verdict> {
       ...(fault === "link-slow" && { roundTripMs: farMs }),
       visits,
       routes,
-      rows: await countRows(dev.databaseUrl, pattern),
+      rows: await countRows(dev.databaseUrls, pattern),
       ended: dev.ended,
       keepsData,
       troubles: dev.troubles,

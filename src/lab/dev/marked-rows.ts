@@ -13,16 +13,13 @@ export function wordsOf(run: string): {
   return { word: (number) => `hf${run}n${number}z`, pattern: `hf${run}n[0-9]+z` };
 }
 
-/** Word -> rows that hold it. Rejects if the database does not answer. */
-export async function countRows(databaseUrl: string, pattern: string): Promise<ReadonlyMap<string, number>> {
-  const client = new pg.Client({
-    connectionString: databaseUrl,
-    connectionTimeoutMillis: 20_000,
-    query_timeout: withinMs,
-  });
-  client.on("error", () => undefined);
-  await client.connect();
-  try {
+/** Word -> rows that hold it. Rejects if a database does not answer. */
+export async function countRows(
+  databaseUrls: readonly string[],
+  pattern: string,
+): Promise<ReadonlyMap<string, number>> {
+  const found = new Map<string, number>();
+  await inEach(databaseUrls, async (client) => {
     const { rows: tables } = await client.query<{ name: string }>(
       `select format('%I.%I', n.nspname, c.relname) as name
        from pg_class c join pg_namespace n on n.oid = c.relnamespace
@@ -30,7 +27,6 @@ export async function countRows(databaseUrl: string, pattern: string): Promise<R
          and pg_relation_size(c.oid) < $1 and has_table_privilege(c.oid, 'select')`,
       [tableMaxBytes],
     );
-    const found = new Map<string, number>();
     for (const { name } of tables) {
       const { rows } = await client.query<{ word: string; rows: number }>(
         `select word, count(*)::int as rows from (
@@ -40,27 +36,38 @@ export async function countRows(databaseUrl: string, pattern: string): Promise<R
       );
       for (const { word, rows: count } of rows) found.set(word, (found.get(word) ?? 0) + count);
     }
-    return found;
-  } finally {
-    await client.end().catch(() => undefined);
-  }
+  });
+  return found;
 }
 
 /** Tables that PostgreSQL empties with each change of primary. */
-export async function unloggedTables(databaseUrl: string): Promise<readonly string[]> {
-  const client = new pg.Client({
-    connectionString: databaseUrl,
-    connectionTimeoutMillis: 20_000,
-    query_timeout: withinMs,
-  });
-  client.on("error", () => undefined);
-  await client.connect();
-  try {
+export async function unloggedTables(databaseUrls: readonly string[]): Promise<readonly string[]> {
+  const found: string[] = [];
+  await inEach(databaseUrls, async (client) => {
     const { rows } = await client.query<{ name: string }>(
       "select oid::regclass::text as name from pg_class where relkind = 'r' and relpersistence = 'u' order by 1",
     );
-    return rows.map(({ name }) => name);
-  } finally {
-    await client.end().catch(() => undefined);
+    found.push(...rows.map(({ name }) => name));
+  });
+  return found;
+}
+
+async function inEach(
+  databaseUrls: readonly string[],
+  ask: (client: pg.Client) => Promise<void>,
+): Promise<void> {
+  for (const connectionString of databaseUrls) {
+    const client = new pg.Client({
+      connectionString,
+      connectionTimeoutMillis: 20_000,
+      query_timeout: withinMs,
+    });
+    client.on("error", () => undefined);
+    await client.connect();
+    try {
+      await ask(client);
+    } finally {
+      await client.end().catch(() => undefined);
+    }
   }
 }

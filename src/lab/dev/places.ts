@@ -1,8 +1,9 @@
 /** Where everything of `holdfast dev` is: its regions, the edge in front of them, and the topology that describes both. */
 import { basename, join } from "node:path";
 import { findFreePorts } from "../../adapters/adapters.ts";
+import { type DatabaseWish, defaultRole } from "../../core/model/postgres.ts";
 import type { ProfileName } from "../../core/model/profile.ts";
-import type { Topology } from "../../core/model/topology.ts";
+import type { DataStore, Service, Topology } from "../../core/model/topology.ts";
 import { composeTopology } from "../compose.ts";
 import { type LabLayout, layOutRegions, type RegionLayout, regionNames } from "../layout.ts";
 import type { DoorConfig } from "./door.ts";
@@ -31,17 +32,19 @@ export interface PlaceOptions {
   readonly front: number;
   readonly healthPath: string | null;
   readonly client: { readonly role: string; readonly database: string };
-  /** Of that database, as `holdfast.yaml` names them. */
-  readonly extensions: readonly string[];
   /** Unguessable: marks processes, and begins paths that doors answer. */
   readonly id: string;
 }
 
 export async function findPlaces(options: PlaceOptions): Promise<DevPlaces> {
   const { root, own, id, client } = options;
-  const ownService = own?.services.find(({ dataStores }) => dataStores.length > 0) ?? own?.services[0];
-  const ownStore =
-    own?.dataStores.find(({ name }) => ownService?.dataStores.includes(name)) ?? own?.dataStores[0];
+  const ownService = serviceIn(own);
+  const [ownStore] = storesIn(own);
+  const [first, ...others] = databasesIn(own);
+  const databases = [
+    { name: client.database, extensions: first?.extensions ?? [] },
+    ...others.filter(({ name }) => name !== client.database),
+  ];
   const names = regionsOf(own);
   const regions = await layOutRegions({ root, names, witness: false });
   const taken = regions.flatMap(({ ports }) => Object.values(ports));
@@ -70,13 +73,13 @@ export async function findPlaces(options: PlaceOptions): Promise<DevPlaces> {
   const topologyText = composeTopology({
     name: service,
     service,
-    dataStore: ownStore?.name ?? `${service}-db`,
+    dataStore: ownStore?.shared?.of ?? ownStore?.name ?? `${service}-db`,
     mode: "auto",
     profile: profile as ProfileName,
     store: { kind: "embedded", path: storeFile },
     healthPath: `${ownPath}/health`,
     databases: {
-      databases: [{ name: client.database, owner: client.role, extensions: options.extensions }],
+      databases: databases.map(({ name, extensions }) => ({ name, owner: client.role, extensions })),
       ...(client.role !== "app" && { roles: [{ name: client.role }] }),
     },
     // Long enough for a failover, and for a service that connects again after it.
@@ -112,6 +115,39 @@ export async function findPlaces(options: PlaceOptions): Promise<DevPlaces> {
     front: { http: options.front, admin, sql, accessLog: join(root, frontRegion, "access.jsonl") },
     service,
   };
+}
+
+function serviceIn(own: Topology | null): Service | undefined {
+  return own?.services.find(({ dataStores }) => dataStores.length > 0) ?? own?.services[0];
+}
+
+/** Those that the service names, and one part of each that every region writes; else the first one. */
+function storesIn(own: Topology | null): readonly DataStore[] {
+  const all = own?.dataStores ?? [];
+  const named = (serviceIn(own)?.dataStores ?? []).flatMap((wanted) =>
+    all.filter(({ name }) => name === wanted),
+  );
+  const parts = all.filter(({ shared, members }) => shared?.members[0]?.name === members[0]?.name);
+  return named.length + parts.length > 0 ? [...named, ...parts] : all.slice(0, 1);
+}
+
+/**
+ * The databases of the service in a `holdfast.yaml`. The first is that of DATABASE_URL; null: the file does not name it. A further data
+ * store without `databases` gets one with its own name.
+ */
+export function databasesIn(own: Topology | null): readonly [DatabaseWish | null, ...DatabaseWish[]] {
+  const [main, ...stores] = storesIn(own);
+  const [first = null, ...beside] = main?.databases ?? [];
+  const others = stores.flatMap(
+    ({ name, shared, databases }) =>
+      databases ?? { name: shared?.of ?? name, owner: defaultRole, extensions: [] },
+  );
+  return [first, ...new Map([...beside, ...others].map((one) => [one.name, one])).values()];
+}
+
+/** Names of the databases in the topology of `findPlaces`, but for that of DATABASE_URL. */
+export function furtherDatabases({ dataStores }: Topology): readonly string[] {
+  return (dataStores[0]?.databases ?? []).slice(1).map(({ name }) => name);
 }
 
 function composedRegion({ name, dir, ports, member }: RegionLayout) {

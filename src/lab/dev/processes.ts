@@ -11,7 +11,7 @@ import type { ProcessSpec } from "../process.ts";
 import { prepareFolders } from "../world.ts";
 import { environmentOf, wordsOf } from "./command.ts";
 import type { Login, Variables } from "./database-variables.ts";
-import { type DevPlaces, findPlaces, frontRegion } from "./places.ts";
+import { type DevPlaces, databasesIn, findPlaces, frontRegion, furtherDatabases } from "./places.ts";
 import type { Surroundings } from "./surroundings.ts";
 
 export interface Prepared {
@@ -38,7 +38,7 @@ export async function prepare(
   { names, variables }: Surroundings,
 ): Promise<Prepared> {
   const { own, folder, healthPath, port } = options;
-  const [wished] = own?.dataStores[0]?.databases ?? [];
+  const [wished] = databasesIn(own);
   const role = wished?.owner ?? names.role ?? defaultRole;
   const database = wished?.name ?? names.database ?? defaultRole;
   const client = {
@@ -52,7 +52,6 @@ export async function prepare(
     front: port,
     healthPath,
     client,
-    extensions: wished?.extensions ?? [],
     id: randomBytes(6).toString("hex"),
   });
   const { layout, front } = places;
@@ -89,7 +88,7 @@ export function processesOf(prepared: Prepared, service: ServiceCommand): readon
 function regionSpecs(
   region: string,
   dir: string,
-  { places, login, variables }: Prepared,
+  { places, topology, login, variables }: Prepared,
   { command, folder, prefixIn, onEnd }: ServiceCommand,
 ): readonly ProcessSpec[] {
   const door = places.doors[region];
@@ -117,6 +116,7 @@ function regionSpecs(
         region,
         port: door.port,
         login: { ...login, port: door.sql.listen },
+        further: furtherDatabases(topology),
         variables,
         pidFile: join(dir, "service.pid"),
       }),

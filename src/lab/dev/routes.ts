@@ -53,7 +53,7 @@ export async function findRoutes(
   visitor: Visitor,
   named: readonly Shape[],
   run: string,
-  databaseUrl: string,
+  databaseUrls: readonly string[],
   withinMs: SpanMs = askWithinMs,
 ): Promise<Found> {
   const uploads = new Set<string>();
@@ -69,7 +69,7 @@ export async function findRoutes(
   }[] = [];
   let number = 0;
   for (const shape of shapes) {
-    if (tried.length >= routesMax) break;
+    if (named.length === 0 && routesMax <= tried.length) break;
     let last: Told | null = null;
     for (const variant of variantsOf(shape)) {
       const first = word(number++);
@@ -79,7 +79,7 @@ export async function findRoutes(
       const needsKey = isWrite(variant) && 400 <= bare.status && bare.status < 500;
       const told = needsKey ? await visitor.ask(variant, withKey(first)) : bare;
       last = bare;
-      if (!isGood(told)) continue;
+      if (!isGood(told) || (isWrite(variant) && refusalIn(told) !== null)) continue;
       if (!isWrite(variant)) {
         // The first answer may have waited for a compiler.
         const again = told.isEndless ? told : await visitor.ask(variant, { withinMs });
@@ -103,12 +103,18 @@ export async function findRoutes(
       last = null;
       break;
     }
-    if (last !== null) refused.push(`${routeOf(shape.method, shape.path)}: ${last.failure || last.status}`);
+    if (last !== null)
+      refused.push(
+        `${routeOf(shape.method, shape.path)}: ${refusalIn(last) ?? (last.failure || last.status)}`,
+      );
   }
   const counts = tried.some(({ keyed }) => keyed !== null)
-    ? await countRows(databaseUrl, pattern)
+    ? await countRows(databaseUrls, pattern)
     : new Map<string, number>();
-  const routes = tried.map(({ shape, told, words, needsKey, keyed }): Route => {
+  const routes = tried.map(({ shape, told, words, needsKey, keyed }, at): Route => {
+    const name = routeOf(shape.method, shape.path);
+    // People may name several requests to one path, as with JSON-RPC and GraphQL.
+    const alike = tried.slice(0, at).filter((one) => routeOf(one.shape.method, one.shape.path) === name);
     const [one = 0, other = 0] = words.map((each) => counts.get(each) ?? 0);
     // A service that keeps keys may keep the request beside them.
     const [once = 0, twice = 0] = [keyed?.once, keyed?.twice].map((each) => counts.get(each ?? "") ?? 0);
@@ -116,7 +122,7 @@ export async function findRoutes(
     const keepsKeys = keyed === null || !isFound ? null : keyed.isAnsweredAlike && once > 0 && once === twice;
     const rows = !isFound ? null : keepsKeys === true ? once : one;
     return {
-      name: routeOf(shape.method, shape.path),
+      name: alike.length === 0 ? name : `${name} (${alike.length + 1})`,
       shape,
       status: told.status,
       complaint: complaintIn(told.text, String(told.headers["content-type"])),
@@ -127,11 +133,14 @@ export async function findRoutes(
       keepsKeys,
     };
   });
-  return {
-    routes: routes.filter(({ name }, at) => routes.findIndex((one) => one.name === name) === at),
-    refused,
-    uploads: [...uploads],
-  };
+  return { routes, refused, uploads: [...uploads] };
+}
+
+/** JSON-RPC and GraphQL refuse with status 200. */
+function refusalIn({ status, headers, text }: Told): string | null {
+  const type = String(headers["content-type"]);
+  const complaint = type.includes("json") ? complaintIn(text, type) : null;
+  return complaint === null ? null : `${status} "${complaint}"`;
 }
 
 export function isGood({ status, failure }: Pick<Told, "status" | "failure">): boolean {

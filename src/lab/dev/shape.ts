@@ -7,7 +7,7 @@ export interface Shape {
   readonly headers: Readonly<Record<string, string>>;
   /** null: none. `{unique}` stands for another word each time. */
   readonly body: string | null;
-  /** The page whose form this sends. What the service has hidden in it is read anew each time. */
+  /** The page whose form this sends. What the service has hidden in it is read again each time. */
   readonly page?: string;
 }
 
@@ -50,22 +50,29 @@ export function variantsOf(shape: Shape): readonly Shape[] {
   return [...all, ...each, shape];
 }
 
-/** Keys under which a body has free text. */
-function textsIn(body: string): readonly string[] {
-  const pairs = isJson(body) ? Object.entries(JSON.parse(body) as object) : [...new URLSearchParams(body)];
-  return pairs.filter(([, value]) => typeof value === "string" && isFree(value)).map(([name]) => name);
+/** Numbers of the free texts of a body, at any depth. */
+function textsIn(body: string): readonly number[] {
+  const places: number[] = [];
+  mapFreeTexts(body, (text, place) => {
+    places.push(place);
+    return text;
+  });
+  return places;
 }
 
-function marked(body: string, names: readonly string[]): string {
-  const mark = (name: string, value: unknown) =>
-    names.includes(name) ? (String(value).includes("@") ? `${placeholder}@example.com` : placeholder) : value;
-  if (isJson(body)) {
-    const pairs = Object.entries(JSON.parse(body) as object);
-    return JSON.stringify(Object.fromEntries(pairs.map(([name, value]) => [name, mark(name, value)])));
-  }
-  return [...new URLSearchParams(body)]
-    .map(([name, value]) => `${encodeURIComponent(name)}=${mark(name, encodeURIComponent(value))}`)
-    .join("&");
+function marked(body: string, places: readonly number[]): string {
+  return mapFreeTexts(body, (text, place) =>
+    !places.includes(place) ? text : text.includes("@") ? `${placeholder}@example.com` : placeholder,
+  );
+}
+
+function mapFreeTexts(body: string, change: (text: string, place: number) => string): string {
+  let place = 0;
+  const changed = (value: unknown) =>
+    typeof value === "string" && isFree(value) ? change(value, place++) : value;
+  if (isJson(body)) return JSON.stringify(JSON.parse(body), (_name, value: unknown) => changed(value));
+  const pairs = [...new URLSearchParams(body)].map(([name, value]) => [name, String(changed(value))]);
+  return new URLSearchParams(pairs).toString().replaceAll(encodeURIComponent(placeholder), placeholder);
 }
 
 /** Numbers, dates, ids and addresses mean something. */

@@ -42,6 +42,7 @@ test("each form of an address leads to the new database, and keeps what else it 
     ["DB_PORT", "5432", "6001"],
     ["DATABASE_NAME", "old", "shop_dev"],
     ["PGUSER", "a", "shop"],
+    ["DB_CLIENT", "pg", "pg"],
   ] as const;
   for (const [name, before, after] of cases)
     assert.deepEqual(leadTo(login, { [name]: before }), { [name]: after });
@@ -52,7 +53,7 @@ test("what leads elsewhere is left as it is", () => {
     REDIS_URL: "redis://localhost:6379",
     REDIS_HOST: "localhost",
     SMTP_PASSWORD: "x",
-    DB_CLIENT: "pg",
+    DB_CLIENT: "sqlite3",
     DB_SSL: "false",
     ALLOWED_HOSTS: "localhost",
     DATABASE_URL: "mysql://a:b@db/old",

@@ -4,7 +4,8 @@ import { test } from "node:test";
 import type { Topology } from "../../../src/core/model/topology.ts";
 import { compileTopology } from "../../../src/core/spec/spec.ts";
 import { digest } from "../../../src/host/digest.ts";
-import { type DevPlaces, findPlaces, frontRegion } from "../../../src/lab/dev/places.ts";
+import { environmentOf } from "../../../src/lab/dev/command.ts";
+import { type DevPlaces, findPlaces, frontRegion, furtherDatabases } from "../../../src/lab/dev/places.ts";
 import { exampleText } from "../../core/spec/text.ts";
 
 function compile(text: string): Topology {
@@ -22,7 +23,6 @@ const find = (folder: string, own: Topology | null): Promise<DevPlaces> =>
     front: 8080,
     healthPath: null,
     client: { role: "Shop User", database: "shop" },
-    extensions: ["citext"],
     id: "abc",
   });
 
@@ -39,7 +39,7 @@ test("all regions serve, and the edge in front is in none of them", async () => 
   const { layout, doors, front } = await find("/home/a/shop", null);
   const topology = compile(layout.topologyText);
   const [store] = topology.dataStores;
-  assert.deepEqual(store?.databases, [{ name: "shop", owner: "Shop User", extensions: ["citext"] }]);
+  assert.deepEqual(store?.databases, [{ name: "shop", owner: "Shop User", extensions: [] }]);
   assert.deepEqual(topology.services[0]?.traffic?.affinity, { kind: "client" });
   assert.deepEqual(
     topology.regions.filter(({ agent }) => !agent).map(({ name }) => name),
@@ -78,5 +78,34 @@ test("names, lease profile, rules and health path of a holdfast.yaml are kept", 
   assert.deepEqual(
     Object.values(doors).map(({ healthPath }) => healthPath),
     ["/up", "/up", "/up"],
+  );
+});
+
+test("each database of the service in a holdfast.yaml is there, with its extensions and an address", async () => {
+  const carts = `---
+apiVersion: holdfast/v1
+kind: DataStore
+metadata: { name: cart-items }
+spec:
+  writes: everywhere
+  tables: { items: {} }
+  members:
+    - { name: carts-west, region: eu-west, address: 127.0.0.1:5533, gate: 127.0.0.1:6533, dataDir: data/carts-west }
+    - { name: carts-central, region: eu-central, address: 127.0.0.1:5534, gate: 127.0.0.1:6534, dataDir: data/carts-central }
+`;
+  const text = exampleText("three-regions.yaml")
+    .replace("dataStores: [orders-db]", "dataStores: [orders-db, cart-items]")
+    .replace(/^ {2}members:/m, "  databases: [{ name: shop, extensions: [citext] }, { name: audit }]\n$&");
+  const topology = compile((await find("/home/a/shop", compile(text + carts))).layout.topologyText);
+  assert.deepEqual(
+    topology.dataStores[0]?.databases?.map(({ name, extensions }) => [name, ...extensions]),
+    [["shop", "citext"], ["audit"], ["cart-items"]],
+  );
+  const login = { host: "127.0.0.1", port: 6001, role: "a", password: "b", database: "shop" };
+  const further = furtherDatabases(topology);
+  const given = environmentOf({ region: "eu-west", port: 80, login, further, variables: {}, pidFile: "" });
+  assert.deepEqual(
+    [given.DATABASE_URL, given.DATABASE_URL_AUDIT, given.DATABASE_URL_CART_ITEMS],
+    ["shop", "audit", "cart-items"].map((name) => `postgresql://a:b@127.0.0.1:6001/${name}`),
   );
 });

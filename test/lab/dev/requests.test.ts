@@ -39,6 +39,8 @@ test("the most texts are marked first, and what means something stays", () => {
     variantsOf(form).map(({ body }) => body),
     ["title={unique}&n=1", "title=tea&n=1"],
   );
+  const nested = parseRequest('POST /u {"id":"1","issue":{"tags":["tea"]}}') as Shape;
+  assert.equal(variantsOf(nested)[0]?.body, '{"id":"1","issue":{"tags":["{unique}"]}}');
   const given = parseRequest('POST /u {"title":"{unique}"}') as Shape;
   assert.deepEqual(variantsOf(given), [given]);
 });
