@@ -105,6 +105,10 @@ export class ServiceLog {
   }
 }
 
+/** Without the time, process and request that loggers put in front. */
 function shortened(line: string): string {
-  return stripVTControlCharacters(line).trim().slice(0, 200);
+  const text = stripVTControlCharacters(line)
+    .trim()
+    .replace(/^(\[[^\]]*\d[^\]]*\] +)+/, "");
+  return text.length <= 200 ? text : `${text.slice(0, 200).replace(/\s+\S*$/, "")} ...`;
 }

@@ -279,11 +279,13 @@ function rowFindings(during: readonly Visit[], { rows, routes, visits }: Story):
   return found;
 }
 
-function summary(during: readonly Visit[], { change, visits, faultAt }: Story): readonly Finding[] {
+function summary(during: readonly Visit[], { change, visits, routes, faultAt }: Story): readonly Finding[] {
   if (during.length === 0) return [];
+  const before = visits.filter(({ at, ms }) => at + ms < faultAt);
   const slowest = Math.max(
     500,
-    3 * Math.max(0, ...visits.filter(({ at, ms }) => at + ms < faultAt).map(({ ms }) => ms)),
+    ...before.map(({ ms }) => 3 * ms),
+    ...routes.map(({ firstMs }) => 3 * firstMs),
   );
   const waited = during.filter(({ heldMs, ms }) => heldMs > 0 || slowest < ms);
   const longest = Math.max(0, ...waited.map(({ ms }) => ms));

@@ -53,4 +53,7 @@ test("the trouble of a drill is the first error of the database, whatever a fram
   const cause = "psycopg.OperationalError: server closed the connection unexpectedly";
   appendFileSync(file, `${cause}\nThe above exception was the direct cause of the following exception:\n`);
   assert.equal(log.trouble, cause);
+  log.forgetTrouble();
+  appendFileSync(file, `[7073] [Fri 18:55:11] PDOException: no connection in /srv${"/folder".repeat(25)}\n`);
+  assert.equal(log.trouble, "PDOException: no connection in ...");
 });

@@ -76,6 +76,13 @@ test("without a request meanwhile nothing is proved", () => {
   );
 });
 
+test("a request that is as slow as its route always is has not waited", () => {
+  const slow = story([visit("GET /todos", 1100, { ms: 900 })], {
+    routes: [route("GET /todos", { firstMs: 800 })],
+  });
+  assert.ok(judge(slow).findings.some(({ text }) => text.endsWith("none had to wait")));
+});
+
 test("a verdict without a write says so", () => {
   const [first] = judge(story([visit("GET /todos", 1100)])).findings;
   assert.match(first?.text ?? "", /^no write was sent, so this holds for reads only/);
