@@ -26,7 +26,7 @@ import { lockedFolders, ownFolders } from "./own-folder.ts";
 import { ownNetwork, portsBeside } from "./own-network.ts";
 import { type DevPlaces, furtherDatabases } from "./places.ts";
 import { type Prepared, prepare, processesOf } from "./processes.ts";
-import { type Found, findRoutes, type Route } from "./routes.ts";
+import { type Found, findRoutes, firstWithinMs, type Route } from "./routes.ts";
 import { ServiceLog } from "./service-log.ts";
 import { isWrite, type Shape } from "./shape.ts";
 import { lookAround } from "./surroundings.ts";
@@ -169,7 +169,10 @@ export class Dev {
     const state = await this.#startService(first);
     const port = state.service?.port ?? 0;
     if (port !== this.places.doors[first]?.port) this.#separate(port, others);
-    await untilRedundant(this.#observer, this.topology, 120_000, signal);
+    await Promise.all([
+      untilRedundant(this.#observer, this.topology, 120_000, signal),
+      this.#askFirst(first),
+    ]);
     say(`${first} answers; starting ${others.join(" and ")}`);
     await Promise.all(others.map((region) => this.#startService(region)));
     // Some open their port first, and find out then that another instance is there.
@@ -180,6 +183,13 @@ export class Dev {
       await this.untilAllServe();
     } while (apart < this.#withFolders.size);
     await this.#untilFrontAnswers();
+  }
+
+  /** Some services migrate in their first request, as those in PHP do. */
+  async #askFirst(region: string): Promise<void> {
+    const visitor = new Visitor(this.places.doors[region]?.http ?? 0, 0, this.options.headers);
+    await visitor.ask({ method: "GET", path: "/", headers: {}, body: null }, { withinMs: firstWithinMs });
+    visitor.close();
   }
 
   /** Gives the other instances networks of their own, in which the port is free. */

@@ -46,7 +46,7 @@ const routesMax = 12;
 const pagesMax = 8;
 const askWithinMs = 10_000;
 /** A development server begins to compile with the first request. */
-const firstWithinMs = 60_000;
+export const firstWithinMs = 60_000;
 
 /** `named`: the only ones that are sent, if there are any. */
 export async function findRoutes(

@@ -16,8 +16,10 @@ import { holdfast } from "../../cli/run.ts";
  */
 const service = `
   const { createServer } = require("node:http");
-  const { existsSync, mkdirSync, readFileSync, writeFileSync } = require("node:fs");
+  const { appendFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } = require("node:fs");
   const { Pool } = require(process.argv[2]);
+  const tell = (what) => appendFileSync("order.log", what + " " + process.env.REGION + "\\n");
+  tell("started");
   const lock = ".cache/server.pid";
   const lives = (pid) => { try { return process.kill(pid, 0); } catch { return false; } };
   function takeFolder() {
@@ -33,6 +35,7 @@ const service = `
   pool.on("error", () => undefined);
   const page = '<a href="/count">all</a><form method="post" action="/orders"><input name="item"></form>';
   createServer(async (request, response) => {
+    tell("asked");
     try {
       if (request.url === "/") return response.setHeader("content-type", "text/html").end(page);
       if (request.url === "/count") {
@@ -86,6 +89,9 @@ test("the loss of a region is judged by route, and nothing of it is left", {
   const hurt = new Set(verdict.findings.filter(({ kind }) => kind === "hurt").map(({ route }) => route));
   assert.deepEqual([run.code, [...hurt]], verdict.survived ? [0, []] : [7, ["GET /count"]], told);
   assert.match(run.stdout, /writes acknowledged: \d+; lost: none; done twice: none/);
+  // What it does at its start and in its first request, such as migrations, it does alone.
+  assert.match(readFileSync(join(folder, "order.log"), "utf8"), /^started (\S+)\nasked \1\n/);
+  assert.match(run.stderr, /its database is at postgresql:\/\/shop:secret@127\.0\.0\.1:\d+\/shop\n/);
   const root = /PostgreSQL in (\S+)/.exec(run.stderr)?.[1] ?? "";
   assert.deepEqual([root.startsWith(tmpdir()), existsSync(root)], [true, false]);
 });
