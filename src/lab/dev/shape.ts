@@ -71,7 +71,10 @@ function mapFreeTexts(body: string, change: (text: string, place: number) => str
   const changed = (value: unknown) =>
     typeof value === "string" && isFree(value) ? change(value, place++) : value;
   if (isJson(body)) return JSON.stringify(JSON.parse(body), (_name, value: unknown) => changed(value));
-  const pairs = [...new URLSearchParams(body)].map(([name, value]) => [name, String(changed(value))]);
+  const pairs = [...new URLSearchParams(body)].map(([name, value]): [string, string] => [
+    name,
+    String(changed(value)),
+  ]);
   return new URLSearchParams(pairs).toString().replaceAll(encodeURIComponent(placeholder), placeholder);
 }
 
