@@ -5,7 +5,7 @@ import { complaintIn } from "./complaint.ts";
 import { formsIn, linksIn, linksInJson, shapeOf } from "./html-page.ts";
 import { countRows, wordsOf } from "./marked-rows.ts";
 import { openApiPaths, shapesIn, uploadsIn } from "./openapi.ts";
-import { isWrite, routeOf, type Shape, variantsOf } from "./shape.ts";
+import { formType, isWrite, routeOf, type Shape, variantsOf } from "./shape.ts";
 import type { Told, Visitor } from "./visitor.ts";
 
 /** A request that the service answers well. */
@@ -71,14 +71,14 @@ export async function findRoutes(
   for (const shape of shapes) {
     if (named.length === 0 && routesMax <= tried.length) break;
     let last: Told | null = null;
-    for (const variant of variantsOf(shape)) {
+    for (const variant of [shape, ...fromItsPage(shape)].flatMap(variantsOf)) {
       const first = word(number++);
       const withKey = (word: string) => ({ word, key: `${word}-key`, withinMs });
       const bare = await visitor.ask(variant, { word: first, withinMs });
       // A service may refuse writes without a key.
       const needsKey = isWrite(variant) && 400 <= bare.status && bare.status < 500;
       const told = needsKey ? await visitor.ask(variant, withKey(first)) : bare;
-      last = bare;
+      if (variant.page === shape.page) last = bare;
       if (!isGood(told) || (isWrite(variant) && refusalIn(told) !== null)) continue;
       if (!isWrite(variant)) {
         // The first answer may have waited for a compiler.
@@ -134,6 +134,12 @@ export async function findRoutes(
     };
   });
   return { routes, refused, uploads: [...uploads] };
+}
+
+/** A form that a person has named may need the token of its page. */
+function fromItsPage(shape: Shape): readonly Shape[] {
+  const isForm = shape.headers["content-type"] === formType && shape.page === undefined;
+  return isForm ? [{ ...shape, page: shape.path }] : [];
 }
 
 /** JSON-RPC and GraphQL refuse with status 200. */

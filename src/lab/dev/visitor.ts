@@ -95,7 +95,10 @@ export class Visitor {
         const { statusCode: status = 0, headers = {} } = response ?? {};
         resolve({ status, failure, headers, text, firstMs, ms: performance.now() - beganAt, isEndless });
       };
-      const cookie = [...this.cookies].map(([name, value]) => `${name}=${value}`).join("; ");
+      const given = (this.#headers.cookie ?? "")
+        .split(/; */)
+        .filter((one) => one !== "" && !this.cookies.has(one.split("=")[0] ?? ""));
+      const cookie = [...given, ...[...this.cookies].map(([name, value]) => `${name}=${value}`)].join("; ");
       const request = httpRequest({
         host: "127.0.0.1",
         port: this.#port,
@@ -106,9 +109,9 @@ export class Visitor {
         headers: {
           host: `localhost:${this.#port}`,
           accept: "text/html, application/json;q=0.9, */*;q=0.8",
-          ...(cookie !== "" && { cookie }),
           ...(body !== null && { "content-length": Buffer.byteLength(body) }),
           ...this.#headers,
+          ...(cookie !== "" && { cookie }),
           ...shape.headers,
           ...more,
         },

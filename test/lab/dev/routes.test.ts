@@ -1,9 +1,9 @@
 /** What a service can be asked is found by its links, also where it streams or waits on purpose. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { createServer } from "node:http";
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
-import { json } from "node:stream/consumers";
+import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import { findRoutes } from "../../../src/lab/dev/routes.ts";
 import { parseRequest, type Shape } from "../../../src/lab/dev/shape.ts";
@@ -39,8 +39,8 @@ test("an event stream is known by its first second, and a long poll is named alt
 });
 
 test("named requests to one path all stay, and a write that is refused with status 200 is no route", async (t) => {
-  const server = createServer(async (request, response) => {
-    const { method } = (await json(request)) as { method: string };
+  const server = serving((_request, body, response) => {
+    const { method } = JSON.parse(body) as { method: string };
     const answer = ["add", "list"].includes(method)
       ? { result: 1 }
       : { error: { message: "Method not found" } };
@@ -64,3 +64,31 @@ test("named requests to one path all stay, and a write that is refused with stat
   );
   assert.deepEqual(refused, ['POST /rpc: 200 "Method not found"']);
 });
+
+test("a named form gets the token of its page, and a login by cookie stays beside the service's cookies", async (t) => {
+  const page = '<form method="post" action="/new#top"><input type="hidden" name="token" value="t"></form>';
+  const server = serving((request, body, response) => {
+    if (request.method === "GET") return response.writeHead(200, { "set-cookie": "token=t" }).end(page);
+    const isWell = request.headers.cookie === "user=ann; token=t" && body.startsWith("token=t&");
+    return response.writeHead(isWell ? 303 : 400).end();
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const visitor = new Visitor((server.address() as AddressInfo).port, 0, { cookie: "user=ann" });
+  t.after(() => {
+    visitor.close();
+    server.close();
+  });
+  const { routes } = await findRoutes(visitor, [parseRequest("POST /new title=tea") as Shape], "a1b2", []);
+  assert.deepEqual(
+    routes.map(({ name, status, shape }) => [name, status, shape.body]),
+    [["POST /new", 303, "title={unique}"]],
+  );
+});
+
+function serving(
+  answer: (request: IncomingMessage, body: string, response: ServerResponse) => unknown,
+): Server {
+  return createServer(
+    (request, response) => void text(request).then((body) => answer(request, body, response)),
+  );
+}
