@@ -15,3 +15,16 @@ test("the guide names everything that the SDK exports but its listeners", () => 
   const untold = Object.keys(sdk).filter((name) => !guide.includes(name));
   assert.deepEqual(untold, ["onRequestContext"]);
 });
+
+test("one page names each header that the edge gives a service, and each word of x-holdfast-retry", () => {
+  const read = (file: string) => readFileSync(new URL(`../../${file}`, import.meta.url), "utf8");
+  const page = read("docs/guide/what-your-service-must-do.md");
+  const sources = read("src/edge/requests/outgoing-request.ts") + read("src/sdk/context.ts");
+  const headers = new Set(sources.match(/(?<=")x-holdfast-[a-z-]+(?=")/g));
+  assert.ok(7 <= headers.size);
+  const wanted = [...headers, "x-holdfast-retry: nothing-done", "x-holdfast-retry: writer-changing"];
+  assert.deepEqual(
+    wanted.filter((name) => !page.includes(`\`${name}\``)),
+    [],
+  );
+});

@@ -8,6 +8,8 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
+import { foundation } from "../../src/adapters/postgres/eventual/capture.ts";
+import { makeRole } from "../../src/adapters/postgres/eventual/rights.ts";
 import { freePort, startPostgres, type TestPostgres } from "../examples/postgres.ts";
 
 const run = promisify(execFile);
@@ -113,7 +115,7 @@ test("its types are found in each way, and are those of the frameworks", async (
   }
 });
 
-test("the examples of the guide compile together, and its first service does each order once", async () => {
+test("the examples of the guide compile together, and each does what the guide says", async () => {
   const guide = readFileSync(join(root, "docs/guide/sdk.md"), "utf8");
   const folder = join(project, "guide");
   mkdirSync(folder, { recursive: true });
@@ -161,6 +163,18 @@ test("the examples of the guide compile together, and its first service does eac
     service.kill();
     await ended;
   }
+
+  await postgres.sql(makeRole("unused") + foundation);
+  await postgres.sql("INSERT INTO holdfast_shared.sources VALUES ('east', now() - interval '1 min')");
+  assert.deepEqual(await linesOf(process.execPath, "guide.mjs"), [
+    {
+      drizzle: "tea",
+      kysely: "tea",
+      isOn: true,
+      hint: "Your last changes from elsewhere may be missing.",
+      unit: '{"id":7}',
+    },
+  ]);
 });
 
 test("unit tests keep keys in memory, with Jest and with Vitest", async () => {
@@ -175,7 +189,8 @@ test("unit tests keep keys in memory, with Jest and with Vitest", async () => {
     "**/unit.jest.cjs",
     ...inModules,
   ];
-  assert.match((await run(process.execPath, jest, inProject)).stderr, /1 passed/);
+  // An old Node cannot require ES modules, and neither can Jest on it.
+  assert.match((await run(nodes["Node 18"], jest, inProject)).stderr, /1 passed/);
   const vitest = [
     "node_modules/vitest/vitest.mjs",
     "run",

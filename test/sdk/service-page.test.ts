@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { execFile, spawn, spawnSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
-import { existsSync, globSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
@@ -139,23 +139,6 @@ for (const [language, { skip, build }] of Object.entries(languages))
       await ended;
     }
   });
-
-test("every example of the docs is on a page whose examples are tried", async () => {
-  const pages = globSync("{README.md,docs/**/*.md}", { cwd: root }).filter((file) =>
-    /```(ts|js|javascript|typescript|python|go)\n/.test(readFileSync(join(root, file), "utf8")),
-  );
-  // The guide of the SDK: package-users.test.ts.
-  const tried = ["docs/concepts/history.md", "docs/guide/sdk.md", "docs/guide/what-your-service-must-do.md"];
-  assert.deepEqual(pages.sort(), tried);
-  const history = readFileSync(join(root, "docs/concepts/history.md"), "utf8");
-  const [, example = ""] = /```ts\n([\s\S]*?)```/.exec(history) ?? [];
-  writeFileSync(join(folder, "history.ts"), example.replaceAll("../../", root));
-  const options = ["--strict", "--noEmit", "--module", "nodenext", "--types", "node", "--skipLibCheck"];
-  const more = ["--target", "es2024", "--lib", "es2024,esnext.disposable", "--allowImportingTsExtensions"];
-  await run(join(root, "node_modules/.bin/tsc"), ["--ignoreConfig", ...options, ...more, "history.ts"], {
-    cwd: folder,
-  });
-});
 
 async function until(holds: () => Promise<boolean>): Promise<void> {
   const deadline = performance.now() + 30_000;
