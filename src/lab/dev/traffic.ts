@@ -84,14 +84,16 @@ export class Traffic {
     visitor: Visitor,
     word: string,
   ): Promise<void> {
-    const at = monotonicNow();
-    const told = await visitor.ask(shape, { word, ...((needsKey || keepsKeys === true) && { key: word }) });
-    this.visits.push({
-      route: told.page === undefined ? name : routeOf("GET", told.page),
-      at,
-      ...endOf(told),
-      word: rows === null || told.page !== undefined ? null : word,
+    const told = await visitor.ask(shape, {
+      word,
+      ...((needsKey || keepsKeys === true) && { key: word }),
+      onPage: (path, page) => this.#keep(routeOf("GET", path), page, null),
     });
+    if (!told.isOfPage) this.#keep(name, told, rows === null ? null : word);
+  }
+
+  #keep(route: string, told: Told, word: string | null): void {
+    this.visits.push({ route, at: monotonicNow() - told.ms, ...endOf(told), word });
   }
 }
 

@@ -17,8 +17,8 @@ export interface Told {
   readonly ms: SpanMs;
   /** The answer had not ended when the visitor left. */
   readonly isEndless: boolean;
-  /** The page of a form, if this is its answer: it failed, so the form was not sent. */
-  readonly page?: string;
+  /** This is the answer of a form's page: it failed, so the form was not sent. */
+  readonly isOfPage?: true;
 }
 
 const textMax = 2 ** 18;
@@ -52,7 +52,13 @@ export class Visitor {
       word = "",
       key,
       withinMs = 30_000,
-    }: { readonly word?: string; readonly key?: string; readonly withinMs?: SpanMs } = {},
+      onPage,
+    }: {
+      readonly word?: string;
+      readonly key?: string;
+      readonly withinMs?: SpanMs;
+      readonly onPage?: (path: string, told: Told) => void;
+    } = {},
   ): Promise<Told> {
     let body = shape.body?.replaceAll(placeholder, word) ?? null;
     if (shape.page !== undefined) {
@@ -62,7 +68,8 @@ export class Visitor {
         {},
         withinMs,
       );
-      if (page.failure !== "" || 400 <= page.status) return { ...page, page: shape.page };
+      onPage?.(shape.page, page);
+      if (page.failure !== "" || 400 <= page.status) return { ...page, isOfPage: true };
       const hidden = hiddenFieldsIn(page.text, shape.page, shape.path).map(
         ([name, value]): [string, string] => [name, value],
       );

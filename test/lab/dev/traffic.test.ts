@@ -64,9 +64,13 @@ test("a refusal of the SDK is the service's answer, and one without a region is 
   });
 });
 
-test("a form whose page fails is not sent, and the page is to blame", async (t) => {
-  const [visit] = await visitsOf(t, [route("POST /todos", { page: "/new" })], 1, ({ method }, response) =>
-    response.writeHead(method === "GET" ? 500 : 403).end(),
+test("the page of a form counts as a request, and its form is sent only if it came", async (t) => {
+  const routes = [route("POST /a", { page: "/well" }), route("POST /b", { page: "/broken" })];
+  const visits = await visitsOf(t, routes, 6, ({ url }, response) =>
+    response.writeHead(url === "/broken" ? 500 : 200).end(),
   );
-  assert.deepEqual([visit?.route, visit?.status, visit?.word], ["GET /new", 500, null]);
+  assert.deepEqual(
+    new Set(visits.map(({ route: name, status }) => `${name} ${status}`)),
+    new Set(["GET /well 200", "POST /a 200", "GET /broken 500"]),
+  );
 });
