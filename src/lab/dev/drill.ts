@@ -72,6 +72,7 @@ export async function drill(dev: Dev, fault: DevFault): Promise<Verdict> {
       faultAt,
       change: turn ? { leader: dev.regionOf(turn.record.holder), afterMs: turn.at - faultAt } : null,
       ...(fault === "link-slow" && { roundTripMs: farMs }),
+      holdMaxMs: topology.services[0]?.rules.holdMaxMs ?? 0,
       visits,
       routes,
       rows: await countRows(dev.databaseUrls, pattern),

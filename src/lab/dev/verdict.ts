@@ -15,6 +15,8 @@ export interface Story {
   readonly change: { readonly leader: string; readonly afterMs: number } | null;
   /** Only of `link-slow`: what a question and its answer take longer. */
   readonly roundTripMs?: number;
+  /** How long edges hold a request. */
+  readonly holdMaxMs: number;
   readonly visits: readonly Visit[];
   readonly routes: readonly Route[];
   /** Word -> rows that hold it, when all was over. */
@@ -100,7 +102,7 @@ function judgeRoute(name: string, during: readonly Visit[], story: Story): reado
       visit.complaint !== null ||
       !(usual.has(visit.status) || (usual.size === 0 && isGood(visit))),
   );
-  const groups = groupBy(hurt, reasonOf);
+  const groups = groupBy(hurt, (visit) => reasonOf(visit, story));
   return [
     ...[...groups].map(([reason, group]) => explain(reason, group, here, story)),
     ...(story.fault === "link-slow" ? farAway(name, here, before, story) : []),
@@ -113,12 +115,22 @@ const elsewhere: Finding = {
   text: "the service has never asked the database of DATABASE_URL: what it keeps elsewhere is lost with its region",
 };
 
-type Reason = "unknown" | "busy" | "silence" | "held" | "error" | "complaint" | "session" | "refused";
+type Reason =
+  | "unknown"
+  | "busy"
+  | "silence"
+  | "held"
+  | "late"
+  | "error"
+  | "complaint"
+  | "session"
+  | "refused";
 
-function reasonOf({ route, code, status, failure, complaint }: Visit): Reason {
+function reasonOf({ route, code, status, failure, complaint, ms }: Visit, { holdMaxMs }: Story): Reason {
   if (code === "HOLDFAST_OUTCOME_UNKNOWN") return "unknown";
   if (code !== null) return "held";
   if (failure !== "" || status === 0) return "silence";
+  if (status === 503 && holdMaxMs <= ms) return "late";
   if (status === 503 && isWrite({ method: route.split(" ")[0] ?? "" })) return "busy";
   if (complaint !== null) return "complaint";
   if (status >= 500) return "error";
@@ -156,6 +168,12 @@ function explain(reason: Reason, group: readonly Visit[], here: readonly Visit[]
         kind: "hurt",
         route,
         text: `${route}: ${share} waited at the edge in vain, ${until}: no region could serve them (${group[0]?.code})`,
+      };
+    case "late":
+      return {
+        kind: "hurt",
+        route,
+        text: `${route} answered 503 to ${share}${where}, ${until}${known}. They had waited longer than edges hold a request (${seconds(story.holdMaxMs)}, rules.holdMax)`,
       };
     case "silence":
       return {

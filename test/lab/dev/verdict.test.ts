@@ -43,6 +43,7 @@ const story = (visits: readonly Visit[], more: Partial<Story> = {}): Story => ({
   fault: "region-kill",
   region: "eu-west",
   faultAt: 1000,
+  holdMaxMs: 10_000,
   change: { leader: "eu-north", afterMs: 4800 },
   visits: [...before, ...visits],
   routes,
@@ -93,6 +94,10 @@ test("each way to fail is told apart, with its route", () => {
     [
       { status: 500 },
       /^GET \/todos answered 500 to 1 of 2 requests in eu-west, until 110 ms after the fault\. Answer 503/,
+    ],
+    [
+      { status: 503, ms: 12_000 },
+      /^GET \/todos answered 503 .* longer than edges hold a request \(10\.0 s, rules\.holdMax\)$/,
     ],
     [{ status: 302 }, /^GET \/todos answered 302 .* If it keeps sessions in one region/],
     [{ status: 0, failure: "ECONNRESET" }, /^GET \/todos: 1 of 2 requests got no answer \(ECONNRESET\)/],
