@@ -1,8 +1,8 @@
 /** Uses what the examples of the guide export, once they are compiled: prints what each gives. */
-import { hint } from "./guide/age.js";
-import { db, kysely } from "./guide/database.js";
-import { isOn } from "./guide/flags.js";
-import { idempotency } from "./guide/orders.test.js";
+const compiled = (name) => import(`./guide/${name}.js`);
+const [{ hint }, { db, kysely }, { isOn }, { idempotency }] = await Promise.all(
+  ["age", "database", "flags", "orders.test"].map(compiled),
+);
 
 const call = { method: "POST", path: "/orders", key: "a", body: "tea", scope: "" };
 const answer = await idempotency.perform(call, async (session) => {
