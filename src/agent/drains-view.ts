@@ -17,8 +17,13 @@ function viewDrain({ routing }: AgentState, { region, service, order }: DrainRec
   const isServed = (name: string) =>
     regions[region] !== "drained" && services[name]?.targets.some((target) => target.region === region);
   const meant = service === null ? Object.keys(services) : [service];
+  const isPaused =
+    order.version !== undefined &&
+    order.percent < 100 &&
+    !services[service ?? ""]?.targets.some((target) => target.region === region && target.isTrial);
   return {
     ...said,
+    ...(isPaused && { isPaused }),
     service,
     staying: order.percent < 100 || order.version !== undefined ? [] : meant.filter(isServed),
   };

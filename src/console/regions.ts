@@ -26,7 +26,7 @@ export function Regions({ feed, view }: { readonly feed: Feed; readonly view: St
       return html`<tr key=${region.name}>
         <th><${Mark} tone=${tone} /> ${region.name}</th>
         <td>${part && html`${part}<br />`}${region.state !== "active" && region.state !== "unknown" && html`<b>${region.state}</b>, `}${text}
-          ${orders.map(({ service, percent, version, by, why }) => html`<br /><span class="warn-text">${percent} % of ${service ?? "all requests"} led ${version === undefined ? "elsewhere" : `to version ${version}`} by ${by}: ${why}</span>`)}
+          ${orders.map(({ service, percent, version, isPaused, by, why }) => html`<br /><span class="warn-text">${percent} % of ${service ?? "all requests"} led ${version === undefined ? "elsewhere" : `to version ${version}`}${isPaused && " (paused until all regions serve)"} by ${by}: ${why}</span>`)}
           <${Maintenance} region=${region} /></td>
         <td data-name=${isLost ? null : "if it died now"}>${
           isLost

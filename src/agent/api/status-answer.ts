@@ -131,6 +131,10 @@ const region = z.looseObject({
       drainOrder.extend({
         service: text.nullable().describe("null: all services of the region"),
         staying: z.array(text).describe("services that are served there all the same: no other region can"),
+        isPaused: z
+          .boolean()
+          .optional()
+          .describe("the version that it tries gets no requests while a region is lost or drained"),
       }),
     )
     .optional()

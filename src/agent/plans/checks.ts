@@ -7,7 +7,7 @@ import { whyImpossible } from "../../core/plan/view.ts";
 import { readToken } from "../../host/token.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { AgentParts, PlanParts } from "../parts.ts";
-import type { Gauge } from "./gauge.ts";
+import { type Gauge, isMeasuredIn } from "./gauge.ts";
 import type { Plans } from "./plans.ts";
 
 interface Options {

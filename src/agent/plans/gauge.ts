@@ -1,13 +1,15 @@
 /** Measures what the status does not tell: journeys, a Prometheus, rows, and whether customers are really served. */
 import { withoutLogin } from "../../core/model/address.ts";
+import { isAlive } from "../../core/model/needed.ts";
 import type { Condition } from "../../core/model/plan.ts";
 import type { PlaneView } from "../../core/model/plane.ts";
 import type { RequestCounts } from "../../core/model/review.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { Service, Topology } from "../../core/model/topology.ts";
+import { votersOf } from "../../core/model/voters.ts";
 import { type Answers, compareAnswers } from "../../core/plan/compare.ts";
-import { whyNot } from "../../core/plan/measure.ts";
+import { isDrained, leadersOf, whyNot } from "../../core/plan/measure.ts";
 import { answerText } from "../../host/answer-text.ts";
 import { sayWhy } from "../../host/failure.ts";
 import { entranceOf, isHarmless } from "../journeys.ts";
@@ -15,7 +17,7 @@ import type { AgentParts } from "../parts.ts";
 import { countsOf, difference } from "../reviews.ts";
 
 export interface Gauge {
-  /** Empty: it is true. null: it was not measured yet in the last `withinMs`. */
+  /** Empty: it is true. null: it was not measured yet in the last `withinMs`, or another agent measures it. */
   whyNot(condition: Condition, withinMs?: SpanMs): string | null;
   /** Whether a look in the last `withinMs` has shown that it does not come true. */
   isHopeless(condition: Condition, withinMs: SpanMs): boolean;
@@ -91,7 +93,6 @@ export function createGauge({ topology, region, parts, view }: Options): Gauge {
     sinceAt: InstantMs,
   ): Promise<string> => {
     const { service, region: where, requests, worseBy, forMs } = condition;
-    if (where !== region) return `the agent of ${where} compares it`;
     const key = JSON.stringify(condition);
     const { planes: each } = await planes.view(AbortSignal.timeout(askWithinMs));
     const now = answersOf(each, condition, trialOf(view(), service, where));
@@ -190,8 +191,10 @@ export function createGauge({ topology, region, parts, view }: Options): Gauge {
       return last !== undefined && last.isWorse && clock.now() - withinMs <= last.at;
     },
     whyNot(condition, withinMs = Number.POSITIVE_INFINITY) {
-      const known = whyNot(condition, view());
+      const status = view();
+      const known = whyNot(condition, status);
       if (known !== null && (condition.kind !== "served" || known !== "")) return known;
+      if (!isMeasuredIn(region, condition, topology, status)) return null;
       const key = JSON.stringify(condition);
       const last = measured.get(key);
       const now = clock.now();
@@ -208,6 +211,32 @@ export function createGauge({ topology, region, parts, view }: Options): Gauge {
       return last === undefined || Math.min(withinMs, oldAfterMs) < now - last.at ? null : last.why;
     },
   };
+}
+
+/** The first agent that finds a condition true ends its step. So an agent that would see too little leaves it to the others. */
+export function isMeasuredIn(
+  region: string,
+  condition: Condition,
+  topology: Topology,
+  view: StatusView,
+): boolean {
+  switch (condition.kind) {
+    case "sound":
+      return condition.region === region;
+    case "rows":
+      // A standby may be behind, or be a former primary.
+      return leadersOf(view, condition.dataStore).includes(region);
+    case "served": {
+      // Where no customer enters, no request fails.
+      const entered = votersOf(topology).filter(
+        (name) =>
+          entranceOf(topology, name) !== null && isAlive(view, name) && !isDrained({ region: name }, view),
+      );
+      return entered.length === 0 || entered.includes(region);
+    }
+    default:
+      return true;
+  }
 }
 
 /** The version that gets a part of a region's requests; undefined: none does. */

@@ -135,7 +135,9 @@ export function createRuns(options: RunsOptions): Runs {
     return true;
   };
 
-  const move = async ({ run, revision }: Heard): Promise<boolean> => {
+  const move = async ({ run, revision, since }: Heard): Promise<boolean> => {
+    // A step that has waited in between begins its time again.
+    for (const step of Object.keys(run.progress)) seenFor(run, step);
     let seenNow: StatusView | null = null;
     const look = () => {
       seenNow ??= view();
@@ -158,7 +160,10 @@ export function createRuns(options: RunsOptions): Runs {
       seenForMs: (step) => seenFor(run, step),
     });
     if (next.kind === "rest") return false;
-    if (next.kind === "perform") return await begin(next.run, next.step, revision);
+    if (next.kind === "perform") {
+      const isYielding = run.region === region && clock.now() - since < yieldMs;
+      return !isYielding && (await begin(next.run, next.step, revision));
+    }
     const outcome = await records.write(next.run, revision);
     if (outcome.kind === "succeeded" && next.run.ended)
       log("info", `the plan ${run.plan} is over: ${next.run.ended.because}`, { run: run.id });
@@ -195,8 +200,7 @@ export function createRuns(options: RunsOptions): Runs {
               if (one.isKnown) await records.write(one.run, one.revision);
               continue;
             }
-            const isYielding = one.run.region === region && clock.now() - one.since < yieldMs;
-            if (one.isKnown && one.run.ended === null && !isYielding && (await move(one))) hasMoved = true;
+            if (one.isKnown && one.run.ended === null && (await move(one))) hasMoved = true;
           }
           if (!hasMoved) return;
         }

@@ -50,7 +50,7 @@ async function follow(connection: Connection, first: RunView, isJson: boolean): 
     const all = await orNotYet(connection.ask((client) => client.runs()));
     run = all?.find(({ id }) => id === first.id) ?? run;
     for (const step of run.steps) {
-      const text = step.state === "open" || step.state === "ready" ? "" : `${step.id}: ${stepText(step)}`;
+      const text = step.state === "open" ? "" : `${step.id}: ${stepText(step)}`;
       if (text === "" || told.get(step.id) === text) continue;
       told.set(step.id, text);
       if (!isJson) process.stdout.write(`${text}\n`);

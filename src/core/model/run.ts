@@ -39,8 +39,8 @@ export interface RunEnd {
 
 export interface StepProgress {
   /**
-   * `ready`: a person wants it to begin. `begun`: an agent does it. `ordered`: that was done, and what it is for must come true. `asks`: a
-   * person decides. `unknown`: a word of a newer version.
+   * `ready`: a person wants it to begin, or a rollout waits. `begun`: an agent does it. `ordered`: that was done, and what it is for must
+   * come true. `asks`: a person decides. `unknown`: a word of a newer version.
    */
   readonly state: "ready" | "begun" | "ordered" | "asks" | "done" | "skipped" | "unknown";
   /** `REGION/BOOT` of the agent that does it, or did. */

@@ -266,6 +266,8 @@ export interface DrainView extends Omit<DrainOrder, "ended"> {
   readonly service: ServiceName | null;
   /** Services that it should keep out and that are served there, as far as no other region can or may. */
   readonly staying: readonly ServiceName[];
+  /** True: the version that it tries gets no requests now, because a region of the service is lost or drained (TRIAL-1). */
+  readonly isPaused?: boolean;
 }
 
 export interface ServiceView {

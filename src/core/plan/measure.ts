@@ -55,14 +55,27 @@ export function whyNot(condition: Condition, view: StatusView): string | null {
       const late = store.members.find(({ name, streaming }) => name !== store.primary?.member && !streaming);
       return late ? `${late.name} does not stream` : "";
     }
+    case "rows":
+      return leadersOf(view, condition.dataStore).length === 0
+        ? `${condition.dataStore} has no primary`
+        : null;
     case "journey":
     case "prometheus":
-    case "rows":
     case "sound":
       return null;
     default:
       return condition satisfies never;
   }
+}
+
+/** Why a step of a rollout has to wait; empty: it need not, or is none. */
+export function whyPaused(act: StepAct, view: StatusView): string {
+  const isShift = act.kind === "drain" && act.version !== undefined;
+  const tried = isShift ? act : act.kind === "wait" && act.for.kind === "sound" ? act.for : null;
+  const drain = tried && drainOf(view, tried);
+  return drain?.isPaused
+    ? `it waits: version ${drain.version} gets no requests while a region of ${drain.service} is lost or drained`
+    : "";
 }
 
 /** `to` null: in any region but `from`. */
@@ -77,6 +90,13 @@ function whyNotLed(view: StatusView, dataStore: string, to: string | null, from:
 function leaderOf({ dataStores }: StatusView, dataStore: string): string | null {
   const store = dataStores.find(({ name }) => name === dataStore);
   return store?.phase === "committed" && !store.frozen ? (store.primary?.region ?? null) : null;
+}
+
+/** Regions with a primary: several for data that every region writes. */
+export function leadersOf({ dataStores }: StatusView, dataStore: string): readonly string[] {
+  return dataStores.flatMap(({ name, partOf, primary }) =>
+    primary && (name === dataStore || partOf === dataStore) ? [primary.region] : [],
+  );
 }
 
 type Drained = Pick<DrainAct, "region" | "service">;

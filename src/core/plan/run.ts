@@ -9,12 +9,14 @@
  * RUN-5. A record counts only if it is not older than what this host has seen of the run: signed records could be put back, and their steps
  *     would begin once more.
  * RUN-6. A plan has one open run. The id of each follows from the one before, so of two starts at once one finds its record taken.
+ * RUN-7. While the trial of a version is paused (TRIAL-1), its bake neither passes nor runs out, and the version gets no larger share. The
+ *     bake begins again afterwards.
  */
 import type { Condition, OutsideAct, PlanStep, StepAct } from "../model/plan.ts";
 import type { GivenAnswer, Run, RunAnswer, RunEnd, StepProgress } from "../model/run.ts";
 import type { StatusView } from "../model/status.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
-import { whyNotDone } from "./measure.ts";
+import { whyNotDone, whyPaused } from "./measure.ts";
 
 export interface RunFacts {
   /** `REGION/BOOT` of this agent. */
@@ -49,12 +51,14 @@ export type Effect =
   | { readonly kind: "unknown"; readonly because: string };
 
 const withinMs: SpanMs = 600_000;
-/** Another agent may be able to do it, or is just starting. */
+/** Another agent may be able to do it or to measure it, or is just starting. */
 const nobodyAfterMs: SpanMs = 15_000;
 /** What a command has begun may show a little later. */
 const showsWithinMs: SpanMs = 30_000;
 
 export const alreadySo = "it was so already";
+
+const beingMeasured = "it is being measured";
 
 const rest = { kind: "rest" } as const;
 
@@ -96,17 +100,27 @@ function moveOf(run: Run, step: PlanStep, facts: RunFacts): RunMove | null {
     case "begun":
       if (now.by === facts.self ? facts.isInHand(step.id) : !facts.isGone(now.by)) return null;
       return settling(run, step, now, facts);
-    case "ordered": {
-      const why = whyNotYet(step, facts);
-      if (why === "") return write(run, step, { state: "done", because: "" }, facts);
-      const isLost = step.act.kind === "wait" && facts.isHopeless(step.act.for, facts.seenForMs(step.id));
-      return isLost || (step.withinMs ?? withinMs) <= facts.seenForMs(step.id)
-        ? asking(run, step, "failed", why ?? "it could not be measured", facts)
-        : null;
-    }
+    case "ordered":
+      return measuring(run, step, facts);
     default:
       return null;
   }
+}
+
+function measuring(run: Run, step: PlanStep, facts: RunFacts): RunMove | null {
+  const { id, act } = step;
+  const why = whyNotYet(step, facts);
+  const isMeasured = why !== null && why !== beingMeasured;
+  const isLost = act.kind === "wait" && facts.isHopeless(act.for, facts.seenForMs(id));
+  // RUN-7
+  const paused = act.kind === "wait" && !isLost ? whyPaused(act, facts.view) : "";
+  if (paused !== "") return write(run, step, { state: "ready", because: paused }, facts);
+  if (why === "") return write(run, step, { state: "done", because: "" }, facts);
+  // The agent that measures it knows the reason, so it goes first.
+  const limitMs = (step.withinMs ?? withinMs) + (isMeasured ? 0 : nobodyAfterMs);
+  return isLost || limitMs <= facts.seenForMs(id)
+    ? asking(run, step, "failed", isMeasured ? why : "no agent could measure it", facts)
+    : null;
 }
 
 function beginning(run: Run, step: PlanStep, facts: RunFacts): RunMove | null {
@@ -114,6 +128,9 @@ function beginning(run: Run, step: PlanStep, facts: RunFacts): RunMove | null {
   const isWanted = run.progress[step.id]?.state === "ready";
   if (act.kind === "person") return asking(run, step, "person", act.text, facts);
   if (act.kind === "approval") return asking(run, step, "approval", act.text, facts);
+  // RUN-7
+  const paused = run.isBack ? "" : whyPaused(act, facts.view);
+  if (paused !== "") return isWanted ? null : write(run, step, { state: "ready", because: paused }, facts);
   if (act.kind === "wait") return write(run, step, { state: "ordered", because: "" }, facts);
   if (whyNotDone(act, facts.view) === "")
     return write(run, step, { state: "ordered", because: alreadySo }, facts);
@@ -150,7 +167,7 @@ function whyNotYet({ id, act, until }: PlanStep, facts: RunFacts): string | null
   const sinceMs = facts.seenForMs(id);
   const why = act.kind === "wait" ? facts.whyNot(act.for, sinceMs) : whyNotDone(act, facts.view);
   if (until === undefined || (why !== null && why !== "")) return why;
-  return facts.whyNot(until, sinceMs) ?? "it is being measured";
+  return facts.whyNot(until, sinceMs) ?? beingMeasured;
 }
 
 /** Orders of Holdfast are: each names what it changes, and is refused once that has changed. */

@@ -1,12 +1,12 @@
 /** What agents measure besides the status: customers who are served, and a version that answers worse than the old one. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { createGauge } from "../../../src/agent/plans/gauge.ts";
+import { createGauge, isMeasuredIn } from "../../../src/agent/plans/gauge.ts";
 import type { Condition } from "../../../src/core/model/plan.ts";
 import type { VersionCounts } from "../../../src/core/model/plane.ts";
 import type { StatusView } from "../../../src/core/model/status.ts";
 import type { Topology } from "../../../src/core/model/topology.ts";
-import { seen } from "../../core/plan/seen.ts";
+import { type Seen, seen } from "../../core/plan/seen.ts";
 import { threeRegions } from "../three-regions.ts";
 
 const topology = threeRegions();
@@ -167,7 +167,7 @@ test("a new version passes with enough good answers, and is hopeless when it fai
     });
   assert.equal(look(), "");
   assert.equal(bad.gauge.isHopeless(sound("west"), bad.now - begun), false);
-  assert.match(String(await good.after(2, sound("central"))), /the agent of central compares it/);
+  assert.equal(await good.after(2, sound("central")), null, "the agent of central compares it");
 });
 
 test("a count that was left in the middle says nothing of customers later", async () => {
@@ -219,4 +219,21 @@ test("of two versions in one region, the new one is compared with the old one, a
   const slow = await runOf(0, 40);
   assert.match(String(slow.told), /\d+ of \d+ answers took longer than 50 ms, elsewhere/);
   assert.equal(slow.isHopeless, true);
+});
+
+test("rows are asked of the primary, and customers are counted where they enter", () => {
+  const [{ name: dataStore } = assert.fail()] = topology.dataStores;
+  const rows: Condition = { kind: "rows", dataStore, database: null, query: "select 1", expect: "1" };
+  const measuring = (condition: Condition, sights: Seen) =>
+    topology.regions.flatMap(({ name }) =>
+      isMeasuredIn(name, condition, topology, seen(sights)) ? [name] : [],
+    );
+  assert.deepEqual(measuring(rows, { leader: "central" }), ["central"]);
+  assert.deepEqual(measuring({ kind: "served" }, {}), ["west", "central"], "north only votes");
+  assert.deepEqual(measuring({ kind: "served" }, { drained: { west: 1 } }), ["central"]);
+  assert.deepEqual(
+    measuring({ kind: "served" }, { drained: { west: 1 }, dead: ["central"] }),
+    ["west", "central", "north"],
+    "somebody has to look",
+  );
 });

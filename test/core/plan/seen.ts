@@ -13,9 +13,12 @@ export interface Seen {
   readonly drained?: Readonly<Record<string, number>>;
   /** Orders that the routing table follows. Absent: all. */
   readonly followed?: Readonly<Record<string, number>>;
+  /** West shows a tenth of its requests version 2 of the first service, unless that is paused. */
+  readonly trial?: "on" | "paused";
 }
 
-export function seen({ leader = "west", dead = [], drained = {}, followed = drained }: Seen): StatusView {
+export function seen(sights: Seen): StatusView {
+  const { leader = "west", dead = [], drained = {}, followed = drained, trial } = sights;
   const members = names.map(
     (region): MemberView => ({
       ...{ name: `pg-${region}`, region, state: region === leader ? "primary" : "standby" },
@@ -39,11 +42,16 @@ export function seen({ leader = "west", dead = [], drained = {}, followed = drai
     },
   };
   const order = { percent: 100, by: "lead", why: "a test", at: 1, forMs: 0 };
+  const tried = {
+    ...{ ...order, number: 1, service: topology.services[0]?.name ?? "", staying: [] },
+    ...{ percent: 10, version: "2", ...(trial === "paused" && { isPaused: true }) },
+  };
   const regions = names.map(
     (name): RegionView => ({
       ...{ name, state: drained[name] ? "drained" : "active", agentAlive: !dead.includes(name) },
       ...{ beatMsAgo: 10, sees: {} },
       ...(drained[name] && { drains: [{ ...order, number: drained[name], service: null, staying: [] }] }),
+      ...(trial && name === "west" && { drains: [tried] }),
     }),
   );
   const services = topology.services.map(({ name }) => ({
