@@ -161,7 +161,7 @@ function ofServices(
   return effects;
 }
 
-function missingCapacity(
+export function missingCapacity(
   { services, regions }: Topology,
   views: readonly ServiceView[],
   lost: readonly RegionName[],

@@ -4,7 +4,7 @@ import type { Epoch, RegionName, StoreName } from "../../core/model/id.ts";
 import type { Run } from "../../core/model/run.ts";
 import type { SpanMs, WallMs } from "../../core/model/time.ts";
 import { regionOf, type Topology } from "../../core/model/topology.ts";
-import { planNames } from "../../core/plan/expand.ts";
+import { planNames, verification } from "../../core/plan/expand.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { AgentParts } from "../parts.ts";
 import type { RunOrders } from "./run-orders.ts";
@@ -29,8 +29,9 @@ export function createLossWatch(
   topology: Topology,
   clock: Clock,
 ): (seen: Pick<AgentState, "dataStores" | "storeSeenAt">) => readonly DuePlan[] {
-  const wanted = (topology.plans ?? []).filter(({ afterFailover }) => afterFailover);
-  const names = wanted.length === 0 ? [] : planNames(topology);
+  const names = planNames(topology);
+  const written = (topology.plans ?? []).flatMap(({ name, afterFailover }) => (afterFailover ? [name] : []));
+  const wanted = written.length > 0 ? written : names.filter((name) => name === verification);
   const led = new Map<
     StoreName,
     { readonly region: RegionName; readonly epoch: Epoch; readonly heardAt: WallMs }
@@ -53,7 +54,7 @@ export function createLossWatch(
       const before = led.get(dataStore.name);
       led.set(dataStore.name, { region, epoch: primary.epoch, heardAt: clock.wall() - (now - heardAt) });
       if (!before || primary.epoch <= before.epoch || region === before.region || primary.asked) continue;
-      const plans = wanted.flatMap(({ name }) => {
+      const plans = wanted.flatMap((name) => {
         const plan = [`${name} ${before.region}`, name].find((one) => names.includes(one));
         const incident = `${dataStore.name}-${primary.epoch}`;
         return plan === undefined ? [] : [{ plan, region: before.region, incident, since: before.heardAt }];

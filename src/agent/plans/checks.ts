@@ -44,7 +44,7 @@ export async function checkPlans({
       const { id, act } = step;
       const told = { plan, step: id };
       if (act.kind === "command") {
-        const isMeant = act.region === null ? about !== region : act.region === region;
+        const isMeant = act.region === null ? (act.about ?? about) !== region : act.region === region;
         const because = parts.plans?.commands.whyNot(act.run) ?? "this agent carries no plans out";
         return {
           ...told,
@@ -85,8 +85,10 @@ export interface DailyChecks {
   look(): Promise<void>;
 }
 
-/** Of people's own plans: what Holdfast computes is always as good as it can be. */
+/** Of people's own plans and checks: what Holdfast computes is always as good as it can be. */
 export function createDailyChecks(options: Options, clock: Clock): DailyChecks {
+  const { plans = [], dataStores } = options.topology;
+  const hasOwnSteps = plans.length > 0 || dataStores.some(({ checks }) => checks);
   const startedAt = clock.now();
   let lookedAt: number | null = null;
   let found: readonly PlanTrouble[] = [];
@@ -95,7 +97,7 @@ export function createDailyChecks(options: Options, clock: Clock): DailyChecks {
     async look() {
       const now = clock.now();
       const isDue = lookedAt === null ? firstAfterMs <= now - startedAt : dayMs <= now - lookedAt;
-      if (!options.topology.plans?.length || (!isDue && found.length === 0)) return;
+      if (!hasOwnSteps || (!isDue && found.length === 0)) return;
       lookedAt = now;
       found = await checkPlans(options).then(
         (steps) => troublesOf(steps, options.region),

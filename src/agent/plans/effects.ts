@@ -36,7 +36,7 @@ export function whyNotHere({ region, commands }: EffectParts, run: Run, act: Ste
   if (act.kind !== "command") return "";
   if (act.region !== null && act.region !== region)
     return `the agent of ${act.region} does not take up ${act.run}`;
-  if (act.region === null && run.region === region)
+  if (act.region === null && (act.about ?? run.region) === region)
     return `no agent outside of ${region} takes up ${act.run}`;
   return commands.whyNot(act.run);
 }
@@ -75,7 +75,8 @@ export async function perform(parts: EffectParts, run: Run, step: PlanStep, key:
       case "approve":
         return await change(parts, act, { by, why }, key, signal);
       case "command": {
-        const told = { run: run.id, plan: run.plan, step: step.id, key, region: run.region ?? "" };
+        const region = act.about ?? run.region ?? "";
+        const told = { run: run.id, plan: run.plan, step: step.id, key, region };
         return await parts.commands.run(act.run, told, signal);
       }
       case "request":

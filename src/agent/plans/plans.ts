@@ -17,6 +17,7 @@ import { alreadySo } from "../../core/plan/run.ts";
 import { pastKey, viewPlan } from "../../core/plan/view.ts";
 import { type IncidentRecord, measured } from "../../core/review/incident.ts";
 import { readIncidents } from "../incidents.ts";
+import { missingCapacity } from "../outlook.ts";
 import type { AgentParts } from "../parts.ts";
 
 export interface PlansOptions {
@@ -56,6 +57,7 @@ export function createPlans(options: PlansOptions): Plans {
 
   const factsOf = (status: StatusView): PlanFacts => ({
     ...{ topology, view: status, whyNoDrain },
+    shortWithout: (left) => missingCapacity(topology, status.services, [left]),
     // A change of primary is timed best by its own record.
     past: { ...stepTimes(options.runs()), ...past },
   });

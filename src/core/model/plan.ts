@@ -43,6 +43,8 @@ export type OutsideAct =
       readonly run: string;
       /** Whose host runs it; null: any that allows it, but those of the region that is left. */
       readonly region: RegionName | null;
+      /** The region that its plan within the plan is about. Absent: that of the run. */
+      readonly about?: RegionName;
       /** It may run twice. */
       readonly repeatable: boolean;
     }
@@ -83,8 +85,8 @@ export type Condition =
       readonly worseBy: number;
       readonly forMs: SpanMs;
     }
-  /** Every standby streams. */
-  | { readonly kind: "copies"; readonly dataStore: StoreName }
+  /** Every standby streams. `lagBytesMax` null: however far behind. */
+  | { readonly kind: "copies"; readonly dataStore: StoreName; readonly lagBytesMax: number | null }
   /** The answer of a Prometheus lies within these bounds. */
   | {
       readonly kind: "prometheus";
@@ -93,15 +95,15 @@ export type Condition =
       readonly atLeast: number | null;
       readonly atMost: number | null;
     }
-  /** A query of one value gives this text. */
-  | {
-      readonly kind: "rows";
-      readonly dataStore: StoreName;
-      /** null: the only one, or the first that the topology names. */
-      readonly database: string | null;
-      readonly query: string;
-      readonly expect: string;
-    };
+  | ({ readonly kind: "rows"; readonly dataStore: StoreName } & DataCheck);
+
+/** A query of one value gives this text. */
+export interface DataCheck {
+  /** null: the only one, or the first that the topology names. */
+  readonly database: string | null;
+  readonly query: string;
+  readonly expect: string;
+}
 
 export interface PlanStep {
   /** Unique in its plan: `requests`; of a plan within it: `move/requests`. */
@@ -149,7 +151,7 @@ export type WrittenAct =
     }
   | { readonly kind: "undrain"; readonly region: RegionName | null; readonly service: ServiceName | null }
   /** All steps of another one. */
-  | { readonly kind: "plan"; readonly name: string }
+  | { readonly kind: "plan"; readonly name: string; readonly region: RegionName | null }
   | {
       readonly kind: "switchover" | "failback";
       readonly dataStore: StoreName;

@@ -3,7 +3,7 @@ import type { Levels, TrafficClass } from "./degradation.ts";
 import type { Guardrail } from "./guardrail.ts";
 import type { EdgeName, MemberName, RegionName, ServiceName, StoreName } from "./id.ts";
 import type { Notifier } from "./notice.ts";
-import type { WrittenPlan } from "./plan.ts";
+import type { DataCheck, WrittenPlan } from "./plan.ts";
 import type { PostgresWishes } from "./postgres.ts";
 import type { LeaseProfile } from "./profile.ts";
 import type { ServiceRules } from "./rules.ts";
@@ -124,6 +124,8 @@ export interface DataStore extends PostgresWishes {
   readonly archive?: ArchivePolicy;
   /** Absent: none. */
   readonly walCopy?: WalCopy;
+  /** By name: what plans ask of its data at their end. Absent: nothing. */
+  readonly checks?: Readonly<Record<string, DataCheck>>;
   /** It is one region's part of a data store that every region writes. Absent: one member at a time writes. */
   readonly shared?: SharedPart;
   /** In the order of preference; the first is made the first primary. */

@@ -14,6 +14,8 @@ import type {
 import type { Topology } from "../model/topology.ts";
 import {
   homeOf,
+  inSequence,
+  judgingSteps,
   leaveEffects,
   leaveSteps,
   ledIn,
@@ -22,7 +24,6 @@ import {
   rehearseSteps,
   returnEffects,
   returnSteps,
-  servedStep,
   serves,
 } from "./region-plans.ts";
 
@@ -38,6 +39,8 @@ export interface ExpandedPlan {
 
 /** The plan that Holdfast begins by itself (`Topology.rehearse`). */
 export const rehearsal = "rehearse";
+/** The plan that only judges. It follows a failover, unless a plan of the topology does, which ends with the same steps. */
+export const verification = "verify";
 
 /** Of all plans: those of Holdfast first. */
 export function planNames(topology: Topology): readonly string[] {
@@ -45,6 +48,7 @@ export function planNames(topology: Topology): readonly string[] {
   return [
     ...regions.flatMap((region) => [`leave ${region}`, `return ${region}`]),
     ...(topology.rehearse ? [rehearsal] : []),
+    ...(topology.dataStores.some(({ checks }) => checks) ? [verification] : []),
     ...(topology.plans ?? []).flatMap((plan) =>
       takesRegion(topology, plan) ? regions.map((region) => `${plan.name} ${region}`) : [plan.name],
     ),
@@ -61,16 +65,25 @@ export function expandPlan(facts: PlanFacts, name: string): ExpandedPlan | null 
     return { name, region, effects: returnEffects(facts, region), steps: returnSteps(facts, region) };
   if (name === rehearsal)
     return { name, region, effects: rehearseEffects(facts), steps: rehearseSteps(facts) };
+  const judging = inSequence(judgingSteps(facts.topology));
+  if (name === verification) return { name, region, effects: ["it changes nothing"], steps: judging };
   const written = writtenPlan(facts.topology, first);
   if (!written) return null;
   const { steps, ends } = open(facts, written, region, "", []);
-  const last = steps.at(-1)?.act;
-  const isJudged = last?.kind === "wait" && last.for.kind === "served";
+  const end = steps.slice(-judging.length);
+  const isJudged =
+    JSON.stringify(end.map(({ act }) => act)) === JSON.stringify(judging.map(({ act }) => act)) &&
+    end.every(({ only }) => only === undefined);
+  const own = judging.map((step) => ({
+    ...step,
+    id: step.id === "served" ? freeId(steps) : step.id,
+    after: step.after.length === 0 ? ends : step.after,
+  }));
   return {
     name,
     region,
     effects: [...(written.about === "" ? [] : [written.about]), ...effectsOf(facts, written, region)],
-    steps: isJudged ? steps : [...steps, { ...servedStep, id: freeId(steps), after: ends }],
+    steps: isJudged ? steps : [...steps, ...own],
   };
 }
 
@@ -113,7 +126,7 @@ function takesRegion(topology: Topology, { steps }: WrittenPlan): boolean {
         return isBare(act.for);
       case "plan": {
         const inner = writtenPlan(topology, act.name);
-        return inner !== undefined && takesRegion(topology, inner);
+        return act.region === null && inner !== undefined && takesRegion(topology, inner);
       }
       default:
         return false;
@@ -163,7 +176,10 @@ function innerOf(
 ): ReturnType<typeof open> | null {
   if (act.kind === "plan") {
     const plan = writtenPlan(facts.topology, act.name);
-    return plan ? open(facts, plan, region, prefix, begins) : { steps: [], ends: begins };
+    if (!plan) return { steps: [], ends: begins };
+    const { region: about } = act;
+    const { steps, ends } = open(facts, plan, about ?? region, prefix, begins);
+    return { steps: about === null ? steps : steps.map((step) => withAbout(step, about)), ends };
   }
   if (act.kind !== "leave" && act.kind !== "return") return null;
   const steps = (act.kind === "leave" ? leaveSteps : returnSteps)(facts, act.region ?? region ?? "");
@@ -173,6 +189,16 @@ function innerOf(
     after: step.after.length === 0 ? begins : step.after.map((id) => `${prefix}${id}`),
   }));
   return { steps: named, ends: named.slice(-1).map(({ id }) => id) };
+}
+
+/** Commands learn the region from the innermost plan that names one. */
+function withAbout(step: PlanStep, about: string): PlanStep {
+  const { act, undo } = step;
+  return {
+    ...step,
+    ...(act.kind === "command" && { act: { about, ...act } }),
+    ...(undo?.kind === "command" && { undo: { about, ...undo } }),
+  };
 }
 
 function actOf({ topology, view }: PlanFacts, act: BareAct, region: string | null): StepAct {
@@ -226,8 +252,9 @@ function effectsOf(facts: PlanFacts, { steps }: WrittenPlan, region: string | nu
   return steps.flatMap(({ do: act }) => {
     if (act.kind === "leave") return leaveEffects(facts, act.region ?? region ?? "");
     if (act.kind === "return") return returnEffects(facts, act.region ?? region ?? "");
-    const inner = act.kind === "plan" ? writtenPlan(facts.topology, act.name) : undefined;
-    return inner ? effectsOf(facts, inner, region) : [];
+    if (act.kind !== "plan") return [];
+    const inner = writtenPlan(facts.topology, act.name);
+    return inner ? effectsOf(facts, inner, act.region ?? region) : [];
   });
 }
 

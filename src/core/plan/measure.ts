@@ -52,8 +52,12 @@ export function whyNot(condition: Condition, view: StatusView): string | null {
     case "copies": {
       const store = view.dataStores.find(({ name }) => name === condition.dataStore);
       if (!store?.primary) return `${condition.dataStore} has no primary`;
-      const late = store.members.find(({ name, streaming }) => name !== store.primary?.member && !streaming);
-      return late ? `${late.name} does not stream` : "";
+      const standbys = store.members.filter(({ name }) => name !== store.primary?.member);
+      const away = standbys.find(({ streaming }) => !streaming);
+      if (away) return `${away.name} does not stream`;
+      const most = condition.lagBytesMax ?? Number.POSITIVE_INFINITY;
+      const late = standbys.find(({ lagBytes }) => most < (lagBytes ?? Number.POSITIVE_INFINITY));
+      return late ? `${late.name} is ${late.lagBytes ?? "an unknown number of"} bytes behind` : "";
     }
     case "rows":
       return leadersOf(view, condition.dataStore).length === 0

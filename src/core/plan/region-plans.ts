@@ -13,12 +13,31 @@ export interface PlanFacts {
   readonly past: Readonly<Record<string, PastTime>>;
   /** Why a region cannot be drained now; empty: it can. */
   readonly whyNoDrain: (region: string) => string;
+  /** What degrades because the other regions cannot carry everything; null: nothing. Absent: nobody knows. */
+  readonly shortWithout?: (region: string) => string | null;
 }
 
 type Bare = Omit<PlanStep, "after">;
 
 /** The last step of each plan: it ends when customers are served, not when everything was ordered. */
-export const servedStep: Bare = { id: "served", act: { kind: "wait", for: { kind: "served" } } };
+const servedStep: Bare = { id: "served", act: { kind: "wait", for: { kind: "served" } } };
+/** Wrong data does not come right by waiting. So long a new primary may take to answer. */
+const checkWithinMs: SpanMs = 20_000;
+
+/** What judges each plan, and each failover: the checks of the data, then the customers. */
+export function judgingSteps({ dataStores }: Topology): readonly Bare[] {
+  // The parts of data that every region writes have the same checks.
+  const stores = new Map(dataStores.map(({ name, shared, checks = {} }) => [shared?.of ?? name, checks]));
+  const checks = [...stores].flatMap(([dataStore, all]) =>
+    Object.entries(all).map(
+      ([name, check]): Bare => ({
+        ...{ id: `${dataStore}.${name}`, withinMs: checkWithinMs },
+        act: { kind: "wait", for: { kind: "rows", dataStore, ...check } },
+      }),
+    ),
+  );
+  return [...checks, servedStep];
+}
 
 /** Requests go first: those that are under way end where their data still is. */
 export function leaveSteps({ topology, view }: PlanFacts, region: string): readonly PlanStep[] {
@@ -40,13 +59,15 @@ export function leaveSteps({ topology, view }: PlanFacts, region: string): reado
         { id: `${dataStore}-taken-over`, act: taken, only: "unplanned" },
       ];
     }),
-    servedStep,
+    ...judgingSteps(topology),
   ]);
 }
 
-export function leaveEffects({ view }: PlanFacts, region: string): readonly string[] {
+export function leaveEffects({ view, shortWithout }: PlanFacts, region: string): readonly string[] {
+  const short = shortWithout?.(region) ?? null;
   return [
     ...requestEffects(view, region),
+    ...(short === null ? [] : [short]),
     ...view.dataStores.flatMap((store) => {
       if (ledIn(view, store.name) !== region || store.partOf !== undefined) return [];
       const to = store.takeover?.text ?? "no other region is known to be able to take over";
@@ -65,7 +86,7 @@ export function returnSteps({ topology }: PlanFacts, region: string): readonly P
       id: dataStore,
       act: { kind: "failback", dataStore, toRegion: region } as const,
     })),
-    servedStep,
+    ...judgingSteps(topology),
   ]);
 }
 
@@ -94,7 +115,7 @@ export function rehearseSteps(facts: PlanFacts): readonly PlanStep[] {
       id: `${dataStore}-back`,
       act: { kind: "failback", dataStore, toRegion: from } as const,
     })),
-    servedStep,
+    ...judgingSteps(facts.topology),
   ]);
 }
 

@@ -120,7 +120,7 @@ function actWords(act: StepAct, reason: string): StepWords {
     case "wait":
       return {
         text: waitText(act.for),
-        command: "holdfast status",
+        command: lookCommand(act.for),
         until: conditionText(act.for),
         undo: null,
         who: who("see"),
@@ -146,7 +146,6 @@ function outsideCommand(act: OutsideAct): string {
   if (act.kind === "person") return "";
   if (act.kind === "command") return `grep -A 3 '^${act.run}:' /etc/holdfast/commands.yaml`;
   const { url, method, headers, body, tokenFile } = act;
-  const quoted = (text: string) => `'${text.replaceAll("'", `'\\''`)}'`;
   return [
     `curl -fsS -X ${method}`,
     ...Object.entries(headers).map(([name, value]) => `-H ${quoted(`${name}: ${value}`)}`),
@@ -154,6 +153,25 @@ function outsideCommand(act: OutsideAct): string {
     ...(body === null ? [] : [`-d ${quoted(body)}`]),
     quoted(withoutLogin(url)),
   ].join(" ");
+}
+
+function quoted(text: string): string {
+  return `'${text.replaceAll("'", `'\\''`)}'`;
+}
+
+/** How a person sees it. Empty: no command of this host shows it. */
+function lookCommand(condition: Condition): string {
+  switch (condition.kind) {
+    case "prometheus": {
+      const place = `${withoutLogin(condition.url).replace(/\/+$/, "")}/api/v1/query`;
+      return `curl -fsS -G ${quoted(place)} --data-urlencode ${quoted(`query=${condition.query}`)}`;
+    }
+    case "rows":
+    case "sound":
+      return "";
+    default:
+      return "holdfast status";
+  }
 }
 
 function waitText(condition: Condition): string {
@@ -164,6 +182,8 @@ function waitText(condition: Condition): string {
       return `Wait until ${condition.region} is whole again`;
     case "served":
       return "See that customers are served";
+    case "rows":
+      return `Check the data of ${condition.dataStore}`;
     default:
       return `Wait until ${conditionText(condition)}`;
   }
@@ -180,11 +200,11 @@ export function conditionText(condition: Condition): string {
     case "whole":
       return `every region answers, and none besides ${condition.besides} is drained`;
     case "sound":
-      return `${condition.service} fails no more often in ${condition.region} than elsewhere, in ${condition.requests} requests and ${describeSpan(condition.forMs)}`;
+      return `what ${condition.region} tries of ${condition.service} fails no more often and is no slower than the rest, in ${condition.requests} requests and ${describeSpan(condition.forMs)}`;
     case "journey":
       return `the journey ${condition.name} of ${condition.service} passes`;
     case "copies":
-      return `every standby of ${condition.dataStore} streams`;
+      return `every standby of ${condition.dataStore} streams${condition.lagBytesMax === null ? "" : `, at most ${condition.lagBytesMax} bytes behind`}`;
     case "prometheus": {
       const { query, url, atLeast, atMost } = condition;
       const bounds = [

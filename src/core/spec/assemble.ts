@@ -98,6 +98,7 @@ function dataStore(
     backups,
     archive,
     walCopy,
+    checks,
     members,
     writes,
     tables,
@@ -132,6 +133,7 @@ function dataStore(
         folder: absolutePath(baseDir, walCopy.folder),
       },
     }),
+    ...(Object.keys(checks).length > 0 && { checks }),
     ...assemblePostgres(postgres),
     members: members.map(({ standbyOf, ...member }) => ({
       ...member,

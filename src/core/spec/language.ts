@@ -4,7 +4,7 @@ import { dnsZoneKind } from "./dns-zone.ts";
 import { servingFields } from "./edge.ts";
 import { notificationKind, url } from "./notification.ts";
 import { guardrailKind } from "./plans/guardrail-kind.ts";
-import { planKind } from "./plans/kind.ts";
+import { dataChecks, planKind } from "./plans/kind.ts";
 import { postgresFields } from "./postgres.ts";
 import { serviceKind } from "./service.ts";
 import {
@@ -243,6 +243,7 @@ const dataStoreKind = object({
     }),
     "Keeps the newest WAL in one more region. With two members, commits then go on waiting for a second copy while one member is away. Absent: none.",
   ),
+  checks: dataChecks,
   ...sharedFields,
   ...postgresFields,
   members: required(

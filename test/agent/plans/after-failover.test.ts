@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createLossWatch } from "../../../src/agent/plans/after-failover.ts";
+import type { Topology } from "../../../src/core/model/topology.ts";
 import { storeName } from "../../../src/sim/shapes.ts";
 import { topology } from "../../core/plan/seen.ts";
 
@@ -14,8 +15,12 @@ const planned = {
 
 class World {
   now = 1_000_000;
-  readonly watch = createLossWatch(planned, { now: () => this.now, wall: () => this.now });
+  readonly watch: ReturnType<typeof createLossWatch>;
   heardAt = this.now;
+
+  constructor(of: Topology = planned) {
+    this.watch = createLossWatch(of, { now: () => this.now, wall: () => this.now });
+  }
 
   /** `silentMs`: the store was not heard for so long. */
   look(primary: { member: string; epoch: number; asked?: true }, silentMs = 0) {
@@ -52,4 +57,17 @@ test("who has heard nothing for a minute leaves what happened meanwhile to the o
   assert.deepEqual(world.look({ member: "pg-east", epoch: 5 }), []);
   world.now += 70_000;
   assert.deepEqual(world.look({ member: "pg-west", epoch: 6 }), [], "it was stopped");
+});
+
+test("checks of the data follow every failover, once", () => {
+  const checks = { totals: { database: null, query: "select 0", expect: "0" } };
+  const dataStores = topology.dataStores.map((store) => ({ ...store, checks }));
+  const begun = (of: Topology) => {
+    const world = new World(of);
+    world.look({ member: "pg-west", epoch: 3 });
+    return world.look({ member: "pg-central", epoch: 4 }).map(({ plan }) => plan);
+  };
+  assert.deepEqual(begun(topology), []);
+  assert.deepEqual(begun({ ...topology, dataStores }), ["verify"]);
+  assert.deepEqual(begun({ ...planned, dataStores }), ["scale-out"], "it ends with the same steps");
 });

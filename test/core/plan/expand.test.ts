@@ -1,8 +1,10 @@
 /** Plans that people write: what they compile to, what is refused, and the order of their steps. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import type { StepAct } from "../../../src/core/model/plan.ts";
 import type { Topology } from "../../../src/core/model/topology.ts";
 import { expandPlan, inCase, planNames } from "../../../src/core/plan/expand.ts";
+import { whyNot } from "../../../src/core/plan/measure.ts";
 import { planText } from "../../../src/core/plan/page.ts";
 import { viewPlan } from "../../../src/core/plan/view.ts";
 import { compileTopology } from "../../../src/core/spec/spec.ts";
@@ -106,6 +108,59 @@ test("a second endpoint of a region waits for its version to be tried, and a pla
     viewPlan(factsOf(compiled.topology), { name: "deploy west", region: "west", effects: [], steps }).steps[0]
       ?.command ?? "",
     /^holdfast drain west --service orders --percent 10 --to-version 2\.10 --reason 'deploy west'$/,
+  );
+});
+
+test("one plan goes through the regions one by one, and its commands learn each region", () => {
+  const each = (region: string) =>
+    `    - { name: ${region}, do: { plan: { name: deploy, region: ${region} } } }\n`;
+  const topology = topologyWith(
+    `${head("everywhere")}  steps:\n${each("west")}${each("central")}${head("deploy")}  steps:
+    - { name: out, do: { drain: {} } }
+    - { name: start, do: { command: { run: start } }, undo: { command: { run: stop } } }
+`,
+  );
+  const { steps } = expandPlan(factsOf(topology), "everywhere") ?? assert.fail();
+  const regionOf = (act?: StepAct) =>
+    act?.kind === "command" ? act.about : act?.kind === "drain" ? act.region : undefined;
+  assert.deepEqual(
+    steps.map(({ id, after, act, undo }) => [id, after.join(), regionOf(act), regionOf(undo)]),
+    [
+      ["west/out", "", "west", undefined],
+      ["west/start", "west/out", "west", "west"],
+      ["central/out", "west/start", "central", undefined],
+      ["central/start", "central/out", "central", "central"],
+      ["served", "central/start", undefined, undefined],
+    ],
+  );
+});
+
+test("the checks of a data store judge every plan at its end, in both cases, and are a plan of their own", () => {
+  const checks = "  checks: { totals: { query: select count(*) from orders where total < 0, expect: 0 } }\n";
+  const only = `${head("half")}  steps:\n    - { name: move, only: planned, do: { leave: {} } }\n`;
+  const text = composed().replace(/^ {2}members:\n/m, (found) => checks + found) + loseRegion + only;
+  const compiled = compileTopology({ text, file: "test", baseDir: "/" }, sha256);
+  assert.ok(compiled.kind === "valid", JSON.stringify(compiled));
+  const { topology } = compiled;
+  assert.ok(planNames(topology).includes("verify") && !planNames(topologyWith("")).includes("verify"));
+  for (const name of planNames(topology))
+    for (const now of ["planned", "unplanned"] as const) {
+      const steps = inCase(expandPlan(factsOf(topology), name)?.steps ?? [], now);
+      const [check, served] = steps.slice(-2);
+      assert.deepEqual([check?.id, served?.after], ["orders-db.totals", ["orders-db.totals"]], name);
+    }
+});
+
+test("a wait for the copies ends when none is further behind than it allows", () => {
+  const view = seen({});
+  const [store = assert.fail()] = view.dataStores;
+  const members = store.members.map((one) => ({ ...one, lagBytes: one.region === "east" ? 5000 : 0 }));
+  const behind = { ...view, dataStores: [{ ...store, members }] };
+  assert.deepEqual(
+    [null, 5000, 4999].map((lagBytesMax) =>
+      whyNot({ kind: "copies", dataStore: store.name, lagBytesMax }, behind),
+    ),
+    ["", "", "pg-east is 5000 bytes behind"],
   );
 });
 

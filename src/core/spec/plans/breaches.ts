@@ -31,7 +31,7 @@ export interface PlanSurroundings {
 }
 
 /** Plans that Holdfast makes itself. */
-const taken = new Set(["leave", "return", "rehearse"]);
+const taken = new Set(["leave", "return", "rehearse", "verify"]);
 
 export function planBreaches(plans: readonly RoughPlan[], around: PlanSurroundings): readonly PlanBreach[] {
   const names = plans.flatMap(({ name }) => name ?? []);
@@ -42,7 +42,7 @@ export function planBreaches(plans: readonly RoughPlan[], around: PlanSurroundin
       tell(
         ["metadata", "name"],
         `${quote(name)} is a plan that Holdfast makes itself`,
-        name === "rehearse"
+        name === "rehearse" || name === "verify"
           ? "choose another name"
           : `choose another name, and do its steps with "${name}: {}"`,
       );
@@ -91,7 +91,10 @@ export function planBreaches(plans: readonly RoughPlan[], around: PlanSurroundin
             offer(act.to, regions, "such region"),
           );
       }
-      if ((act?.kind === "drain" || act?.kind === "leave") && around.witnesses.has(act.region ?? ""))
+      if (
+        (act?.kind === "drain" || act?.kind === "leave" || act?.kind === "plan") &&
+        around.witnesses.has(act.region ?? "")
+      )
         tell(
           [...path, "do", act.kind, "region"],
           `${quote(act.region ?? "")} only votes`,

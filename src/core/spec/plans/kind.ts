@@ -69,6 +69,15 @@ const outside = {
   person: object({ text: required(text("call the payment provider"), "What somebody does by hand.") }),
 };
 
+const question = {
+  database: optional(text("shop"), "Database. Absent: the first that the topology names."),
+  query: required(
+    text("select count(*) from orders where total < 0"),
+    "Query with one value as its answer. It may take 5 seconds.",
+  ),
+  expect: required({ kind: "value", example: "0" }, "Answer that is good."),
+};
+
 const condition = variant({
   served: object({}),
   back: place,
@@ -92,7 +101,13 @@ const condition = variant({
     service: required(service, "Service of the journey."),
     name: required(name, "Name of the journey. It must pass through the edge of the region that looks."),
   }),
-  copies: object({ dataStore: required(dataStore, "Data store of which every standby must stream.") }),
+  copies: object({
+    dataStore: required(dataStore, "Data store of which every standby must stream."),
+    lagBytesMax: optional(
+      integer(0, 1e12, 1_000_000),
+      "How far each standby may be behind the primary. Absent: any distance.",
+    ),
+  }),
   prometheus: object({
     url: required(url("http://10.1.0.9:9090"), "Address of a Prometheus, or of what speaks like one."),
     query: required(text('sum(up{job="orders"})'), "Query with one number as its answer."),
@@ -100,15 +115,17 @@ const condition = variant({
     atMost: optional(figure, "Largest number that is good. Absent: any."),
   }),
   rows: object({
-    dataStore: required(dataStore, "Data store that is asked, in a transaction that can only read."),
-    database: optional(text("shop"), "Database. Absent: the first that the topology names."),
-    query: required(
-      text("select count(*) from orders where total < 0"),
-      "Query with one value as its answer.",
-    ),
-    expect: required({ kind: "value", example: "0" }, "Answer that is good."),
+    dataStore: required(dataStore, "Data store whose primary is asked, in a transaction that can only read."),
+    ...question,
   }),
 });
+
+/** Of a DataStore. */
+export const dataChecks = byDefault(
+  map(name, object(question)),
+  "{}",
+  "Queries by name that its primary must answer as expected at the end of every plan, and after every failover.",
+);
 
 export const planKind = object({
   about: byDefault(text("what we do when a region is lost"), "''", "What it is for."),
@@ -164,7 +181,10 @@ export const planKind = object({
               ),
             }),
             wait: object({ for: required(condition, "What must be true.") }),
-            plan: object({ name: required(name, "Plan whose steps are done here.") }),
+            plan: object({
+              name: required(name, "Plan whose steps are done here."),
+              region: optional(region, `Region that those steps are about. ${ofPlan}`),
+            }),
           }),
           "What is done.",
         ),
