@@ -1,11 +1,9 @@
 /** Tries what the steps of all plans need of this host, and changes nothing: commands, files, and whether others answer. */
-import type { PlanCheck, PlanTrouble } from "../../core/model/plan.ts";
-import type { SpanMs } from "../../core/model/time.ts";
+import type { PlanCheck } from "../../core/model/plan.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { planNames } from "../../core/plan/expand.ts";
 import { whyImpossible } from "../../core/plan/view.ts";
 import { readToken } from "../../host/token.ts";
-import type { Clock } from "../../ports/clock.ts";
 import type { AgentParts, PlanParts } from "../parts.ts";
 import { type Gauge, isMeasuredIn } from "./gauge.ts";
 import type { Plans } from "./plans.ts";
@@ -73,47 +71,4 @@ export async function checkPlans({
       return { ...told, by: "all", because: whyImpossible(facts, act) };
     }),
   );
-}
-
-/** At a start, neither PostgreSQL nor others may be there yet. */
-const firstAfterMs: SpanMs = 300_000;
-const dayMs: SpanMs = 86_400_000;
-
-export interface DailyChecks {
-  troubles(): readonly PlanTrouble[];
-  /** Never rejects. What was found is looked at again each time, so that its end is known soon. */
-  look(): Promise<void>;
-}
-
-/** Of people's own plans and checks: what Holdfast computes is always as good as it can be. */
-export function createDailyChecks(options: Options, clock: Clock): DailyChecks {
-  const { plans = [], dataStores } = options.topology;
-  const hasOwnSteps = plans.length > 0 || dataStores.some(({ checks }) => checks);
-  const startedAt = clock.now();
-  let lookedAt: number | null = null;
-  let found: readonly PlanTrouble[] = [];
-  return {
-    troubles: () => found,
-    async look() {
-      const now = clock.now();
-      const isDue = lookedAt === null ? firstAfterMs <= now - startedAt : dayMs <= now - lookedAt;
-      if (!hasOwnSteps || (!isDue && found.length === 0)) return;
-      lookedAt = now;
-      found = await checkPlans(options).then(
-        (steps) => troublesOf(steps, options.region),
-        () => found,
-      );
-    },
-  };
-}
-
-/** What one agent knows for certain: whether any other would run a command is not for it to say. */
-export function troublesOf(steps: readonly PlanCheck[], region: string): readonly PlanTrouble[] {
-  const own = steps.flatMap(({ plan, step, by, because }) => {
-    const [name = ""] = plan.split(" ");
-    const isMeant =
-      because !== "" && (by === "all" || by === region) && name !== "leave" && name !== "return";
-    return isMeant ? [{ plan: name, step, because }] : [];
-  });
-  return [...new Map(own.map((one) => [`${one.plan}/${one.step}`, one])).values()];
 }

@@ -295,6 +295,8 @@ async function askPrometheus({ url, query }: Extract<Condition, { kind: "prometh
   if (!response.ok || !answer.data)
     throw new Error(`${withoutLogin(url)} refuses ${query}: ${answer.error ?? `status ${response.status}`}`);
   const { data } = answer;
+  if (data.resultType === "vector" && data.result.length > 1)
+    return `${query} has ${data.result.length} values at ${withoutLogin(url)}: make one of them, such as with min()`;
   const value = data.resultType === "scalar" ? data.result[1] : data.result[0]?.value?.[1];
   if (value === undefined) throw new Error(`${query} has no value at ${withoutLogin(url)}`);
   return value;

@@ -10,7 +10,8 @@ import { wholeDrain, whyNoDrain } from "../drains.ts";
 import type { AgentParts } from "../parts.ts";
 import { type Round, startRound } from "../rounds.ts";
 import { createLossWatch } from "./after-failover.ts";
-import { checkPlans, createDailyChecks } from "./checks.ts";
+import { checkPlans } from "./checks.ts";
+import { createDailyChecks } from "./daily-checks.ts";
 import { createGauge } from "./gauge.ts";
 import { createGuard } from "./guard.ts";
 import { createPlans, type Plans } from "./plans.ts";
@@ -71,21 +72,20 @@ export function startPlanning(options: Options): Planning {
         parts: { ...parts, plans: parts.plans },
       })
     : null;
-  const checking = { topology, region, parts, plans, gauge };
   let underWay: ReturnType<typeof checkPlans> | null = null;
-  const daily = createDailyChecks(checking, parts.clock);
+  const check = () => {
+    // It asks others: however many want to know, they are asked once.
+    underWay ??= checkPlans({ topology, region, parts, plans, gauge }).finally(() => {
+      underWay = null;
+    });
+    return underWay;
+  };
+  const daily = createDailyChecks({ topology, region, parts, view, check });
   const round = (everyMs: number, look: () => Promise<void>) =>
     startRound(everyMs, () => started.then(look), signal);
   const guard = createGuard({ topology, view, clock: parts.clock, expand, runs: () => runs?.all() ?? [] });
   return {
-    ...{ plans, runs, ordering, guard },
-    check() {
-      // It asks others: however many want to know, they are asked once.
-      underWay ??= checkPlans(checking).finally(() => {
-        underWay = null;
-      });
-      return underWay;
-    },
+    ...{ plans, runs, ordering, guard, check },
     hear: (record) => runs?.hear(record),
     told() {
       const [open, troubles] = [runs?.briefs() ?? [], daily.troubles()];

@@ -1,13 +1,7 @@
-/** Brings together what each host says of the steps of all plans. */
-import type { PlanCheck, PlanChecksView } from "../../core/model/plan.ts";
+/** Asks each host about the steps of all plans, and prints which would fail. */
+import { troublesIn } from "../../core/plan/troubles.ts";
 import { type ConnectOptions, complain, connect, orComplain } from "../connect.ts";
 import { exit } from "../exit.ts";
-
-export interface StepTrouble {
-  readonly plan: string;
-  readonly step: string;
-  readonly because: string;
-}
 
 export async function checkPlans(
   name: string | undefined,
@@ -35,29 +29,10 @@ export async function checkPlans(
       }
       if (silent.length > 0) process.stdout.write(`not asked, since silent: ${silent.join(", ")}\n`);
     }
-    if (troubles.length > 0) complain(`${troubles.length} steps would fail now`, exit.objectivesNotMet);
-  });
-}
-
-/** A step is good if all say so, or any, or the one region that it is for. */
-export function troublesIn(heard: readonly PlanChecksView[]): readonly StepTrouble[] {
-  const steps = new Map<string, (PlanCheck & { readonly region: string })[]>();
-  for (const { region, steps: own } of heard)
-    for (const check of own) {
-      const key = `${check.plan}/${check.step}`;
-      steps.set(key, [...(steps.get(key) ?? []), { ...check, region }]);
-    }
-  return [...steps.values()].flatMap((told) => {
-    const [first] = told;
-    if (!first) return [];
-    const { plan, step, by } = first;
-    const meant = by === "all" || by === "any" ? told : told.filter(({ region }) => region === by);
-    const bad = meant.filter(({ because }) => because !== "");
-    if (meant.length === 0) return [{ plan, step, because: `the agent of ${by} does not answer` }];
-    if (bad.length === 0 || (by === "any" && bad.length < meant.length)) return [];
-    const texts = new Map(bad.map(({ region, because }) => [because, region]));
-    return [
-      { plan, step, because: [...texts].map(([because, region]) => `${because} (${region})`).join("; ") },
-    ];
+    if (troubles.length > 0)
+      complain(
+        `${troubles.length} ${troubles.length === 1 ? "step" : "steps"} would fail now`,
+        exit.objectivesNotMet,
+      );
   });
 }

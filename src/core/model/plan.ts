@@ -232,9 +232,9 @@ export interface PlanCheck {
   readonly because: string;
 }
 
-/** A step of people's own plan that would fail, as one agent finds it each day. */
+/** A step that would fail. */
 export interface PlanTrouble {
-  /** Without the region that it would be run for. */
+  /** In the status: without the region that it would be run for. */
   readonly plan: string;
   readonly step: string;
   readonly because: string;
