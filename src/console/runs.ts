@@ -3,6 +3,7 @@ import type { VNode } from "preact";
 import { describeSpan } from "../core/model/describe.ts";
 import type { PlanView } from "../core/model/plan.ts";
 import type { RunAnswer, RunBrief, RunStepView, RunView } from "../core/model/run.ts";
+import { isWaiting } from "../core/plan/answers.ts";
 import { stepsIn } from "../core/plan/page.ts";
 import { askedText } from "../core/plan/run-view.ts";
 import { type Act, ActButton } from "./act.ts";
@@ -140,7 +141,9 @@ export function Run({ run }: { readonly run: RunView }): VNode {
 }
 
 function Step({ run, step }: { readonly run: RunView; readonly step: RunStepView }): VNode {
-  const { state, region, at, endedAt, because, answers, text, command } = step;
+  const { state, region, at, endedAt, because, text, command } = step;
+  const isSkippable = run.ended === null && isWaiting(step) && because !== "";
+  const answers = isSkippable ? (["skip"] as const) : step.answers;
   const took = at !== null && endedAt !== null ? describeSpan(Math.max(0, endedAt - at)) : "";
   const isBusy = state === "begun" || state === "ordered";
   return html`<li><span class="age n">${took || (isBusy ? "\u2026" : "")}</span>
@@ -153,7 +156,7 @@ function Step({ run, step }: { readonly run: RunView; readonly step: RunStepView
         answers.length > 0 &&
         html`<p class="buttons">${answers.map(
           (answer, index) =>
-            html`<${ActButton} key=${answer} class=${index === 0 ? "main" : ""} act=${() => answering(run, step, answer)}>${verbs[answer]}\u2026<//>`,
+            html`<${ActButton} key=${answer} class=${index === 0 && !isSkippable ? "main" : ""} act=${() => answering(run, step, answer)}>${verbs[answer]}\u2026<//>`,
         )}</p>`
       }
     </div></li>`;

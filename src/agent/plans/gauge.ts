@@ -65,7 +65,9 @@ export function createGauge({ topology, region, parts, view }: Options): Gauge {
   const measuring = new Set<string>();
   const compared = new Map<string, Compared>();
   const passedAt = new Map<string, InstantMs>();
-  let counting: { readonly counts: RequestCounts; readonly at: InstantMs } | null = null;
+  /** `before`: what was wrong in the last count. */
+  let counting: { readonly counts: RequestCounts; readonly at: InstantMs; readonly before: string } | null =
+    null;
 
   // Who only votes enters where others do.
   const entrance = [region, ...topology.regions.map(({ name }) => name)].reduce<
@@ -120,13 +122,16 @@ export function createGauge({ topology, region, parts, view }: Options): Gauge {
     const counts = await countsOf(planes);
     // Another agent may have ended the step before in the middle of a count.
     const isOld = counting === null || counting.at < sinceAt || oldAfterMs < clock.now() - counting.at;
-    const since = isOld || counting === null ? { counts, at: clock.now() } : counting;
+    const since = isOld || counting === null ? { counts, at: clock.now(), before: "" } : counting;
     counting = since;
-    if (clock.now() - since.at < countForMs) return "requests are being counted";
-    counting = null;
-    const { answered, failed, late = 0 } = difference(since.counts, counts);
+    if (clock.now() - since.at < countForMs) return since.before || "requests are being counted";
+    const why = whyNotGood(difference(since.counts, counts));
+    counting = why === "" ? null : { counts, at: clock.now(), before: why };
+    return why;
+  };
+
+  const whyNotGood = ({ answered: all, failed, late = 0 }: RequestCounts): string => {
     const availability = Math.max(0, ...topology.services.map(({ objectives }) => objectives.availability));
-    const all = answered;
     if (failed > 0 && failed > all * (1 - availability))
       return `${failed} of ${all} requests failed at the edges of ${region}`;
     return late > 0 && late > all * lateShareMax

@@ -2,8 +2,8 @@
 import type { PlanCase } from "../../core/model/plan.ts";
 import type { AnswerBody, Run, RunBody } from "../../core/model/run.ts";
 import type { StatusView } from "../../core/model/status.ts";
+import { answered, answersTo } from "../../core/plan/answers.ts";
 import { type ExpandedPlan, inCase } from "../../core/plan/expand.ts";
-import { answered, answersTo } from "../../core/plan/run.ts";
 import { viewRun } from "../../core/plan/run-view.ts";
 import { caseOf } from "../../core/plan/view.ts";
 import type { CasOutcome } from "../../ports/store.ts";
@@ -111,7 +111,7 @@ export function createRunOrders({ parts, records, view, expand }: Options): RunO
           return refuse(
             "HOLDFAST_REQUEST_INVALID",
             asking.length === 0
-              ? "no step of it waits for an answer"
+              ? "no step of it asks; to skip one that waits, name it"
               : `name one of the steps that ask: ${asking.join(", ")}`,
           );
         // To pass it over is to give it. A failover may be approved by everybody who may run "holdfast approve".

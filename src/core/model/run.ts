@@ -52,6 +52,8 @@ export interface StepProgress {
   readonly endedAt?: WallMs | undefined;
   /** What came of it, or what is asked. */
   readonly because: string;
+  /** Of an `ordered` step: why it is not done yet, and when that was written. Absent: no agent has said so. */
+  readonly waitsFor?: { readonly because: string; readonly at: WallMs } | undefined;
   /** Absent: nobody is asked. `unknown`: nobody knows whether it was done. */
   readonly question?: "person" | "approval" | "failed" | "unknown" | undefined;
 }

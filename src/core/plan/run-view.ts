@@ -2,7 +2,7 @@
 import { describeSpan } from "../model/describe.ts";
 import type { Run, RunBrief, RunStepView, RunView } from "../model/run.ts";
 import type { WallMs } from "../model/time.ts";
-import { answersTo } from "./run.ts";
+import { answersTo } from "./answers.ts";
 import { wordsOf } from "./step-words.ts";
 
 export function viewRun(run: Run): RunView {
@@ -20,7 +20,7 @@ export function viewRun(run: Run): RunView {
         tries: now?.tries ?? 0,
         at: now?.at ?? null,
         endedAt: now?.endedAt ?? null,
-        because: now?.because ?? "",
+        because: now?.waitsFor ? `not yet: ${now.waitsFor.because}` : (now?.because ?? ""),
         answers: answersTo(run, step.id),
       };
     }),
@@ -41,6 +41,7 @@ const marks: Readonly<Record<string, string>> = {
   done: "✓",
   skipped: "–",
   asks: "?",
+  ready: "…",
   begun: "…",
   ordered: "…",
 };

@@ -13,7 +13,7 @@
  *     bake begins again afterwards.
  */
 import type { Condition, OutsideAct, PlanStep, StepAct } from "../model/plan.ts";
-import type { GivenAnswer, Run, RunAnswer, RunEnd, StepProgress } from "../model/run.ts";
+import type { Run, RunEnd, StepProgress } from "../model/run.ts";
 import type { StatusView } from "../model/status.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
 import { whyNotDone, whyPaused } from "./measure.ts";
@@ -55,6 +55,9 @@ const withinMs: SpanMs = 600_000;
 const nobodyAfterMs: SpanMs = 15_000;
 /** What a command has begun may show a little later. */
 const showsWithinMs: SpanMs = 30_000;
+
+/** People see what a step waits for. Each such word is a write to the control store. */
+const tellEveryMs: SpanMs = 10_000;
 
 export const alreadySo = "it was so already";
 
@@ -118,9 +121,13 @@ function measuring(run: Run, step: PlanStep, facts: RunFacts): RunMove | null {
   if (why === "") return write(run, step, { state: "done", because: "" }, facts);
   // The agent that measures it knows the reason, so it goes first.
   const limitMs = (step.withinMs ?? withinMs) + (isMeasured ? 0 : nobodyAfterMs);
-  return isLost || limitMs <= facts.seenForMs(id)
-    ? asking(run, step, "failed", isMeasured ? why : "no agent could measure it", facts)
-    : null;
+  if (isLost || limitMs <= facts.seenForMs(id))
+    return asking(run, step, "failed", isMeasured ? why : "no agent could measure it", facts);
+  const now = run.progress[id] as StepProgress;
+  const quietMs = now.waitsFor ? Math.abs(facts.wall - now.waitsFor.at) : facts.seenForMs(id);
+  if (!isMeasured || why === now.waitsFor?.because || quietMs < tellEveryMs) return null;
+  const told = { ...now, waitsFor: { because: why, at: facts.wall } };
+  return { kind: "write", run: { ...run, progress: { ...run.progress, [id]: told } } };
 }
 
 function beginning(run: Run, step: PlanStep, facts: RunFacts): RunMove | null {
@@ -236,7 +243,7 @@ function write(run: Run, step: PlanStep, told: Told, facts: RunFacts): RunMove {
   return { kind: "write", run: withProgress(run, step.id, told, facts) };
 }
 
-function withProgress(
+export function withProgress(
   run: Run,
   id: string,
   told: Told,
@@ -254,70 +261,17 @@ function withProgress(
   return { ...run, progress: { ...run.progress, [id]: next } };
 }
 
-/** What a person may say to a step now. `undo` and `stop` are about the whole run. */
-export function answersTo(run: Run, id: string): readonly RunAnswer[] {
-  const now = run.progress[id];
-  if (run.ended !== null || now?.state !== "asks") return [];
-  const own: Readonly<Record<NonNullable<StepProgress["question"]>, readonly RunAnswer[]>> = {
-    person: ["done"],
-    approval: ["approve"],
-    failed: ["again"],
-    unknown: ["done", "again"],
-  };
-  return [...own[now.question ?? "failed"], "skip", ...(run.isBack ? [] : ["undo" as const]), "stop"];
-}
-
-/** The run after the answer of a person; a sentence: why it is not taken. */
-export function answered(run: Run, given: GivenAnswer): Run | string {
-  const { step: id, answer, by, why, at } = given;
-  if (run.ended !== null) return `it is over: ${run.ended.because}`;
-  const told = { ...run, answers: [...run.answers, given].slice(-answersMax) };
-  const said = `${by}${why && `: ${why}`}`;
-  if (answer === "stop") return { ...told, ended: { how: "stopped", at, because: `stopped by ${said}` } };
-  if (answer === "undo")
-    return run.isBack ? "its steps are being taken back already" : takenBack(told, said, at);
-  const may = answersTo(run, id);
-  if (may.length === 0) return `the step ${id} asks nothing`;
-  if (!may.includes(answer)) return `the step ${id} takes ${may.join(", ")}`;
-  const before = run.progress[id] as StepProgress;
-  const facts = { self: before.by, wall: at };
-  const isOrder = run.steps.some((step) => step.id === id && step.act.kind === "approve");
-  if (answer === "skip")
-    return withProgress(told, id, { state: "skipped", because: `skipped by ${said}` }, facts);
-  if (answer === "done" || (answer === "approve" && !isOrder)) {
-    const step = run.steps.find((one) => one.id === id);
-    const state = step?.until === undefined ? "done" : "ordered";
-    return withProgress(
-      told,
-      id,
-      { state, because: `${answer === "done" ? "done" : "approved"}, says ${said}` },
-      facts,
-    );
-  }
-  const isOther = before.question === "failed";
-  const next = withProgress(told, id, { state: "ready", because: `wanted by ${said}` }, facts);
-  return isOther
-    ? {
-        ...next,
-        progress: {
-          ...next.progress,
-          [id]: { ...(next.progress[id] as StepProgress), tries: before.tries + 1 },
-        },
-      }
-    : next;
-}
-
-const answersMax = 200;
-
 /** What has begun is taken back, the last first, as steps of their own. */
-function takenBack(run: Run, said: string, wall: WallMs): Run {
+export function takenBack(run: Run, said: string, wall: WallMs): Run {
   const isDoing = ({ id }: PlanStep) => run.progress[id]?.state === "begun";
   const back: PlanStep[] = [];
   let before = run.steps.filter(isDoing).map(({ id }) => id);
   for (const step of run.steps.toReversed()) {
     const { state, because } = run.progress[step.id] ?? {};
     const act = undoOf(step, run);
-    if (state === undefined || state === "skipped" || state === "ready" || act === null) continue;
+    // A drain that was skipped may have been ordered, and it does no harm to end one that was not.
+    const isSkipped = state === "skipped" && step.act.kind !== "drain";
+    if (state === undefined || isSkipped || state === "ready" || act === null) continue;
     // Somebody else has done it.
     if (because === alreadySo) continue;
     const id = `undo/${step.id}`;

@@ -2,8 +2,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Run } from "../../../src/core/model/run.ts";
+import { answered } from "../../../src/core/plan/answers.ts";
 import { inSequence } from "../../../src/core/plan/region-plans.ts";
 import { nextMove, type RunFacts } from "../../../src/core/plan/run.ts";
+import { viewRun } from "../../../src/core/plan/run-view.ts";
 import { type Seen, seen, topology } from "./seen.ts";
 
 const there = { region: "west", service: topology.services[0]?.name ?? "" };
@@ -63,4 +65,27 @@ test("the agent that compares says why a bake has run out, and others wait for i
   assert.match(undecided.progress.bake?.because ?? "", /bake failed: undecided: 3 of 50/);
   const silent = after(run, { trial: "on" }, null, 2 * withinMs);
   assert.match(silent.progress.bake?.because ?? "", /no agent could measure it/);
+});
+
+test("a step that waits says what for, in few writes, and a person may skip it before its time is over", () => {
+  const run = runWith("ordered");
+  const few = (count: number) => `undecided: ${count} of 50 requests were answered`;
+  assert.equal(after(run, { trial: "on" }, few(1), 2000), run);
+  const told = after(run, { trial: "on" }, few(3), 10_000);
+  assert.equal(viewRun(told).steps[0]?.because, `not yet: ${few(3)}`);
+  assert.equal(after(told, { trial: "on" }, few(4), 11_000), told);
+  assert.equal(viewRun(after(told, { trial: "on" }, "", 12_000)).steps[0]?.because, "");
+  const given = { step: "bake", by: "lead", why: "it is a hotfix", at: 1 };
+  assert.equal(answered(told, { ...given, answer: "done" }), "the step bake takes skip");
+  assert.equal(answered(told, { ...given, step: "all", answer: "skip" }), "the step all asks nothing");
+  const skipped = answered(told, { ...given, answer: "skip" }) as Run;
+  assert.deepEqual(statesOf(after(skipped, { trial: "on" }, few(4))), ["skipped", "begun"]);
+});
+
+test("a version whose step was skipped after its order is taken back with the rest", () => {
+  const ordered = { state: "ordered", by: "east/1", tries: 1, at: 1, because: "" } as const;
+  const run = { ...runWith("done"), progress: { ...runWith("done").progress, all: ordered } };
+  const given = { step: "all", by: "lead", why: "an edge is late", at: 1 };
+  const back = answered(answered(run, { ...given, answer: "skip" }) as Run, { ...given, answer: "undo" });
+  assert.deepEqual((back as Run).steps[2]?.act, { kind: "undrain", ...there });
 });

@@ -4,16 +4,9 @@ import { test } from "node:test";
 import fc from "fast-check";
 import type { PlanStep, StepAct } from "../../../src/core/model/plan.ts";
 import type { Run, RunAnswer } from "../../../src/core/model/run.ts";
+import { answered, answersTo } from "../../../src/core/plan/answers.ts";
 import { inSequence } from "../../../src/core/plan/region-plans.ts";
-import {
-  answered,
-  answersTo,
-  isOver,
-  nextMove,
-  type RunFacts,
-  undoOf,
-  withEffect,
-} from "../../../src/core/plan/run.ts";
+import { isOver, nextMove, type RunFacts, undoOf, withEffect } from "../../../src/core/plan/run.ts";
 import { storeName } from "../../../src/sim/shapes.ts";
 import { type Seen, seen } from "./seen.ts";
 
