@@ -3,7 +3,7 @@ import type { VNode } from "preact";
 import type { PlanCase, PlanStepView, PlansView, PlanView } from "../core/model/plan.ts";
 import { pageOf } from "../core/model/plan.ts";
 import type { RunView } from "../core/model/run.ts";
-import { caseText, planMarkdown, stepsIn, tookText } from "../core/plan/page.ts";
+import { caseText, hasCases, planMarkdown, rescueSteps, stepsIn, tookText } from "../core/plan/page.ts";
 import { ActButton } from "./act.ts";
 import { useAnswer } from "./answer.ts";
 import { html } from "./html.ts";
@@ -50,7 +50,7 @@ function linkTo({ name }: PlanView): string {
 
 function Plan(props: { readonly view: PlansView; readonly plan: PlanView }): VNode {
   const { view, plan } = props;
-  const cases: readonly PlanCase[] = plan.steps.some(({ only }) => only !== undefined)
+  const cases: readonly PlanCase[] = hasCases(plan)
     ? plan.now === "planned"
       ? ["planned", "unplanned"]
       : ["unplanned", "planned"]
@@ -60,8 +60,16 @@ function Plan(props: { readonly view: PlansView; readonly plan: PlanView }): VNo
       <ul class="effects">${plan.effects.map((effect) => html`<li>${withoutCommand(effect)}</li>`)}</ul>
       <p class="buttons"><${ActButton} class="main" act=${() => starting(plan)}>Start this plan\u2026<//> <a href=${page} download=${pageOf(plan)}>Save as Markdown, to print</a></p>
     <//>
+    ${
+      view.stuck &&
+      html`<${Card} title="First"><p class="bad" role="alert">${view.stuck}. If so:</p>
+        <ol class="plan">${rescueSteps(view).map((step) => html`<li>${step.split("`").map((part, at) => (at % 2 === 1 ? html`<code>${part}</code>` : part))}</li>`)}</ol>
+      <//>`
+    }
     ${cases.map(
-      (now) => html`<${Card} key=${now} title=${`If ${caseText(now)}${now === plan.now ? ", as now" : ""}`}>
+      (
+        now,
+      ) => html`<${Card} key=${now} title=${hasCases(plan) ? `If ${caseText(now)}${now === plan.now ? ", as now" : ""}` : "Steps"}>
         <ol class="plan">${stepsIn(plan, now).map((step) => html`<${Step} key=${step.id} step=${step} />`)}</ol>
       <//>`,
     )}`;

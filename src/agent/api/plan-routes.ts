@@ -32,6 +32,9 @@ const plansAnswer = z.looseObject({
   ),
   places: z.array(z.looseObject({ region: text, hasVote: z.boolean(), parts: z.array(text) })),
   majority: whole.describe("so many agents decide on a failover"),
+  stuck: text
+    .optional()
+    .describe("why the steps may lead nowhere now; absent: nothing is known against them"),
 });
 
 const runAnswer = z.looseObject({

@@ -14,7 +14,7 @@ import { type ExpandedPlan, expandPlan, planNames } from "../../core/plan/expand
 import { planMarkdown } from "../../core/plan/page.ts";
 import type { PlanFacts } from "../../core/plan/region-plans.ts";
 import { alreadySo } from "../../core/plan/run.ts";
-import { pastKey, viewPlan } from "../../core/plan/view.ts";
+import { pastKey, viewPlan, whyStuck } from "../../core/plan/view.ts";
 import { type IncidentRecord, measured } from "../../core/review/incident.ts";
 import { readIncidents } from "../incidents.ts";
 import { missingCapacity } from "../outlook.ts";
@@ -40,8 +40,9 @@ export interface Plans {
   look(): Promise<void>;
 }
 
-/** A change of primary that took place since is in the times this much later. */
 const pastEveryMs = 300_000;
+/** So long after a change of primary its record may still be written, and the times are read at each look. */
+const recordedWithinMs = 30_000;
 /** People see by the time on the page that somebody still looks after it. */
 const writtenEveryMs = 3_600_000;
 
@@ -53,6 +54,7 @@ export function createPlans(options: PlansOptions): Plans {
   const places = topology.regions.map(({ name }) => placeOf(topology, name));
   let past: Readonly<Record<string, PastTime>> = {};
   let pastReadAt = Number.NEGATIVE_INFINITY;
+  let led = { epochs: "", since: Number.NEGATIVE_INFINITY };
   let kept = { text: "", at: Number.NEGATIVE_INFINITY };
 
   const factsOf = (status: StatusView): PlanFacts => ({
@@ -65,7 +67,9 @@ export function createPlans(options: PlansOptions): Plans {
   const view = (): PlansView => {
     const status = options.view();
     const facts = factsOf(status);
+    const stuck = whyStuck(status, majorityOf(voters));
     return {
+      ...(stuck !== "" && { stuck }),
       region,
       at: clock.wall(),
       topology: topology.name,
@@ -78,8 +82,11 @@ export function createPlans(options: PlansOptions): Plans {
     };
   };
 
-  const readPast = async () => {
-    if (clock.now() - pastReadAt < pastEveryMs) return;
+  const readPast = async ({ dataStores }: StatusView) => {
+    const epochs = dataStores.map(({ epoch }) => epoch).join();
+    if (epochs !== led.epochs) led = { epochs, since: clock.now() };
+    const isFresh = clock.now() - led.since < recordedWithinMs;
+    if (!isFresh && clock.now() - pastReadAt < pastEveryMs) return;
     past = pastTimes(await readIncidents(store));
     pastReadAt = clock.now();
   };
@@ -90,10 +97,10 @@ export function createPlans(options: PlansOptions): Plans {
     expand: (name) => expandPlan(factsOf(options.view()), name),
     async look() {
       // What an agent computes that hears nobody would replace the plan that is needed now.
-      const { isStoreLost, storeSeenMsAgo } = options.view();
-      if (parts.plans === undefined || isStoreLost || storeSeenMsAgo === null) return;
+      const status = options.view();
+      if (parts.plans === undefined || status.isStoreLost || status.storeSeenMsAgo === null) return;
       try {
-        await readPast();
+        await readPast(status);
         const now = view();
         const text = JSON.stringify({ ...now, at: 0 });
         if (text === kept.text && clock.now() - kept.at < writtenEveryMs) return;

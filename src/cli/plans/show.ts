@@ -48,7 +48,7 @@ function knownPlans({ plans }: PlansView, name: string): string {
 /** null after printing the problem: a login may be what is missing. */
 export async function plansFor(options: ShowOptions): Promise<PlansView | null> {
   if (options.from !== undefined) {
-    const kept = readKeptPlans(options.from);
+    const kept = fromDisk(options.from);
     if (kept === null) complain(`no agent has kept plans in ${options.from}`, exit.invalid);
     return kept;
   }
@@ -57,10 +57,15 @@ export async function plansFor(options: ShowOptions): Promise<PlansView | null> 
   if (told !== undefined && !(told instanceof Error)) return told as PlansView;
   const failure = told === undefined ? null : describeFailure(told);
   if (told !== undefined && failure === null) throw told;
-  const kept = readKeptPlans(folderHere);
+  const kept = fromDisk(folderHere);
   if (failure) complain(failure.text, failure.code);
   if (kept === null) return null;
   process.stderr.write(`so these are the plans in ${folderHere}\n\n`);
   exitWith(exit.ok);
   return kept;
+}
+
+function fromDisk(folder: string): PlansView | null {
+  const kept = readKeptPlans(folder);
+  return kept && { ...kept, stuck: "this is read from a disk, and agents may not answer the commands" };
 }

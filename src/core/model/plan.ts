@@ -220,6 +220,8 @@ export interface PlansView {
   readonly places: readonly PlanPlace[];
   /** So many agents decide on a failover, of all that vote. */
   readonly majority: number;
+  /** Why the steps may lead nowhere now, such as a control store that is lost: a sentence. Absent: nothing is known against them. */
+  readonly stuck?: string;
 }
 
 /** What one host says of a step, without doing it. */

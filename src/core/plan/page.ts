@@ -7,6 +7,11 @@ export function stepsIn({ steps }: PlanView, now: PlanCase): readonly PlanStepVi
   return steps.filter(({ only = now }) => only === now);
 }
 
+/** Whether its steps depend on whether the region answers. */
+export function hasCases({ steps }: PlanView): boolean {
+  return steps.some(({ only }) => only !== undefined);
+}
+
 /** It begins with the one before it. */
 function isBeside(step: PlanStepView, before: PlanStepView | undefined): boolean {
   return before !== undefined && step.after.join() === before.after.join();
@@ -39,17 +44,19 @@ export function planText(
     ...(step.problem === "" ? [] : [`   now        it would fail: ${step.problem}`]),
   ]);
   return [
-    `${plan.name}, if ${caseText(now)} (as ${view.region} saw it at ${iso(view.at)})`,
+    `${plan.name}${hasCases(plan) ? `, if ${caseText(now)}` : ""} (as ${view.region} saw it at ${iso(view.at)})`,
     ...plan.effects.map((effect) => `  - ${effect}`),
+    ...(view.stuck === undefined
+      ? []
+      : ["", `${capital(view.stuck)}. If so, first:`, ...rescueSteps(view).map((step) => `  - ${step}`)]),
     ...steps,
     "",
   ].join("\n");
 }
 
 export function planMarkdown(view: PlansView, plan: PlanView, iso: (at: WallMs) => string): string {
-  const both = plan.steps.some(({ only }) => only !== undefined);
+  const both = hasCases(plan);
   const cases = both ? (["planned", "unplanned"] as const) : ([plan.now] as const);
-  const voters = view.places.filter(({ hasVote }) => hasVote).length;
   return [
     `# ${capital(plan.name)}`,
     "",
@@ -62,13 +69,9 @@ export function planMarkdown(view: PlansView, plan: PlanView, iso: (at: WallMs) 
       "",
       ...stepsIn(plan, now).flatMap(stepLines),
     ]),
-    "## If no command answers",
+    "## If no command answers, or no region takes over",
     "",
-    "1. Log in on a host of any region that lives. Commands with `sudo` need no login at an identity provider there; if the shared token is for processes alone, run `sudo holdfast break-glass --why 'REASON'` first.",
-    "2. `sudo holdfast status` asks all agents. `--agent REGION` asks one.",
-    `3. A failover needs ${view.majority} of ${voters} agents, and the control store. Start what can be started on each host: \`sudo systemctl start holdfast-etcd holdfast-agent holdfast-fencer holdfast-edge\`.`,
-    "4. If a host is lost for good, give a new one its address. `sudo holdfast invite REGION` on a host that runs prints what to type there. Never run two agents for one region.",
-    "5. If the control store has lost its majority for good, restore it first: `docs/guide/etcd.md` and `docs/guide/at-3am.md` in the folder of the package say how.",
+    ...rescueSteps(view).map((step, at) => `${at + 1}. ${step}`),
     "",
     "## Where things are",
     "",
@@ -80,6 +83,18 @@ export function planMarkdown(view: PlansView, plan: PlanView, iso: (at: WallMs) 
   ].join("\n");
 }
 
+/** What brings commands and failovers back. */
+export function rescueSteps(view: PlansView): readonly string[] {
+  const voters = view.places.filter(({ hasVote }) => hasVote).length;
+  return [
+    "Log in on a host of any region that lives. Commands with `sudo` need no login at an identity provider there; if the shared token is for processes alone, run `sudo holdfast break-glass --why 'REASON'` first.",
+    "`sudo holdfast status` asks all agents. `--agent REGION` asks one.",
+    `A failover needs ${view.majority} of ${voters} agents, and the control store. Start what can be started on each host: \`sudo systemctl start holdfast-etcd holdfast-agent holdfast-fencer holdfast-edge\`.`,
+    "If a host is lost for good, give a new one its address. `sudo holdfast invite REGION` on a host that runs prints what to type there. Never run two agents for one region.",
+    "If the control store has lost its majority for good, restore it first: `docs/guide/etcd.md` and `docs/guide/at-3am.md` in the folder of the package say how.",
+  ];
+}
+
 function stepLines(step: PlanStepView, at: number, all: readonly PlanStepView[]): readonly string[] {
   return [
     `${at + 1}. [ ] **${step.text}**${isBeside(step, all[at - 1]) ? " (together with the step before)" : ""}${step.isDone ? " (it was so when this was written)" : ""}`,
@@ -87,7 +102,7 @@ function stepLines(step: PlanStepView, at: number, all: readonly PlanStepView[])
     ...(step.command === "" ? [] : [`   \`${step.command}\``, ""]),
     `   - Done when ${step.until}.`,
     ...(step.undo === null ? [] : [`   - Undo: \`${step.undo}\``]),
-    `   - Took ${tookText(step)}. May be done by: ${step.who.join(", ")}.`,
+    `   - Took: ${tookText(step)}. May be done by: ${step.who.join(", ")}.`,
     ...(step.problem === "" ? [] : [`   - It would have failed when this was written: ${step.problem}.`]),
     "",
   ];

@@ -1,5 +1,6 @@
 /** The plans that need no author: how to leave a region and how to return to it, from the topology and what is seen now. */
 import { describeNames } from "../model/describe.ts";
+import { isAlive } from "../model/needed.ts";
 import type { PastTime, PlanStep, StepAct } from "../model/plan.ts";
 import { lostByChange } from "../model/planned-change.ts";
 import { answeringElsewhere, type StatusView } from "../model/status.ts";
@@ -64,6 +65,9 @@ export function leaveSteps({ topology, view }: PlanFacts, region: string): reado
 }
 
 export function leaveEffects({ view, shortWithout }: PlanFacts, region: string): readonly string[] {
+  const hosts =
+    "its hosts may still be needed for copies and votes: before you switch them off, run " +
+    `"holdfast maintenance ${region} --begin --reason 'WHY'"`;
   const short = shortWithout?.(region) ?? null;
   return [
     ...requestEffects(view, region),
@@ -73,8 +77,7 @@ export function leaveEffects({ view, shortWithout }: PlanFacts, region: string):
       const to = store.takeover?.text ?? "no other region is known to be able to take over";
       return [`writes to ${store.name} pause for a moment: ${to}`, ...lostByChange(store)];
     }),
-    "its hosts may still be needed for copies and votes: before you switch them off, run " +
-      `"holdfast maintenance ${region} --begin --reason 'WHY'"`,
+    ...(isAlive(view, region) ? [hosts] : []),
   ];
 }
 

@@ -10,13 +10,24 @@ import { wordsOf } from "./step-words.ts";
 
 export function viewPlan(facts: PlanFacts, { name, region, effects, steps }: ExpandedPlan): PlanView {
   const { view, past } = facts;
+  const now = caseOf(view, region);
+  /** That customers are served before the other steps says nothing of the plan. */
+  const isEarly = ({ id, act }: PlanStep) =>
+    act.kind === "wait" &&
+    act.for.kind === "served" &&
+    steps
+      .slice(
+        0,
+        steps.findIndex((step) => step.id === id),
+      )
+      .some((step) => (step.only ?? now) === now && whyNotDone(step.act, view));
   return {
     name,
-    now: caseOf(view, region),
+    now,
     effects,
     steps: steps.map((step) => {
       const { id, after, only, act } = step;
-      const isDone = isStepDone(step, view);
+      const isDone = isStepDone(step, view) && !isEarly(step);
       return {
         ...{ id, after, ...(only && { only }), ...wordsOf(step, name) },
         took: past[pastKey(act)] ?? null,
@@ -31,6 +42,14 @@ export function caseOf(view: StatusView, region: string | null): PlanCase {
   return region === null || isAlive(view, region) ? "planned" : "unplanned";
 }
 
+/** `majority`: of the agents that vote. Empty: orders are taken, and a region could take over. */
+export function whyStuck(view: StatusView, majority: number): string {
+  if (view.isStoreLost)
+    return `the agent of ${view.region} does not reach the control store, so no step may work`;
+  const alive = view.regions.filter(({ agentAlive }) => agentAlive).length;
+  return alive < majority ? `only ${alive} of the agents are heard, so no region may take over` : "";
+}
+
 /** As far as the status tells. */
 function isStepDone({ act, until }: PlanStep, view: StatusView): boolean {
   const done = whyNotDone(act, view);
@@ -41,8 +60,14 @@ function isStepDone({ act, until }: PlanStep, view: StatusView): boolean {
 /** Why Holdfast would refuse it now; empty: it would not, or that is not known before. */
 export function whyImpossible({ view, whyNoDrain }: PlanFacts, act: StepAct): string {
   if (act.kind === "drain" && act.service === undefined) return whyNoDrain(act.region);
-  if (act.kind !== "switchover") return "";
-  const store = view.dataStores.find((one) => one.name === act.dataStore);
+  const moved =
+    act.kind === "switchover"
+      ? act
+      : act.kind === "wait" && act.for.kind === "led-elsewhere"
+        ? act.for
+        : null;
+  if (moved === null || whyNotDone(act, view) === "") return "";
+  const store = view.dataStores.find((one) => one.name === moved.dataStore);
   return store?.takeover?.region === null ? store.takeover.text : "";
 }
 

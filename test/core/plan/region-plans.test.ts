@@ -5,7 +5,7 @@ import type { PlansView, PlanView } from "../../../src/core/model/plan.ts";
 import { expandPlan } from "../../../src/core/plan/expand.ts";
 import { planMarkdown, planText, stepsIn } from "../../../src/core/plan/page.ts";
 import type { PlanFacts } from "../../../src/core/plan/region-plans.ts";
-import { viewPlan } from "../../../src/core/plan/view.ts";
+import { viewPlan, whyStuck } from "../../../src/core/plan/view.ts";
 import { storeName } from "../../../src/sim/shapes.ts";
 import { type Seen, seen, topology } from "./seen.ts";
 
@@ -39,7 +39,7 @@ test("a step that is done says so, and one that would fail says why", () => {
   const begun = leavePlan(facts({ drained: { west: 4 } }), "west");
   assert.deepEqual(
     begun.steps.map(({ isDone }) => isDone),
-    [true, false, false, true],
+    [true, false, false, false],
   );
   const early = leavePlan(facts({ drained: { west: 4 }, followed: { west: 3 } }), "west");
   assert.equal(early.steps[0]?.isDone, false, "edges still follow an older order");
@@ -47,6 +47,9 @@ test("a step that is done says so, and one that would fail says why", () => {
   assert.equal(full.steps[0]?.problem, "central can serve 10 requests/s");
   const alone = leavePlan(facts({ dead: ["central", "east"] }), "west");
   assert.equal(alone.steps[1]?.problem, "nobody takes over");
+  assert.equal(alone.steps[2]?.problem, "nobody takes over", "nor if the region is lost");
+  const left = leavePlan(facts({ drained: { west: 4 }, leader: "central" }), "west");
+  assert.equal(left.steps.at(-1)?.isDone, true, "customers count once the other steps are done");
 });
 
 test("who returns waits until the region is whole, and gives back what belongs there", () => {
@@ -59,7 +62,7 @@ test("who returns waits until the region is whole, and gives back what belongs t
   ]);
   assert.deepEqual(
     plan.steps.map(({ isDone }) => isDone),
-    [true, false, false, true],
+    [true, false, false, false],
   );
   assert.equal(commands(returnPlan(facts({}), "east")).length, 3, "no primary belongs to east");
 });
@@ -76,4 +79,17 @@ test("a page to print has both cases, every command, and where things are", () =
   );
   const text = planText(view, plan, "planned", () => "now");
   assert.match(text, /^leave west, if the region answers[\s\S]*took {7}310 ms, median of 4/);
+});
+
+test("a plan whose steps lead nowhere says so before them, with what helps", () => {
+  assert.equal(whyStuck(seen({ dead: ["west"] }), 2), "");
+  assert.match(whyStuck(seen({ dead: ["west", "east"] }), 2), /^only 1 of the agents/);
+  const stuck = whyStuck({ ...seen({}), isStoreLost: true }, 2);
+  const plan = returnPlan(facts({}), "west");
+  const view: PlansView = { region: "central", at: 0, topology: "shop", plans: [], places: [], majority: 2 };
+  assert.match(
+    planText({ ...view, stuck }, plan, "planned", () => "now"),
+    /^return west \(as[\s\S]*central does not reach the control store[\s\S]*systemctl start[\s\S]*\n1\. Wait/,
+  );
+  assert.doesNotMatch(planText(view, plan, "planned", String), /systemctl/);
 });
