@@ -26,6 +26,8 @@ const sameWithinMs = 5_000;
 const textsMax = 200;
 /** Each region writes down what it saw so soon after the end of an alarm. */
 const filedWithinMs = 20_000;
+/** A failover is over in seconds. A plan for a lost region that begins so soon after it is the answer to it. */
+const answeredWithinMs = 900_000;
 
 export interface ReviewFacts {
   readonly id: string;
@@ -74,7 +76,11 @@ export function reviewOf(facts: ReviewFacts): ReviewView | null {
   const until = endedAt ?? now;
   const asked = (facts.requests ?? []).filter(({ at }) => beganAt <= at && at <= until);
   // Whoever leaves a region may begin before it fails, and ends when customers have been served for a while.
-  const runs = (facts.runs ?? []).filter(({ at, ended }) => at <= until && beganAt <= (ended?.at ?? now));
+  const runs = (facts.runs ?? []).filter(
+    (run) =>
+      run.at <= until + (!alarm && run.now === "unplanned" ? answeredWithinMs : 0) &&
+      beganAt <= (run.ended?.at ?? now),
+  );
   const [acknowledged] = alarm ? acknowledgementsOf(alarm) : [];
   const felt = {
     acknowledgedAfterMs: acknowledged ? acknowledged.at - beganAt : null,

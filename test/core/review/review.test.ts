@@ -113,6 +113,19 @@ test("a plan that was carried out during it is in its story, also if it began be
     ],
   );
   assert.ok(review?.summary?.includes("olga started the plan leave west: customers are served."));
+
+  const failover: IncidentRecord = {
+    ...{ schema: 1, id: "a", kind: "failover", dataStore: "orders", epochBefore: 1, epoch: 2, from: "pg-a" },
+    ...{ to: "pg-b", writtenBy: "east", impactAt: 1000, because: "", status: "declared", redundancy: 1 },
+    ...{ chronicle: emptyChronicle, steps: [] },
+  };
+  const runs = [run, { ...run, by: "ben", now: "planned" as const }, { ...run, by: "eva", at: 3_600_000 }];
+  const alone = reviewOf({ ...facts, evidence: [], id: "a", incidents: [failover], runs });
+  assert.deepEqual(
+    alone?.summary?.filter((line) => line.includes("started the plan")),
+    ["olga started the plan leave west: customers are served."],
+    "the plan that answers a failover begins after it",
+  );
 });
 
 test("changes that repeat are counted, and steps that say nothing to a reader are left out", () => {
