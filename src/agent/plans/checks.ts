@@ -65,6 +65,8 @@ export async function checkPlans({
       // Whether it is true now says nothing; whether it can be asked does.
       const condition = act.kind === "wait" ? act.for : step.until;
       if (condition?.kind === "prometheus" || condition?.kind === "rows") {
+        if (!isMeasuredIn(region, condition, topology, facts.view))
+          return { ...told, by: "all", because: "" };
         const because = await once(JSON.stringify(condition), () => gauge.whyNoAnswer(condition));
         return { ...told, by: "all", because };
       }

@@ -142,8 +142,10 @@ export function createGauge({ topology, region, parts, view }: Options): Gauge {
   /** Rejects if there is no answer. */
   const ask = async (question: Question): Promise<string> => {
     if (question.kind === "prometheus") return await askPrometheus(question);
-    const store = topology.dataStores.find(({ name }) => name === question.dataStore);
-    const member = store?.members.find(({ name }) => members.has(name));
+    const member = topology.dataStores
+      .filter(({ name, shared }) => (shared?.of ?? name) === question.dataStore)
+      .flatMap((store) => store.members)
+      .find(({ name }) => members.has(name));
     const database = member && members.get(member.name)?.database;
     if (!database) throw new Error(`${region} has no copy of ${question.dataStore}`);
     return await database.answer(question, askWithinMs);
@@ -301,7 +303,9 @@ async function askPrometheus({ url, query }: Extract<Condition, { kind: "prometh
     throw new Error(`${withoutLogin(url)} refuses ${query}: ${answer.error ?? `status ${response.status}`}`);
   const { data } = answer;
   if (data.resultType === "vector" && data.result.length > 1)
-    return `${query} has ${data.result.length} values at ${withoutLogin(url)}: make one of them, such as with min()`;
+    throw new Error(
+      `${query} has ${data.result.length} values at ${withoutLogin(url)}: make one of them, such as with min()`,
+    );
   const value = data.resultType === "scalar" ? data.result[1] : data.result[0]?.value?.[1];
   if (value === undefined) throw new Error(`${query} has no value at ${withoutLogin(url)}`);
   return value;
