@@ -93,7 +93,7 @@ export const memberReport = z.object({
     .object({ has: z.record(z.string(), whole), wants: z.record(z.string(), whole).optional() })
     .optional(),
   early: z
-    .array(z.object({ who: z.string(), mend: z.string() }))
+    .array(z.object({ who: z.string(), mend: z.string(), cause: z.string().optional() }))
     .max(100)
     .optional(),
   aside: z

@@ -387,8 +387,9 @@ function lossText(dataStore: StoreName, member: MemberName, aside: WritesAside):
 function earlyText({ early = [] }: Pick<MemberReport, "early"> = {}): Pick<DataStoreView, "early"> {
   if (early.length === 0) return {};
   const mends = early.map(({ mend }) => mend).join("; ");
+  const causes = [...new Set(early.map(({ cause = "synchronous_commit" }) => cause))].join("; ");
   return {
-    early: `commits of ${describeNames(early.map(({ who }) => who))} wait for no standby (synchronous_commit), and a failover loses the latest of them; to end that: ${mends}`,
+    early: `commits of ${describeNames(early.map(({ who }) => who))} wait for no standby (${causes}), and a failover loses the latest of them; to end that: ${mends}`,
   };
 }
 

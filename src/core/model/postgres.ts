@@ -190,6 +190,8 @@ export interface EarlyCommits {
   readonly who: string;
   /** What lets them wait again: a statement, or what to do. */
   readonly mend: string;
+  /** Absent: `synchronous_commit`. */
+  readonly cause?: string | undefined;
 }
 
 /** Of one PostgreSQL server. */

@@ -2,7 +2,8 @@
  * Finds whose commits are confirmed before another region has them, so that a failover loses the latest of them.
  *
  * People may set `synchronous_commit` for roles and databases. A subscription has one of its own, which is off by default: its publisher
- * then removes changes that a failover still loses.
+ * then removes changes that a failover still loses. And PostgreSQL knows a standby by its name alone: a copy of its host, or a tool with
+ * its connection string, confirms commits in its place.
  */
 
 import type { EarlyCommits } from "../../../core/model/postgres.ts";
@@ -48,11 +49,27 @@ interface Sessions {
   readonly now: number;
 }
 
+/** Of the names that commits wait for. */
+const lookAtTwins: Prepared = {
+  name: "twin-standbys",
+  text: `
+  select lower(application_name) as name,
+    array_agg(coalesce(host(client_addr) || ':' || client_port, 'this host') order by backend_start) as places
+  from pg_stat_replication where sync_priority > 0 and state = 'streaming' and flush_lsn is not null
+  group by 1 having count(*) > 1 order by 1`,
+};
+
+interface Twins {
+  readonly name: string;
+  readonly places: readonly string[];
+}
+
 export class EarlyWatch {
   readonly #server: Server;
   #before: readonly EarlyRow[] = [];
   /** Settings that are gone, and when that was seen by the server's clock. */
   #ended: readonly (EarlyRow & { readonly at: number })[] = [];
+  #twins: readonly Twins[] = [];
 
   constructor(server: Server) {
     this.#server = server;
@@ -86,7 +103,21 @@ export class EarlyWatch {
         who: `${whoCommits(row)} in sessions from before that was reset`,
         mend: "let these sessions connect again",
       })),
+      ...(await this.#lookForTwins(timeoutMs)),
     ];
+  }
+
+  /** Only those of two looks in a row: a standby that connects again is there twice until `wal_sender_timeout`. */
+  async #lookForTwins(timeoutMs: number): Promise<readonly EarlyCommits[]> {
+    const before = this.#twins;
+    this.#twins = await this.#server.watch<Twins>(lookAtTwins, timeoutMs);
+    return this.#twins
+      .filter(({ places }) => before.some((twins) => twins.places.join() === places.join()))
+      .map(({ name, places }) => ({
+        who: "all sessions",
+        cause: `${places.length} receivers of WAL confirm them as ${name}, from ${places.join(", ")}`,
+        mend: `stop the receiver that is no member, or give it another application_name than ${name}`,
+      }));
   }
 }
 
