@@ -3,6 +3,7 @@
  *
  * - Only the pages that its own WAL names are read, so that a large table takes no longer than a small one.
  * - Nothing that the primary has by now is overwritten. What its keys forbid is listed, for a person to decide.
+ * - Sequences move past the entered rows, or the next new row would get one of their keys.
  * - The WAL beside it has everything: a failure here delays no return.
  */
 import { open } from "node:fs/promises";
@@ -29,6 +30,8 @@ interface Column {
 const pagesAtOnce = 10;
 const answerWithinMs = 10_000;
 const bytesMax = 2 ** 28;
+/** Values of a sequence that are skipped one by one: some seconds. */
+const skippedMax = 10_000_000;
 
 const describe = `
   select attname as name, format_type(atttypid, atttypmod) as type, attnotnull as "notNull", coalesce(attnum = any(indkey), false) as "isKey"
@@ -90,6 +93,8 @@ export async function saveLostRows(
         await write(`insert into ${lost} (${names.join(", ")}) values\n${lines};\n`);
       }
       await write(enter(table.path, lost, names, columns));
+      for (const { name, type } of columns)
+        if (/^(smallint|integer|bigint)$/.test(type)) await write(advance(table.path, lost, name));
     }
     await write("\ncommit;\n");
     await file.sync();
@@ -118,6 +123,17 @@ function enter(path: string, lost: string, names: readonly string[], columns: re
   return `${insert}select $path$${path}$path$ as "has another row for this key", l.* from ${lost} l join ${path} r on ${keys
     .map((key) => `r.${key} = l.${key}`)
     .join(" and ")} where row(${of("r")})::text <> row(${of("l")})::text;\n`;
+}
+
+/** With `nextval`: `setval` could move a sequence back while others use it. */
+function advance(path: string, lost: string, column: string): string {
+  return `do $do$ declare s regclass := pg_get_serial_sequence($path$${path}$path$, $path$${column}$path$); n numeric; begin
+  select ((select max(l.${quoteIdentifier(column)}) from ${lost} l)::numeric - nextval(s)) / seqincrement into n from pg_sequence where seqrelid = s and seqincrement > 0;
+  if n > ${skippedMax} then raise program_limit_exceeded; end if;
+  perform nextval(s) from generate_series(1, ceil(n));
+exception when insufficient_privilege or program_limit_exceeded or sequence_generator_limit_exceeded then
+  raise warning 'sequence % may be behind the entered rows: move it with setval, as its owner', s;
+end $do$;\n`;
 }
 
 /** Rows that others refer to are entered before those. */

@@ -27,7 +27,7 @@ for (const { name, binDir } of await installations())
     await client.query("insert into paid values (1)");
     await client.query("begin; savepoint s; insert into paid values (2); release s; commit");
     await client.query('create table "Lone" as select 1 as n');
-    await client.query(`insert into bill overriding system value values (8, 9, '{"it''s": 1}')`);
+    await client.query(`insert into bill overriding system value values (100, 9, '{"it''s": 1}')`);
     await client.query("update bill set note = null where id = 1");
     await client.end();
     ok(await a.end(within(5000)));
@@ -61,8 +61,10 @@ for (const { name, binDir } of await installations())
     assert.deepEqual(await now('select array_agg(n) from "Lone"'), [1]);
     assert.deepEqual(await now("select json_agg(bill order by id) from bill"), [
       { id: 1, paid: 9, note: [1], twice: 18, due },
-      { id: 8, paid: 9, note: { "it's": 1 }, twice: 18, due },
+      { id: 100, paid: 9, note: { "it's": 1 }, twice: 18, due },
     ]);
+    // The sequence of the new primary had not counted that row.
+    assert.equal(await now("insert into bill (paid) values (9) returning id > 100"), true);
     await served.end();
     assert.ok(from < to && folder === divergence?.keptIn && folder.endsWith(id));
     // Another agent of the same member knows it too, until a person has removed the folder.
