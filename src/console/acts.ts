@@ -48,11 +48,12 @@ export function approval(store: DataStoreView): Act {
   };
 }
 
-export function dataLoss(store: DataStoreView): Act {
-  const { name, epoch, holding } = store;
+/** `price`: what is lost. */
+export function dataLoss(store: DataStoreView, price: string): Act {
+  const { name, epoch } = store;
   return {
     title: `Promote a standby of ${name} although writes may be lost`,
-    effect: html`<p><b>Acknowledged writes may be lost for good.</b> ${holding}</p>
+    effect: html`<p><b>Acknowledged writes may be lost for good.</b> The best copy that is left takes over, without ${price}.</p>
       <p>Only if the copies that hold them do not come back.</p>`,
     verb: "Promote, and accept the loss",
     typed: name,

@@ -42,6 +42,7 @@ function Store(props: {
     <p class="lead">${primary ? `${primary.member} in ${primary.region} is the primary (epoch ${epoch}). ${waits}` : whyNobody(phase, isStoreLost)}</p>
     ${holding && html`<p class="warn-text">${withoutCommand(holding)}${primary === null && html` <a href="#/now">Decide</a>`}</p>`}
     ${stalled && html`<p class="warn-text">Commits may wait: ${stalled}.</p>`}
+    ${store.losses?.map(({ id, text }) => html`<p key=${id} class="warn-text">${text}. <a href="#/now">Deal with it</a></p>`)}
     ${early && html`<p class="warn-text">${early}</p>`}
     ${takeover && html`<p class="quiet">If ${primary?.region} fails now, ${withoutCommand(takeover.text)}.</p>`}
     <table class="rows">

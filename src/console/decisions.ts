@@ -2,6 +2,7 @@
 import type { VNode } from "preact";
 import type { AccountView } from "../core/model/account.ts";
 import { describeNames, describeSize } from "../core/model/describe.ts";
+import { livingOf } from "../core/model/life.ts";
 import type { DataStoreView, RegionView, StatusView } from "../core/model/status.ts";
 import { adviceOnSilent } from "../core/review/conditions.ts";
 import { ActButton } from "./act.ts";
@@ -28,7 +29,7 @@ export function Decisions(props: { readonly view: StatusView; readonly account: 
     <${OpenRuns} runs=${runs} />
     ${waiting.map(
       (store) => html`<div class="decision" key=${store.name}>
-        <p><b>${store.name}</b>: ${withoutCommand(store.holding) || "it has no primary, and this agent does not know why"}</p>
+        <p><b>${store.name}</b>: ${store.asks?.kind === "approval" ? "writes wait for your approval; the standby with the most writes takes over" : withoutCommand(store.holding) || "it has no primary, and this agent does not know why"}</p>
         ${adviceOn(store) && html`<p>${adviceOn(store)}</p>`}
         ${store.asks?.kind === "approval" && html`<p class="buttons"><${ActButton} class="main" act=${() => approval(store)}>Approve the failover<//></p>`}
         ${store.asks?.kind === "loss" && html`<${Loss} view=${view} store=${store} />`}
@@ -53,16 +54,16 @@ function Loss({ view, store }: { readonly view: StatusView; readonly store: Data
   return html`<ol class="choices">
     ${awaits.length > 0 && html`<li><b>Wait for ${describeNames(awaits)}</b>: loses nothing, if its disk is whole.<${Away} regions=${away} /></li>`}
     <li><b>Go on without</b>: loses ${priceOf(view, store)}.
-      <span class="buttons"><${ActButton} act=${() => dataLoss(store)}>Accept the loss of writes\u2026<//></span></li>
+      <span class="buttons"><${ActButton} act=${() => dataLoss(store, priceOf(view, store))}>Accept the loss of writes\u2026<//></span></li>
   </ol>`;
 }
 
 function Away({ regions }: { readonly regions: readonly RegionView[] }): VNode {
   const now = agentNow();
   return html`<ul>${regions.map(
-    ({ name, agent, agentAlive, beatMsAgo }) =>
+    ({ name, agent, beatMsAgo }) =>
       html`<li key=${name}>${name}: ${
-        agentAlive
+        livingOf(regions).includes(name)
           ? "its agent is heard, and its copy does not run: look at the log of its agent"
           : html`${beatMsAgo !== null && html`last heard <${Ago} at=${now - beatMsAgo} />; `}${adviceOnSilent(agent)}`
       }</li>`,
@@ -71,9 +72,7 @@ function Away({ regions }: { readonly regions: readonly RegionView[] }): VNode {
 
 /** What the copies that are left may lack. */
 export function priceOf({ regions }: StatusView, { members, asks }: DataStoreView): string {
-  const left = members.filter(({ region }) =>
-    regions.some(({ name, agentAlive }) => name === region && agentAlive),
-  );
+  const left = members.filter(({ region }) => livingOf(regions).includes(region));
   const behind = left.flatMap(({ lagBytes }) => lagBytes ?? []);
   const known = behind.length === 0 ? 0 : Math.min(...behind);
   const awaits = asks?.awaits ?? [];

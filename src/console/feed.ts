@@ -1,5 +1,6 @@
 /** What the agent tells while the page is open: its status as it changes, and what it has seen in the last hour. */
 import { useEffect, useState } from "preact/hooks";
+import { livingOf } from "../core/model/life.ts";
 import type { OutlookView, RecentView } from "../core/model/recent.ts";
 import type { StatusView } from "../core/model/status.ts";
 import { AskError, asking, call } from "./ask.ts";
@@ -110,10 +111,10 @@ async function listen(signal: AbortSignal): Promise<void> {
   }
 }
 
-/** Who leads, and who is there: the rest follows from it. */
+/** Who leads, who would, and who is there: the rest follows from it. */
 function rolesOf({ dataStores, regions }: StatusView): string {
-  const leaders = dataStores.map(({ primary, epoch }) => `${primary?.member} ${epoch}`);
-  return [...leaders, ...regions.map(({ agentAlive }) => agentAlive)].join();
+  const leaders = dataStores.map(({ primary, epoch, takeover }) => [primary?.member, epoch, takeover?.text]);
+  return [...leaders, ...livingOf(regions)].join();
 }
 
 const askRecent = asking<RecentView>("/v1/recent");

@@ -122,6 +122,6 @@ function Change(props: { readonly incident: IncidentRecord; readonly review: Rev
       )}</ol></details>`
     }
     <p class="quiet">Written by the agent of ${incident.writtenBy}${isOpen(status) && ", and not over yet"}.</p>
-    <${Command} line=${`holdfast incidents show ${incident.id}`} />
+    <${Command} line=${`holdfast incidents ${incident.id}`} />
   <//>`;
 }

@@ -49,7 +49,7 @@ function Verdict(props: {
       <h1>${isOld && `${view.region} said last: `}${withoutCommand(customers.text)}</h1>
       ${!isOld && now.length + byMorning.length > 0 && html`<p><b>${restTexts[you]}</b></p>`}
       ${!isOld && writes.map((text) => html`<p key=${text}>${withoutCommand(text)}.</p>`)}
-      ${until && html`<p>${until.slice(0, 1).toUpperCase() + until.slice(1)}.</p>`}
+      ${until && html`<p>${until.slice(0, 1).toUpperCase() + withoutCommand(until.slice(1))}.</p>`}
     </div>
   </section>`;
 }

@@ -1,5 +1,6 @@
 /** What the console makes of the agent's answer to a second person. */
 import assert from "node:assert/strict";
+import { globSync, readFileSync } from "node:fs";
 import { test } from "node:test";
 
 interface Confirmation {
@@ -52,4 +53,16 @@ test("dialogs promise no more than what is true now", async () => {
     /requests to shop go to other regions.*no other region answers for printer: its requests stay/,
   );
   assert.doesNotMatch(drained, /writes .* stop/);
+});
+
+test("every command to copy is one that the command line has", () => {
+  const reference = readFileSync("docs/reference/cli.md", "utf8");
+  const commands = globSync("src/console/*.ts").flatMap(
+    (path) => readFileSync(path, "utf8").match(/(?<=`)holdfast(?: [a-z][a-z-]*)+/g) ?? [],
+  );
+  assert.ok(commands.includes("holdfast approve"));
+  assert.deepEqual(
+    commands.filter((command) => !reference.includes(command)),
+    [],
+  );
 });

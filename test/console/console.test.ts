@@ -125,7 +125,7 @@ test("a person sees a region die, goes to another one, reads why, approves the f
 
   await page.getByRole("heading", { name: /Writes to orders-db are not served/ }).waitFor();
   const decisions = page.getByRole("region", { name: "Decisions" });
-  await decisions.getByText(/waiting for approval to promote/).waitFor();
+  await decisions.getByText(/writes wait for your approval/).waitFor();
   await page.getByText("eu-west is lost: its agent is silent").waitFor();
   assert.deepEqual(await barriers(page), []);
   await decisions.getByRole("button", { name: "Approve the failover" }).click();

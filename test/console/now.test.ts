@@ -13,6 +13,7 @@ import { told } from "./told.ts";
 let isPast = false;
 let asks: Ask | undefined = { kind: "approval", awaits: [] };
 let primary: DataStoreView["primary"] = null;
+let losses: NonNullable<DataStoreView["losses"]> = [];
 let regions: StatusView["regions"] = [];
 const status = (): StatusView => ({
   ...statusView,
@@ -41,6 +42,7 @@ const status = (): StatusView => ({
         frozen: false,
         durable: { acknowledgements: 1, standbys: [] },
         members: [],
+        losses,
         holding: "it waits; to accept the loss of writes, run: holdfast failover orders --allow-data-loss",
         ...(asks && { asks }),
       },
@@ -92,6 +94,8 @@ test("it loads in three files, offers a loss of writes only where the agent advi
   await approve.waitFor();
   assert.deepEqual(files.sort(), ["/console/", "/console/DIGEST.css", "/console/DIGEST.js"]);
   assert.equal(await lose.count(), 0);
+  // Each agent would name its own member.
+  await page.getByText("the standby with the most writes takes over").waitFor();
   await approve.click();
   const dialog = page.getByRole("dialog");
   await dialog.getByRole("button", { name: "Approve" }).waitFor();
@@ -129,6 +133,45 @@ test("it loads in three files, offers a loss of writes only where the agent advi
   assert.deepEqual(await page.locator(".conditions .age").allTextContents(), []);
   asks = { kind: "loss", awaits: ["eu-north"] };
   await lose.waitFor();
+
+  // Silent, although its lease has not ended yet.
+  regions = regions.map((one) => ({
+    ...one,
+    agentAlive: true,
+    beatMsAgo: 300_000,
+    isGone: one.name === "eu-north",
+  }));
+  await page.locator(".choices").getByText("eu-north: last heard 5 min ago").waitFor();
+  await lose.click();
+  await dialog.getByText("takes over, without what eu-north committed last.").waitFor();
+  await dialog.getByRole("button", { name: "Cancel" }).click();
+
+  // A loss is on the page of the data too, until it is settled.
+  losses = [{ id: "7-a", epoch: 7, member: "pg-north", region: "eu-north", text: "28 transactions lost" }];
+  await page.getByRole("link", { name: "Data", exact: true }).click();
+  await page.getByRole("link", { name: "Deal with it" }).click();
+  await page.getByRole("button", { name: "Settle" }).waitFor();
+
+  const three = regions;
+  regions = Array.from({ length: 20 }, (_, index) => ({
+    ...{ name: `northamerica-centre-${index}`, state: "active", agentAlive: true, beatMsAgo: 10, sees: {} },
+  }));
+  await page.locator(".map .region").nth(19).waitFor();
+  const boxes = await Promise.all((await page.locator(".map .region").all()).map((one) => one.boundingBox()));
+  for (const a of boxes) {
+    const covering = boxes.filter(
+      (b) =>
+        a && b && a.x < b.x + b.width && b.x < a.x + a.width && a.y < b.y + b.height && b.y < a.y + a.height,
+    );
+    assert.deepEqual(covering, [a]);
+  }
+  regions = three;
+
+  await page.setViewportSize({ width: 390, height: 844 });
+  assert.ok(
+    await page.locator("nav").evaluate((nav) => nav.scrollWidth <= nav.clientWidth),
+    "a page is cut off",
+  );
 
   await api.close();
   await page.getByText("The agent of eu-west does not answer").waitFor();
