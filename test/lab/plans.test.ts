@@ -112,7 +112,7 @@ async function carryOut(
   const { id } = JSON.parse(await done("plan", "run", ...args, "--no-wait", "--json")) as RunView;
   const left = new Set(steps);
   let last: RunView | undefined;
-  await eventually(`${args.join(" ")} ends`, 90_000, async () => {
+  await eventually(`${args.join(" ")} ends`, 90_000 + bakes * 10_000, async () => {
     const run = await runOf(id);
     last = run ?? last;
     for (const step of run?.steps ?? []) {
@@ -160,7 +160,7 @@ test("who follows the printed plans leaves the primary's region, and returns to 
       ["back", true],
       ["requests", false],
       ["orders-db", false],
-      ["served", true],
+      ["served", false],
     ],
   );
   await follow("return", "eu-west");
@@ -212,22 +212,41 @@ test("a region dies, then the one that carries its plan: the run ends when a maj
   const run = await carryOut(["lose-region", "eu-west"], [], ["tell"]);
   assert.deepEqual([run.now, run.ended?.how], ["unplanned", "done"], JSON.stringify(run.ended));
   assert.equal(new Set(keys.filter((key) => key.includes(run.id))).size, 1);
+  const all = JSON.parse(await done("incidents", "--json")) as readonly { id: string; beganAt: string }[];
+  // The newest change of primary before the run had ended is a failover of this test.
+  const [failover] = all
+    .filter(({ id, beganAt }) => id.startsWith("orders-db-") && Date.parse(beganAt) <= (run.ended?.at ?? 0))
+    .toSorted((a, b) => b.beganAt.localeCompare(a.beganAt));
+  await eventually(`the review of ${failover?.id} has the run`, 60_000, async () =>
+    (await command("review", failover?.id ?? "")).stdout.includes("started the plan lose-region eu-west"),
+  );
   await done("plan", "run", "return", "eu-west");
 });
 
-const deploy = `---
+/** So many comparisons of a sound version in a row: `HOLDFAST_BAKES=50` takes some minutes. */
+const bakes = Number(process.env.HOLDFAST_BAKES ?? 1);
+
+const deployPlan = (name: string, sound: string, more = "", count = 1) => `---
 apiVersion: holdfast/v1
 kind: Plan
-metadata: { name: deploy-orders }
+metadata: { name: ${name} }
 spec:
   steps:
     - { name: whole, do: { wait: { for: { whole: {} } } } }
     - { name: canary, do: { drain: { service: orders, percent: 10, toVersion: 2 } } }
-    - name: bake
-      do: { wait: { for: { sound: { service: orders, requests: 50, during: 2s } } } }
-      otherwise: undo
+${Array.from(
+  { length: count },
+  (_, at) =>
+    `    - { name: bake${at || ""}, do: { wait: { for: { sound: { service: orders, ${sound} } } } }, otherwise: undo${more} }`,
+).join("\n")}
     - { name: all, do: { drain: { service: orders, toVersion: 2 } } }
 `;
+
+const deploy = [
+  deployPlan("deploy-orders", "requests: 50, during: 2s", "", bakes),
+  deployPlan("deploy-unseen", "requests: 1000000, during: 0s", ", within: 2s"),
+  deployPlan("deploy-slowly", "requests: 5, during: 5m"),
+].join("");
 
 /** A service of which eu-west has two versions, and clients at the edge there. */
 class TwoVersions implements AsyncDisposable {
@@ -302,7 +321,7 @@ class TwoVersions implements AsyncDisposable {
   }
 }
 
-test("a new version that fails 5 % of a tenth of the requests is taken back by itself, and a sound one gets all", {
+test("a new version that fails 5 % of a tenth of the requests is taken back by itself, one without enough requests as undecided, and a sound one gets all", {
   timeout: 300_000,
 }, async (t) => {
   await using versions = await TwoVersions.begin();
@@ -317,6 +336,10 @@ test("a new version that fails 5 % of a tenth of the requests is taken back by i
   assert.equal(versions.asked, before, "nobody gets it any more");
 
   versions.failEvery = Number.POSITIVE_INFINITY;
+  const unseen = await carryOut(["deploy-unseen", "eu-west"], [], []);
+  assert.equal(unseen.ended?.how, "taken-back", JSON.stringify(unseen, null, 1));
+  assert.match(unseen.steps.find(({ id }) => id === "bake")?.because ?? "", /undecided: \d+ of 1000000/);
+
   const sound = await carryOut(["deploy-orders", "eu-west"], [], []);
   assert.equal(sound.ended?.how, "done", JSON.stringify(sound, null, 1));
   const { stdout } = await command("status");
@@ -324,22 +347,15 @@ test("a new version that fails 5 % of a tenth of the requests is taken back by i
   await done("undrain", "eu-west", "--service", "orders");
 });
 
-test("a region dies while another one tries a version: nobody is sent there until it is back", {
+test("a region dies in the middle of a bake: nobody is sent to the new version, and the run waits until the region is back", {
   timeout: 300_000,
 }, async (t) => {
   await using versions = await TwoVersions.begin();
-  await done(
-    "drain",
-    "eu-west",
-    "--service",
-    "orders",
-    "--percent",
-    "10",
-    "--to-version",
-    "2",
-    "--reason",
-    "a try",
-  );
+  const begun = await done("plan", "run", "deploy-slowly", "eu-west", "--no-wait", "--json");
+  const { id } = JSON.parse(begun) as RunView;
+  const bakeIs = (state: string) => async () =>
+    (await runOf(id))?.steps.find((step) => step.id === "bake")?.state === state;
+  await eventually("it bakes", 60_000, bakeIs("ordered"));
   await eventually("some get the new version", 60_000, () => versions.asked > 5);
   const beganAt = performance.now();
   await done("drill", "run", "region-kill", "--region", "eu-north", "--for", "60s", "--no-wait");
@@ -348,7 +364,11 @@ test("a region dies while another one tries a version: nobody is sent there unti
   t.diagnostic(
     `a hundred in a row got the old one ${Math.round(performance.now() - beganAt)} ms after the order to kill the region`,
   );
+  await eventually("the bake waits", 60_000, bakeIs("ready"));
   const { asked } = versions;
-  await eventually("eu-north is back, and the trial goes on", 90_000, () => versions.asked > asked);
+  assert.match((await command("status")).stdout, /led to version 2 \(paused until all regions serve\)/);
+  await eventually("eu-north is back, and the trial goes on", 120_000, () => versions.asked > asked);
+  await eventually("the bake begins again", 60_000, bakeIs("ordered"));
+  await done("plan", "answer", id, "stop", "--why", "seen enough");
   await done("undrain", "eu-west", "--service", "orders");
 });

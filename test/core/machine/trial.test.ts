@@ -1,6 +1,7 @@
 /** A region tries a version while the agent of another one falls silent: no event tells of that, and the trial rests all the same. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { viewDrains } from "../../../src/agent/drains-view.ts";
 import type { Command } from "../../../src/core/machine/command.ts";
 import type { DrainRecord } from "../../../src/core/model/drain.ts";
 import { formats } from "../../../src/core/model/formats.ts";
@@ -47,6 +48,11 @@ test("TRIAL-1: nobody gets a version on trial while the agent of a region is sil
       agent.wait(500);
       take([...beats(heard), ...agent.tell({ kind: "woken" })]);
     }
+    assert.equal(
+      viewDrains(agent.state, "west").drains?.[0]?.isPaused ?? false,
+      !isTried,
+      "the status says so",
+    );
     return isTried;
   };
   take(beats(["west", "central", "east"]));

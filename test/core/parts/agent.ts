@@ -3,7 +3,7 @@
 import type { Command } from "../../../src/core/machine/command.ts";
 import type { AgentEventBody } from "../../../src/core/machine/event.ts";
 import { transition } from "../../../src/core/machine/machine.ts";
-import { initialState } from "../../../src/core/machine/state.ts";
+import { type AgentState, initialState } from "../../../src/core/machine/state.ts";
 import type { MemberName, RegionName } from "../../../src/core/model/id.ts";
 import type { MemberInspection } from "../../../src/core/model/inspection.ts";
 import type { InstantMs, SpanMs } from "../../../src/core/model/time.ts";
@@ -12,6 +12,7 @@ import { plainShape, type Shape, storeName, topologyOf } from "../../../src/sim/
 export interface ToldAgent {
   /** When it was last told something. */
   readonly at: InstantMs;
+  readonly state: AgentState;
   /** What it waits for, as its status says; empty: nothing. */
   readonly holding: string;
   /** What it orders. */
@@ -38,6 +39,9 @@ export function startAgent(
   return {
     get at() {
       return at;
+    },
+    get state() {
+      return state;
     },
     get holding() {
       return state.dataStores[storeName]?.holding ?? "";
