@@ -59,7 +59,7 @@ export { watchRoleOf } from "./postgres/adopt/old-watch.ts";
 export { readyRelease, releaseCluster } from "./postgres/adopt/release.ts";
 export type { Survey } from "./postgres/adopt/survey.ts";
 export { beginWithRestored, requireEmpty } from "./postgres/archive/as-first.ts";
-export { backupsOnWay, type Catalogue, readCatalogue } from "./postgres/archive/catalogue.ts";
+export { type Catalogue, readCatalogue } from "./postgres/archive/catalogue.ts";
 export { copyTable } from "./postgres/archive/copy-table.ts";
 export { planRestore, type RestorePlan } from "./postgres/archive/plan-restore.ts";
 export { type Proof, proveArchive } from "./postgres/archive/prove.ts";

@@ -160,7 +160,7 @@ const steps = [
 ] as const;
 
 test("an agent that is killed in the middle of each step leaves no gap, and the archive is proven afterwards", {
-  skip: whyNoS3 || (!process.env.HOLDFAST_KILLS && "takes minutes: HOLDFAST_KILLS=1"),
+  skip: whyNoS3 || false,
   timeout: 600_000,
 }, async (t) => {
   await using s3 = await startS3();
