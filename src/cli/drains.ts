@@ -3,8 +3,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { describeSpan, formatDuration } from "../core/model/describe.ts";
 import { type DrainRecord, drainName } from "../core/model/drain.ts";
 import type { DrainBody, DrainView, StatusView } from "../core/model/status.ts";
+import { userName } from "../host/accounts.ts";
 import { type Connection, orNotYet } from "./connect.ts";
-import { userName } from "./request.ts";
 import { firstOf } from "./rows.ts";
 
 /** A table is published and applied in milliseconds; a store that elects takes a second or two. */

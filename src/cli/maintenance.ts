@@ -13,9 +13,10 @@ import {
 } from "../core/model/needed.ts";
 import { lostByChange } from "../core/model/planned-change.ts";
 import type { DrainView, StatusView } from "../core/model/status.ts";
+import { userName } from "../host/accounts.ts";
 import { type Connection, orNotYet } from "./connect.ts";
 import { order, tellLate, untilRouted } from "./drains.ts";
-import { follow, userName } from "./request.ts";
+import { follow } from "./request.ts";
 
 const everyMs = 200;
 

@@ -26,7 +26,7 @@ export interface Plan {
   readonly costs: readonly string[];
   /** What stays although it is taken back. */
   readonly lasting: readonly string[];
-  /** Packages that hosts lack for it: their members go without. */
+  /** Packages and folders that hosts lack for it: their members go without. */
   readonly missing: readonly string[];
   /** Commands for hosts whose processes cannot take the change while they run. */
   readonly byHand: readonly HandWork[];
@@ -132,7 +132,7 @@ export function describePlan(
     ...changeLines(changes, paint, text),
     ...part("what it costs", costs),
     ...part("stays although the topology is taken back", lasting),
-    ...part("packages that hosts lack", missing),
+    ...part("what hosts lack", missing),
     ...part(
       "to do by hand afterwards",
       byHand.map(({ region, command, because }) => `${region}: ${paint("bold", command)}  (${because})`),

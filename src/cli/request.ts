@@ -1,11 +1,11 @@
 /** Requests of people: sends one to the agents and follows it until it succeeds, fails, is refused or is unknown. */
 import { randomUUID } from "node:crypto";
-import { userInfo } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Command, InvalidArgumentError } from "commander";
 import { lostByChange } from "../core/model/planned-change.ts";
 import type { RequestRecord } from "../core/model/record.ts";
 import type { RequestBody } from "../core/model/status.ts";
+import { userName } from "../host/accounts.ts";
 import {
   askAgents,
   type Connection,
@@ -87,15 +87,6 @@ export async function askAndFollow(
 export function parseEpoch(text: string): number {
   if (!/^[1-9]\d*$/.test(text)) throw new InvalidArgumentError("must be a whole number from 1");
   return Number(text);
-}
-
-/** Name of the user who runs the command; in a container it may be a number only. */
-export function userName(): string {
-  try {
-    return userInfo().username;
-  } catch {
-    return `uid ${process.geteuid?.()}`;
-  }
 }
 
 /** The named data store, or the only one; null after printing the names to choose from. */

@@ -152,11 +152,17 @@ test("a topology is in force although a host lacks an extension of it, and a war
   // On a busy machine, as above.
   if (run.code === 1) run = await command("apply", file);
   assert.equal(run.code, 0, run.stdout + run.stderr);
-  assert.match(
-    run.stdout,
-    /packages that hosts lack\n {2}the host of pg-west lacks the extension no_such_ext/,
-  );
+  assert.match(run.stdout, /what hosts lack\n {2}the host of pg-west lacks the extension no_such_ext/);
   assert.match(run.stderr, /^warning: the host of pg-\w+ lacks the extension no_such_extension/m);
+});
+
+test("the folder of a new archive that is not there is in the plan", async () => {
+  const archive =
+    "archive: { places: [{ name: near, to: { folder: { region: eu-north, path: /no/such/folder } } }] }";
+  const [now] = await views();
+  writeFileSync(file, (now?.text ?? "").replace(dataStore, `${dataStore}  ${archive}\n`));
+  const { stdout } = await command("apply", file, "--dry-run");
+  assert.match(stdout, /eu-north cannot write the archive near: .*make the folder \/no\/such\/folder/);
 });
 
 test("a setting that PostgreSQL refuses is in the plan, and reaches no region", async () => {

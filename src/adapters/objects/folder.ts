@@ -1,7 +1,10 @@
 /** Objects as files below a folder. A file appears whole and synced, or not at all. */
-import { link, mkdir, open, readdir, readFile, rm, stat } from "node:fs/promises";
+import { access, constants, link, mkdir, open, readdir, readFile, rm, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { HoldfastError } from "../../core/model/error-code.ts";
+import type { RegionName } from "../../core/model/id.ts";
+import type { Topology } from "../../core/model/topology.ts";
+import { userName } from "../../host/accounts.ts";
 import { makeId } from "../../host/random.ts";
 import type { ObjectSight, Objects } from "../../ports/objects.ts";
 
@@ -166,18 +169,29 @@ export class FolderObjects implements Objects {
 
   #failure(error: unknown): HoldfastError {
     if (error instanceof HoldfastError) return error;
-    const code = codeOf(error);
-    const advice =
-      code === "ENOENT"
-        ? `; make the folder ${this.#base}, or mount its disk`
-        : code === "ENOSPC"
-          ? "; free space on its disk"
-          : code === "EACCES"
-            ? `; let ${process.getuid?.() === 0 ? "root" : `the user ${process.getuid?.()}`} write there`
-            : "";
-    const because = error instanceof Error ? error.message : String(error);
-    return new HoldfastError("HOLDFAST_ARCHIVE_PLACE", `${this.title}: ${because}${advice}`, error);
+    const because = withAdvice(error, this.#base);
+    return new HoldfastError("HOLDFAST_ARCHIVE_PLACE", `${this.title}: ${because}`, error);
   }
+}
+
+/** A sentence for each folder of an archive in `region` that this process cannot write. */
+export async function lackingFolders({ dataStores }: Topology, region: RegionName): Promise<string[]> {
+  const lacking: string[] = [];
+  for (const { name, to } of dataStores.flatMap(({ archive }) => archive?.places ?? []))
+    if (to.kind === "folder" && to.region === region)
+      await access(to.path, constants.W_OK).catch((error: unknown) =>
+        lacking.push(`the host of ${region} cannot write the archive ${name}: ${withAdvice(error, to.path)}`),
+      );
+  return lacking;
+}
+
+function withAdvice(error: unknown, base: string): string {
+  const advice = {
+    ENOENT: `; make the folder ${base}, or mount its disk`,
+    ENOSPC: "; free space on its disk",
+    EACCES: `; let the user ${userName()} write there`,
+  }[codeOf(error)];
+  return `${error instanceof Error ? error.message : String(error)}${advice ?? ""}`;
 }
 
 async function sync(path: string): Promise<void> {

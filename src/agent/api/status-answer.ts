@@ -247,6 +247,10 @@ export const statusAnswer = z.looseObject({
         completeAt: millis.nullable().describe("up to when everything is there, since 1970"),
         behindMs: millis.nullable().describe("what a loss of all members would lose now"),
         problem: text.describe("why it stands still, and what follows"),
+        undone: z
+          .looseObject({ kind: word("back-up", "prove"), text })
+          .optional()
+          .describe("why the last base backup or trial restore could not be made"),
         note: text.optional().describe("what people should know of the place itself"),
         restoreMs: millis.nullable().describe("what a restore of everything would take now"),
         rates: z

@@ -64,7 +64,7 @@ export const topologyAnswer = z.looseObject({
   lacks: z
     .looseObject({
       refused: z.array(text).describe("settings that its PostgreSQL refuses"),
-      missing: z.array(text).describe("packages that its members would go without"),
+      missing: z.array(text).describe("packages and folders of archives that its members would go without"),
     })
     .optional()
     .describe("the answer to `try`"),

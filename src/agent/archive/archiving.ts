@@ -64,7 +64,7 @@ const archiveRecord = z.looseObject({
   walFrom: z.number().optional(),
   completeAt: z.number().nullable(),
   problem: z.string(),
-  undone: z.string().optional(),
+  undone: z.looseObject({ kind: z.enum(["back-up", "prove"]), text: z.string() }).optional(),
   replaces: z.literal(true).optional(),
   gap: z.looseObject({ at: z.number(), from: z.number(), to: z.number() }).optional(),
   backups: z.looseObject({ first: backupSight, last: backupSight }).optional(),
@@ -208,9 +208,11 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
         if (signal.aborted) return;
         againAt = clock.now() + taskAgainMs;
         const because = error instanceof Error ? error.message : String(error);
-        const undone = `no ${isBackupDue ? "base backup" : "trial restore"} of ${dataStore.name} in ${objects.title}: ${because}`;
-        if (undone !== record.undone) log("warning", undone);
-        await add(() => ({ undone })).catch(() => undefined);
+        const text = `no ${isBackupDue ? "base backup" : "trial restore"} of ${dataStore.name} in ${objects.title}: ${because}`;
+        if (text !== record.undone?.text) log("warning", text);
+        await add(() => ({ undone: { kind: isBackupDue ? "back-up" : "prove", text } })).catch(
+          () => undefined,
+        );
       } finally {
         isBusy = false;
       }
@@ -347,10 +349,10 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
             : record?.problem || (standsMs < stillMs ? "" : "no agent with a streaming member writes there");
           const problem = because === "" ? "" : tellStill(because, behindMs, kept.get(dataStore) ?? 0);
           const from = restorableFrom(record ?? null);
-          const note = [record?.undone, record?.replaces && replacesNote].filter(Boolean).join("; ");
           return {
             ...{ dataStore, place, by: record?.by ?? "", from, completeAt, behindMs, problem },
-            ...(note !== "" && { note }),
+            ...(record?.undone && { undone: record.undone }),
+            ...(record?.replaces && { note: replacesNote }),
             restoreMs: restoreMsOf(record ?? null),
             ...(record?.proof && { rates: { copy: record.proof.copyRate, replay: record.proof.replayRate } }),
             restoreWithinMs: archive?.restoreWithinMs ?? null,

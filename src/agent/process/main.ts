@@ -7,6 +7,7 @@ import {
   createLogger,
   FileJournal,
   findLacks,
+  lackingFolders,
   SecretsFolder,
   sealOf,
   systemClock,
@@ -80,12 +81,14 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
     seal: sealOf(secrets),
     keep: () => keepApplied(stateDir, file, inForce),
     whyNoStore: (next) => whyNoStore(inForce.topology, next, options.secretsDir),
-    lacks: (next) =>
-      findLacks(next, region, {
+    lacks: async (next) => {
+      const { refused, missing } = await findLacks(next, region, {
         binDir: options.pgBin,
         runAs: options.pgUser,
         settings: options.pgSettings,
-      }),
+      });
+      return { refused, missing: [...missing, ...(await lackingFolders(next, region))] };
+    },
     inHand: () => life.agent.planning.runs?.inHand() ?? "",
     settled: (before, now) =>
       void releaseMembers(before, now, options.secretsDir, log, () => inForce.topology === now),

@@ -1,7 +1,7 @@
 /** `holdfast acknowledge`: tell the others that you take care of the open alarm. */
 import type { Command } from "commander";
+import { userName } from "../../host/accounts.ts";
 import { askAgents, type ConnectOptions, withConnection } from "../connect.ts";
-import { userName } from "../request.ts";
 
 export function register(program: Command): void {
   withConnection(

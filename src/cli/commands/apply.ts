@@ -5,6 +5,7 @@ import type { AgentClient } from "../../adapters/client.ts";
 import { compileFor } from "../../agent/process/kept-topology.ts";
 import { describeSpan } from "../../core/model/describe.ts";
 import type { HostLacks, RolloutView, TopologyView } from "../../core/model/rollout.ts";
+import { userName } from "../../host/accounts.ts";
 import { askPerson } from "../ask-person.ts";
 import {
   type Connection,
@@ -19,7 +20,6 @@ import {
 import { exit } from "../exit.ts";
 import { paintFor } from "../paint.ts";
 import { describePlan, planOf } from "../plan.ts";
-import { userName } from "../request.ts";
 import { canAsk } from "../setup/questions.ts";
 import { parseSpan } from "../span.ts";
 import { defaultFile, tellDoubts, topologyOrComplain } from "../topology-file.ts";

@@ -1,10 +1,10 @@
 /** `holdfast break-glass`: act as an admin in an emergency, when nobody can log in. */
 import { type Command, Option } from "commander";
 import { formatDuration } from "../../core/model/describe.ts";
+import { userName } from "../../host/accounts.ts";
 import { askAgents, type ConnectOptions, complain, withConnection } from "../connect.ts";
 import { exit } from "../exit.ts";
 import { endEmergency, saveEmergency } from "../login-file.ts";
-import { userName } from "../request.ts";
 import { parseSpanWithin } from "../span.ts";
 
 interface Options extends ConnectOptions {

@@ -4,6 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Command, InvalidArgumentError } from "commander";
 import type { LevelRecord } from "../../core/model/degradation.ts";
 import { describeSpan } from "../../core/model/describe.ts";
+import { userName } from "../../host/accounts.ts";
 import {
   askAgents,
   type Connection,
@@ -13,7 +14,6 @@ import {
   withConnection,
 } from "../connect.ts";
 import { exit } from "../exit.ts";
-import { userName } from "../request.ts";
 import { parseSpan } from "../span.ts";
 
 interface Options extends ConnectOptions {

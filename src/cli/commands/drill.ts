@@ -5,6 +5,7 @@ import { Argument, type Command, Option } from "commander";
 import { describeDaysAgo } from "../../core/model/describe.ts";
 import type { DrillBody } from "../../core/model/drill.ts";
 import { drillCommand, isDue, outcomeText, rehearsedOf } from "../../core/review/failures.ts";
+import { userName } from "../../host/accounts.ts";
 import { readBounded } from "../../host/bounded-file.ts";
 import type { DrillView } from "../../lab/control.ts";
 import { faultTexts } from "../../lab/faults.ts";
@@ -12,7 +13,6 @@ import type { LabState } from "../../lab/net/state-file.ts";
 import { columns } from "../columns.ts";
 import { askAgents, type ConnectOptions, complain, demoStateFile, withConnection } from "../connect.ts";
 import { exit } from "../exit.ts";
-import { userName } from "../request.ts";
 import { parseSpan } from "../span.ts";
 
 interface Options {

@@ -6,10 +6,10 @@ import type { Command } from "commander";
 import type { AuditEntry } from "../../core/model/audit.ts";
 import { entryIn, flawsOf } from "../../core/people/chain.ts";
 import { evidenceOf } from "../../core/review/evidence.ts";
+import { userName } from "../../host/accounts.ts";
 import { digest } from "../../host/digest.ts";
 import { askAgents, type Connection, type ConnectOptions, complain, withConnection } from "../connect.ts";
 import { exit } from "../exit.ts";
-import { userName } from "../request.ts";
 
 interface Options extends ConnectOptions {
   readonly from?: string;

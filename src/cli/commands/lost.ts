@@ -3,6 +3,7 @@ import type { Command } from "commander";
 import type { AgentClient } from "../../adapters/client.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { LostVersion } from "../../core/model/shared.ts";
+import { userName } from "../../host/accounts.ts";
 import {
   type Connection,
   type ConnectOptions,
@@ -12,7 +13,6 @@ import {
   withConnection,
 } from "../connect.ts";
 import { exit } from "../exit.ts";
-import { userName } from "../request.ts";
 
 interface Options extends ConnectOptions {
   readonly bringBack?: string;

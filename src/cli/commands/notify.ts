@@ -1,7 +1,7 @@
 /** `holdfast notify`: send a test message, and say whether it arrived. */
 import type { Command } from "commander";
+import { userName } from "../../host/accounts.ts";
 import { askAgents, type ConnectOptions, withConnection } from "../connect.ts";
-import { userName } from "../request.ts";
 
 export function register(program: Command): void {
   withConnection(

@@ -2,6 +2,7 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { type Grant, type PeopleChange, type PeopleView, type Role, roles } from "../../core/model/people.ts";
 import { tokenForMaxMs } from "../../core/people/directory.ts";
+import { userName } from "../../host/accounts.ts";
 import {
   askAgents,
   type Connection,
@@ -13,7 +14,6 @@ import {
 import { exit } from "../exit.ts";
 import { sayGrant } from "../me.ts";
 import { paintFor } from "../paint.ts";
-import { userName } from "../request.ts";
 import { parseSpanWithin } from "../span.ts";
 
 interface Options extends ConnectOptions {

@@ -6,6 +6,7 @@ import { Argument, type Command } from "commander";
 import { AgentClient } from "../../adapters/client.ts";
 import { version } from "../../core/model/version.ts";
 import { entryIn } from "../../core/people/chain.ts";
+import { userName } from "../../host/accounts.ts";
 import { type Demo, startDemo } from "../../lab/demo.ts";
 import { runningDemoOf } from "../../lab/net/state-file.ts";
 import { prepareEnvironment } from "../../lab/own-environment.ts";
@@ -15,7 +16,6 @@ import { type PracticeEvent, practiceReport, practiceReview, practise } from "..
 import { complain, demoStateFile } from "../connect.ts";
 import { exit, exitWith } from "../exit.ts";
 import { compile } from "../lab/in-lab.ts";
-import { userName } from "../request.ts";
 
 export function register(program: Command): void {
   program

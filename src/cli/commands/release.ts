@@ -12,10 +12,10 @@ import {
 import { releaseLease } from "../../agent/release-lease.ts";
 import { fencerSocket } from "../../agent/units.ts";
 import type { DataStore, Member, Topology } from "../../core/model/topology.ts";
+import { userName } from "../../host/accounts.ts";
 import { complain, orComplain } from "../connect.ts";
 import { exit } from "../exit.ts";
 import { secretsDir, stateDir } from "../place.ts";
-import { userName } from "../request.ts";
 import { defaultFile } from "../topology-file.ts";
 import { runningOrComplain } from "../topology-in-force.ts";
 

@@ -4,10 +4,10 @@ import type { Command } from "commander";
 import type { ReviewBody } from "../../core/model/review.ts";
 import { reviewMarkdown } from "../../core/review/review.ts";
 import { describeBudget, describeSpread } from "../../core/review/trends.ts";
+import { userName } from "../../host/accounts.ts";
 import { columns } from "../columns.ts";
 import { askAgents, type Connection, type ConnectOptions, complain, withConnection } from "../connect.ts";
 import { exit } from "../exit.ts";
-import { userName } from "../request.ts";
 
 interface Options extends ConnectOptions {
   readonly note?: string;

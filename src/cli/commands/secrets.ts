@@ -10,10 +10,10 @@ import {
   type SecretsBody,
   secretNames,
 } from "../../core/model/secrets.ts";
+import { userName } from "../../host/accounts.ts";
 import { askAgents, type Connection, type ConnectOptions, complain, withConnection } from "../connect.ts";
 import { exit, exitWith } from "../exit.ts";
 import { secretsDir } from "../place.ts";
-import { userName } from "../request.ts";
 import { surveyOf, untilEverywhere } from "../secrets/everywhere.ts";
 import {
   countOf,

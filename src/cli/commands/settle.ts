@@ -1,7 +1,7 @@
 /** `holdfast settle`: say that a person has dealt with writes that a failover has lost. */
 import type { Command } from "commander";
+import { userName } from "../../host/accounts.ts";
 import { askAgents, type ConnectOptions, withConnection } from "../connect.ts";
-import { userName } from "../request.ts";
 
 export function register(program: Command): void {
   withConnection(

@@ -14,10 +14,12 @@ export function describeArchive(
   now: WallMs,
   iso: (at: WallMs) => string,
 ): readonly ArchivePhrase[] {
-  const { place, from, behindMs, problem, restoreMs, restoreWithinMs, proof } = archive;
+  const { place, from, behindMs, problem, restoreMs, restoreWithinMs, proof, undone } = archive;
   if (problem !== "") return [{ text: `archive ${place} stands still: ${problem}`, isBad: true }];
   if (behindMs === null || from === null)
-    return [{ text: `archive ${place}: its first base backup is under way`, isBad: false }];
+    return [
+      { text: `archive ${place}: ${undone?.text ?? "its first base backup is under way"}`, isBad: !!undone },
+    ];
   const ago = describeSpan(Math.round(behindMs / 1000) * 1000);
   const objective = restoreWithinMs === null ? "" : `, objective ${formatDuration(restoreWithinMs)}`;
   const proven = !proof
@@ -35,5 +37,6 @@ export function describeArchive(
       isBad: (restoreWithinMs ?? Number.POSITIVE_INFINITY) < (restoreMs ?? 0),
     },
     { text: proven, isBad: Boolean(proof?.problem) },
+    ...(undone ? [{ text: undone.text, isBad: undone.kind === "back-up" }] : []),
   ];
 }

@@ -31,7 +31,7 @@ export interface ArchiveRecord {
   /** Why nothing more arrives; empty: it does. */
   readonly problem: string;
   /** Why the last base backup or trial restore could not be made. Absent: it could. */
-  readonly undone?: string | undefined;
+  readonly undone?: Undone | undefined;
   /** The place replaces what is there, although it is told not to. Absent: it does not, or nobody has looked. */
   readonly replaces?: true | undefined;
   /** WAL that was removed before it was archived: nothing before `completeAt` of that time can be restored beyond it. */
@@ -66,6 +66,11 @@ export interface ArchiveProof {
   readonly replayRate: number;
   readonly tables: number;
   readonly rows: number;
+}
+
+export interface Undone {
+  readonly kind: "back-up" | "prove";
+  readonly text: string;
 }
 
 export interface RestoreRates {
@@ -133,7 +138,9 @@ export interface ArchiveView {
   readonly behindMs: SpanMs | null;
   /** Why it stands still, and what follows; empty: it does not. */
   readonly problem: string;
-  /** What people should know of the place itself, or why a base backup or a trial restore could not be made. Absent: nothing. */
+  /** Why the last base backup or trial restore could not be made. Absent: it was. */
+  readonly undone?: Undone;
+  /** What people should know of the place itself. Absent: nothing. */
   readonly note?: string;
   /** What a restore of everything would take now; null: nothing can be restored yet. */
   readonly restoreMs: SpanMs | null;

@@ -73,7 +73,7 @@ export interface TopologyView {
 export interface HostLacks {
   /** Settings that its PostgreSQL refuses. */
   readonly refused: readonly string[];
-  /** Packages. A member goes on without them. */
+  /** Packages, and folders of archives. A member goes on without them. */
   readonly missing: readonly string[];
 }
 

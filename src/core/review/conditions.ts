@@ -334,7 +334,8 @@ const archiveLateMs: SpanMs = 60_000;
 const archivePageMs: SpanMs = 900_000;
 
 function ofArchives({ archives = [] }: StatusView): readonly Condition[] {
-  return archives.flatMap(({ dataStore, place, behindMs, problem, restoreMs, restoreWithinMs, proof }) => {
+  return archives.flatMap((archive) => {
+    const { dataStore, place, behindMs, problem, restoreMs, restoreWithinMs, proof, undone } = archive;
     const where = `the archive of ${dataStore} in ${place}`;
     const key = `archive/${dataStore}/${place}`;
     const found: Condition[] = [];
@@ -347,6 +348,9 @@ function ofArchives({ archives = [] }: StatusView): readonly Condition[] {
         ),
         hurtsInMs: archivePageMs,
       });
+    // Not for a trial restore, which a key that may only write rules out for good.
+    if (undone?.kind === "back-up" && problem === "")
+      found.push(condition(`${key}/backup`, "look", undone.text));
     if (proof && proof.problem !== "")
       found.push(
         condition(

@@ -2,8 +2,10 @@
 import assert from "node:assert/strict";
 import { globSync, readFileSync } from "node:fs";
 import { test } from "node:test";
+import { describeArchive } from "../../../src/core/model/archive-text.ts";
 import { returnsAlone, type StatusView } from "../../../src/core/model/status.ts";
 import { restTexts } from "../../../src/core/review/account.ts";
+import { conditionsOf } from "../../../src/core/review/conditions.ts";
 import { about, led, lost, member, regions, unprotected, whole } from "./worlds.ts";
 
 const silent = (name: string, more = {}) =>
@@ -153,4 +155,30 @@ test("a region that has just fallen silent is not the one that may fail too", ()
   const gone = regions.map((one) => (one.name === "east" ? { ...one, isGone: true } : one));
   assert.match(about(lost).until, /^if east failed too/);
   assert.doesNotMatch(about({ ...whole, regions: gone }).until, /east/);
+});
+
+test("a base backup that has failed is not said to be under way, and somebody hears of it", () => {
+  const undone = "no base backup of orders in /srv/archive: no space left";
+  const archive = {
+    ...{
+      dataStore: "orders",
+      place: "near",
+      by: "west",
+      from: null,
+      completeAt: 1,
+      behindMs: 0,
+      problem: "",
+    },
+    ...{
+      restoreMs: null,
+      restoreWithinMs: null,
+      proof: null,
+      undone: { kind: "back-up", text: undone } as const,
+    },
+  };
+  assert.deepEqual(describeArchive(archive, 2, String), [{ text: `archive near: ${undone}`, isBad: true }]);
+  for (const from of [null, 1]) {
+    const found = conditionsOf({ ...whole, archives: [{ ...archive, from }] });
+    assert.equal(found.find(({ text }) => text === undone)?.urgency, "look");
+  }
 });
