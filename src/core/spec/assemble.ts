@@ -133,7 +133,7 @@ function dataStore(
         folder: absolutePath(baseDir, walCopy.folder),
       },
     }),
-    ...(Object.keys(checks).length > 0 && { checks }),
+    ...(checks && Object.keys(checks).length > 0 && { checks }),
     ...assemblePostgres(postgres),
     members: members.map(({ standbyOf, ...member }) => ({
       ...member,

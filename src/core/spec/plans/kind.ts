@@ -121,10 +121,9 @@ const condition = variant({
 });
 
 /** Of a DataStore. */
-export const dataChecks = byDefault(
+export const dataChecks = optional(
   map(name, object(question)),
-  "{}",
-  "Queries by name that its primary must answer as expected at the end of every plan, and after every failover.",
+  "Queries by name that its primary must answer as expected at the end of every plan, and after every failover. Absent: none.",
 );
 
 export const planKind = object({
