@@ -164,7 +164,10 @@ function viewStore(state: AgentState, known: DataStoreState, now: InstantMs): Da
     dataStore.members.map((member) => [member.name, reportFrom(state, known, member, now)]),
   );
   const head = Math.max(0, ...[...reports.values()].map((report) => report?.position ?? 0));
-  const leader = [...reports.values()].find((report) => report?.state === "primary");
+  // The last report of a lost primary stays until its agent is back.
+  const [leader] = [...reports.values()]
+    .filter((report) => report?.state === "primary")
+    .sort((a, b) => (b?.epoch ?? 0) - (a?.epoch ?? 0));
   const leads = record?.phase === "committed" && isHeld(state, known, now) ? record.holder : null;
   return {
     name: dataStore.name,

@@ -214,6 +214,17 @@ test("while somebody's commits wait for no standby, no sentence promises that ev
   assert.match(before.servedBy, /together hold every acknowledged write/);
 });
 
+test("the last report of a lost primary gives no advice once another member leads", () => {
+  const early = (region: string) => [{ who: "role app", mend: `on the host of ${region}` }];
+  const reports = {
+    west: { epoch: 3, early: early("west") },
+    central: { state: "primary", streaming: false, epoch: 4, early: early("central") },
+  } as const;
+  const lease = { ...committedLease, epoch: 4, holder: "pg-central" };
+  const [store] = viewStatus(stateWith(reports, lease), 1010).dataStores;
+  assert.match(store?.early ?? "", /on the host of central$/);
+});
+
 test("while every copy is whole nothing is said of damage", () => {
   const seen = view({});
   assert.deepEqual(seen.damaged, ["", "", ""]);
