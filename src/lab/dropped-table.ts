@@ -78,7 +78,10 @@ export async function dropAndRestore({
     "--folder",
     join(root, "restored"),
   ];
-  const run = (args: readonly string[]) => runCli(["restore", ...args, ...common], say, signal);
+  const run = (args: readonly string[]) => {
+    say(`holdfast restore ${args.join(" ")}`);
+    return runCli(["restore", ...args, ...common], say, signal);
+  };
   await run(["--to", to]);
   await run(["--table", table]);
   const until = monotonicNow();
@@ -91,7 +94,6 @@ async function runCli(
   say: (text: string) => void,
   signal: AbortSignal,
 ): Promise<void> {
-  say(`holdfast ${args.slice(0, 3).join(" ")}`);
   const child = spawn(process.execPath, [programFile("src/cli/cli.ts"), ...args], {
     stdio: ["ignore", "pipe", "pipe"],
     env: { ...process.env, NODE_NO_WARNINGS: "1" },
