@@ -192,6 +192,8 @@ export class PostgresMember implements Database {
           wall: () => clock.wall(),
           pace: this.#copyPace,
           archive: this.#archive,
+          // A list that cannot be read keeps no member from coming back.
+          showKept: () => this.#inspector.tails.lookNow().catch(() => undefined),
         };
         const { replace = false } = request;
         if (this.#file.memory.unfinished === "initialize") {

@@ -38,10 +38,10 @@ export class KeptTails {
 
   /** Looks beside its caller. */
   look(): void {
-    this.#beside.run(everyMs, () => this.#look());
+    this.#beside.run(everyMs, () => this.lookNow());
   }
 
-  async #look(): Promise<void> {
+  async lookNow(): Promise<void> {
     const names = (await readdir(this.#folder).catch(() => [])).sort().reverse();
     for (const name of names) {
       if (this.#known.has(name)) continue;

@@ -29,6 +29,8 @@ export interface RejoinDeps {
   readonly wall: () => WallMs;
   readonly pace: CopyPace;
   readonly archive: SeedingArchive;
+  /** Makes inspections show what was set aside. Once the member follows a new epoch, nothing else tells of the loss. */
+  readonly showKept: () => Promise<void>;
 }
 
 export interface SeedingArchive {
@@ -206,6 +208,7 @@ async function returnDiverged(
   const { forkedAt, endedAt, own: history, ledEpoch: epoch, lost, folder } = relation;
   const { dataDir } = server;
   const divergence = await keepTail({ dataDir, history, forkedAt, endedAt, folder, account, epoch, lost });
+  await deps.showKept();
   onProgress(`kept ${divergence.transactions.length} diverged transactions in ${folder}`);
   if (server.place.binaries.pgRewind === null || relation.isTwinTimeline)
     return seed(deps, request, divergence, signal);

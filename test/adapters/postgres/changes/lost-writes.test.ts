@@ -34,8 +34,10 @@ for (const { name, binDir } of await installations())
     ok(await b.promote({ epoch: 2, acknowledgements: 0, standbys: [] }, within(5000)));
     assert.equal((await a.inspect(500)).aside, undefined);
     const upstream = lab.upstream("pg-b", 2);
-    const { divergence } = ok(await a.rejoin({ upstream, onProgress: () => undefined }, within(60_000)));
-    const { aside = [] } = await eventually(a, (seen) => seen.aside !== undefined);
+    const rejoined = a.rejoin({ upstream, onProgress: () => undefined }, within(60_000));
+    const { aside = [] } = await eventually(a, ({ floor }) => floor === 2, 60_000);
+    const { divergence } = ok(await rejoined);
+    assert.equal(aside.length, 1, "with its new floor nobody names it as away: the loss is known by then");
     const [{ from, to, folder, id, rows = [], ...rest }] = aside as [(typeof aside)[0]];
     assert.deepEqual(rest, {
       epoch: 1,
