@@ -128,9 +128,16 @@ function ofStore(
     ({ name: member, region }) => lost.includes(region) && durable.standbys.includes(member),
   );
   if (!had || left.length >= wanted.acknowledgements) return [];
+  // It does not go on without the control store.
+  const atBest = ofVotes(topology, view, lost).some(({ severity }) => severity === "down") ? "at best " : "";
   return wanted.strict
     ? [{ severity: "down", text: `writes to ${name} wait until another standby streams` }]
-    : [{ severity: "worse", text: `${name} goes on in ${primary.region} alone, without a copy elsewhere` }];
+    : [
+        {
+          severity: "worse",
+          text: `${atBest}${name} goes on in ${primary.region} alone, without a copy elsewhere`,
+        },
+      ];
 }
 
 function ofServices(

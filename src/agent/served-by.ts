@@ -14,11 +14,11 @@ import { majorityOf, votersOn } from "../core/model/voters.ts";
 import { reportOf } from "./streaming.ts";
 
 export function servedBy(state: AgentState, store: DataStoreView, now: InstantMs): string {
-  if (!store.primary) return unserved(state, store, now);
+  if (!store.primary || !store.takeover) return unserved(state, store, now);
   const { region, member } = store.primary;
   const flow = store.stalled ? "may wait in" : store.frozen ? "are held by" : "are served by";
   const why = store.stalled ? `: ${store.stalled}` : "";
-  return `writes to ${store.name} ${flow} ${region} (${member}, epoch ${store.epoch})${why}; if it fails now, ${takeoverOf(state, store, now).text}`;
+  return `writes to ${store.name} ${flow} ${region} (${member}, epoch ${store.epoch})${why}; if it fails now, ${store.takeover.text}`;
 }
 
 /** How long this agent has had no sign of a quorum of the control store; null: it has. A member that is cut off goes on answering. */
@@ -63,16 +63,21 @@ function unserved(state: AgentState, store: DataStoreView, now: InstantMs): stri
   return `writes to ${store.name} are NOT served: ${silent}; ${store.holding || "its lease has expired, and another member may take over"}`;
 }
 
-/** What happens if the region of the primary fails now. */
-export function takeoverOf(state: AgentState, store: DataStoreView, now: InstantMs): TakeoverView {
+/** What happens if the region of the primary fails now. `gone`: regions to count on no longer. */
+export function takeoverOf(
+  state: AgentState,
+  store: DataStoreView,
+  now: InstantMs,
+  gone: readonly RegionName[],
+): TakeoverView {
   const { shared } = state.topology.dataStores.find(({ name }) => name === store.name) ?? {};
-  if (!shared) return standbyTakeoverOf(state, store, now);
-  const ofStandby = 1 < store.members.length ? standbyTakeoverOf(state, store, now) : null;
+  if (!shared) return standbyTakeoverOf(state, store, now, gone);
+  const ofStandby = 1 < store.members.length ? standbyTakeoverOf(state, store, now, gone) : null;
   if (ofStandby?.needs === "nothing") return ofStandby;
   const regions = writersOf(shared.members)
     .map(({ region }) => region)
     .filter((region) => region !== store.members[0]?.region && region !== store.primary?.region)
-    .filter((region) => wasHeard(state, region));
+    .filter((region) => wasHeard(state, region) && !gone.includes(region));
   if (regions[0] === undefined) return ofStandby ?? none(`no other region takes writes to ${shared.of}`);
   const text = `${describeNames(regions)} ${regions.length === 1 ? "goes" : "go"} on taking writes to ${shared.of}`;
   return { region: regions[0], needs: "nothing", text: ofStandby ? `${text}; ${ofStandby.text}` : text };
@@ -80,7 +85,12 @@ export function takeoverOf(state: AgentState, store: DataStoreView, now: Instant
 
 const none = (text: string): TakeoverView => ({ region: null, needs: "repair", text });
 
-function standbyTakeoverOf(state: AgentState, store: DataStoreView, now: InstantMs): TakeoverView {
+function standbyTakeoverOf(
+  state: AgentState,
+  store: DataStoreView,
+  now: InstantMs,
+  gone: readonly RegionName[],
+): TakeoverView {
   const unheardMs = storeLostFor(state, now);
   if (unheardMs !== null)
     return none(
@@ -89,7 +99,8 @@ function standbyTakeoverOf(state: AgentState, store: DataStoreView, now: Instant
   const { mode, regions } = state.topology;
   const { dataStore, lease } = state.dataStores[store.name] as DataStoreState;
   const voters = votersOn(lease?.record ?? {}, state.topology);
-  const isHeard = (name: RegionName) => name === state.self || wasHeard(state, name);
+  const isHeard = (name: RegionName) =>
+    name === state.self || (wasHeard(state, name) && !gone.includes(name));
   const votes = voters.filter((name) => name !== store.primary?.region && isHeard(name)).length;
   const quorum = majorityOf(voters);
   const isAsynchronous = dataStore.replication === "asynchronous";

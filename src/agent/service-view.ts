@@ -1,13 +1,21 @@
 /** A service as `holdfast status` shows it: the regions that get its requests, and those where it does not answer. */
 import type { AgentState } from "../core/machine/state.ts";
-import type { RegionView, ServiceView, StatusView } from "../core/model/status.ts";
+import type { DataStoreView, RegionView, ServiceView, StatusView } from "../core/model/status.ts";
 import { majorityOf } from "../core/model/voters.ts";
 
 /** `regions`: as in the status, with what each region sees. */
-export function viewServices(state: AgentState, regions: readonly RegionView[]): readonly ServiceView[] {
+export function viewServices(
+  state: AgentState,
+  regions: readonly RegionView[],
+  stores: readonly DataStoreView[],
+): readonly ServiceView[] {
   const { topology, routing, levels } = state;
   const watchers = regions.filter(({ agentAlive }) => agentAlive);
+  const withoutPrimary = stores.filter(
+    ({ primary, phase }) => primary === null && phase !== "none" && phase !== "released",
+  );
   return topology.services.map((service) => {
+    const unled = service.dataStores.filter((name) => withoutPrimary.some((store) => store.name === name));
     const route = routing.signed?.table.services[service.name];
     const level = route?.level ?? 0;
     const steps = service.levels?.steps ?? [];
@@ -37,6 +45,7 @@ export function viewServices(state: AgentState, regions: readonly RegionView[]):
         down.length === service.endpoints.length &&
         down.every(({ seenBy }) => seenBy.length === watchers.length),
       down,
+      ...(unled.length > 0 && { unled }),
     };
   });
 }

@@ -52,17 +52,18 @@ export function shownStatus(
   { clock, links, inForce, silence }: Pick<AgentParts, "clock" | "links" | "inForce" | "silence">,
 ): StatusView {
   const seen = links?.() ?? [];
-  const view = viewStatus(state, clock.now());
+  const now = clock.now();
   const goneMs = goneAfterMs(state);
-  const isGone = ({ name, beatMsAgo }: RegionView) =>
-    name !== view.region &&
-    !view.isStoreLost &&
-    beatMsAgo !== null &&
-    goneMs < beatMsAgo &&
+  const isGone = (name: RegionName) =>
+    name !== state.self &&
+    storeLostFor(state, now) === null &&
+    goneMs < now - (state.agents[name]?.seenAt ?? now) &&
     goneMs < (silence?.(name) ?? 0);
+  const gone = state.topology.regions.map(({ name }) => name).filter(isGone);
+  const view = viewStatus(state, now, gone);
   return {
     ...view,
-    regions: view.regions.map((region) => (isGone(region) ? { ...region, isGone: true } : region)),
+    regions: view.regions.map((one) => (gone.includes(one.name) ? { ...one, isGone: true } : one)),
     ...(seen.length > 0 && { links: seen }),
     ...(inForce && { inForce: inForce() }),
   };
@@ -76,17 +77,19 @@ function goneAfterMs({ timing: { beatMs } }: AgentState): SpanMs {
   return Math.max(2500, 2.5 * beatMs);
 }
 
-export function viewStatus(state: AgentState, now: InstantMs): StatusView {
+/** `gone`: regions that people are told are lost, although the lease still waits for them. */
+export function viewStatus(state: AgentState, now: InstantMs, gone: readonly RegionName[] = []): StatusView {
   const { topology, routing, self } = state;
-  const dataStores = topology.dataStores.map((store) =>
-    withTakeover(state, viewStore(state, state.dataStores[store.name] as DataStoreState, now), now),
-  );
+  const dataStores = topology.dataStores.map(({ name }): DataStoreView => {
+    const store = viewStore(state, state.dataStores[name] as DataStoreState, now);
+    return store.primary === null ? store : { ...store, takeover: takeoverOf(state, store, now, gone) };
+  });
   const seen = topology.regions.map((region) => viewRegion(state, region, now));
   const regions = seen.map((region) => ({
     ...region,
     needed: needsFor({ dataStores, regions: seen }, region.name).map(({ because }) => because),
   }));
-  const services = viewServices(state, regions);
+  const services = viewServices(state, regions, dataStores);
   const down = services.filter(({ isDown }) => isDown).map(({ name }) => name);
   return {
     version,
@@ -132,10 +135,6 @@ function fittedText(
   if (profile.name !== "fitted") return {};
   const because = agents[region]?.record.fit ?? `the agent of ${region} has not said why`;
   return { fitted: { leaseMs: Math.round(inForce(record, profile).leaseMs), because } };
-}
-
-function withTakeover(state: AgentState, store: DataStoreView, now: InstantMs): DataStoreView {
-  return store.primary === null ? store : { ...store, takeover: takeoverOf(state, store, now) };
 }
 
 /** Lists the first names, and the number of the others. */

@@ -67,11 +67,12 @@ const Row = memo(function ServiceRow(props: {
   readonly history: readonly CheckView[];
 }): VNode {
   const { service, journeys, dependencies, history } = props;
-  const { name, mode, targets, level, levelName, levels, order, down = [] } = service;
+  const { name, mode, targets, level, levelName, levels, order, down = [], unled } = service;
   const isFailing = [...journeys, ...dependencies].some(({ failed }) => failed > 0);
   return html`<tr id=${`service-${name}`}>
     <th><${Mark} tone=${toneOf(service, isFailing)} /> ${name}</th>
     <td data-name="served from">${targets.length === 0 ? "nowhere" : targets.join(", ")}${mode === "ro" ? "; reads only" : mode === "rw" ? "" : `; ${mode}`}
+      ${unled && html`<br /><span class="bad">${unled.join(", ")} without a known primary</span>`}
       ${down.map(({ region, seenBy }) => html`<br /><span class="bad">down in ${region}</span> <span class="quiet">(seen by ${seenBy.length > 3 ? `${seenBy.length} regions` : seenBy.join(", ")})</span>`)}
       <${Checks} journeys=${journeys} dependencies=${dependencies} history=${history} /></td>
     <td data-name=${levels > 0 && "level"}>${levels === 0 ? "" : level === 0 ? "everything on" : `${level} of ${levels}: ${levelName}`}
@@ -102,7 +103,7 @@ function LevelButtons({ service }: { readonly service: ServiceView }): VNode {
 }
 
 /** `isFailing`: a journey of it, or something that it needs of others. */
-function toneOf({ isDown, down = [], level, mode }: ServiceView, isFailing: boolean): Tone {
-  if (isDown) return "bad";
+function toneOf({ isDown, down = [], level, mode, unled }: ServiceView, isFailing: boolean): Tone {
+  if (isDown || unled) return "bad";
   return isFailing || down.length > 0 || level > 0 || mode !== "rw" ? "warn" : "good";
 }

@@ -90,6 +90,12 @@ test("beside etcd the loss of the second region of three stops writes, also just
   const central = outlookOf(etcd, view).regions.find(({ region }) => region === "central");
   assert.equal(central?.severity, "down");
   assert.match(central?.effects[0] ?? "", /^1 of 3 agents are left, .* writes stop if the control store/);
+  const alone = { ...store, durable: { acknowledgements: 1, standbys: ["pg-central"] } };
+  const effectsOf = (of: typeof topology) =>
+    outlookOf(of, { ...view, dataStores: [alone] }).regions.find(({ region }) => region === "central")
+      ?.effects;
+  assert.match(effectsOf(topology)?.[0] ?? "", /^orders-db goes on in west alone/);
+  assert.match(effectsOf(etcd)?.[1] ?? "", /^at best orders-db goes on in west alone/);
 });
 
 test("a region that is silent already takes nothing more with it", () => {

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { decodeRecord } from "../../src/agent/decode.ts";
 import { agentMetrics } from "../../src/agent/metrics.ts";
-import { viewStatus } from "../../src/agent/view.ts";
+import { shownStatus, viewStatus } from "../../src/agent/view.ts";
 import type { AgentEventBody } from "../../src/core/machine/event.ts";
 import { transition } from "../../src/core/machine/machine.ts";
 import {
@@ -278,10 +278,10 @@ test("a disk that is full or nearly is told, with what is left, and measured", (
     lease,
   );
   const [west, central, east] = viewStatus(state, 1010).dataStores[0]?.members ?? [];
-  assert.match(west?.disk ?? "", /^disk nearly full: 9 % free; free space soon on the disk of \/.+west/);
+  assert.match(west?.disk ?? "", /^disk nearly full: 9 % free; free space on the disk of \/.+west/);
   assert.match(
     central?.disk ?? "",
-    /^disk full: PostgreSQL cannot write any more; free space now on the disk of \/srv\/wal, on the host of central$/,
+    /^disk full: PostgreSQL cannot write any more; free space on the disk of \/srv\/wal, on the host of central$/,
   );
   assert.deepEqual([east?.disk, east?.freePercent], [undefined, null]);
   const text = agentMetrics(state, 1010, { transitions: 0, commands: 0 });
@@ -615,4 +615,25 @@ test("how long nobody has led is told, so that nobody waits for a takeover that 
   const state = stateWith({}, committedLease);
   assert.equal(viewStatus(state, 1010).dataStores[0]?.unledMs, undefined);
   assert.equal(viewStatus(state, 91_010).dataStores[0]?.unledMs, 90_000);
+});
+
+test("a region that people are told is lost is not said to take over, or to vote", () => {
+  const state = stateWith({}, committedLease);
+  const at = 1010 + 3000;
+  const west = { ...(state.agents.west as SeenAgent), seenAt: at };
+  const shown = (silentMs: number) =>
+    shownStatus({ ...state, storeSeenAt: at, agents: { ...state.agents, west } }, {
+      clock: { now: () => at },
+      silence: () => silentMs,
+    } as unknown as Parameters<typeof shownStatus>[1]);
+  assert.match(shown(0).servedBy, /if it fails now, central takes over/);
+  assert.ok(conditionsOf(shown(3000)).some(({ key }) => key === "region-silent/central"));
+  assert.match(shown(3000).servedBy, /if it fails now, no member can take over/);
+});
+
+test("a service whose data has no primary is not shown as one that reads and writes", () => {
+  const state = stateWith({}, committedLease);
+  const unledAt = (at: number) => viewStatus({ ...state, storeSeenAt: at }, at).services[0]?.unled;
+  assert.equal(unledAt(1010), undefined);
+  assert.deepEqual(unledAt(91_010), [storeName]);
 });

@@ -164,6 +164,7 @@ const service = z.looseObject({
     )
     .optional()
     .describe("where it does not answer, and whose agents see that"),
+  unled: z.array(text).optional().describe("its data stores of which this agent knows no primary"),
 });
 
 const todos = z.array(

@@ -69,7 +69,7 @@ function tell(incident: IncidentRecord | Degradation | RunView): string {
       "bold",
       `${titleOf(incident)}, epoch ${incident.epochBefore} -> ${incident.epoch} (${incident.status})`,
     ),
-    `  began     ${new Date(incident.impactAt).toISOString()}or earlier; recorded by ${incident.writtenBy}`,
+    `  began     ${new Date(incident.impactAt).toISOString()} or earlier; recorded by ${incident.writtenBy}`,
     `  cause     ${incident.because}`,
     `  detected  ${ms(spans.ttdMs)}; writable ${ms(spans.writableMs)}; validated ${ms(spans.recoveryMs)}; from then on commits waited for ${incident.redundancy} standby(s)`,
     ...incident.steps.map(

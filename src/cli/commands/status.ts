@@ -97,6 +97,8 @@ function render(view: StatusView, paint: Paint): string {
         member.role === "standby" && member.lagBytes !== null ? `, ${member.lagBytes} bytes behind` : "";
       const how =
         member.role === "primary" ? "" : member.streaming ? ", streaming" : member.sealed ? ", sealed" : "";
+      // A sealed copy follows no epoch.
+      const epoch = member.sealed && member.epoch === 0 ? "" : `, epoch ${member.epoch}`;
       const isHeard = heard.includes(member.region);
       const mark = !isHeard
         ? paint("dim", "?")
@@ -106,7 +108,7 @@ function render(view: StatusView, paint: Paint): string {
             ? paint("blue", "○")
             : paint("red", "×");
       lines.push(
-        `  ${mark} ${member.name.padEnd(14)} ${member.region.padEnd(14)} ${isHeard ? "" : "was "}${member.state}${how}, epoch ${member.epoch}${lag}${replayLag(member)}`,
+        `  ${mark} ${member.name.padEnd(14)} ${member.region.padEnd(14)} ${isHeard ? "" : "was "}${member.state}${how}${epoch}${lag}${replayLag(member)}`,
       );
       const behind = Object.entries(member.shared?.behindMs ?? {});
       if (behind.length > 0)
@@ -322,12 +324,13 @@ function tellDown(down: NonNullable<ServiceView["down"]>, isDown: boolean): stri
 }
 
 function serviceRow(
-  { name, mode, level, levelName, levels, targets, order, isDown = false, down = [] }: ServiceView,
+  { name, mode, level, levelName, levels, targets, order, isDown = false, down = [], unled }: ServiceView,
   paint: Paint,
 ): Row {
-  const isWhole = level === 0 && mode === "rw" && down.length === 0;
+  const isWhole = level === 0 && mode === "rw" && down.length === 0 && !unled;
+  const but = unled ? ` but ${unled.join(", ")} without a known primary` : "";
   const mark = `  ${isDown ? paint("red", "×") : isWhole ? paint("green", "●") : paint("yellow", "●")}`;
-  const where = `${mode}, ${targets.length === 0 ? "no region serves it" : `from ${targets.join(", ")}`}${tellDown(down, isDown)}`;
+  const where = `${mode}${but}, ${targets.length === 0 ? "no region serves it" : `from ${targets.join(", ")}`}${tellDown(down, isDown)}`;
   // An agent of the version before says nothing of levels.
   if (!levels) return { mark, name, text: where };
   const at = level === 0 ? `level 0 of ${levels}` : `level ${level} of ${levels} (${levelName})`;

@@ -178,7 +178,8 @@ function whyUnasked(facts: ClaimFacts, member: MemberName, proof: string): strin
     case "advise":
       return `mode advise: ${member} can take over (${proof}); to promote it, run: ${order}`;
     case "approve":
-      return `waiting for approval to promote ${member}; run: ${order}`;
+      // Each agent would name its own member.
+      return `waiting for approval to promote the standby with the most writes; run: ${order}`;
     default:
       return mode satisfies never;
   }

@@ -292,6 +292,8 @@ export interface ServiceView {
     /** What the last health check of the reporting agent got there. Absent: that one has passed, or an agent before 0.3.0. */
     readonly problem?: string;
   }[];
+  /** Its data stores of which this agent knows no primary, whatever `mode` allows. Absent: none. */
+  readonly unled?: readonly StoreName[];
 }
 
 /** Why a service fails its health check, in `region` if it does there; undefined: this agent has not seen it fail. */

@@ -123,7 +123,7 @@ test("SAFE-14: a member in a jurisdiction that the rows may not be in never lead
 test("observe watches, advise says, approve waits for a person", () => {
   check({ mode: "observe" }, /mode observe/);
   check({ mode: "advise" }, /mode advise: pg-central/);
-  check({ mode: "approve" }, /waiting for approval/);
+  check({ mode: "approve" }, /waiting for approval to promote the standby with the most writes;/);
 });
 
 test("in every mode a person's word counts, and whoever led last leads again", () => {
