@@ -26,7 +26,7 @@ export interface Watched {
     string,
     { readonly condition: Condition; readonly since: WallMs; readonly isTold: boolean }
   >;
-  /** Announced, and neither standing nor over: their data store has no primary to measure them by. */
+  /** Announced, and neither standing nor over: there is no primary, or no control store, to measure them by. */
   readonly open?: readonly Condition[];
 }
 
@@ -52,15 +52,15 @@ export function watch(
   }
   const told = [...(before?.standing.values() ?? [])].flatMap((one) => (one.isTold ? [one.condition] : []));
   const gone = [...(before?.open ?? []), ...told].filter(({ key }) => !standing.has(key));
-  const open = gone.filter(({ key }) => lacksPrimary(view, key));
+  const open = gone.filter(({ key }) => isUnmeasured(view, key));
   for (const condition of gone) if (!open.includes(condition)) changes.push(changeOf("ended", condition, at));
   return { next: { view, standing, open }, changes };
 }
 
-function lacksPrimary({ dataStores }: StatusView, key: string): boolean {
+function isUnmeasured({ dataStores, isStoreLost }: StatusView, key: string): boolean {
   return dataStores.some(
     ({ name, primary, members }) =>
-      primary === null &&
+      (primary === null || isStoreLost) &&
       (key === `unprotected/${name}` || members.some((member) => key === `not-streaming/${member.name}`)),
   );
 }

@@ -154,8 +154,9 @@ function ofMember(member: MemberView, { primary }: DataStoreView, view: StatusVi
         ...condition(`${key}/${name}`, urgency, `${name}: ${text}`),
         ...(key === "connections" && isFull(member) && { hurtsInMs: 0 }),
       });
+  const isCopy = member.role === "standby" || member.state === "hung";
   // Without a primary there is nothing to stream from, and another condition says so. A new one was a standby when its agent spoke last.
-  if (member.role === "standby" && !member.streaming && primary !== null && primary.member !== name)
+  if (isCopy && !member.streaming && primary !== null && primary.member !== name)
     found.push(
       within(
         region,

@@ -122,3 +122,28 @@ test("a standby that does not stream is not called well because its primary is g
   });
   assert.deepEqual(told, ["1 began", "6 ended"]);
 });
+
+test("a data store is not called protected again because the agent has lost the control store", () => {
+  const takeover = { region: null, needs: "repair", text: "no member can take over" } as const;
+  const bare = { ...calm, dataStores: [{ ...store, takeover }] };
+  const blind = { ...bare, isStoreLost: true };
+  const told = follow([bare, bare, bare, bare, blind, blind, calm]).filter(
+    ({ key }) => key === "unprotected/orders",
+  );
+  assert.deepEqual(
+    told.map(({ at, kind }) => [at, kind]),
+    [
+      [0, "began"],
+      [6000, "ended"],
+    ],
+  );
+});
+
+test("a standby that hangs is named, with the reason", () => {
+  const because = "PostgreSQL is frozen";
+  const members = [member("pg-east", "east", { state: "hung", role: "none", streaming: false, because })];
+  assert.deepEqual(
+    conditionsOf({ ...calm, dataStores: [{ ...store, members }] }).map(({ key, advice }) => [key, advice]),
+    [["not-streaming/pg-east", because]],
+  );
+});
