@@ -10,8 +10,10 @@ import { keepEqual } from "./unchanged.ts";
 
 export interface Feed {
   readonly view: StatusView | null;
-  /** When `view` arrived, by `performance.now()`. */
+  /** When the agent said `view`, by `performance.now()`. */
   readonly at: number;
+  /** `view` was old when it arrived. */
+  readonly isSlow: boolean;
   readonly recent: RecentView | null;
   readonly outlook: OutlookView | null;
   /** Why nothing arrives; empty: it does. */
@@ -22,12 +24,20 @@ export interface Feed {
 
 const lateMs = 3_000;
 
-/** Nothing has arrived for a while: what is shown is old. */
+/** Nothing new has arrived for a while: what is shown is old. */
 export function isLate({ at }: Feed): boolean {
   return performance.now() - at > lateMs;
 }
 
-let feed: Feed = { view: null, at: 0, recent: null, outlook: null, problem: "", isRefused: false };
+let feed: Feed = {
+  view: null,
+  at: 0,
+  isSlow: false,
+  recent: null,
+  outlook: null,
+  problem: "",
+  isRefused: false,
+};
 const listeners = new Set<() => void>();
 
 function change(part: Partial<Feed>): void {
@@ -75,7 +85,21 @@ async function keepListening(signal: AbortSignal): Promise<void> {
   }
 }
 
+/** From the agent's clock to `performance.now()`, by the status that came quickest. */
+let offsetMs = Number.POSITIVE_INFINITY;
+
+/** A status was said after it was asked for, and before it came: that corrects the offset when a clock is set. */
+function whenSaid({ saidAt }: StatusView, askedAt: number): number {
+  const now = performance.now();
+  if (saidAt === undefined) return now;
+  offsetMs = Math.min(Math.max(offsetMs, askedAt - saidAt), now - saidAt);
+  setAgentClock(now - offsetMs);
+  return saidAt + offsetMs;
+}
+
+/** Returns when the line has fallen behind: a new connection leaves out all that waits on it. */
 async function listen(signal: AbortSignal): Promise<void> {
+  const askedAt = performance.now();
   const silence = new AbortController();
   const giveUp = () => silence.abort(new Error(`nothing came for ${silentMs / 1_000} s`));
   let timer = setTimeout(giveUp, silentMs);
@@ -100,11 +124,13 @@ async function listen(signal: AbortSignal): Promise<void> {
         .join("\n");
       const before = feed.view;
       const view = keepEqual(before, JSON.parse(text) as StatusView);
-      if (view.saidAt !== undefined) setAgentClock(view.saidAt);
-      change({ view, at: performance.now(), problem: "", isRefused: false });
+      const at = whenSaid(view, askedAt);
+      const isSlow = lateMs < performance.now() - at;
+      change({ view, at, isSlow, problem: "", isRefused: false });
       const hasMoved = before !== null && rolesOf(before) !== rolesOf(view);
       // The status comes first: before it, the rest would be in its way.
       if (hasMoved || restAskedAt + restEveryMs <= performance.now()) void askRest();
+      if (isSlow) return silence.abort();
     }
   } finally {
     clearTimeout(timer);

@@ -128,12 +128,15 @@ function Content(props: { readonly place: Place; readonly feed: Feed; readonly v
 
 function Freshness({ feed }: { readonly feed: Feed }): VNode | null {
   useSeconds();
-  const { view, at, problem } = feed;
+  const { view, at, isSlow, problem } = feed;
   if (view === null) return null;
   const isOld = isLate(feed);
+  const age = describeSpan(Math.round((performance.now() - at) / 1_000) * 1_000);
+  const old = isSlow && problem === "" ? `slow line: ${age} old` : `${view.region} silent for ${age}`;
+  const text = isOld ? old : `live from ${view.region}`;
   return html`<span class="fresh ${isOld ? "late" : ""}" role="status" title=${problem}>
     <${Mark} tone=${isOld ? "bad" : "good"} />
-    ${isOld ? `${view.region} silent for ${describeSpan(Math.round((performance.now() - at) / 1_000) * 1_000)}` : `live from ${view.region}`}</span>`;
+    ${text}</span>`;
 }
 
 /** This agent is gone, or cut off: what it says is old, and others know more. */
