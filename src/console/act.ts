@@ -21,6 +21,8 @@ export interface Act {
   readonly typed?: string;
   /** As it was when the dialog was opened: once somebody else leads, the act makes no sense any more. Absent: it always does. */
   readonly about?: DataStoreView;
+  /** Id of the loss that it is about: the same once that no longer stands. */
+  readonly loss?: string;
   /** Absent: yes. */
   readonly isReasonNeeded?: false;
   /** Resolves with the request to follow, with what to tell, or with null when it is done. */
@@ -76,12 +78,18 @@ export async function followed(
 }
 
 /** Empty: what the dialog says is still so. */
-export function whatChanged({ name, epoch, primary }: DataStoreView, view: StatusView | null): string {
+function whatChanged({ name, epoch, primary }: DataStoreView, view: StatusView | null): string {
   const now = view?.dataStores.find((store) => store.name === name);
   if (!now || (now.epoch === epoch && now.primary?.member === primary?.member)) return "";
   return now.primary
     ? `${now.primary.region} leads ${name} by now (${now.primary.member}, epoch ${now.epoch})`
     : `${name} has no primary by now`;
+}
+
+function newsFor({ about, loss }: Act, view: StatusView | null): string {
+  if (about) return whatChanged(about, view);
+  const standing = view?.dataStores.flatMap(({ losses = [] }) => losses.map(({ id }) => id)) ?? [];
+  return loss === undefined || standing.includes(loss) ? "" : "this loss no longer stands as it is told here";
 }
 
 type Progress =
@@ -144,7 +152,7 @@ export function ActDialog(): VNode {
   };
 
   const mayStart = progress.kind === "asking" || progress.kind === "failed";
-  const news = act?.about && mayStart ? whatChanged(act.about, view) : "";
+  const news = act && mayStart ? newsFor(act, view) : "";
   const isNamed = me !== null || by.trim() !== "";
   const isReady =
     isNamed && (why.trim() !== "" || act?.isReasonNeeded === false) && typed === (act?.typed ?? "");

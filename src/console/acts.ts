@@ -177,6 +177,7 @@ export function settlement(id: string, text: string): Act {
     title: "Settle the loss of writes",
     effect: html`<p>${text}.</p><p>Status and messages no longer name it. The files stay where they are.</p>`,
     verb: "Settle",
+    loss: id,
     command: (why) => `holdfast settle ${id} --why ${quoted(why)}`,
     run: ({ by, why }) => send("POST", `/v1/losses/${encodeURIComponent(id)}`, { by, why }),
   };

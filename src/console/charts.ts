@@ -136,7 +136,7 @@ export const LagChart = memo(function LagChart(props: Props & { readonly lag: La
     ...recent.samples.flatMap((sample) => members.map((member) => lagOf(sample, member) ?? 0)),
   );
   if (most === lag.little)
-    return html`<figure><figcaption>All copies ${lag.done.toLowerCase()} everything at once: they were less than ${lag.describe(most)} behind whenever this agent heard of them.</figcaption></figure>`;
+    return html`<figure><figcaption>${lag.done}: no copy was more than ${lag.describe(most)} behind whenever this agent heard of it.</figcaption></figure>`;
   const y = (value: number) => Math.round(8 + (1 - value / most) * (plotHeight - 8));
   const path = (member: string) => {
     let isDrawing = false;

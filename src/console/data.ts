@@ -4,6 +4,7 @@ import type { ArchiveView } from "../core/model/archive.ts";
 import { describeArchive } from "../core/model/archive-text.ts";
 import { describeSize, describeSpan } from "../core/model/describe.ts";
 import { lifeOf } from "../core/model/life.ts";
+import type { LossView } from "../core/model/loss.ts";
 import type { RecentView } from "../core/model/recent.ts";
 import { remarksOf } from "../core/model/remark.ts";
 import type { DataStoreView, MemberView, StatusView } from "../core/model/status.ts";
@@ -12,7 +13,7 @@ import { reseed, restart, switchover } from "./acts.ts";
 import { LagChart, LeaderChart, receipt, replay } from "./charts.ts";
 import { html } from "./html.ts";
 import { LostVersions } from "./lost-versions.ts";
-import { Card, Mark, type Tone, withoutCommand } from "./parts.ts";
+import { agentNow, Card, Mark, type Tone, withoutCommand } from "./parts.ts";
 
 export function Data(props: { readonly view: StatusView; readonly recent: RecentView | null }): VNode {
   const { view, recent } = props;
@@ -42,7 +43,7 @@ function Store(props: {
     <p class="lead">${primary ? `${primary.member} in ${primary.region} is the primary (epoch ${epoch}). ${waits}` : whyNobody(phase, isStoreLost)}</p>
     ${holding && html`<p class="warn-text">${withoutCommand(holding)}${primary === null && html` <a href="#/now">Decide</a>`}</p>`}
     ${stalled && html`<p class="warn-text">Commits may wait: ${stalled}.</p>`}
-    ${store.losses?.map(({ id, text }) => html`<p key=${id} class="warn-text">${text}. <a href="#/now">Deal with it</a></p>`)}
+    <${Losses} losses=${store.losses ?? []} />
     ${early && html`<p class="warn-text">${early}</p>`}
     ${takeover && html`<p class="quiet">If ${primary?.region} fails now, ${withoutCommand(takeover.text)}.</p>`}
     <table class="rows">
@@ -60,8 +61,12 @@ function Store(props: {
   <//>`;
 }
 
+export function Losses({ losses }: { readonly losses: readonly LossView[] }): VNode {
+  return html`${losses.map(({ id, text }) => html`<p key=${id} class="warn-text">${text}. <a href="#/now">Deal with it</a></p>`)}`;
+}
+
 function Archive({ archive }: { readonly archive: ArchiveView }): VNode {
-  const phrases = describeArchive(archive, Date.now(), (at) => new Date(at).toISOString());
+  const phrases = describeArchive(archive, agentNow(), (at) => new Date(at).toISOString());
   const line = phrases.map(({ text }) => text).join("; ");
   return html`<p class=${phrases.some(({ isBad }) => isBad) ? "warn-text" : "quiet"}>The ${line}.</p>
     ${archive.note && html`<p class="warn-text">${archive.note}</p>`}`;

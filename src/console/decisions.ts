@@ -1,7 +1,7 @@
 /** What waits for a person: each choice with its price, the safe one first. */
 import type { VNode } from "preact";
 import type { AccountView } from "../core/model/account.ts";
-import { describeNames, describeSize } from "../core/model/describe.ts";
+import { describeNames } from "../core/model/describe.ts";
 import { livingOf } from "../core/model/life.ts";
 import type { DataStoreView, RegionView, StatusView } from "../core/model/status.ts";
 import { adviceOnSilent } from "../core/review/conditions.ts";
@@ -78,5 +78,6 @@ export function priceOf({ regions }: StatusView, { members, asks }: DataStoreVie
   const awaits = asks?.awaits ?? [];
   const last =
     awaits.length === 0 ? "what the lost copies had alone" : `what ${describeNames(awaits)} committed last`;
-  return known === 0 ? last : `${last}, at least ${describeSize(known)} of it`;
+  const least = known < 2 ** 20 ? `${known} bytes` : `${Math.floor(known / 2 ** 20)} MiB`;
+  return known === 0 ? last : `${last}, at least ${least} of it`;
 }

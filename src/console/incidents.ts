@@ -4,8 +4,10 @@ import type { Degradation } from "../core/model/degradation.ts";
 import { describeSpan } from "../core/model/describe.ts";
 import type { ReviewView } from "../core/model/review.ts";
 import type { RunView } from "../core/model/run.ts";
+import type { StatusView } from "../core/model/status.ts";
 import { type Chronicle, type IncidentRecord, titleOf } from "../core/review/incident.ts";
 import { useAnswer } from "./answer.ts";
+import { Losses } from "./data.ts";
 import { html } from "./html.ts";
 import { Ago, Card, Command, Mark, timeOf, withoutCommand } from "./parts.ts";
 import { Review } from "./review.ts";
@@ -19,8 +21,11 @@ interface Summary {
   readonly status: string;
 }
 
-export function Incidents({ focus }: { readonly focus: string }): VNode {
-  return focus === "" ? html`<${List} /><${Trends} />` : html`<${Incident} id=${focus} />`;
+export function Incidents({ view, focus }: { readonly view: StatusView; readonly focus: string }): VNode {
+  // A failover is over long before its loss is settled.
+  const losses = view.dataStores.flatMap((store) => store.losses ?? []);
+  return html`${losses.length > 0 && html`<${Card} title="Not settled"><${Losses} losses=${losses} /><//>`}
+    ${focus === "" ? html`<${List} /><${Trends} />` : html`<${Incident} id=${focus} />`}`;
 }
 
 const states: Readonly<Record<string, string>> = {

@@ -10,7 +10,10 @@ import { memo } from "./unchanged.ts";
 export const tones: Readonly<Record<Urgency, Tone>> = { page: "bad", look: "warn", note: "quiet" };
 
 export const LastHour = memo(function Changes({ recent }: { readonly recent: RecentView | null }): VNode {
-  const changes = gatheredChanges(recent?.changes ?? []).toReversed();
+  // A fault is told once it has lasted, with the time when it began.
+  const changes = gatheredChanges(recent?.changes ?? [])
+    .toReversed()
+    .toSorted((a, b) => b.at - a.at);
   const [shown, more] = useBeginning(changes);
   return html`<${Card} title="The last hour">
     ${

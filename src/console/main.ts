@@ -116,7 +116,7 @@ function Content(props: { readonly place: Place; readonly feed: Feed; readonly v
     case "traffic":
       return html`<${Traffic} view=${view} />`;
     case "incidents":
-      return html`<${Incidents} focus=${place.focus} />`;
+      return html`<${Incidents} view=${view} focus=${place.focus} />`;
     case "drills":
       return html`<${Drills} focus=${place.focus} />`;
     case "plans":

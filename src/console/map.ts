@@ -149,6 +149,7 @@ const looks: Readonly<Record<Life, string>> = {
 
 function roleOf({ dataStores }: StatusView, region: RegionView): string {
   if (looks[lifeOf(region)] === "silent") return "silent";
+  if (lifeOf(region) === "hidden") return "not known";
   if (lifeOf(region) === "late") return "not heard now";
   if (region.state === "draining" || region.state === "drained" || region.state === "fenced")
     return region.state;

@@ -66,3 +66,17 @@ test("every command to copy is one that the command line has", () => {
     [],
   );
 });
+
+test("the least that a loss costs is not rounded up", async () => {
+  const { priceOf } = (await import(new URL("../../src/console/decisions.ts", import.meta.url).href)) as {
+    priceOf: (view: object, store: object) => string;
+  };
+  const regions = [{ name: "east", agentAlive: true, beatMsAgo: 1 }];
+  const least = (lagBytes: number) =>
+    priceOf({ regions }, { members: [{ region: "east", lagBytes }] }).split(", ")[1];
+  assert.deepEqual([0, 346_264, 2.5 * 2 ** 20].map(least), [
+    undefined,
+    "at least 346264 bytes of it",
+    "at least 2 MiB of it",
+  ]);
+});

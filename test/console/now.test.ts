@@ -25,7 +25,7 @@ const status = (): StatusView => ({
     id: "a",
     openedAt: Date.now() + 3_560_000,
     acknowledgedBy: null,
-    text: "writes are not served",
+    text: "writes are not served; to accept the loss of writes, run: holdfast failover orders --allow-data-loss",
     isPast,
   },
   dataStores: [
@@ -54,12 +54,18 @@ const change = (kind: "began" | "ended", secondsAgo: number) => ({
   ...{ kind, key: "region-silent/eu-north", urgency: "page" as const, text: "eu-north was silent" },
   at: Date.now() + 3_600_000 - 1000 * secondsAgo,
 });
+/** Told after what ended later, and wider than a phone. */
+const lasting = { key: "disk/pg-west", text: `full: /${"folder".repeat(12)}` };
 const api = createApi({
   token: "a-test",
   logger: () => undefined,
   otherwise: createConsole(),
   handlers: fakeHandlers({
-    recent: () => ({ since: 1, samples: [], changes: [change("began", 112), change("ended", 100)] }),
+    recent: () => ({
+      since: 1,
+      samples: [],
+      changes: [change("began", 112), change("ended", 100), { ...change("began", 105), ...lasting }],
+    }),
     async *events(signal): AsyncGenerator<ApiEvent> {
       for (let id = 1; !signal.aborted; id++) {
         yield { id: String(id), kind: "status", data: told(status()) };
@@ -146,11 +152,22 @@ test("it loads in three files, offers a loss of writes only where the agent advi
   await dialog.getByText("takes over, without what eu-north committed last.").waitFor();
   await dialog.getByRole("button", { name: "Cancel" }).click();
 
-  // A loss is on the page of the data too, until it is settled.
+  // A loss is on the pages of the data and of incidents too, until it is settled.
   losses = [{ id: "7-a", epoch: 7, member: "pg-north", region: "eu-north", text: "28 transactions lost" }];
-  await page.getByRole("link", { name: "Data", exact: true }).click();
-  await page.getByRole("link", { name: "Deal with it" }).click();
-  await page.getByRole("button", { name: "Settle" }).waitFor();
+  const settle = page.getByRole("button", { name: "Settle\u2026" });
+  for (const name of ["Data", "Incidents"]) {
+    await page.getByRole("link", { name, exact: true }).click();
+    await page.getByRole("link", { name: "Deal with it" }).click();
+    await settle.waitFor();
+  }
+  // The reason of a second person would be kept nowhere.
+  await settle.click();
+  losses = [];
+  await dialog.getByText("Nothing was sent: this loss no longer stands").waitFor();
+  await dialog.getByRole("button", { name: "Cancel" }).click();
+
+  const lastHour = await page.locator(".changes li > span:last-child").allTextContents();
+  assert.deepEqual(lastHour, ["over: eu-north was silent", lasting.text, "eu-north was silent"]);
 
   const three = regions;
   regions = Array.from({ length: 20 }, (_, index) => ({
@@ -165,6 +182,9 @@ test("it loads in three files, offers a loss of writes only where the agent advi
     );
     assert.deepEqual(covering, [a]);
   }
+  // Whom the agent cannot hear may lead by now.
+  regions = three.map((one) => ({ ...one, isHidden: one.name === "eu-north" }));
+  await page.getByRole("img", { name: "eu-north: not known" }).waitFor();
   regions = three;
 
   await page.setViewportSize({ width: 390, height: 844 });
@@ -172,6 +192,7 @@ test("it loads in three files, offers a loss of writes only where the agent advi
     await page.locator("nav").evaluate((nav) => nav.scrollWidth <= nav.clientWidth),
     "a page is cut off",
   );
+  assert.equal(await page.locator("html").evaluate((all) => all.scrollWidth), 390);
 
   await api.close();
   await page.getByText("The agent of eu-west does not answer").waitFor();
