@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { globSync, readFileSync } from "node:fs";
 import { test } from "node:test";
 import { describeArchive } from "../../../src/core/model/archive-text.ts";
-import { returnsAlone, type StatusView } from "../../../src/core/model/status.ts";
+import { returnsAlone, type ServiceView, type StatusView } from "../../../src/core/model/status.ts";
 import { restTexts } from "../../../src/core/review/account.ts";
 import { conditionsOf } from "../../../src/core/review/conditions.ts";
 import { about, led, lost, member, regions, unprotected, whole } from "./worlds.ts";
@@ -35,6 +35,15 @@ const full = (copy = {}) => ({
   ),
 });
 
+/** Nobody leads, and a service answers in the west, unless `more` says otherwise. */
+const reading = (more: Partial<ServiceView> = {}): StatusView => ({
+  ...whole,
+  dataStores: [unled],
+  services: [
+    { name: "shop", mode: "rw", level: 0, levelName: "", levels: 0, order: null, targets: ["west"], ...more },
+  ],
+});
+
 /** Sentence -> where it is said, and where it would be false. */
 const worlds: Readonly<Record<string, readonly [StatusView, ...(readonly StatusView[])]>> = {
   "Customers are served": [
@@ -43,6 +52,20 @@ const worlds: Readonly<Record<string, readonly [StatusView, ...(readonly StatusV
     { ...whole, dataStores: [{ ...led, stalled: "the disk of pg-east is full" }] },
     { ...whole, storeSeenMsAgo: null },
     { ...whole, regions: silent("east") },
+  ],
+  "Writes to orders go to east": [
+    whole,
+    { ...whole, dataStores: [{ ...led, frozen: true }] },
+    { ...whole, dataStores: [full()] },
+    { ...whole, regions: silent("east") },
+  ],
+  "Reads are answered by": [
+    reading(),
+    reading({ isDown: true }),
+    reading({ mode: "off" }),
+    reading({ down: [{ region: "west", seenBy: ["east"] }] }),
+    { ...reading(), regions: silent("west") },
+    { ...reading(), isStoreLost: true },
   ],
   "Nobody has to act before morning": [
     lost,
@@ -92,14 +115,15 @@ const elsewhere: Readonly<Record<string, string>> = {
     "while somebody's commits wait for no standby, no sentence promises that every acknowledged write is kept",
   "loses at most": "who takes over is told as the mode and the replication have it",
   "go to other regions": "a service that answers in one region only ends with it",
-  "goes on in": "the loss of the primary's region is a pause with a bound, that of a standby's is nothing",
+  "goes on in": "beside etcd the loss of the second region of three stops writes",
   "nothing is lost":
     "what only a person can decide is the first thing to do, with the way that loses nothing before the other",
   "loses nothing":
     "it loads in three files, offers a loss of writes only where the agent advises it, and nothing at a silent agent",
   "No write is lost": "dialogs promise no more than what is true now",
-  "Reads are answered by":
-    "it loads in three files, offers a loss of writes only where the agent advises it, and nothing at a silent agent",
+  "live from": "a status that has waited on a slow line is not called live, and a new one is fetched",
+  "nobody would notice": "beside etcd the loss of the second region of three stops writes",
+  "heard now": "what an agent said is told as past once its next word is overdue",
   "it is past":
     "it loads in three files, offers a loss of writes only where the agent advises it, and nothing at a silent agent",
   "Nothing that is there by now changes":
@@ -108,7 +132,7 @@ const elsewhere: Readonly<Record<string, string>> = {
 
 const saidOf = (view: StatusView) => {
   const account = about(view);
-  return `${account.customers.text}; ${restTexts[account.you]}; ${account.byItself.join("; ")}`;
+  return `${account.customers.text}; ${restTexts[account.you]}; ${[...account.byItself, ...(account.writes ?? [])].join("; ")}`;
 };
 
 for (const [sentence, [holds, ...fails]] of Object.entries(worlds))
@@ -119,15 +143,15 @@ for (const [sentence, [holds, ...fails]] of Object.entries(worlds))
 
 test("no sentence that promises or reassures is without such a world", () => {
   const promising =
-    /\b(takes? [^"`]*over|once its host|becomes a standby|(?:are|is) served\b(?! again)|before morning|act yet|loses (?:nothing|at most)|[Nn]o write is lost|[Nn]othing is lost|to other regions|every acknowledged write|answered by|knows more|its role back|is past|by now changes|goes on in)/;
+    /\b(takes? [^"`]*over|once its host|becomes a standby|(?:are|is) served\b(?! again)|before morning|act yet|loses (?:nothing|at most)|[Nn]o write is lost|[Nn]othing is lost|to other regions|every acknowledged write|answered by|knows more|its role back|is past|by now changes|goes on in|live from|nobody would notice|heard now)/;
   const denying =
-    /\b(not know|NOT served|no (?:member|region)|nobody|nothing is served|may take over|which Holdfast does not run|not served|loses \$)/;
+    /\b(not know|NOT served|no (?:member|region)|nobody(?! would notice)|not heard now|nothing is served|may take over|which Holdfast does not run|not served|loses \$)/;
   const known = [...Object.keys(worlds), ...Object.keys(elsewhere)];
   const sources = [
     "src/core/review/{account,served,verdict}.ts",
     "src/core/model/status.ts",
     "src/agent/{served-by,outlook}.ts",
-    "src/console/{now,acts,decisions,regions,data}.ts",
+    "src/console/{main,now,acts,decisions,regions,data}.ts",
   ];
   const loose = globSync(sources).flatMap((path) =>
     readFileSync(path, "utf8")
