@@ -149,6 +149,7 @@ const agentRecord = z.object({
   boot: z.string(),
   beat: whole,
   expired: z.record(z.string(), whole).default({}),
+  unledMs: z.record(z.string(), whole).optional(),
   members: z.record(z.string(), memberReport).default({}),
   // An unknown state of a service counts as neither up nor down.
   sees: z

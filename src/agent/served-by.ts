@@ -139,7 +139,7 @@ function standbyTakeoverOf(
   }
   // Copies with little to replay come first, as in CLAIM-2.
   const refused = whole.map(({ name }) => whyNotPermitted(dataStore, regions, name));
-  const [heir] = whole
+  const [heir, ...rivals] = whole
     .filter((_, at) => refused[at] === "")
     .toSorted((a, b) => Number(hasMuchLeft(a)) - Number(hasMuchLeft(b)));
   const away = store.members.filter(({ name }) => name !== store.primary?.member && !standbys.includes(name));
@@ -154,8 +154,10 @@ function standbyTakeoverOf(
   const { region } = heir;
   if (votes < quorum)
     return none(`no member can take over: only ${votes} of the other regions can vote, ${quorum} are needed`);
+  const rival = rivals.length === 1 ? rivals[0]?.region : "another region";
+  const other = rivals.length === 0 ? "" : `; ${rival} instead, if it is ahead`;
   if (mode !== "auto") {
-    const text = `${region} takes over once a person approves it (mode ${mode}): holdfast approve ${store.name}`;
+    const text = `${region} takes over once a person approves it (mode ${mode}${other}): holdfast approve ${store.name}`;
     return { region, needs: "approval", text };
   }
   const { early = [], remarks = [] } =
@@ -165,7 +167,7 @@ function standbyTakeoverOf(
     : early.length > 0
       ? `, and loses the latest commits of ${describeNames(early.map(({ who }) => who))}, which wait for no standby`
       : ` (${streaming.map(({ name }) => name).join(" and ")} ${streaming.length === 1 ? "holds" : "together hold"} every acknowledged write${remarks.some(({ key }) => key === unloggedKey) ? " but those to unlogged tables" : ""})`;
-  return { region, needs: "nothing", text: `${region} takes over${loss}${replayText(heir)}` };
+  return { region, needs: "nothing", text: `${region} takes over${loss}${replayText(heir)}${other}` };
 }
 
 function hasMuchLeft({ replayLagBytes = 0 }: MemberView): boolean {

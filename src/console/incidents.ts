@@ -126,7 +126,7 @@ function Change(props: { readonly incident: IncidentRecord; readonly review: Rev
           <span>${step.name}${step.because && html`<span class="quiet">: ${step.because}</span>`}</span></li>`,
       )}</ol></details>`
     }
-    <p class="quiet">Written by the agent of ${incident.writtenBy}${isOpen(status) && ", and not over yet"}.</p>
+    <p class="quiet">Written by the agent of ${incident.writtenBy}${isOpen(status) && ", and not over yet"}.${incident.kind === "failover" && html` <a href="#/drills">Rehearse such a failure</a>`}</p>
     <${Command} line=${`holdfast incidents ${incident.id}`} />
   <//>`;
 }

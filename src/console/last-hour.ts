@@ -23,7 +23,7 @@ export const LastHour = memo(function Changes({ recent }: { readonly recent: Rec
             ({ at, kind, key, urgency, text }) =>
               html`<li key=${`${at} ${key} ${kind}`}><span class="age"><${Ago} at=${at} /></span>
                 <${Mark} tone=${kind === "ended" ? "good" : tones[urgency]} title=${kind} />
-                <span>${kind === "ended" ? html`<span class="quiet">over: </span>${withoutCommand(text)}` : withoutCommand(text)}</span></li>`,
+                <span>${kind === "ended" ? html`<span class="quiet">over: </span><s>${withoutCommand(text)}</s>` : withoutCommand(text)}</span></li>`,
           )}</ol>`
     }
     ${more}

@@ -158,8 +158,9 @@ function roleOf({ dataStores }: StatusView, region: RegionView): string {
     if (dataStores.length === 1) return "primary";
     return `primary of ${leads.length === 1 ? shortened(leads[0]?.name ?? "", 12) : leads.length}`;
   }
-  const copies = dataStores.filter(({ members }) => members.some((member) => member.region === region.name));
-  return copies.length > 0 ? "standby" : region.state === "unknown" ? "votes" : region.state;
+  const copies = dataStores.flatMap(({ members }) => members.filter((one) => one.region === region.name));
+  if (copies.length === 0) return region.state === "unknown" ? "votes" : region.state;
+  return copies.some(({ role }) => role === "standby") ? "standby" : "copy not ready";
 }
 
 function describe(view: StatusView): string {

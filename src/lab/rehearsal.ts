@@ -182,7 +182,7 @@ export async function runFault(
   const declared = (above: number) =>
     observer.until(
       "recovery",
-      recoveryWithinMs,
+      Math.max(recoveryWithinMs, durationMs),
       ({ leases, incidents }) => {
         const record = leases.get(dataStoreName);
         return (

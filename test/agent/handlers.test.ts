@@ -120,6 +120,7 @@ test("metrics tell how far each archive is behind", () => {
   const agent = {
     state: () => initialState({ self: "west", boot: "b", topology, at: 0 }),
     counted: () => ({ transitions: 0, commands: 0 }),
+    ...{ rehearsals: { all: async () => [] }, demand: { all: async () => [] } },
     view: () => ({
       archives: [{ dataStore: "orders-db", place: "bucket", behindMs: 2000, restoreMs: null, proof: null }],
     }),

@@ -189,12 +189,12 @@ test("who takes over is told as the mode and the replication have it", () => {
   const advised = viewStatus(stateWith({}, committedLease, { mode: "advise" }), 1010).servedBy;
   assert.match(
     advised,
-    /; if it fails now, central takes over once a person approves it \(mode advise\): holdfast approve/,
+    /; if it fails now, central takes over once a person approves it \(mode advise; east instead, if it is ahead\): holdfast approve/,
   );
   const durable = { ...committedLease.durable, acknowledgements: 0 };
   const shape = { replication: "asynchronous", rpoMs: 2000 } as const;
   const late = viewStatus(stateWith({}, { ...committedLease, durable }, shape), 1010).servedBy;
-  assert.match(late, /central takes over, and loses at most the writes of the last 2 s$/);
+  assert.match(late, /central takes over, and loses at most the writes of the last 2 s; /);
 });
 
 test("while somebody's commits wait for no standby, no sentence promises that every acknowledged write is kept", () => {
@@ -203,7 +203,7 @@ test("while somebody's commits wait for no standby, no sentence promises that ev
   assert.doesNotMatch(JSON.stringify(now), /every acknowledged write/);
   assert.match(
     now.servedBy,
-    /central takes over, and loses the latest commits of role app, which wait for no standby$/,
+    /central takes over, and loses the latest commits of role app, which wait for no standby; /,
   );
   const told = conditionsOf(now).find(({ key }) => key === "early-commits/orders-db");
   assert.match(
@@ -516,7 +516,7 @@ const acts: readonly (readonly [
     "a table is made unlogged",
     { west: { remarks: [{ key: "unlogged", urgency: "note", text: "" }] } },
     committedLease,
-    /hold every acknowledged write but those to unlogged tables\)$/,
+    /hold every acknowledged write but those to unlogged tables\);/,
   ],
   [
     "a standby's PostgreSQL is stopped",
@@ -579,7 +579,7 @@ const acts: readonly (readonly [
 for (const [act, reports, change, says] of acts)
   test(`the promise of a takeover changes when ${act}`, () => {
     const promise =
-      /if it fails now, central takes over \(pg-central and pg-east together hold every acknowledged write\)$/;
+      /if it fails now, central takes over \(pg-central and pg-east together hold every acknowledged write\); east instead, if it is ahead$/;
     assert.match(viewStatus(stateWith({}, committedLease), 1010).servedBy, promise);
     const isState = typeof change === "function";
     const state = stateWith(reports, isState ? committedLease : change);

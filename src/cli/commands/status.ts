@@ -95,8 +95,10 @@ function render(view: StatusView, paint: Paint): string {
     for (const member of store.members) {
       const lag =
         member.role === "standby" && member.lagBytes !== null ? `, ${member.lagBytes} bytes behind` : "";
+      // A copy that is cut off notices it late, and without the store its primary cannot say so.
+      const streaming = view.isStoreLost ? ", streaming as far as it knows" : ", streaming";
       const how =
-        member.role === "primary" ? "" : member.streaming ? ", streaming" : member.sealed ? ", sealed" : "";
+        member.role === "primary" ? "" : member.streaming ? streaming : member.sealed ? ", sealed" : "";
       // A sealed copy follows no epoch.
       const epoch = member.sealed && member.epoch === 0 ? "" : `, epoch ${member.epoch}`;
       const isHeard = heard.includes(member.region);

@@ -137,12 +137,16 @@ function describe(turn: Transition, beat: number): AgentRecord {
   const { speaks, neighbours = {}, self, topology } = turn.state;
   const edges = edgesTendedIn(topology, self).map(({ name }) => name);
   const expired: Record<string, number> = {};
+  const unledMs: Record<string, number> = {};
   const members: Record<string, MemberReport> = {};
   const holding: Record<string, string> = {};
   const asks: Record<string, Ask> = {};
   for (const current of Object.values(turn.state.dataStores)) {
     const { name } = current.dataStore;
     if (current.voted !== null && current.voted === current.lease?.revision) expired[name] = current.voted;
+    const phase = current.lease?.record.phase;
+    if (name in expired || phase === "vacant" || phase === "claimed")
+      unledMs[name] = Math.round(turn.at - current.heardAt);
     const report = current.member ? ownReport({ ...current }) : null;
     if (report && current.member) members[current.member] = report;
     const why = current.holding || current.local.problem;
@@ -155,6 +159,7 @@ function describe(turn: Transition, beat: number): AgentRecord {
     boot: turn.state.boot,
     beat,
     expired,
+    ...(Object.keys(unledMs).length > 0 && { unledMs }),
     members,
     ...toldSights(turn),
     applied: turn.state.routing.applied,

@@ -1,6 +1,7 @@
 /** Records a change of primary that this agent leads: the time of each mark, the validation, and the final report. */
 import type { LeaseRecord } from "../model/record.ts";
 import { recordKeys } from "../model/record.ts";
+import type { InstantMs } from "../model/time.ts";
 import { type Chronicle, emptyChronicle, type IncidentRecord, withStep } from "../review/incident.ts";
 import type { WriteOutcome } from "./event.ts";
 import { reportsOf } from "./reports.ts";
@@ -15,7 +16,7 @@ export function openIncident(
   before: LeaseRecord | null,
   claimed: LeaseRecord,
 ): void {
-  const startedAt = Math.min(draft.heardAt, turn.at);
+  const startedAt = Math.min(lastLedAt(turn, draft), turn.at);
   const request = claimed.handover ? turn.state.requests[claimed.handover.request]?.record : undefined;
   const kind =
     claimed.primary === null
@@ -69,6 +70,16 @@ export function openIncident(
     validating: null,
     validateAt: turn.at,
   };
+}
+
+/** An agent that started during the outage takes its beginning from the others. */
+function lastLedAt({ at, state }: Transition, { dataStore, heardAt }: DataStoreDraft): InstantMs {
+  const told = Object.values(state.agents).flatMap(({ record, seenAt }) => {
+    const unledMs = record.unledMs?.[dataStore.name];
+    return unledMs === undefined || seenAt + state.timing.silentMs < at ? [] : [seenAt - unledMs];
+  });
+  const earliest = Math.min(...told);
+  return earliest < state.startedAt ? earliest : heardAt;
 }
 
 /** Logical replication slots without a copy on the new primary. The incident names them, which explains why a consumer is silent. */

@@ -131,6 +131,8 @@ export interface AgentRecord {
   readonly beat: number;
   /** Data store -> revision of the lease that this agent saw expire, by its own clock (a vote to let others claim). */
   readonly expired: Readonly<Record<StoreName, Revision>>;
+  /** Data stores without a primary -> for how long this agent has heard of none. Absent: none, or an older version wrote this. */
+  readonly unledMs?: Readonly<Record<StoreName, SpanMs>> | undefined;
   readonly members: Readonly<Record<MemberName, MemberReport>>;
   /** Target (`service/region`) -> what this vantage point sees. */
   readonly sees: Readonly<Record<string, "up" | "suspected" | "down">>;

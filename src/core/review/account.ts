@@ -195,6 +195,7 @@ function oneMore({ regions }: StatusView, outlooks: readonly RegionOutlook[]): s
   const left = outlooks.filter(({ region }) => living.includes(region));
   const worst =
     left.find(({ severity }) => severity === "down") ?? left.find(({ severity }) => severity === "worse");
+  const too = regions.some((one) => lifeOf(one) === "silent") ? " too" : "";
   const [effect = "something would be given up"] = worst?.effects ?? [];
-  return worst === undefined ? "" : `if ${worst.region} failed too, ${effect}`;
+  return worst === undefined ? "" : `if ${worst.region} failed${too}, ${effect}`;
 }
