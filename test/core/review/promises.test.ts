@@ -118,8 +118,7 @@ const elsewhere: Readonly<Record<string, string>> = {
   "goes on in": "beside etcd the loss of the second region of three stops writes",
   "nothing is lost":
     "what only a person can decide is the first thing to do, with the way that loses nothing before the other",
-  "loses nothing":
-    "it loads in three files, offers a loss of writes only where the agent advises it, and nothing at a silent agent",
+  "loses nothing": "a person who may accept a loss hears whose return would save the writes",
   "No write is lost": "dialogs promise no more than what is true now",
   "live from": "a status that has waited on a slow line is not called live, and a new one is fetched",
   "nobody would notice": "beside etcd the loss of the second region of three stops writes",
