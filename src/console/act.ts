@@ -3,7 +3,7 @@ import type { VNode } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { RequestRecord } from "../core/model/record.ts";
 import type { DataStoreView, StatusView } from "../core/model/status.ts";
-import { type AskError, ask, send } from "./ask.ts";
+import { type AskError, ask } from "./ask.ts";
 import { useFeed } from "./feed.ts";
 import { type Content, html } from "./html.ts";
 import { useMe } from "./login.ts";
@@ -47,15 +47,6 @@ export function ActButton(props: {
   readonly children?: Content;
 }): VNode {
   return html`<button class=${`order ${props.class ?? ""}`} onClick=${() => begin(props.act())}>${props.children}</button>`;
-}
-
-export function request(body: {
-  readonly kind: RequestRecord["kind"];
-  readonly dataStore: string;
-  readonly toRegion: string | null;
-  readonly ifEpoch: number;
-}): Act["run"] {
-  return ({ by, why, key }) => send<RequestRecord>("POST", "/v1/requests", { ...body, by, why }, key);
 }
 
 /** Where this browser keeps the name of a person without an account. */

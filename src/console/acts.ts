@@ -12,20 +12,33 @@ import {
   type ServiceView,
   type StatusView,
 } from "../core/model/status.ts";
-import { type Act, request } from "./act.ts";
+import type { Act } from "./act.ts";
 import { send } from "./ask.ts";
 import { html } from "./html.ts";
 import { quoted } from "./parts.ts";
 
+/** For the epoch that the person has seen. `words`: the same on the command line. */
+function requested(
+  about: DataStoreView,
+  kind: RequestRecord["kind"],
+  words: string,
+  toRegion: string | null = null,
+): Pick<Act, "about" | "command" | "run"> {
+  const body = { kind, dataStore: about.name, toRegion, ifEpoch: about.epoch };
+  return {
+    about,
+    command: (why) => `holdfast ${words} --if-epoch ${about.epoch} --why ${quoted(why)}`,
+    run: ({ by, why, key }) => send<RequestRecord>("POST", "/v1/requests", { ...body, by, why }, key),
+  };
+}
+
 export function switchover(store: DataStoreView, region: string): Act {
-  const { name, epoch, primary } = store;
+  const { name, primary } = store;
   return {
     title: `Move ${name} to ${region}`,
     effect: html`<p>Writes wait for a moment, usually under a second, and then go to ${region}. ${keptBy(store)} ${primary && `${primary.region} stays as a standby.`}</p>`,
     verb: "Switch over",
-    command: (why) => `holdfast switchover ${name} --to ${region} --if-epoch ${epoch} --why ${quoted(why)}`,
-    about: store,
-    run: request({ kind: "switchover", dataStore: name, toRegion: region, ifEpoch: epoch }),
+    ...requested(store, "switchover", `switchover ${name} --to ${region}`, region),
   };
 }
 
@@ -37,54 +50,46 @@ export function keptBy(...stores: readonly DataStoreView[]): VNode | string {
 }
 
 export function approval(store: DataStoreView): Act {
-  const { name, epoch } = store;
+  const { name } = store;
   return {
     title: `Approve the failover of ${name}`,
     effect: html`<p>The best standby that holds every write for which commits waited takes over. The old primary is fenced, and becomes a standby if it comes back.</p>`,
     verb: "Approve",
-    command: (why) => `holdfast approve ${name} --if-epoch ${epoch} --why ${quoted(why)}`,
-    about: store,
-    run: request({ kind: "approve", dataStore: name, toRegion: null, ifEpoch: epoch }),
+    ...requested(store, "approve", `approve ${name}`),
   };
 }
 
 /** `price`: what is lost. */
 export function dataLoss(store: DataStoreView, price: string): Act {
-  const { name, epoch } = store;
+  const { name } = store;
   return {
     title: `Promote a standby of ${name} although writes may be lost`,
     effect: html`<p><b>Acknowledged writes may be lost for good.</b> The best copy that is left takes over, without ${price}.</p>
       <p>Only if the copies that hold them do not come back.</p>`,
     verb: "Promote, and accept the loss",
     typed: name,
-    command: (why) => `holdfast failover ${name} --allow-data-loss --if-epoch ${epoch} --why ${quoted(why)}`,
-    about: store,
-    run: request({ kind: "allow-data-loss", dataStore: name, toRegion: null, ifEpoch: epoch }),
+    ...requested(store, "allow-data-loss", `failover ${name} --allow-data-loss`),
   };
 }
 
 export function restart(store: DataStoreView): Act {
-  const { name, epoch } = store;
+  const { name } = store;
   return {
     title: `Restart the members of ${name}`,
     effect: html`<p>One at a time, standbys first. Before the primary restarts it hands over, so writes wait for about a second. ${keptBy(store)}</p>`,
     verb: "Restart",
-    command: (why) => `holdfast restart ${name} --rolling --if-epoch ${epoch} --why ${quoted(why)}`,
-    about: store,
-    run: request({ kind: "restart", dataStore: name, toRegion: null, ifEpoch: epoch }),
+    ...requested(store, "restart", `restart ${name} --rolling`),
   };
 }
 
 export function reseed(store: DataStoreView, region: string): Act {
-  const { name, epoch } = store;
+  const { name } = store;
   return {
     title: `Copy ${name} again in ${region}`,
     effect: html`<p>The copy in ${region} is replaced by a new one from the primary. Until it is complete, there is one copy less.</p>`,
     verb: "Copy again",
     typed: region,
-    command: (why) => `holdfast reseed ${name} --region ${region} --if-epoch ${epoch} --why ${quoted(why)}`,
-    about: store,
-    run: request({ kind: "reseed", dataStore: name, toRegion: region, ifEpoch: epoch }),
+    ...requested(store, "reseed", `reseed ${name} --region ${region}`, region),
   };
 }
 

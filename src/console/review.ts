@@ -22,7 +22,7 @@ export function Review(props: { readonly review: ReviewView; readonly isBrief: b
       <ol class="changes">${timeline.map(
         ({ at, text, kind, seenBy }) => html`<li><span class="age n">${timeOf(at).slice(11, 19)}</span>
           <${Mark} tone=${kind === "ended" ? "good" : kind === "began" ? "bad" : "quiet"} title=${kind} />
-          <span>${kind === "ended" && "over: "}${text} <span class="quiet">${seenBy.join(", ")}</span></span></li>`,
+          <span>${kind === "ended" ? html`over: <s>${text}</s>` : text} <span class="quiet">${seenBy.join(", ")}</span></span></li>`,
       )}</ol>
       ${silent.length > 0 && html`<p class="quiet">Nothing is known from ${silent.join(", ")}.</p>`}
     <//>
