@@ -50,8 +50,6 @@ export function createRunOrders({ parts, records, view, expand }: Options): RunO
    */
   const writeFirst = async (run: Omit<Run, "id">, signal: AbortSignal) => {
     const { plan, region: about } = run;
-    // Each host remembers other runs that the store has forgotten.
-    await records.read(signal).catch(() => undefined);
     const idAfter = (last: string) =>
       `${about === null ? "" : `${about}.`}${digest(`${plan} after ${last}`).slice(0, 16)}`;
     for (let last = lastOf(plan), left = 2 * keptMax; ; left--) {
@@ -67,6 +65,8 @@ export function createRunOrders({ parts, records, view, expand }: Options): RunO
   return {
     async start(request, { plan, now: wanted, by, why }, signal) {
       const begunBy = () => records.all().find((run) => run.request === request);
+      // The store may have a run that this agent has not heard of yet, and have forgotten some that it remembers.
+      if (!begunBy()) await records.read(signal).catch(() => undefined);
       const known = begunBy();
       if (known) return { kind: "taken", view: viewRun(known) };
       const found = expand(plan);

@@ -208,6 +208,16 @@ test("of two people who start one plan at once, through two agents, one is told 
   assert.equal(world.records.size, 2);
 });
 
+test("an agent that has not yet heard of the run that another one has just begun begins no second one", async () => {
+  const world = new World();
+  const start = (region: string, request: string) =>
+    world.agent(region).start(request, { plan: "leave west", by: "holdfast", why: "" }, soon());
+  assert.equal((await start("central", "the loss")).kind, "taken");
+  assert.equal((await start("east", "the loss")).kind, "taken");
+  assert.equal((await start("north", "another wish")).kind, "refused");
+  assert.equal(world.records.size, 1);
+});
+
 test("a signed record that somebody puts back begins no step again, also after a restart of the agent", async () => {
   const world = new World();
   const central = world.agent("central");
