@@ -6,6 +6,8 @@
  *   `client_min_messages = error` get no warning. Where that may be so, and after a request to cancel, an answer is kept until an empty commit
  *   of ours in the same session has reached the standbys: they receive WAL in order, so they have all before it too.
  * - PROOFSQL-2. Such a session has one request under way at a time: no later answer goes out before an earlier one is proven.
+ * - PROOFSQL-3. A replication connection is asked nothing: PostgreSQL takes no call of a function there, and a statement would end the
+ *   snapshot that a new slot has exported. It ends if its client has asked to cancel while warnings may be hidden.
  */
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
@@ -50,6 +52,7 @@ export class CommitProof {
   #mayHide = false;
   /** Texts since the last proof may have silenced them: it may have held for one transaction alone. */
   #isNamed = false;
+  #canAsk = true;
   /** Of the last words: the name may be cut in two. */
   #tail = "";
   /** When its client asked to cancel a statement; 0: it has not, or the request has found one. */
@@ -85,6 +88,11 @@ export class CommitProof {
     this.#mayHide = true;
   }
 
+  /** PROOFSQL-3. */
+  cannotAsk(): void {
+    this.#canAsk = false;
+  }
+
   /** To be shown what the client says, before PostgreSQL hears it. */
   read(words: Buffer): void {
     this.#since ??= monotonicNow();
@@ -109,6 +117,11 @@ export class CommitProof {
     const now = monotonicNow();
     const since = this.#since ?? now;
     this.#since = null;
+    if (!this.#canAsk) {
+      const isInDoubt = this.#mayBeCancelled && (this.#mayHide || this.#isNamed);
+      if (isInDoubt) this.#session.destroy();
+      return isInDoubt;
+    }
     const isSlow = slowMs <= now - since;
     if (!this.#mustProve && !isSlow && !(this.#mayHide && mayHaveWritten)) return false;
     void this.#prove(this.#mustProve, since <= this.#cancelledAt);

@@ -441,6 +441,7 @@ export class GateSession implements Interviewed {
     this.#firstKey = start.firstKey;
     if (maySilence(packet.toString("latin1")) || this.#owner.setters.mayHideWarnings(start.database))
       this.#proof.mayHide();
+    if (start.isReplication) this.#proof.cannotAsk();
     if (start.canMove) this.#interview = new SessionInterview(this, this.#owner, start);
     return start.rest;
   }

@@ -82,7 +82,7 @@ export function located(
   return withParameters(packet, {
     [addressParameter]: address,
     ...(region !== null && { [regionParameter]: region }),
-    ...(readParameters(packet)?.has("replication") ? {} : { [movesParameter]: "on" }),
+    ...(isReplication(readParameters(packet)) ? {} : { [movesParameter]: "on" }),
     [firstKeyParameter]: firstKey && firstKey.toString("hex"),
     ...(onlyReads && { [readsParameter]: "on", default_transaction_read_only: "on" }),
   });
@@ -98,6 +98,8 @@ export interface SessionStart {
   readonly isEarly: boolean;
   /** A standby may serve it. */
   readonly onlyReads: boolean;
+  /** It speaks the replication protocol, as `pg_basebackup` and consumers of logical slots do. */
+  readonly isReplication: boolean;
   /** The packet without what is for the gate alone. */
   readonly rest: Buffer;
 }
@@ -113,6 +115,7 @@ export function startOf(packet: Buffer): SessionStart {
     firstKey: parameters?.get(firstKeyParameter) ?? null,
     isEarly: commitsEarly([...(parameters ?? [])].flat().join(" ")) === true,
     onlyReads: parameters?.get(readsParameter) === "on",
+    isReplication: isReplication(parameters),
     rest: canMove ? withParameters(packet, forGate) : packet,
   };
 }
@@ -127,8 +130,13 @@ export function placeIn(packet: Buffer): ClientPlace | null {
 /** A client that has no `application_name` is given one that tells where it is: `pg_stat_activity` shows it. */
 export function introduced(packet: Buffer, { address, region }: ClientPlace): Buffer {
   const parameters = readParameters(packet);
-  if (parameters === null || parameters.has("replication") || hasOwnName(parameters)) return packet;
+  if (parameters === null || isReplication(parameters) || hasOwnName(parameters)) return packet;
   return withParameters(packet, { application_name: region === null ? address : `${address} ${region}` });
+}
+
+/** PostgreSQL takes `database`, or a truth value that may be cut short. */
+function isReplication(parameters: Parameters | null): boolean {
+  return !/^(f|of|n|0)/i.test(parameters?.get("replication") ?? "off");
 }
 
 function hasOwnName(parameters: Parameters): boolean {

@@ -129,6 +129,28 @@ test("who hides warnings, or cancels what is just done, has all answers while st
   await client.end();
 });
 
+test("a replication connection, where PostgreSQL takes no call of a function, survives a slow command", async () => {
+  await world.observer.query("alter role app replication");
+  const client = await world.connect({ replication: "database" });
+  await client.query("select pg_sleep(1.05)");
+  assert.equal((await client.query("IDENTIFY_SYSTEM")).rows.length, 1);
+  await client.end();
+});
+
+test("a commit that the client of a replication connection cancels is not told as done", async () => {
+  await world.observer.query("alter role app replication");
+  const client = await world.connect({ ...hidden, replication: "database" });
+  await waitFor("nobody");
+  try {
+    const refused = assert.rejects(client.query(insert("by replication")));
+    await until(async () => (await world.observer.query(`select ${waiting}`)).rowCount === 1, "it waits");
+    await sendCancel(world, client);
+    await refused;
+  } finally {
+    await waitFor("");
+  }
+});
+
 test("a session that crashes while its commit is in doubt ends, and its client does not wait for ever", async () => {
   const client = await world.connect({ ...hidden, query_timeout: 20_000 });
   await waitFor("nobody");
