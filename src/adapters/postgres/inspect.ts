@@ -176,7 +176,7 @@ export class Inspector {
     try {
       const [row] = (await this.#server.watch<Row>(look, timeoutMs)) as [Row];
       this.#damage.take(memory.incarnation, Number(row.checksum_failures ?? 0));
-      this.slots.refresh(memory.epoch, row.receiver_status === "streaming", timeoutMs);
+      this.slots.refresh(memory, row.receiver_status === "streaming", timeoutMs);
       const replay = await this.#replay.look(
         {
           behindBytes: row.standby ? parseLsn(row.position) - parseLsn(row.replayed ?? "0/0") : 0,

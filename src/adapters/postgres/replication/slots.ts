@@ -17,6 +17,7 @@ import type { Epoch } from "../../../core/model/id.ts";
 import type { InstantMs } from "../../../core/model/time.ts";
 import type { Upstream } from "../../../ports/database.ts";
 import { Beside } from "../beside.ts";
+import type { MemberMemory } from "../server/member-file.ts";
 import type { Server } from "../server/server.ts";
 import type { Prepared } from "../server/session.ts";
 import { archiveSlot, databaseIn, slotOf } from "../server/slot-settings.ts";
@@ -117,7 +118,9 @@ export class Slots {
   readonly #copiedAt = new Map<string, InstantMs>();
   #complaint: string | undefined;
   /** The names as last found; none while the server is not running. */
-  known: readonly string[] = [];
+  #found: readonly string[] = [];
+  /** On a standby: the slots of its primary, as last told. What has such a name here is a copy. */
+  #ofPrimary: readonly string[] = [];
   /** Names of slots that were dropped here because a failover had made them useless. */
   lost: readonly string[] = [];
   /** On a standby: slots of its primary with a complete copy here. null: it keeps no copies. */
@@ -136,8 +139,13 @@ export class Slots {
     this.#now = now;
   }
 
+  /** Logical slots of its own. */
+  get known(): readonly string[] {
+    return this.#found.filter((name) => !this.#ofPrimary.includes(name));
+  }
+
   /** Runs beside the inspection. `epoch`: the epoch that the member follows or leads; 0: none. */
-  refresh(epoch: Epoch, streams: boolean, timeoutMs: number): void {
+  refresh({ epoch, role }: Pick<MemberMemory, "epoch" | "role">, streams: boolean, timeoutMs: number): void {
     const now = this.#now();
     if (streams && this.#interruptedAt !== null && interruptedAfterMs < now - this.#interruptedAt)
       this.#own.forget();
@@ -146,8 +154,8 @@ export class Slots {
       this.#tenure = beginTenure(epoch, now);
       this.wanted = this.toCopy = null;
       this.#moving.forget();
-      // A sealed standby may be the next primary, and keeps its copies.
-      if (epoch !== 0) this.#own.forget();
+      // A sealed standby may be the next primary, and one that is being promoted has not settled its copies yet.
+      if (epoch !== 0 && role !== "primary") this.#own.forget();
     }
     const tenure = this.#tenure;
     const isHurried = tenure.led !== null && now - tenure.led.since < soonForMs;
@@ -175,8 +183,8 @@ export class Slots {
     const slots = (row.slots ?? []).filter(({ name }) => name !== archiveSlot && !isOfFirstCopy(name));
     // On a primary `synced` only says that the slot was a copy before its promotion.
     const own = slots.filter(({ isLogical, synced }) => isLogical && (!row.standby || synced !== true));
-    this.known = own.map(({ name }) => name).slice(0, namesMax);
-    if (!row.standby) this.lost = [];
+    this.#found = own.map(({ name }) => name).slice(0, namesMax);
+    if (!row.standby) this.lost = this.#ofPrimary = [];
     const role = slotRoleOf(tenure.epoch, row.standby, row.follows);
     switch (role) {
       case "leads":
@@ -235,9 +243,9 @@ export class Slots {
   }
 
   async #dropKnown(isDropped: (name: string) => boolean): Promise<readonly string[]> {
-    const dropped = this.known.filter(isDropped);
+    const dropped = this.#found.filter(isDropped);
     await this.#drop(dropped);
-    this.known = this.known.filter((name) => !dropped.includes(name));
+    this.#found = this.#found.filter((name) => !dropped.includes(name));
     return dropped;
   }
 
@@ -249,6 +257,7 @@ export class Slots {
   ): Promise<readonly string[] | null> {
     const leader = await readTold(this.#server, tenure.epoch);
     const names = leader?.epoch === tenure.epoch ? leader.slots : [];
+    if (leader?.epoch === tenure.epoch || toldAfterMs <= this.#now() - tenure.since) this.#ofPrimary = names;
     this.#hurry(
       tenure,
       names.map((name) => ({ name })),
@@ -259,7 +268,7 @@ export class Slots {
       return null;
     }
     await changeSlots(this.#server, slotsOfStandby(slots, this.#others()));
-    this.known = this.known.filter((name) => !names.includes(name));
+    this.#found = this.#found.filter((name) => !names.includes(name));
     for (const name of names) tenure.followed.add(name);
     const copies =
       copiedFrom <= version
@@ -287,8 +296,11 @@ export class Slots {
     const leader = await leaderOf(this.#server, tenure.epoch);
     const primary = store.members.find(({ name }) => name === leader);
     if (primary === undefined) return [];
+    const { conninfo, slot } = this.#server.files.role();
+    // It was sealed or promoted since this look began.
+    if (conninfo === "") return this.copies ?? [];
     // Until it uses its slot there, the primary keeps no rows for it.
-    if (this.#server.files.role().slot !== slotOf(member.name)) this.#own.forget();
+    if (slot !== slotOf(member.name)) this.#own.forget();
     const upstream = { member: primary.name, address: primary.address, epoch: tenure.epoch };
     const copies = await this.#own.keep(upstream, names, this.#closing.signal);
     const now = this.#now();

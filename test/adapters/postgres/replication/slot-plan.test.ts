@@ -68,7 +68,7 @@ test("a primary whose last logical slot was dropped soon is looked at as seldom 
   };
   const slots = new Slots(server as unknown as Server, () => now);
   for (; now <= 30_000; now += 1000) {
-    slots.refresh(1, false, 1000);
+    slots.refresh({ epoch: 1, role: "primary" }, false, 1000);
     await new Promise(setImmediate);
   }
   assert.ok(looks <= 12, `${looks} looks in 30 s`);
