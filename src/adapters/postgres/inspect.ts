@@ -28,7 +28,7 @@ import type { Prepared } from "./server/session.ts";
 import { frozenNames, standbyName } from "./server/settings.ts";
 import { SettingsWatch } from "./server/settings-watch.ts";
 import { statusOf } from "./server/starting.ts";
-import { hungUp, isGoneSoon, isStarting, isTurnedAway, messageOf } from "./server/unanswered.ts";
+import { hungUp, isGoneSoon, isShutOut, isStarting, isTurnedAway, messageOf } from "./server/unanswered.ts";
 import { UnloggedTables, unloggedRemark } from "./server/unlogged-tables.ts";
 
 interface Row {
@@ -46,11 +46,11 @@ interface Row {
   replicas: readonly { name: string; state: string; flushed: string | null }[] | null;
 }
 
-// CASE is evaluated lazily: half of these functions fail in the other role.
+// CASE is evaluated lazily: half of these functions fail in the other role. `pg_stat_file` is there to fail (`isShutOut`).
 const look: Prepared = {
   name: "inspect",
   text: `
-  select r.standby, current_user,
+  select r.standby, current_user, (pg_stat_file('global/pg_control', true)).size,
     case when not r.standby
       then ('x' || substr(pg_walfile_name(pg_current_wal_insert_lsn()), 1, 8))::bit(32)::int end as timeline,
     case when r.standby then greatest(coalesce(pg_last_wal_receive_lsn(), '0/0'), coalesce(pg_last_wal_replay_lsn(), '0/0'))
@@ -193,6 +193,7 @@ export class Inspector {
       return { ...this.#running(row, activity), ...(replay && { replay }), ...passwords };
     } catch (error) {
       if (isRefusedLogin(error)) return this.#refused(error, timeoutMs, activity);
+      if (isShutOut(error)) return this.#shutOut();
       if (isTurnedAway(error)) return this.#known(`PostgreSQL turns the agent away: ${messageOf(error)}`);
       if (hungUp(error) && (await isGoneSoon(postmaster))) return this.#look(timeoutMs, activity);
       return this.#silent(error, timeoutMs, activity);
@@ -249,6 +250,12 @@ export class Inspector {
       return this.#look(timeoutMs, activity);
     }
     return this.#known(`PostgreSQL refuses the agent's login: ${messageOf(error)}`);
+  }
+
+  /** As good as hung: no client can log in. */
+  #shutOut(): MemberInspection {
+    const problem = `PostgreSQL may not use its data folder: correct owner and mode of ${this.#server.dataDir}`;
+    return { ...this.#blank(), state: "hung", problem };
   }
 
   /** The member as its own file knows it, for a server that answers and tells nothing. */

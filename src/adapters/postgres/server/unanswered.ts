@@ -11,6 +11,11 @@ export function isTurnedAway(error: unknown): boolean {
   return code === "53300" || /^([0-4]\w{4}|5[45]\w{3}|P0\w{3})$/.test(code);
 }
 
+/** Whether owner or mode of the data folder keep the server out. A session that has its files open would not notice. */
+export function isShutOut(error: unknown): boolean {
+  return codeOf(error) === "42501" && (error as { routine?: unknown }).routine === "pg_stat_file";
+}
+
 /** Whether the connection ended or was refused without a reason from the server. A killed server shows this first. */
 export function hungUp(error: unknown): boolean {
   return (
