@@ -79,7 +79,7 @@ function goneAfterMs({ timing: { beatMs } }: AgentState): SpanMs {
 
 /** `gone`: regions that people are told are lost, although the lease still waits for them. */
 export function viewStatus(state: AgentState, now: InstantMs, gone: readonly RegionName[] = []): StatusView {
-  const { topology, routing, self } = state;
+  const { topology, routing, self, storeRefusal } = state;
   const dataStores = topology.dataStores.map(({ name }): DataStoreView => {
     const store = viewStore(state, state.dataStores[name] as DataStoreState, now);
     return store.primary === null ? store : { ...store, takeover: takeoverOf(state, store, now, gone) };
@@ -97,7 +97,7 @@ export function viewStatus(state: AgentState, now: InstantMs, gone: readonly Reg
     mode: topology.mode,
     profile: topology.profile.name,
     region: self,
-    ...(storeLostFor(state, now) !== null && { isStoreLost: true }),
+    ...(storeLostFor(state, now) !== null && { isStoreLost: true, ...(storeRefusal && { storeRefusal }) }),
     storeSeenMsAgo: Number.isFinite(state.storeSeenAt) ? Math.max(0, now - state.storeSeenAt) : null,
     servedBy: [
       ...(down.length > 0 ? [`${listed(down)} ${failsEverywhere(down.length)}`] : []),

@@ -637,3 +637,21 @@ test("a service whose data has no primary is not shown as one that reads and wri
   assert.equal(unledAt(1010), undefined);
   assert.deepEqual(unledAt(91_010), [storeName]);
 });
+
+test("a control store that refuses writes, as a full one does, is not said to be down", () => {
+  const because = "database space exceeded; compact and defragment it";
+  const after = (state: AgentState, body: AgentEventBody) =>
+    transition(state, { ...body, at: 2000, wall: 2000 }, { digest: () => "" }).state;
+  const said = (state: AgentState) =>
+    conditionsOf(viewStatus(state, 60_000)).find(({ key }) => key === "control-store-silent/east")?.text ??
+    "";
+  const outcome = { kind: "unknown", because, lasting: true } as const;
+  const full = after(stateWith({}, committedLease), { kind: "write-replied", id: -1, outcome });
+  assert.equal(said(full), `the control store refuses the agent of east: ${because}`);
+  const down = after(full, {
+    kind: "write-replied",
+    id: -1,
+    outcome: { kind: "unknown", because: "no answer" },
+  });
+  assert.equal(said(down), "the control store does not answer the agent of east");
+});

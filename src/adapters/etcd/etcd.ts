@@ -236,7 +236,7 @@ class EtcdStore implements Store {
     return {
       kind: "unknown",
       because: `${message} (${failure.certain ? "certainly not" : "perhaps"} written)`,
-      lasting: !failure.retryable,
+      lasting: !failure.retryable || failure.code === "HOLDFAST_STORE_FULL",
     };
   }
 

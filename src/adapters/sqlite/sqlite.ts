@@ -119,7 +119,10 @@ class SqliteStore implements Store {
     const { message } = this.#toError(answer, `write ${JSON.stringify(key)}`);
     const certain = answer.kind === "failed" && answer.certain;
     const because = `${message} (${certain ? "certainly not" : "perhaps"} written)`;
-    return { kind: "unknown", because, lasting: answer.kind === "failed" && !answer.failure.retryable };
+    const lasting =
+      answer.kind === "failed" &&
+      (!answer.failure.retryable || answer.failure.code === "HOLDFAST_STORE_FULL");
+    return { kind: "unknown", because, lasting };
   }
 
   watch(prefix: string, from: Revision, signal: AbortSignal): AsyncIterable<WatchEvent> {

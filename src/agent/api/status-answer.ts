@@ -189,6 +189,9 @@ export const statusAnswer = z.looseObject({
     .boolean()
     .optional()
     .describe("the control store is silent for longer than it should ever be"),
+  storeRefusal: text
+    .optional()
+    .describe("with `isStoreLost`: why it refuses writes, such as that it is full"),
   servedBy: text.describe("who serves, and what would happen if it died now"),
   dataStores: z.array(dataStore),
   regions: z.array(region),

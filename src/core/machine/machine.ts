@@ -91,6 +91,7 @@ function absorb(turn: Transition, event: AgentEvent): void {
       return takeRecord(turn, event.key, event.revision, event.record);
     case "write-replied":
       if (event.outcome.kind !== "unknown") seeStore(turn);
+      turn.state.storeRefusal = refusalIn(event.outcome);
       return takeWriteReply(turn, event.id, event.outcome);
     case "member-inspected":
       return forMember(turn, event.member, (draft) => takeSight(turn, draft, event.seen, event.startedAt));
@@ -145,6 +146,10 @@ function absorb(turn: Transition, event: AgentEvent): void {
 function seeStore(turn: Transition): void {
   turn.state.storeSeenAt = turn.at;
   turn.state.storeHeardAt = turn.at;
+}
+
+function refusalIn(outcome: WriteOutcome): string | undefined {
+  return outcome.kind === "unknown" && outcome.lasting ? outcome.because : undefined;
 }
 
 function takeRecord(turn: Transition, key: string, revision: number, record: unknown): void {

@@ -60,6 +60,8 @@ export interface AgentState {
   readonly storeSeenAt: InstantMs;
   /** When the store last answered at all. An etcd member answers "nothing new" even if nothing can be written. */
   readonly storeHeardAt: InstantMs;
+  /** Why it refused the last write, if that lasts until somebody does something. */
+  readonly storeRefusal?: string | undefined;
   readonly agents: Readonly<Record<RegionName, SeenAgent>>;
   /** Direct reports of other agents about their sealed members (REPORT-1). */
   readonly told: Readonly<Record<MemberName, ToldReport>>;

@@ -32,6 +32,8 @@ export interface StatusView {
   readonly storeSeenMsAgo: SpanMs | null;
   /** True: longer ago than it ever should be. */
   readonly isStoreLost?: boolean;
+  /** With `isStoreLost`: why it refuses writes, such as that it is full. Absent: it gives no reason. */
+  readonly storeRefusal?: string;
   /**
    * Who serves, and what would happen now: "customers are served by eu-west; if it fails now, eu-central takes over (2 copies
    * hold every acknowledged write)".

@@ -526,7 +526,7 @@ export const revocationListAdvice = "put the authority's newest list into trust/
 const tellEnd = (lateMs: SpanMs) => (lateMs <= 0 ? "has ended" : `ends in ${describeSpan(lateMs)}`);
 
 function ofControl(view: StatusView): readonly Condition[] {
-  const { isStoreLost, unpublished, unsent = [], isMute, region } = view;
+  const { isStoreLost, storeRefusal, unpublished, unsent = [], isMute, region } = view;
   const found: Condition[] = isMute
     ? [
         {
@@ -540,7 +540,15 @@ function ofControl(view: StatusView): readonly Condition[] {
         },
       ]
     : unsent.map((text, at) => condition(`unsent/${view.unsentTo?.[at] ?? text}`, "look", text));
-  if (isStoreLost)
+  if (storeRefusal)
+    found.push(
+      condition(
+        `control-store-silent/${region}`,
+        "look",
+        `the control store refuses the agent of ${region}: ${storeRefusal}`,
+      ),
+    );
+  else if (isStoreLost)
     found.push(
       condition(
         `control-store-silent/${region}`,
