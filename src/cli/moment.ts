@@ -20,9 +20,17 @@ export function parseMoment(text: string, now: WallMs = Date.now()): WallMs | "l
     if (Number(time[1]) < 24 && Number(time[2]) < 60)
       return at.getTime() <= now ? at.getTime() : at.getTime() - dayMs;
   }
-  const at = /^\d{4}-\d{2}-\d{2}[ T]\d{1,2}:\d{2}/.test(said)
-    ? Date.parse(said.replace(" ", "T"))
-    : Number.NaN;
+  const at = /^\d{4}-\d{2}-\d{2}[ T]\d{1,2}:\d{2}/.test(said) ? Date.parse(inIsoForm(said)) : Number.NaN;
   if (!Number.isNaN(at)) return at;
-  throw new InvalidArgumentError("must be a moment, such as 14:03, 2026-12-23 14:03:20, 10m ago or latest");
+  throw new InvalidArgumentError(
+    "must be a moment, such as 14:03, 2026-12-23 14:03:20, 2026-12-23 14:03:20+01, 10m ago or latest",
+  );
+}
+
+/** psql leaves out the minutes of an offset, and logs write the zone after a blank. */
+function inIsoForm(text: string): string {
+  return text
+    .replace(" ", "T")
+    .replace(/ (UTC|GMT)$/, "Z")
+    .replace(/ ?([+-]\d{2}):?(\d{2})?$/, (_, hours, minutes = "00") => `${hours}:${minutes}`);
 }
