@@ -22,3 +22,14 @@ export function trustOfThisHost(): SecureContext {
   }
   return known.context;
 }
+
+/** As OpenSSL names it. */
+const unknownAuthority =
+  /^(SELF_SIGNED_CERT_IN_CHAIN|DEPTH_ZERO_SELF_SIGNED_CERT|UNABLE_TO_GET_ISSUER_CERT|UNABLE_TO_VERIFY_LEAF)/;
+
+/** Why a service of others was not reached. For an unknown authority Node advises an option of its own, which changes nothing here. */
+export function whyNotReached({ code, message }: NodeJS.ErrnoException): string {
+  return unknownAuthority.test(code ?? "") || message.includes("--use-system-ca")
+    ? "its certificate lacks its chain, or this host does not trust its authority (add it with update-ca-certificates, or in NODE_EXTRA_CA_CERTS)"
+    : message;
+}

@@ -3,6 +3,7 @@
  * before it needs it: in an outage a disk may hang, and an upgrade may have replaced the files of a process that runs.
  */
 import { fetch as requestPage } from "undici";
+import { whyNotReached } from "./authorities.ts";
 import { wayOutTo } from "./way-out.ts";
 
 export const fetchOutside = (async (target: string | URL, init: RequestInit = {}) => {
@@ -14,7 +15,7 @@ export const fetchOutside = (async (target: string | URL, init: RequestInit = {}
     return await requestPage(url, options as Parameters<typeof requestPage>[1]);
   } catch (error) {
     const { cause } = error as Error;
-    if (by !== "" && cause instanceof Error) cause.message += by;
+    if (cause instanceof Error && !(cause instanceof DOMException)) cause.message = whyNotReached(cause) + by;
     throw error;
   }
 }) as unknown as typeof fetch;

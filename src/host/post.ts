@@ -1,4 +1,5 @@
 /** Posts JSON to a service elsewhere, and says in a sentence what went wrong. */
+import { whyNotReached } from "./authorities.ts";
 import { request } from "./undici.ts";
 import { wayOutTo } from "./way-out.ts";
 
@@ -28,10 +29,11 @@ export async function post(
     if (answer.statusCode < 300) return { kind: "sent" };
     return {
       kind: "failed",
-      because: `${hostOf(url)}${by} answered ${answer.statusCode}: ${text.slice(0, 200)}`,
+      because: `${hostOf(url)}${by} answered ${answer.statusCode}${text && `: ${text.slice(0, 200)}`}`,
     };
   } catch (error) {
-    const reason = (error as Error).name === "TimeoutError" ? "no answer in time" : (error as Error).message;
+    const reason =
+      (error as Error).name === "TimeoutError" ? "no answer in time" : whyNotReached(error as Error);
     return { kind: "failed", because: `${hostOf(url)}${by}: ${reason}` };
   }
 }

@@ -11,6 +11,7 @@ import { openChannel } from "../../src/adapters/notify/open.ts";
 import { findProvider } from "../../src/agent/people/browser-login.ts";
 import { claimsOf } from "../../src/agent/people/identity-provider.ts";
 import type { ProviderAnswer, Talk } from "../../src/core/dns/provider-api.ts";
+import { fetchOutside } from "../../src/host/fetch-outside.ts";
 import { converse } from "../../src/host/name-provider.ts";
 import { postTo } from "../../src/host/otlp.ts";
 import { proxyFor } from "../../src/host/proxy.ts";
@@ -141,7 +142,10 @@ test("messages, names, people and spans leave by the proxy, and trust the author
   const untrusted = await send(`${service.at}/hook`);
   assert.match(
     untrusted.kind === "failed" ? untrusted.because : "",
-    /^service\.example:\d+ through the proxy 127\.0\.0\.1:\d+: .*certificate/,
+    /^service\.example:\d+ through the proxy 127\.0\.0\.1:\d+: its certificate .*update-ca-certificates.*NODE_EXTRA_CA_CERTS/,
+  );
+  await assert.rejects(fetchOutside(service.at), ({ cause }: Error) =>
+    /update-ca-certificates/.test(`${cause}`),
   );
   process.env.NODE_EXTRA_CA_CERTS = service.certFile;
   assert.deepEqual(await send(`${service.at.replace("//", "//me:p%40ss@")}/hook`), { kind: "sent" });

@@ -3,7 +3,7 @@
  * recipient by itself, often for some minutes only (greylisting): who has a notice does not get it again.
  */
 import type { Notice } from "../../core/model/notice.ts";
-import { trustOfThisHost } from "../../host/authorities.ts";
+import { trustOfThisHost, whyNotReached } from "../../host/authorities.ts";
 import type { Messenger } from "../../ports/messenger.ts";
 import { escaped } from "./escaped.ts";
 import { readSecret } from "./secret.ts";
@@ -70,7 +70,7 @@ export function openMail(options: MailOptions): Messenger {
       } catch (error) {
         return {
           kind: "failed",
-          because: `${hostname}: ${(error as Error).message}`,
+          because: `${hostname}: ${whyNotReached(error as Error)}`,
           isPartly: 0 < has.size,
         };
       } finally {

@@ -2,6 +2,7 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { ArchiveBucket } from "../../core/model/topology.ts";
+import { whyNotReached } from "../../host/authorities.ts";
 import { awsKeyIn, signForAws } from "../../host/aws-signature.ts";
 import { readTextFile } from "../../host/text-file.ts";
 import { request } from "../../host/undici.ts";
@@ -118,7 +119,7 @@ export class BucketObjects implements Objects {
       if (!isBusy) return answer;
       if (left === 0) {
         if (!(answer instanceof Error)) return answer;
-        const because = answer.cause instanceof Error ? answer.cause.message : answer.message;
+        const because = whyNotReached(answer.cause instanceof Error ? answer.cause : answer);
         throw new HoldfastError("HOLDFAST_ARCHIVE_PLACE", `${this.title}: ${because}`, answer);
       }
       await pause(againAfterMs * 2 ** (tries - 1 - left), undefined, { signal });
