@@ -172,9 +172,9 @@ test("the moment of a restore is found by reading a few segments of many", async
   const place = placeIn();
   const wal = new MadeWal();
   wal.fill(100);
-  const commits = Array.from({ length: 50 }, (_, n) => {
-    wal.fill(2 * page);
+  const begins = Array.from({ length: 50 }, (_, n) => {
     const lsn = wal.at;
+    wal.fill(2 * page);
     wal.commit(noon + 2000 + 10 * n);
     return lsn;
   });
@@ -187,7 +187,7 @@ test("the moment of a restore is found by reading a few segments of many", async
     if (name.startsWith("wal/")) read += 1;
     return get(name, signal);
   };
-  for (const [n, lsn] of commits.entries()) {
+  for (const [n, lsn] of [...begins.entries()].slice(1)) {
     read = 0;
     assert.equal((await planRestore(place, noon + 1995 + 10 * n, within())).stop.lsn, lsn);
     assert.ok(read < 10, `${read} segments were read for commit ${n}`);

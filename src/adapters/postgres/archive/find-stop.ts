@@ -3,6 +3,9 @@
  *
  * PostgreSQL's own target by time fails when nothing was committed after that moment, and a recovery without a target ends wherever a file
  * is missing. A position has neither fault.
+ *
+ * It is right behind the last transaction that counts, and not just before the first that is too late: DROP DATABASE removes its files
+ * before it commits.
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { HoldfastError } from "../../../core/model/error-code.ts";
@@ -12,6 +15,7 @@ import type { Objects } from "../../../ports/objects.ts";
 import {
   findFirstRecord,
   isEndOfWal,
+  isOfTwoPhases,
   readCommit,
   readRecords,
   type WalSource,
@@ -64,6 +68,8 @@ export async function findStop(
   let at: Lsn | null = null;
   let last: Lsn | null = null;
   let lastCommitAt: string | null = null;
+  /** The first record that no transaction needs so far. */
+  let spare: Pick<Stop, "lsn" | "end"> | null = null;
   for (const segment of segments.slice(first)) {
     const bytes = await readArchived(place, segment, segmentBytes, signal);
     loaded.set(segment.begin, bytes.subarray(0, segment.end - segment.begin));
@@ -71,9 +77,11 @@ export async function findStop(
     if (at === null) continue;
     for (const record of readRecords(source, at)) {
       const commit = readCommit(record);
-      if (commit && atLeast <= record.lsn && wanted < Date.parse(commit.committedAt))
-        return { lsn: record.lsn, end: record.end, isIncluded: false, lastCommitAt };
+      if (atLeast <= record.lsn) spare ??= { lsn: record.lsn, end: record.end };
+      if (commit && spare && wanted < Date.parse(commit.committedAt))
+        return { ...spare, isIncluded: false, lastCommitAt };
       if (commit) lastCommitAt = commit.committedAt;
+      if (commit || isOfTwoPhases(record)) spare = null;
       at = record.end;
       last = record.lsn;
     }

@@ -188,7 +188,14 @@ function align(bytes: number): number {
 
 const transactionManager = 1;
 const commit = 0x00;
+const prepare = 0x10;
 const commitPrepared = 0x30;
+const abortPrepared = 0x40;
+
+/** PREPARE TRANSACTION and ROLLBACK PREPARED: they are acknowledged like commits. */
+export function isOfTwoPhases({ resourceManager, info }: WalRecord): boolean {
+  return resourceManager === transactionManager && [prepare, abortPrepared].includes(info & 0x70);
+}
 
 /** The transaction that this record commits; null for every other record. */
 export function readCommit(record: WalRecord): LostTransaction | null {

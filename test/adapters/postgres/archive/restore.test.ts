@@ -4,6 +4,7 @@ import { execFileSync } from "node:child_process";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
+import { Client } from "pg";
 import { openPlace } from "../../../../src/adapters/objects/open.ts";
 import { planRestore } from "../../../../src/adapters/postgres/archive/plan-restore.ts";
 import { restoreFromArchive } from "../../../../src/adapters/postgres/archive/restore.ts";
@@ -63,6 +64,12 @@ ok(await b.promote({ epoch: 2, acknowledgements: 0, standbys: [] }, signal));
 await fill(lab, "pg-b", 5000);
 upTo = await shipAll(b, place, upTo, signal);
 await fill(lab, "pg-b", 10);
+const careless = await lab.admin("pg-b");
+await careless.query("create database dropped");
+const beforeDrop = Date.now() + 1;
+await careless.query("select pg_sleep(0.01)");
+await careless.query("drop database dropped");
+await careless.end();
 await shipAll(b, place, upTo, signal);
 const rows = await fill(lab, "pg-b", 10);
 // As two agents do that take turns: the parts overlap.
@@ -71,6 +78,15 @@ await b.end(signal);
 
 test("a base backup during which the primary made a checkpoint is restored from its own beginning", async () => {
   assert.equal(await restoredRows(lab, place, await planRestore(place, null, signal), signal), rows);
+});
+
+test("a database that was dropped just after the moment is there, although PostgreSQL removes it before the commit", async () => {
+  const plan = await planRestore(place, beforeDrop, signal);
+  const request = { place, plan, folder: join(lab.root, "undropped"), binDir, runAs: undefined, clock };
+  await using server = (await restoreFromArchive({ ...request, onProgress: () => undefined }, signal)).server;
+  const client = new Client({ host: server.socketDir, port: 5432, user: "holdfast", database: "dropped" });
+  await client.connect();
+  await client.end();
 });
 
 test("an interrupted restore goes on where it was, and says how much is left (RESTORE-3)", async () => {
