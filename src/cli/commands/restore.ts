@@ -381,7 +381,7 @@ async function copyBack(
   const into =
     options.into ??
     `postgres://app:${encodeURIComponent(readAppPassword(options.secretsDir))}@${edge?.host}:${edge?.port}/${defaultDatabase}`;
-  const { table, rows } = await copyTable(
+  const { table, rows, remark } = await copyTable(
     {
       ...{ socketDir: beside.socketDir, port: beside.port, table: options.table ?? "" },
       ...{ as: options.as ?? null, into },
@@ -389,7 +389,7 @@ async function copyBack(
     AbortSignal.timeout(options.within),
   );
   process.stdout.write(
-    `${table} is there, with ${rows} rows as of ${beside.to}. Its triggers, policies and grants were not copied\n`,
+    `${table} is there, with ${rows} rows as of ${beside.to}. Its triggers, policies and grants were not copied${remark && `. ${remark}`}\n`,
   );
 }
 

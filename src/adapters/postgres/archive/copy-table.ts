@@ -1,6 +1,6 @@
 /**
  * Copies one table from a restored server to the primary, in one transaction: its rows, and with them columns, defaults, constraints,
- * indexes and sequences. Under a name of its own it has no foreign keys, and uses no sequence of the real one.
+ * indexes, sequences and partitions. Under a name of its own it has no foreign keys and no partitions, and uses no sequence of the real one.
  */
 import { Client } from "pg";
 import { HoldfastError } from "../../../core/model/error-code.ts";
@@ -38,6 +38,12 @@ interface Described {
   readonly sequences:
     | readonly { readonly name: string; readonly column: string; readonly isIdentity: boolean }[]
     | null;
+  /** What follows PARTITION BY; null: it is not partitioned. */
+  readonly key: string | null;
+  /** Statements that create its partitions, and theirs. */
+  readonly partitions: readonly string[] | null;
+  /** Statement that makes it a partition of its parent; null: it was none. */
+  readonly attach: string | null;
 }
 
 const describe = `
@@ -53,13 +59,21 @@ const describe = `
     (select json_agg(json_build_object('name', format('%I.%I', sn.nspname, s.relname), 'column', attname, 'isIdentity', deptype = 'i'))
        from pg_depend join pg_class s on s.oid = objid and s.relkind = 'S' join pg_namespace sn on sn.oid = s.relnamespace
        join pg_attribute on attrelid = refobjid and attnum = refobjsubid
-       where refobjid = c.oid and deptype in ('a', 'i')) as sequences
+       where refobjid = c.oid and deptype in ('a', 'i')) as sequences,
+    pg_get_partkeydef(c.oid) as key,
+    (select json_agg(format('create table %s partition of %s %s%s', (pg_identify_object(p.tableoid, p.oid, 0)).identity,
+       (pg_identify_object(p.tableoid, parentrelid, 0)).identity, pg_get_expr(p.relpartbound, p.oid),
+       ' partition by ' || pg_get_partkeydef(p.oid)) order by level)
+       from pg_partition_tree(c.oid) join pg_class p on p.oid = relid where level > 0) as partitions,
+    (select format('alter table %s attach partition %I.%I %s', (pg_identify_object(c.tableoid, inhparent, 0)).identity,
+       n.nspname, c.relname, pg_get_expr(c.relpartbound, c.oid))
+       from pg_inherits where inhrelid = c.oid and c.relispartition) as attach
   from pg_class c join pg_namespace n on n.oid = c.relnamespace where c.oid = to_regclass($1) and c.relkind in ('r', 'p')`;
 
 export async function copyTable(
   { socketDir, port, table, as, into }: TableCopy,
   signal: AbortSignal,
-): Promise<{ readonly table: string; readonly rows: number }> {
+): Promise<{ readonly table: string; readonly rows: number; readonly remark: string }> {
   const database = decodeURIComponent(new URL(into).pathname.slice(1));
   const source = new Client({ ...ownDefaults, host: socketDir, port, user: "holdfast", database });
   const target = new Client({ ...ownDefaults, connectionString: into, application_name: "holdfast-restore" });
@@ -115,7 +129,7 @@ export async function copyTable(
         ]);
       }
     await target.query("commit");
-    return { table: pathOf(found.schema, name), rows };
+    return { table: pathOf(found.schema, name), rows, remark: remarkOn(found, isOwnName) };
   } finally {
     signal.removeEventListener("abort", stop);
     await Promise.allSettled([source.end(), target.end()]);
@@ -124,8 +138,15 @@ export async function copyTable(
 
 const pathOf = (schema: string, name: string) => `${quoteIdentifier(schema)}.${quoteIdentifier(name)}`;
 
+/** How it differs from what it was; empty: as every restored table does. */
+function remarkOn({ key, attach }: Described, isOwnName: boolean): string {
+  if (!isOwnName) return key === null ? "" : "It is one table, without partitions";
+  return attach === null ? "" : `It was a partition, and its parent shows its rows after: ${attach}`;
+}
+
 function beforeRows(found: Described, name: string, isOwnName: boolean): readonly string[] {
   const own = isOwnName ? (found.sequences ?? []).filter(({ isIdentity }) => !isIdentity) : [];
+  const isPartitioned = isOwnName && found.key !== null;
   const columns = found.columns.map((one) => {
     const isComputed = one.generated !== "";
     const value = isComputed
@@ -139,7 +160,8 @@ function beforeRows(found: Described, name: string, isOwnName: boolean): readonl
   });
   return [
     ...own.map((sequence) => `create sequence if not exists ${sequence.name}`),
-    `create table ${pathOf(found.schema, name)} (${columns.join(", ")})`,
+    `create table ${pathOf(found.schema, name)} (${columns.join(", ")})${isPartitioned ? ` partition by ${found.key}` : ""}`,
+    ...(isPartitioned ? (found.partitions ?? []) : []),
     ...own.map(
       (sequence) =>
         `alter sequence ${sequence.name} owned by ${pathOf(found.schema, name)}.${quoteIdentifier(sequence.column)}`,
@@ -158,7 +180,7 @@ function afterRows(found: Described, name: string, isOwnName: boolean): readonly
     ...(found.indexes ?? []).map((text) =>
       // PostgreSQL chooses another name for the index of a copy.
       isOwnName
-        ? text
+        ? text.replace(" ON ONLY ", " ON ")
         : text.replace(/^(CREATE (?:UNIQUE )?INDEX) .*? ON (?:ONLY )?.*? USING /, `$1 ON ${path} USING `),
     ),
     `comment on table ${path} is ${quoteText("copied from the archive by Holdfast")}`,
