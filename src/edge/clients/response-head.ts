@@ -54,7 +54,8 @@ export function parseResponseHead(text: string): ParsedHead | string {
         if (200 <= status && status !== 204) headers.push(name, value);
         break;
       case "coding":
-        if (chunked || value.toLowerCase() !== "chunked") return `the transfer coding ${value}`;
+        if (chunked) return "two fields Transfer-Encoding";
+        if (value.toLowerCase() !== "chunked") return `the transfer coding ${value}`;
         chunked = true;
         break;
       case "connection": {
