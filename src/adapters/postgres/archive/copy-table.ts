@@ -25,6 +25,7 @@ interface Described {
   readonly name: string;
   readonly columns: readonly {
     readonly name: string;
+    /** With its collation, if that is not the type's. */
     readonly type: string;
     readonly notNull: boolean;
     readonly identity: "" | "a" | "d";
@@ -36,8 +37,15 @@ interface Described {
     | null;
   readonly indexes: readonly string[] | null;
   readonly sequences:
-    | readonly { readonly name: string; readonly column: string; readonly isIdentity: boolean }[]
+    | readonly {
+        readonly name: string;
+        readonly column: string;
+        readonly isIdentity: boolean;
+        readonly type: string;
+        readonly options: string;
+      }[]
     | null;
+  readonly isUnlogged: boolean;
   /** What follows PARTITION BY; null: it is not partitioned. */
   readonly key: string | null;
   /** Statements that create its partitions, and theirs. */
@@ -47,8 +55,9 @@ interface Described {
 }
 
 const describe = `
-  select n.nspname as schema, c.relname as name,
-    (select json_agg(json_build_object('name', attname, 'type', format_type(atttypid, atttypmod), 'notNull', attnotnull,
+  select n.nspname as schema, c.relname as name, c.relpersistence = 'u' as "isUnlogged",
+    (select json_agg(json_build_object('name', attname, 'notNull', attnotnull, 'type', concat(format_type(atttypid, atttypmod),
+       (select ' collate ' || attcollation::regcollation from pg_type t where t.oid = atttypid and typcollation <> attcollation)),
        'identity', attidentity, 'generated', attgenerated, 'expression', pg_get_expr(adbin, adrelid)) order by attnum)
        from pg_attribute left join pg_attrdef on adrelid = attrelid and adnum = attnum
        where attrelid = c.oid and attnum > 0 and not attisdropped) as columns,
@@ -56,9 +65,11 @@ const describe = `
        order by contype = 'f', conname) from pg_constraint where conrelid = c.oid and contype in ('p', 'u', 'c', 'x', 'f')) as constraints,
     (select json_agg(pg_get_indexdef(indexrelid)) from pg_index where indrelid = c.oid
        and not exists (select from pg_constraint where conindid = indexrelid and contype in ('p', 'u', 'x'))) as indexes,
-    (select json_agg(json_build_object('name', format('%I.%I', sn.nspname, s.relname), 'column', attname, 'isIdentity', deptype = 'i'))
+    (select json_agg(json_build_object('name', format('%I.%I', sn.nspname, s.relname), 'column', attname, 'isIdentity', deptype = 'i',
+       'type', seqtypid::regtype, 'options', format('increment %s minvalue %s maxvalue %s start %s cache %s %s',
+         seqincrement, seqmin, seqmax, seqstart, seqcache, case when seqcycle then 'cycle' end)))
        from pg_depend join pg_class s on s.oid = objid and s.relkind = 'S' join pg_namespace sn on sn.oid = s.relnamespace
-       join pg_attribute on attrelid = refobjid and attnum = refobjsubid
+       join pg_sequence on seqrelid = s.oid join pg_attribute on attrelid = refobjid and attnum = refobjsubid
        where refobjid = c.oid and deptype in ('a', 'i')) as sequences,
     pg_get_partkeydef(c.oid) as key,
     (select json_agg(format('create table %s partition of %s %s%s', (pg_identify_object(p.tableoid, p.oid, 0)).identity,
@@ -82,7 +93,11 @@ export async function copyTable(
   signal.addEventListener("abort", stop);
   try {
     await Promise.all([source.connect(), target.connect()]);
-    const [found] = (await source.query<Described>(describe, [table])).rows;
+    const find = async (text: string) => (await source.query<Described>(describe, [text])).rows[0];
+    // A shell takes away the quotes that a name with capitals needs.
+    const found =
+      (await find(table)) ??
+      (await find(table.includes('"') ? table : table.split(".").map(quoteIdentifier).join(".")));
     if (found === undefined)
       throw new HoldfastError(
         "HOLDFAST_RESTORE_IMPOSSIBLE",
@@ -139,7 +154,8 @@ export async function copyTable(
 const pathOf = (schema: string, name: string) => `${quoteIdentifier(schema)}.${quoteIdentifier(name)}`;
 
 /** How it differs from what it was; empty: as every restored table does. */
-function remarkOn({ key, attach }: Described, isOwnName: boolean): string {
+function remarkOn({ key, attach, isUnlogged }: Described, isOwnName: boolean): string {
+  if (isUnlogged) return "It is unlogged, so no archive has its rows";
   if (!isOwnName) return key === null ? "" : "It is one table, without partitions";
   return attach === null ? "" : `It was a partition, and its parent shows its rows after: ${attach}`;
 }
@@ -152,21 +168,29 @@ function beforeRows(found: Described, name: string, isOwnName: boolean): readonl
     const value = isComputed
       ? ` generated always as (${one.expression}) ${one.generated === "v" ? "virtual" : "stored"}`
       : one.identity !== ""
-        ? ` generated ${one.identity === "a" ? "always" : "by default"} as identity`
+        ? ` generated ${one.identity === "a" ? "always" : "by default"} as identity${identityOptions(found, one.name)}`
         : one.expression !== null && (isOwnName || !/nextval\(/.test(one.expression))
           ? ` default ${one.expression}`
           : "";
     return `${quoteIdentifier(one.name)} ${one.type}${value}${one.notNull ? " not null" : ""}`;
   });
   return [
-    ...own.map((sequence) => `create sequence if not exists ${sequence.name}`),
-    `create table ${pathOf(found.schema, name)} (${columns.join(", ")})${isPartitioned ? ` partition by ${found.key}` : ""}`,
+    ...own.map(
+      (sequence) => `create sequence if not exists ${sequence.name} as ${sequence.type} ${sequence.options}`,
+    ),
+    `create ${found.isUnlogged ? "unlogged " : ""}table ${pathOf(found.schema, name)} (${columns.join(", ")})${isPartitioned ? ` partition by ${found.key}` : ""}`,
     ...(isPartitioned ? (found.partitions ?? []) : []),
     ...own.map(
       (sequence) =>
         `alter sequence ${sequence.name} owned by ${pathOf(found.schema, name)}.${quoteIdentifier(sequence.column)}`,
     ),
   ];
+}
+
+/** Empty for a partition, which takes its numbers from the sequence of its parent. */
+function identityOptions({ sequences }: Described, name: string): string {
+  const sequence = sequences?.find(({ column, isIdentity }) => isIdentity && column === name);
+  return sequence === undefined ? "" : ` (${sequence.options})`;
 }
 
 function afterRows(found: Described, name: string, isOwnName: boolean): readonly string[] {

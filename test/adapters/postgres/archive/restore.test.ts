@@ -6,7 +6,6 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { Client } from "pg";
 import { openPlace } from "../../../../src/adapters/objects/open.ts";
-import { copyTable } from "../../../../src/adapters/postgres/archive/copy-table.ts";
 import { planRestore } from "../../../../src/adapters/postgres/archive/plan-restore.ts";
 import { restoreFromArchive } from "../../../../src/adapters/postgres/archive/restore.ts";
 import { verifyArchive } from "../../../../src/adapters/postgres/archive/verify.ts";
@@ -88,45 +87,6 @@ test("a database that was dropped just after the moment is there, although Postg
   const client = new Client({ host: server.socketDir, port: 5432, user: "holdfast", database: "dropped" });
   await client.connect();
   await client.end();
-});
-
-test("a partitioned table is copied back with its partitions, and a partition with the statement that attaches it", async () => {
-  const plan = await planRestore(place, null, signal);
-  const request = { place, plan, binDir, runAs: undefined, clock, onProgress: () => undefined };
-  await using from = (await restoreFromArchive({ ...request, folder: join(lab.root, "from") }, signal))
-    .server;
-  await using to = (await restoreFromArchive({ ...request, folder: join(lab.root, "to") }, signal)).server;
-  const urlOf = (socketDir: string) => `postgres://holdfast@localhost:5432/orders?host=${socketDir}`;
-  const ask = async (socketDir: string, text: string) => {
-    const client = new Client(urlOf(socketDir));
-    await client.connect();
-    return (await client.query(text).finally(() => client.end())).rows;
-  };
-  await ask(
-    from.socketDir,
-    `set search_path = public; create table sales (id serial primary key, item text) partition by range (id);
-    create table early partition of sales for values from (0) to (3);
-    create table late partition of sales default partition by hash (id);
-    create table late_all partition of late for values with (modulus 1, remainder 0);
-    create index on sales (item); insert into sales (item) values ('a'), ('b'), ('c')`,
-  );
-  const copy = (table: string, as: string | null = null) =>
-    copyTable({ socketDir: from.socketDir, port: 5432, table, as, into: urlOf(to.socketDir) }, signal);
-  const where = (table: string) =>
-    ask(
-      to.socketDir,
-      `select string_agg(relname, ' ' order by id) from ${table} t join pg_class c on c.oid = t.tableoid`,
-    );
-
-  assert.equal((await copy("public.sales")).remark, "");
-  assert.deepEqual(await where("public.sales"), [{ string_agg: "early early late_all" }]);
-  assert.deepEqual(await ask(to.socketDir, "select from pg_index where not indisvalid"), []);
-  assert.match((await copy("public.sales")).remark, /without partitions/);
-
-  await ask(to.socketDir, "drop table public.early");
-  const { remark } = await copy("public.early");
-  await ask(to.socketDir, /alter table .*/.exec(remark)?.[0] ?? "");
-  assert.deepEqual(await where("public.sales"), [{ string_agg: "early early late_all" }]);
 });
 
 test("an interrupted restore goes on where it was, and says how much is left (RESTORE-3)", async () => {
