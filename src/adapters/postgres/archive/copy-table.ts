@@ -2,7 +2,7 @@
  * Copies one table from a restored server to the primary, in one transaction: its rows, and with them columns, defaults, constraints,
  * indexes, sequences and partitions. Under a name of its own it has no foreign keys and no partitions, and uses no sequence of the real one.
  */
-import { Client } from "pg";
+import { Client, DatabaseError } from "pg";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import { ReplicationConnection } from "../replication/replication.ts";
 import { quoteIdentifier, quoteText } from "../server/quote.ts";
@@ -52,6 +52,8 @@ interface Described {
   readonly partitions: readonly string[] | null;
   /** Statement that makes it a partition of its parent; null: it was none. */
   readonly attach: string | null;
+  /** Statements that add the foreign keys of other tables to it; null: there are none. */
+  readonly referring: string | null;
 }
 
 const describe = `
@@ -78,7 +80,10 @@ const describe = `
        from pg_partition_tree(c.oid) join pg_class p on p.oid = relid where level > 0) as partitions,
     (select format('alter table %s attach partition %I.%I %s', (pg_identify_object(c.tableoid, inhparent, 0)).identity,
        n.nspname, c.relname, pg_get_expr(c.relpartbound, c.oid))
-       from pg_inherits where inhrelid = c.oid and c.relispartition) as attach
+       from pg_inherits where inhrelid = c.oid and c.relispartition) as attach,
+    (select string_agg(format('alter table %s add constraint %I %s', (pg_identify_object(c.tableoid, conrelid, 0)).identity,
+       conname, pg_get_constraintdef(oid)), '; ' order by conname)
+       from pg_constraint where confrelid = c.oid and conrelid <> c.oid and conparentid = 0) as referring
   from pg_class c join pg_namespace n on n.oid = c.relnamespace where c.oid = to_regclass($1) and c.relkind in ('r', 'p')`;
 
 export async function copyTable(
@@ -145,19 +150,37 @@ export async function copyTable(
       }
     await target.query("commit");
     return { table: pathOf(found.schema, name), rows, remark: remarkOn(found, isOwnName) };
+  } catch (error) {
+    if (!(error instanceof DatabaseError)) throw error;
+    const advice = isMissing(error)
+      ? "; create that on the primary first, or copy it back if it is a table"
+      : "";
+    throw new HoldfastError(
+      "HOLDFAST_RESTORE_IMPOSSIBLE",
+      `${table} was not copied: ${error.message}${advice}`,
+      error,
+    );
   } finally {
     signal.removeEventListener("abort", stop);
     await Promise.allSettled([source.end(), target.end()]);
   }
 }
 
+/** A schema, a type, a function or another table. */
+const isMissing = ({ code = "" }: DatabaseError) => ["3F000", "42704", "42883", "42P01"].includes(code);
+
 const pathOf = (schema: string, name: string) => `${quoteIdentifier(schema)}.${quoteIdentifier(name)}`;
 
 /** How it differs from what it was; empty: as every restored table does. */
-function remarkOn({ key, attach, isUnlogged }: Described, isOwnName: boolean): string {
-  if (isUnlogged) return "It is unlogged, so no archive has its rows";
-  if (!isOwnName) return key === null ? "" : "It is one table, without partitions";
-  return attach === null ? "" : `It was a partition, and its parent shows its rows after: ${attach}`;
+function remarkOn({ key, attach, referring, isUnlogged }: Described, isOwnName: boolean): string {
+  return [
+    isUnlogged && "It is unlogged, so no archive has its rows",
+    !isOwnName && key && "It is one table, without partitions",
+    isOwnName && attach && `It was a partition, and its parent shows its rows after: ${attach}`,
+    isOwnName && referring && `Other tables refer to it again after: ${referring}`,
+  ]
+    .filter(Boolean)
+    .join("\n");
 }
 
 function beforeRows(found: Described, name: string, isOwnName: boolean): readonly string[] {

@@ -90,3 +90,19 @@ test("a name with capitals is found without the quotes, which a shell takes away
   await ask(from, 'create table "User" as select 1 as n');
   assert.equal((await copy("public.User")).table, '"public"."User"');
 });
+
+test("foreign keys that other tables have lost with it are named, with the statement that adds them", async () => {
+  await ask(from, "create table shops (id int primary key); create table stock (shop int references shops)");
+  await ask(to, "create table stock (shop int)");
+  const { remark } = await copy("public.shops");
+  await ask(to, /alter table .*/.exec(remark)?.[0] ?? "");
+  await assert.rejects(ask(to, "insert into stock values (1)"), { code: "23503" });
+});
+
+test("what the primary lacks for a table is told, and nothing of the table stays", async () => {
+  await ask(from, "create schema gone; create table gone.things (n int)");
+  await assert.rejects(copy("gone.things"), {
+    code: "HOLDFAST_RESTORE_IMPOSSIBLE",
+    message: /^gone\.things was not copied: schema "gone" does not exist/,
+  });
+});
