@@ -41,6 +41,7 @@ export function whyBusy({ dataStores }: AgentState): string {
   for (const { dataStore, local, lease, tenure, overSince } of Object.values(dataStores)) {
     if (local.op && local.op.op.kind !== "follow")
       return `${dataStore.name} is busy here (${local.op.op.kind})`;
+    if (lease?.record.phase === "released") continue;
     if (
       local.guard ||
       overSince !== null ||

@@ -1,0 +1,20 @@
+/** Whether this is a moment for an agent to take another topology. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { whyBusy } from "../../src/agent/rollout-order.ts";
+import { type DataStoreState, initialState } from "../../src/core/machine/state.ts";
+import type { LeaseRecord } from "../../src/core/model/record.ts";
+import { plainShape, storeName, topologyOf } from "../../src/sim/shapes.ts";
+import { committedLease } from "../core/parts/lease.ts";
+
+function withEndedLease(phase: LeaseRecord["phase"]): string {
+  const state = initialState({ self: "east", boot: "east-2", topology: topologyOf(plainShape), at: 1000 });
+  const lease = { record: { ...committedLease, phase }, revision: 9, seenAt: 1000 };
+  const store = { ...state.dataStores[storeName], lease, overSince: 1000 } as DataStoreState;
+  return whyBusy({ ...state, dataStores: { [storeName]: store } });
+}
+
+test("a cluster that was given back keeps no topology away, and a primary that is changing does", () => {
+  assert.equal(withEndedLease("released"), "");
+  assert.match(withEndedLease("vacant"), /is changing/);
+});
