@@ -115,6 +115,9 @@ const servingWords: ReadonlySet<string> = new Set(
   Object.keys(servingFields).filter((field) => field !== "tcpReads"),
 );
 
+/** Fields of roles and databases that agents never change afterwards. */
+const onlyWhenMade = new Set(["login", "memberOf", "owner"]);
+
 /** Warning about the effect of a change on a running system; empty: there is none. */
 function beware(kind: Change["kind"], steps: Steps, before: string | null, after: string | null): string {
   const [room, name, part, member, field] = steps;
@@ -148,6 +151,8 @@ function beware(kind: Change["kind"], steps: Steps, before: string | null, after
     return "what a former place has stays there, and a new one begins with a base backup";
   if (room === "dataStores" && (part === "settings" || part === "preload"))
     return 'settings that need a restart of PostgreSQL wait for "holdfast restart"';
+  if (room === "dataStores" && (part === "roles" || part === "databases") && onlyWhenMade.has(field ?? ""))
+    return "this counts only when it is created: change one that exists in SQL too (ALTER, GRANT or REVOKE)";
   if (room === "dataStores" && part === "members" && member !== undefined) {
     if (below === 4 && kind === "removed")
       return 'the data has one copy less; if this member is the primary, run "holdfast switchover" first';

@@ -83,3 +83,20 @@ test("a topology does not differ from itself, and two that differ say so in both
     { numRuns: 50 },
   );
 });
+
+test("what agents set only when they create a role or a database is a warning when it changes", () => {
+  const declared = (role: string, owner: string) =>
+    topologyOf(
+      edit(
+        three,
+        "  engine: postgresql\n",
+        `  databases: [{ name: shop, owner: ${owner} }]\n  roles: [{ name: app }, { name: staff, ${role} }]\n`,
+      ),
+    );
+  const changes = diffTopologies(
+    declared("memberOf: [pg_read_all_data]", "app"),
+    declared("login: false", "staff"),
+  );
+  assert.equal(changes.length, 3);
+  for (const { beware } of changes) assert.match(beware, /counts only when it is created/);
+});
