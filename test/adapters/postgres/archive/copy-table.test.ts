@@ -40,8 +40,8 @@ async function ask(server: typeof from, text: string): Promise<readonly unknown[
   const client = new Client({ connectionString: urlOf(server), options: "-c search_path=public" });
   await client.connect();
   try {
-    const { rows = [] } = await client.query({ text, rowMode: "array" });
-    return rows.flat();
+    // Several statements have a result each.
+    return [await client.query({ text, rowMode: "array" })].flat().flatMap(({ rows }) => rows.flat());
   } finally {
     await client.end();
   }
