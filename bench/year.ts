@@ -92,6 +92,8 @@ async function year(): Promise<void> {
   clients.setRates({ ordersPerSecond: 6, readsPerSecond: 54 });
   await counted(60);
   await goTo(0);
+  // No day of the last week was played.
+  await counted(60);
   await falls("twice the demand", "rehearse/database");
   console.log(`\n${await done("readiness", "--assumptions", "--since", review)}`);
   const page = await browser.newPage();
