@@ -304,3 +304,4 @@ export async function askEtcd(
   const options = { endpoints, callTimeoutMs: timeoutMs, access };
   return Promise.all(endpoints.map((endpoint) => askEtcdStatus(options, endpoint, timeoutMs)));
 }
+export { readAdoption } from "./postgres/server/adoption.ts";

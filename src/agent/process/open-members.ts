@@ -5,7 +5,7 @@
  */
 import { existsSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { isDiskFailure } from "../../adapters/adapters.ts";
+import { isDiskFailure, readAdoption } from "../../adapters/adapters.ts";
 import type { MemberName } from "../../core/model/id.ts";
 import type { Member } from "../../core/model/topology.ts";
 import type { Log } from "../log.ts";
@@ -22,13 +22,16 @@ export interface OpenedMembers {
 }
 
 /**
- * A region must not lose its vote when a person copies a data folder by hand. At the first start of a member nothing depends on it yet,
+ * A region must not lose its vote when a person copies a data folder by hand, or releases it. At the first start of a member nothing depends on it yet,
  * and the agent ends with the reason.
  */
-function isReplaced({ dataDir }: Member, error: unknown): boolean {
+function isReplaced(member: Member, error: unknown): boolean {
   const { code } = error as { readonly code?: unknown };
-  return code === "HOLDFAST_PG_FOREIGN_DATA" && existsSync(`${dataDir}.holdfast/member.json`);
+  return code === "HOLDFAST_PG_FOREIGN_DATA" && (hasRun(member) || isReleased(member));
 }
+
+const hasRun = ({ dataDir }: Member) => existsSync(`${dataDir}.holdfast/member.json`);
+const isReleased = ({ dataDir }: Member) => readAdoption(`${dataDir}.holdfast`)?.phase === "released";
 
 const messageOf = (error: unknown) => (error instanceof Error ? error.message : String(error));
 
@@ -49,7 +52,7 @@ export async function openMembers(
       late.push(member);
       const what = isDisk
         ? `the disk of ${member.name} does not answer`
-        : `the data of ${member.name} was replaced`;
+        : `the data of ${member.name} was ${hasRun(member) ? "replaced" : "released"}`;
       log(
         "alarm",
         `${what}; the agent runs without this member and tries again every 5 s: ${messageOf(error)}`,

@@ -34,3 +34,16 @@ test("an agent runs without a member whose data was replaced, and opens it when 
   await openLate((name) => late.push(name), context.signal);
   assert.deepEqual([late, members.get("pg-west")], [["pg-west"], parts]);
 });
+
+test("an agent that starts after its cluster was given back runs without that member", async (context) => {
+  const dataDir = mkdtempSync(join(tmpdir(), "holdfast-open-members-"));
+  context.after(() => rmSync(dataDir, { recursive: true, force: true }));
+  const member = { name: "pg-west", region: "west", dataDir: join(dataDir, "main") } as Member;
+  mkdirSync(`${member.dataDir}.holdfast`);
+  writeFileSync(`${member.dataDir}.holdfast/adoption.json`, '{"schema":1,"phase":"released"}');
+  const open = () => Promise.reject(new HoldfastError("HOLDFAST_PG_FOREIGN_DATA", "it has no marker"));
+  const said: string[] = [];
+  const { members } = await openMembers([member], open, (_, text) => void said.push(text));
+  assert.equal(members.size, 0);
+  assert.match(said.join(), /the data of pg-west was released; the agent runs without this member/);
+});
