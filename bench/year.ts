@@ -1,7 +1,7 @@
 /**
  * `npm run bench:year`: a year of a demo in some minutes, and what `holdfast readiness` and `holdfast evidence` make of it.
  *
- *     npm run bench:year -- [--keep FOLDER]
+ *     npm run bench:year -- [--keep FOLDER] [--json FILE]
  *
  * libfaketime moves the wall clock of agents, edges and commands from month to month; failures, requests and records are real. `--keep`
  * gets the evidence, its print, and pictures. Exits 1 when readiness does not fall as it should, or a changed byte is not found.
@@ -20,8 +20,9 @@ import { clockPrefix, dropClocksOfTheDead, findFaketime, setClock } from "../src
 import { holdfast } from "../test/cli/run.ts";
 import { DemoProcess, eventually } from "../test/lab/demo-process.ts";
 import { benchFlags, refuse } from "./parts/flags.ts";
+import { writeResults } from "./parts/results.ts";
 
-const { keep } = benchFlags(import.meta.url, { keep: { type: "string" } });
+const { keep, json } = benchFlags(import.meta.url, { keep: { type: "string" }, json: { type: "string" } });
 const library = findFaketime() ?? refuse("it needs libfaketime: scripts/install-test-parts.sh");
 const dayMs = 86_400_000;
 const root = mkdtempSync(join(tmpdir(), "holdfast-year-"));
@@ -51,9 +52,12 @@ async function goTo(days: number): Promise<void> {
   await pause(2000);
 }
 
+const falling: object[] = [];
+
 async function falls(why: string, key: string): Promise<void> {
   await eventually(why, 60_000, async () => (await finding(key)) !== undefined);
   const { grade, text, advice } = (await finding(key)) ?? {};
+  falling.push({ why, grade, text, advice });
   console.log(`${why}: ${grade}: ${text}\n    ${advice}`);
 }
 
@@ -143,6 +147,7 @@ try {
   await demo?.remove();
   await audit(join(out, "evidence"));
   await certificate();
+  writeResults(json, { falling });
 } finally {
   await demo?.remove();
   await browser.close();

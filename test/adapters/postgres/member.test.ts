@@ -380,8 +380,7 @@ void test("in a planned change nobody is disturbed by vain connections to the me
   assert.equal((await c.inspect(1000)).streaming, true);
   const stop = a.stopInOrder(within(5000));
   const looks = setInterval(() => void a.inspect(1000), 10);
-  const { position: last } = ok(await stop);
-  clearInterval(looks);
+  const { position: last } = ok(await stop.finally(() => clearInterval(looks)));
   for (const each of [b, c]) await eventually(each, (seen) => last <= seen.position);
   assert.doesNotMatch(logOf("pg-a"), /holdfast@.*the database system is shutting down/);
 
