@@ -17,17 +17,17 @@ import { send } from "./ask.ts";
 import { html } from "./html.ts";
 import { quoted } from "./parts.ts";
 
-/** For the epoch that the person has seen. `words`: the same on the command line. */
+/** For the epoch that the person has seen. `line`: the same on the command line. */
 function requested(
   about: DataStoreView,
   kind: RequestRecord["kind"],
-  words: string,
+  line: string,
   toRegion: string | null = null,
 ): Pick<Act, "about" | "command" | "run"> {
   const body = { kind, dataStore: about.name, toRegion, ifEpoch: about.epoch };
   return {
     about,
-    command: (why) => `holdfast ${words} --if-epoch ${about.epoch} --why ${quoted(why)}`,
+    command: (why) => `${line} --if-epoch ${about.epoch} --why ${quoted(why)}`,
     run: ({ by, why, key }) => send<RequestRecord>("POST", "/v1/requests", { ...body, by, why }, key),
   };
 }
@@ -38,7 +38,7 @@ export function switchover(store: DataStoreView, region: string): Act {
     title: `Move ${name} to ${region}`,
     effect: html`<p>Writes wait for a moment, usually under a second, and then go to ${region}. ${keptBy(store)} ${primary && `${primary.region} stays as a standby.`}</p>`,
     verb: "Switch over",
-    ...requested(store, "switchover", `switchover ${name} --to ${region}`, region),
+    ...requested(store, "switchover", `holdfast switchover ${name} --to ${region}`, region),
   };
 }
 
@@ -55,7 +55,7 @@ export function approval(store: DataStoreView): Act {
     title: `Approve the failover of ${name}`,
     effect: html`<p>The best standby that holds every write for which commits waited takes over. The old primary is fenced, and becomes a standby if it comes back.</p>`,
     verb: "Approve",
-    ...requested(store, "approve", `approve ${name}`),
+    ...requested(store, "approve", `holdfast approve ${name}`),
   };
 }
 
@@ -68,7 +68,7 @@ export function dataLoss(store: DataStoreView, price: string): Act {
       <p>Only if the copies that hold them do not come back.</p>`,
     verb: "Promote, and accept the loss",
     typed: name,
-    ...requested(store, "allow-data-loss", `failover ${name} --allow-data-loss`),
+    ...requested(store, "allow-data-loss", `holdfast failover ${name} --allow-data-loss`),
   };
 }
 
@@ -78,7 +78,7 @@ export function restart(store: DataStoreView): Act {
     title: `Restart the members of ${name}`,
     effect: html`<p>One at a time, standbys first. Before the primary restarts it hands over, so writes wait for about a second. ${keptBy(store)}</p>`,
     verb: "Restart",
-    ...requested(store, "restart", `restart ${name} --rolling`),
+    ...requested(store, "restart", `holdfast restart ${name} --rolling`),
   };
 }
 
@@ -89,7 +89,7 @@ export function reseed(store: DataStoreView, region: string): Act {
     effect: html`<p>The copy in ${region} is replaced by a new one from the primary. Until it is complete, there is one copy less.</p>`,
     verb: "Copy again",
     typed: region,
-    ...requested(store, "reseed", `reseed ${name} --region ${region}`, region),
+    ...requested(store, "reseed", `holdfast reseed ${name} --region ${region}`, region),
   };
 }
 

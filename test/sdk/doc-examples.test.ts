@@ -8,6 +8,8 @@ import { after, before, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
+import { foundation } from "../../src/adapters/postgres/eventual/capture.ts";
+import { makeRole } from "../../src/adapters/postgres/eventual/rights.ts";
 import { startPostgres, type TestPostgres } from "../examples/postgres.ts";
 
 const run = promisify(execFile);
@@ -49,6 +51,10 @@ test("PostgreSQL takes each SQL example, and rows arrive by the subscriptions", 
   await postgres.sql(`${tables}; CREATE PUBLICATION stock FOR TABLE other.stock`);
   await postgres.sql("INSERT INTO orders VALUES (7); INSERT INTO other.stock VALUES (8)");
   await subscriber.sql(tables);
+  await postgres.sql(`${makeRole("unused")} ${foundation};
+    INSERT INTO holdfast_shared.tables VALUES ('cart_items', '', '[]'), ('wishes', '', '[]');
+    CREATE TABLE wishes (id int PRIMARY KEY, list text[])`);
+  await subscriber.sql("CREATE TABLE wishes (id int PRIMARY KEY, list text[])");
   for (const { page, language, text } of examples) {
     if (language !== "sql") continue;
     const role = /user=(\w+)/.exec(text)?.[1] ?? "holdfast";
