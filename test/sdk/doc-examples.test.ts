@@ -51,6 +51,7 @@ test("PostgreSQL takes each SQL example, and rows arrive by the subscriptions", 
   await postgres.sql(`${tables}; CREATE PUBLICATION stock FOR TABLE other.stock`);
   await postgres.sql("INSERT INTO orders VALUES (7); INSERT INTO other.stock VALUES (8)");
   await subscriber.sql(tables);
+  await postgres.sql("CREATE DATABASE orders");
   await postgres.sql(`${makeRole("unused")} ${foundation};
     INSERT INTO holdfast_shared.tables VALUES ('cart_items', '', '[]'), ('wishes', '', '[]');
     CREATE TABLE wishes (id int PRIMARY KEY, list text[])`);
