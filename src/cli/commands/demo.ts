@@ -135,7 +135,16 @@ export function register(program: Command): void {
     .action(run);
 }
 
-async function run(options: Options): Promise<void> {
+/** While a table is gone, edges hold and repeat every request: at the usual rates that leaves two cores no time for the restore. */
+function ratesOf(options: Options, command: Command): { readonly orders: number; readonly reads: number } {
+  const rate = (name: "orders" | "reads") =>
+    options.fault === "drop-table" && command.getOptionValueSource(name) === "default"
+      ? options[name] / 5
+      : options[name];
+  return { orders: rate("orders"), reads: rate("reads") };
+}
+
+async function run(options: Options, command: Command): Promise<void> {
   prepareEnvironment();
   const stop = new AbortController();
   const interrupt = () => stop.abort(new Error("interrupted"));
@@ -190,7 +199,7 @@ async function run(options: Options): Promise<void> {
       withLoad: options.load && !options.once,
       withNames: options.dns ?? false,
       ...(options.once && options.fault === "drop-table" && { archive: archiveIn }),
-      rates: { orders: options.orders, reads: options.reads },
+      rates: ratesOf(options, command),
       version,
       say,
       compile,
