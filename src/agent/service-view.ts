@@ -1,6 +1,12 @@
 /** A service as `holdfast status` shows it: the regions that get its requests, and those where it does not answer. */
 import type { AgentState } from "../core/machine/state.ts";
-import type { DataStoreView, RegionView, ServiceView, StatusView } from "../core/model/status.ts";
+import {
+  type DataStoreView,
+  isUnled,
+  type RegionView,
+  type ServiceView,
+  type StatusView,
+} from "../core/model/status.ts";
 import { majorityOf } from "../core/model/voters.ts";
 
 /** `regions`: as in the status, with what each region sees. */
@@ -11,9 +17,7 @@ export function viewServices(
 ): readonly ServiceView[] {
   const { topology, routing, levels } = state;
   const watchers = regions.filter(({ agentAlive }) => agentAlive);
-  const withoutPrimary = stores.filter(
-    ({ primary, phase }) => primary === null && phase !== "none" && phase !== "released",
-  );
+  const withoutPrimary = stores.filter(isUnled);
   return topology.services.map((service) => {
     const unled = service.dataStores.filter((name) => withoutPrimary.some((store) => store.name === name));
     const route = routing.signed?.table.services[service.name];

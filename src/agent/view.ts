@@ -77,7 +77,7 @@ function goneAfterMs({ timing: { beatMs } }: AgentState): SpanMs {
   return Math.max(2500, 2.5 * beatMs);
 }
 
-/** `gone`: regions that people are told are lost, although the lease still waits for them. */
+/** `gone`: regions that the status shows as lost, although the lease still waits for them. */
 export function viewStatus(state: AgentState, now: InstantMs, gone: readonly RegionName[] = []): StatusView {
   const { topology, routing, self, storeRefusal } = state;
   const dataStores = topology.dataStores.map(({ name }): DataStoreView => {

@@ -80,7 +80,7 @@ function whatChanged({ name, epoch, primary }: DataStoreView, view: StatusView |
 function newsFor({ about, loss }: Act, view: StatusView | null): string {
   if (about) return whatChanged(about, view);
   const standing = view?.dataStores.flatMap(({ losses = [] }) => losses.map(({ id }) => id)) ?? [];
-  return loss === undefined || standing.includes(loss) ? "" : "this loss no longer stands as it is told here";
+  return loss === undefined || standing.includes(loss) ? "" : "this loss was settled, or has changed";
 }
 
 type Progress =

@@ -3,7 +3,7 @@ import type { VNode } from "preact";
 import type { AccountView } from "../core/model/account.ts";
 import { describeNames } from "../core/model/describe.ts";
 import { livingOf } from "../core/model/life.ts";
-import type { DataStoreView, RegionView, StatusView } from "../core/model/status.ts";
+import { type DataStoreView, isUnled, type RegionView, type StatusView } from "../core/model/status.ts";
 import { adviceOnSilent } from "../core/review/conditions.ts";
 import { ActButton } from "./act.ts";
 import { approval, confirmation, dataLoss } from "./acts.ts";
@@ -12,9 +12,7 @@ import { Ago, agentNow, Card, withoutCommand } from "./parts.ts";
 import { OpenRuns } from "./runs.ts";
 
 export function storesWithoutPrimary({ dataStores }: StatusView): readonly DataStoreView[] {
-  return dataStores.filter(
-    ({ primary, phase }) => primary === null && phase !== "none" && phase !== "released",
-  );
+  return dataStores.filter(isUnled);
 }
 
 export function Decisions(props: { readonly view: StatusView; readonly account: AccountView }): VNode | null {

@@ -10,7 +10,7 @@ import { memo } from "./unchanged.ts";
 export const tones: Readonly<Record<Urgency, Tone>> = { page: "bad", look: "warn", note: "quiet" };
 
 export const LastHour = memo(function Changes({ recent }: { readonly recent: RecentView | null }): VNode {
-  // A fault is told once it has lasted, with the time when it began.
+  // A fault appears once it has lasted, with the time when it began.
   const changes = gatheredChanges(recent?.changes ?? [])
     .toReversed()
     .toSorted((a, b) => b.at - a.at);

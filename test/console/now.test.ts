@@ -163,7 +163,7 @@ test("it loads in three files, offers a loss of writes only where the agent advi
   // The reason of a second person would be kept nowhere.
   await settle.click();
   losses = [];
-  await dialog.getByText("Nothing was sent: this loss no longer stands").waitFor();
+  await dialog.getByText("Nothing was sent: this loss was settled").waitFor();
   await dialog.getByRole("button", { name: "Cancel" }).click();
 
   const lastHour = await page.locator(".changes li > span:last-child").allTextContents();

@@ -360,3 +360,8 @@ export interface Problem {
   readonly code: string;
   readonly advice: string;
 }
+
+/** It should have a primary, and has none. */
+export function isUnled({ primary, phase }: Pick<DataStoreView, "primary" | "phase">): boolean {
+  return primary === null && phase !== "none" && phase !== "released";
+}

@@ -12,7 +12,7 @@ import type { RegionName } from "../model/id.ts";
 import { lifeOf, livingOf } from "../model/life.ts";
 import type { OutlookView, RegionOutlook } from "../model/recent.ts";
 import { remarksOf } from "../model/remark.ts";
-import { type DataStoreView, isFullText, returnsAlone, type StatusView } from "../model/status.ts";
+import { type DataStoreView, isFullText, isUnled, returnsAlone, type StatusView } from "../model/status.ts";
 import type { SpanMs } from "../model/time.ts";
 import { type Cause, causesOf } from "./causes.ts";
 import { conditionsOf, hearsMajority } from "./conditions.ts";
@@ -111,9 +111,7 @@ function isOnItsWay({ unledMs = 0, members }: DataStoreView, view: StatusView): 
 
 /** Regions without which, if they are silent, a data store takes no writes, or only at the price of others. */
 function missedRegions(view: StatusView): readonly RegionName[] {
-  const unled = view.dataStores.filter(
-    ({ primary, phase }) => primary === null && phase !== "none" && phase !== "released",
-  );
+  const unled = view.dataStores.filter(isUnled);
   const stuck = view.dataStores.filter(({ stalled, isStrict }) => stalled && isStrict);
   const copiesOf = ({ members, durable }: DataStoreView) =>
     members.filter(({ name }) => durable.standbys.includes(name)).map(({ region }) => region);

@@ -12,7 +12,13 @@ import { isUnserved } from "../model/needed.ts";
 import type { Urgency } from "../model/notice.ts";
 import { lowFreePercent } from "../model/record.ts";
 import { remarksOf } from "../model/remark.ts";
-import { type DataStoreView, healthProblemOf, type MemberView, type StatusView } from "../model/status.ts";
+import {
+  type DataStoreView,
+  healthProblemOf,
+  isUnled,
+  type MemberView,
+  type StatusView,
+} from "../model/status.ts";
 import type { SpanMs } from "../model/time.ts";
 import { majorityOf } from "../model/voters.ts";
 
@@ -80,7 +86,7 @@ function ofStore(store: DataStoreView, view: StatusView): readonly Condition[] {
   const { name, primary, frozen, takeover, losses = [], early, passwords, phase, stalled } = store;
   const found: Condition[] = [];
   // Before the first lease there was never a primary to lose, and after "holdfast release" others run it.
-  if (primary === null && phase !== "none" && phase !== "released" && !isUnserved(store, view))
+  if (isUnled({ primary, phase }) && !isUnserved(store, view))
     found.push(
       condition(
         `writes-elsewhere/${name}`,
@@ -88,7 +94,7 @@ function ofStore(store: DataStoreView, view: StatusView): readonly Condition[] {
         `${store.members[0]?.region} takes no writes to ${store.partOf}: its clients write in another region`,
       ),
     );
-  else if (primary === null && phase !== "none" && phase !== "released")
+  else if (isUnled({ primary, phase }))
     found.push(
       condition(
         `writes-stopped/${name}`,
