@@ -1,6 +1,7 @@
 /** The certificate authorities that programs of this host trust: Node's own, the system's, and those of `NODE_EXTRA_CA_CERTS`. */
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { createSecureContext, rootCertificates, type SecureContext } from "node:tls";
+import { sayWhy } from "./failure.ts";
 
 /** Where Debian, Red Hat and SUSE gather what their administrators have added. */
 const gathered = [
@@ -23,13 +24,28 @@ export function trustOfThisHost(): SecureContext {
   return known.context;
 }
 
+/** Options of a request to `url`. A process that speaks no TLS reads no certificates. */
+export const trustFor = (url: string) =>
+  url.startsWith("https:") ? { secureContext: trustOfThisHost() } : {};
+
 /** As OpenSSL names it. */
 const unknownAuthority =
   /^(SELF_SIGNED_CERT_IN_CHAIN|DEPTH_ZERO_SELF_SIGNED_CERT|UNABLE_TO_GET_ISSUER_CERT|UNABLE_TO_VERIFY_LEAF)/;
 
+export function isOfUnknownAuthority({ code, message }: NodeJS.ErrnoException): boolean {
+  return unknownAuthority.test(code ?? "") || message.includes("--use-system-ca");
+}
+
 /** Why a service of others was not reached. For an unknown authority Node advises an option of its own, which changes nothing here. */
-export function whyNotReached({ code, message }: NodeJS.ErrnoException): string {
-  return unknownAuthority.test(code ?? "") || message.includes("--use-system-ca")
+export function whyNotReached(error: Error): string {
+  return isOfUnknownAuthority(error)
     ? "its certificate lacks its chain, or this host does not trust its authority (add it with update-ca-certificates, or in NODE_EXTRA_CA_CERTS)"
-    : message;
+    : error.message;
+}
+
+/** As `sayWhy`, for a service that the authorities of this host vouch for. */
+export function sayWhyOfService(error: unknown, timeoutMs: number): string {
+  return error instanceof Error && isOfUnknownAuthority(error)
+    ? whyNotReached(error)
+    : sayWhy(error, timeoutMs);
 }

@@ -9,6 +9,7 @@ export type Agent = Undici.Agent;
 export const Agent = load("undici/lib/dispatcher/agent.js") as typeof Undici.Agent;
 export type Pool = Undici.Pool;
 export const Pool = load("undici/lib/dispatcher/pool.js") as typeof Undici.Pool;
+export const buildConnector = load("undici/lib/core/connect.js") as typeof Undici.buildConnector;
 export const ProxyAgent = load("undici/lib/dispatcher/proxy-agent.js") as typeof Undici.ProxyAgent;
 // As the package does it.
 Object.assign(Dispatcher.prototype, load("undici/lib/api/index.js"));

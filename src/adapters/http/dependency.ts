@@ -3,7 +3,7 @@ import type { IncomingMessage } from "node:http";
 import { get as getByTls } from "node:https";
 import type { TLSSocket } from "node:tls";
 import type { SpanMs } from "../../core/model/time.ts";
-import { sayWhy } from "../../host/failure.ts";
+import { sayWhyOfService, trustFor } from "../../host/authorities.ts";
 import { get as getPlain } from "../../host/http.ts";
 import type { DependencySample } from "../../ports/prober.ts";
 
@@ -14,7 +14,7 @@ export function lookAtDependency(url: string, timeoutMs: SpanMs): Promise<Depend
     let certificateEndsAt: number | null = null;
     const end = (problem: string) =>
       resolve({ ok: problem === "", tookMs: performance.now() - began, problem, certificateEndsAt });
-    const options = { agent: false, signal: AbortSignal.timeout(timeoutMs) };
+    const options = { agent: false, signal: AbortSignal.timeout(timeoutMs), ...trustFor(url) };
     const answered = (answer: IncomingMessage) => {
       const { statusCode = 0 } = answer;
       answer.destroy();
@@ -24,7 +24,7 @@ export function lookAtDependency(url: string, timeoutMs: SpanMs): Promise<Depend
       const asked = url.startsWith("https:")
         ? getByTls(url, options, answered)
         : getPlain(url, options, answered);
-      asked.on("error", (error) => end(`GET ${url}: ${sayWhy(error, timeoutMs)}`));
+      asked.on("error", (error) => end(`GET ${url}: ${sayWhyOfService(error, timeoutMs)}`));
       asked.on("socket", (socket) =>
         socket.once("secureConnect", () => {
           const ends = Date.parse((socket as TLSSocket).getPeerCertificate().valid_to);
@@ -32,7 +32,7 @@ export function lookAtDependency(url: string, timeoutMs: SpanMs): Promise<Depend
         }),
       );
     } catch (error) {
-      end(`GET ${url}: ${sayWhy(error, timeoutMs)}`);
+      end(`GET ${url}: ${sayWhyOfService(error, timeoutMs)}`);
     }
   });
 }

@@ -7,9 +7,9 @@ import type { ClientRequest } from "node:http";
 import { get as getByTls } from "node:https";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { JourneyStep } from "../../core/model/topology.ts";
-import { sayWhy } from "../../host/failure.ts";
+import { sayWhyOfService, trustFor } from "../../host/authorities.ts";
 import { get as getPlain } from "../../host/http.ts";
-import { Agent } from "../../host/undici.ts";
+import { Agent, buildConnector } from "../../host/undici.ts";
 import type { DependencySample, Prober, Sample } from "../../ports/prober.ts";
 import { lookAtDependency } from "./dependency.ts";
 import { connectWithinMs, request } from "./request.ts";
@@ -31,7 +31,8 @@ export class HttpProber implements Prober {
   readonly #looking = new Set<ClientRequest>();
   readonly #agent = new Agent({
     pipelining: 0, // No connection is used twice.
-    connect: { timeout: connectWithinMs },
+    connect: (options, connected) =>
+      buildConnector({ timeout: connectWithinMs, ...trustFor(options.protocol) })(options, connected),
     // undici's own timers are coarse (300 ms fired after 1 s), so only the AbortSignal counts.
     headersTimeout: 0,
     bodyTimeout: 0,
@@ -54,10 +55,10 @@ export class HttpProber implements Prober {
         resolve(problem && `GET ${url}: ${problem}`);
       };
       const timer = setTimeout(end, timeoutMs, `no answer within ${timeoutMs} ms`);
-      const fail = (error: unknown) => end(sayWhy(error, timeoutMs));
+      const fail = (error: unknown) => end(sayWhyOfService(error, timeoutMs));
       try {
         const get = url.startsWith("https:") ? getByTls : getPlain;
-        looking = get(url, { agent: false }, (answer) => {
+        looking = get(url, { agent: false, ...trustFor(url) }, (answer) => {
           const { statusCode = 0 } = answer;
           if (statusCode < 200 || 299 < statusCode)
             return end(`status ${statusCode}, expected 200 to 299${likelyMend(statusCode, url)}`);
@@ -121,7 +122,7 @@ export class HttpProber implements Prober {
       if (fits) return "";
       return `${method} ${url}: status ${statusCode}, expected ${expectStatus ?? "200 to 299"}`;
     } catch (error) {
-      return `${method} ${url}: ${sayWhy(error, timeoutMs)}`;
+      return `${method} ${url}: ${sayWhyOfService(error, timeoutMs)}`;
     }
   }
 }

@@ -7,6 +7,7 @@ import { createPrivateKey, type KeyObject, sign } from "node:crypto";
 import { setTimeout as pause } from "node:timers/promises";
 import type { AcmeOrder } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
+import { isOfUnknownAuthority, sayWhyOfService } from "../../host/authorities.ts";
 import { request } from "../../host/undici.ts";
 import { type WayOut, wayOutTo } from "../../host/way-out.ts";
 import { publicJwk } from "./account.ts";
@@ -158,6 +159,15 @@ class Conversation {
       ...(body !== undefined && { body }),
       dispatcher: this.#way.dispatcher,
       signal: AbortSignal.any([this.#ending, AbortSignal.timeout(answersWithinMs)]),
+    }).catch((error: Error) => {
+      const mend = isOfUnknownAuthority(error)
+        ? "; for a private authority, name its root certificate with authorityFile"
+        : "";
+      const because =
+        mend && this.#wish.root !== undefined
+          ? "its certificate lacks its chain, or is not from the root certificate in authorityFile"
+          : `${sayWhyOfService(error, answersWithinMs)}${mend}`;
+      throw new Error(`it was not reached${this.#way.by}: ${because}`, { cause: error });
     });
     const field = (name: string) => String(answer.headers[name] ?? "");
     const text = await answer.body.text();

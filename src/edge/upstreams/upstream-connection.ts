@@ -13,6 +13,7 @@
 import { isIP, type Socket } from "node:net";
 import type { Readable } from "node:stream";
 import { connect as connectTls } from "node:tls";
+import { trustOfThisHost } from "../../host/authorities.ts";
 import { ChunkedReader } from "../clients/chunked.ts";
 import { hasBareLineFeed } from "../clients/request-head.ts";
 import { type ParsedHead, parseResponseHead } from "../clients/response-head.ts";
@@ -107,6 +108,7 @@ export class UpstreamConnection {
           // RFC 6066, section 3: an IP address is no server name. The certificate is still checked against `host`.
           ...(isIP(host) === 0 && { servername: host }),
           ALPNProtocols: ["http/1.1"],
+          secureContext: trustOfThisHost(),
         }).on("data", onBytes)
       : connectWithSlab(options, onBytes);
     this.#connectTimer = setTimeout(() => this.destroy(), connectWithinMs);

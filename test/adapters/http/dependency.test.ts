@@ -8,8 +8,8 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { getCACertificates, setDefaultCACertificates } from "node:tls";
 import { lookAtDependency } from "../../../src/adapters/http/dependency.ts";
+import { HttpProber } from "../../../src/adapters/http/prober.ts";
 import { makeCertificate } from "../../edge/parts/certificates.ts";
 
 async function portOf(server: Server): Promise<number> {
@@ -42,15 +42,28 @@ test("any status below 500 is a sign of life, and silence has a reason", async (
 test("the end of a certificate is known, and one that nobody vouches for is a fault", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "hf-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
-  const { pem, keyFile } = makeCertificate(folder, "others", ["localhost"]);
+  const { pem, keyFile, certFile } = makeCertificate(folder, "others", ["localhost"]);
   const server = createTlsServer({ cert: pem, key: readFileSync(keyFile) }, (_, response) => response.end());
   const port = await portOf(server);
   t.after(() => server.close());
   const look = () => lookAtDependency(`https://localhost:${port}/`, 2000);
-  assert.match((await look()).problem, /self-signed certificate/);
-  const before = getCACertificates("default");
-  t.after(() => setDefaultCACertificates(before));
-  setDefaultCACertificates([pem]);
+  const prober = new HttpProber();
+  t.after(() => prober.close());
+  const step = { method: "GET", path: "/", headers: {}, body: null, expectStatus: 200 } as const;
+  const base = `https://localhost:${port}`;
+  const problems = async () =>
+    (await Promise.all([look(), prober.http(base, 5000), prober.journey(base, [step], 5000)])).map(
+      ({ problem }) => problem,
+    );
+  for (const one of await problems())
+    assert.match(one, /does not trust its authority .*update-ca-certificates/);
+  // Stands for the file that update-ca-certificates writes, which Node does not read.
+  const before = process.env;
+  t.after(() => {
+    process.env = before;
+  });
+  process.env = { ...before, SSL_CERT_FILE: certFile };
+  assert.deepEqual(await problems(), ["", "", ""]);
   const { ok, problem, certificateEndsAt } = await look();
   assert.equal(ok, true, problem);
   // It is made for one day.

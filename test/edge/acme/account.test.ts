@@ -1,7 +1,10 @@
 /** What an edge answers to an authority, and when it asks for the next certificate. */
 import assert from "node:assert/strict";
-import { createPublicKey } from "node:crypto";
-import { mkdtempSync, rmSync, utimesSync } from "node:fs";
+import { createPrivateKey, createPublicKey } from "node:crypto";
+import { once } from "node:events";
+import { mkdtempSync, readFileSync, rmSync, utimesSync } from "node:fs";
+import { createServer } from "node:https";
+import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -9,9 +12,11 @@ import { calculateJwkThumbprint, exportJWK } from "jose";
 import { loadOrMakeAcmeAccount } from "../../../src/adapters/system/acme-account.ts";
 import { makeSigningKey, signingKeyIn } from "../../../src/adapters/system/keys.ts";
 import { Challenges } from "../../../src/edge/acme/account.ts";
+import { orderCertificate } from "../../../src/edge/acme/authority.ts";
 import { CertificateOrders, orderedFile, renewalAt } from "../../../src/edge/acme/orders.ts";
 import { Refusal } from "../../../src/edge/acme/refusal.ts";
 import { Metrics } from "../../../src/edge/telemetry/metrics.ts";
+import { makeCertificate } from "../parts/certificates.ts";
 import { hearLog } from "../parts/hear-log.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "holdfast-acme-"));
@@ -87,6 +92,27 @@ test("an edge that starts again and again does not order each time", async () =>
   } finally {
     rmSync(stateDir, { recursive: true });
   }
+});
+
+test("an authority that this host does not know is told with the field for its root certificate", async (t) => {
+  const place = mkdtempSync(join(tmpdir(), "holdfast-acme-"));
+  t.after(() => rmSync(place, { recursive: true }));
+  const { pem, keyFile } = makeCertificate(place, "private", ["localhost"]);
+  const key = readFileSync(keyFile);
+  const server = createServer({ cert: pem, key }).listen(0, "localhost");
+  t.after(() => server.close());
+  await once(server, "listening");
+  const directory = `https://localhost:${(server.address() as AddressInfo).port}/directory`;
+  const order = (root?: string) =>
+    orderCertificate({ ...acme, directory, account: acmeAccount, root }, createPrivateKey(key), t.signal);
+  await assert.rejects(
+    order(),
+    /does not trust its authority .* name its root certificate with authorityFile$/,
+  );
+  await assert.rejects(
+    order(makeCertificate(place, "other", ["other"]).pem),
+    /not from the root certificate in authorityFile$/,
+  );
 });
 
 test("a refusal says which name it is about, why, and what to do", () => {
