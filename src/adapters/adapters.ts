@@ -1,4 +1,5 @@
 /** The one list of adapters for the ports. Only the command line and the lab choose from it. */
+
 import { createHmac } from "node:crypto";
 import { existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
@@ -25,6 +26,7 @@ import { refuseIfMoved } from "./migration/mark.ts";
 import { openSqliteStore } from "./sqlite/sqlite.ts";
 import { acmeAccountFile, loadOrMakeAcmeAccount } from "./system/acme-account.ts";
 import { publicKeysOf, type SigningKey, verifyingKeys } from "./system/keys.ts";
+import { readRolePasswords } from "./system/role-passwords.ts";
 import { type Passwords, readEtcdSecrets, readPasswords } from "./system/secrets.ts";
 import { SecretsFolder } from "./system/secrets-folder.ts";
 
@@ -61,7 +63,6 @@ export { readyRelease, releaseCluster } from "./postgres/adopt/release.ts";
 export type { Survey } from "./postgres/adopt/survey.ts";
 export { beginWithRestored, requireEmpty } from "./postgres/archive/as-first.ts";
 export { type Catalogue, readCatalogue } from "./postgres/archive/catalogue.ts";
-export { copyTable } from "./postgres/archive/copy-table.ts";
 export { planRestore, type RestorePlan } from "./postgres/archive/plan-restore.ts";
 export { type Proof, proveArchive } from "./postgres/archive/prove.ts";
 export { pruneArchive } from "./postgres/archive/prune.ts";
@@ -80,6 +81,8 @@ export { findLacks } from "./postgres/server/host-lacks.ts";
 export { findOsUser } from "./postgres/server/os-user.ts";
 export { endTree, findTree } from "./postgres/server/process-tree.ts";
 export { memoryFor } from "./postgres/server/sized-settings.ts";
+export { type FoundTable, findTable } from "./postgres/table-copy/find-table.ts";
+export { copyTable } from "./postgres/table-copy/table-copy.ts";
 export { openWalCopy } from "./postgres/wal-copy/wal-copy.ts";
 export { checkCertificates, type ProcessCertificate } from "./survey/certificates.ts";
 export { sightAgent } from "./survey/clock.ts";
@@ -105,7 +108,6 @@ export { HostTrust } from "./system/host-trust.ts";
 export { FileJournal } from "./system/journal.ts";
 export { createLogger } from "./system/logger.ts";
 export { operatorConnector } from "./system/operator.ts";
-export { readRolePasswords } from "./system/role-passwords.ts";
 export {
   isTlsRequired,
   leafFileOf,
@@ -117,7 +119,7 @@ export {
   trustFolderOf,
 } from "./system/trust-folder.ts";
 export { revokeHere } from "./system/trust-texts.ts";
-export { digest, type EtcdStatus, makeId, readEtcdSecrets, readToken, SecretsFolder };
+export { digest, type EtcdStatus, makeId, readEtcdSecrets, readRolePasswords, readToken, SecretsFolder };
 
 export interface Secrets {
   /** Bearer token between agents, edges and the command line. */
@@ -171,9 +173,10 @@ export function readOwnPasswords(folder: string): Pick<Passwords, "admin" | "rep
   return readPasswords(folder);
 }
 
-/** For commands that write as the application does. */
-export function readAppPassword(folder: string): string {
-  return readPasswords(folder).app;
+/** For commands that write as a service does: role -> password, second logins too. */
+export function readClientPasswords(folder: string): ReadonlyMap<string, string> {
+  const { app, app_b } = readPasswords(folder);
+  return new Map(Object.entries({ ...readRolePasswords(folder), app, ...(app_b && { app_b }) }));
 }
 
 export function signerOf(key: SigningKey): (table: RoutingTable) => SignedTable {

@@ -1,0 +1,89 @@
+/** Which table of a restored server a person means: `orders`, `billing.orders` or `shop.billing.orders`, in any of its databases. */
+import { HoldfastError } from "../../../core/model/error-code.ts";
+import { adoptedDatabase } from "../server/adopted-settings.ts";
+import { openRestored, type RestoredServer } from "./sessions.ts";
+
+export interface FoundTable {
+  readonly oid: number;
+  readonly database: string;
+  readonly schema: string;
+  readonly name: string;
+  /** With database and schema, as SQL writes it. */
+  readonly title: string;
+  readonly owner: string;
+  readonly databaseOwner: string;
+}
+
+type Relation = FoundTable & { readonly kind: string };
+
+const relations = `
+  select c.oid, c.relkind as kind, datname as database, nspname as schema, relname as name,
+    format('%I.%I.%I', datname, nspname, relname) as title, pg_get_userbyid(relowner) as owner, pg_get_userbyid(datdba) as "databaseOwner"
+  from pg_class c join pg_namespace n on n.oid = relnamespace join pg_database on datname = current_database()
+  where relname = any ($1) and relkind in ('r', 'p', 'v', 'm', 'f') and relpersistence <> 't'
+    and nspname not in ('pg_catalog', 'information_schema') order by nspname`;
+
+const otherKinds: Readonly<Record<string, string>> = {
+  v: "a view, which has no rows of its own: copy its tables back. In the restored copy, psql's \\sv shows its definition",
+  m: "a materialized view: copy its tables back, and create it again. In the restored copy, psql's \\d+ shows its definition",
+  f: "a foreign table, whose rows are on another server",
+};
+
+/** `preferred`: the database that counts, if several have such a table. */
+export async function findTable(
+  server: RestoredServer,
+  text: string,
+  preferred: string | null,
+  signal: AbortSignal,
+): Promise<FoundTable> {
+  // A shell takes away the quotes that a name with capitals needs.
+  const spellings = [partsOf(text, (part) => part.toLowerCase()), partsOf(text, (part) => part)];
+  const databases = await databasesOf(server, signal);
+  const all: Relation[] = [];
+  for (const database of databases) {
+    using client = await openRestored(server, database, signal);
+    all.push(...(await client.query<Relation>(relations, [spellings.map((parts) => parts.at(-1))])).rows);
+  }
+  const meant = spellings
+    .map((parts) => all.filter((one) => isNamed(one, parts)))
+    .find(({ length }) => 0 < length);
+  const inDatabase = narrowed(meant ?? [], ({ database }) => database === preferred);
+  const [found, ...others] = narrowed(inDatabase, ({ schema }) => schema === "public");
+  const titles = (some: readonly Relation[]) => some.map(({ title }) => title).join(", ");
+  if (found === undefined)
+    throw refusal(
+      0 < all.length
+        ? `the restored data has no table ${text}, but ${titles(all)}`
+        : `the restored data has no table ${text} in any of its databases (${databases.join(", ")}). If it was dropped before that moment, restore an earlier one`,
+    );
+  if (0 < others.length)
+    throw refusal(`several tables have that name; give --table one of ${titles([found, ...others])}`);
+  if (found.kind in otherKinds) throw refusal(`${found.title} is ${otherKinds[found.kind]}`);
+  return found;
+}
+
+const refusal = (because: string) => new HoldfastError("HOLDFAST_RESTORE_IMPOSSIBLE", because);
+
+async function databasesOf(server: RestoredServer, signal: AbortSignal): Promise<readonly string[]> {
+  using client = await openRestored(server, adoptedDatabase, signal);
+  const { rows } = await client.query<{ name: string }>(
+    // -2: its removal was interrupted.
+    "select datname as name from pg_database where datallowconn and not datistemplate and datconnlimit <> -2 order by 1",
+  );
+  return rows.map(({ name }) => name);
+}
+
+/** The parts of a name between its dots. `unquoted`: what becomes of those without quotes. */
+export function partsOf(text: string, unquoted: (part: string) => string): readonly string[] {
+  return [...text.matchAll(/"((?:[^"]|"")*)"|[^."]+/g)].map(([whole, quoted]) =>
+    quoted === undefined ? unquoted(whole) : quoted.replaceAll('""', '"'),
+  );
+}
+
+function isNamed({ database, schema, name }: Relation, parts: readonly string[]): boolean {
+  return [database, schema, name].slice(-parts.length).join("\0") === parts.join("\0");
+}
+
+function narrowed<T>(all: readonly T[], isPreferred: (one: T) => boolean): readonly T[] {
+  return all.some(isPreferred) ? all.filter(isPreferred) : all;
+}

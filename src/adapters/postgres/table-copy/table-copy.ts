@@ -1,0 +1,244 @@
+/**
+ * Copies one table from a restored server to the primary, in one transaction.
+ *
+ * TABLE-1. Nothing that the primary has is changed: neither a table, nor a type, nor the next number of a sequence.
+ * TABLE-2. Columns and rows come whole, or nothing comes. All else that PostgreSQL had removed with the table is made again, or is named.
+ * TABLE-3. Under another name it is a plain table for its owner, tied to nothing: no foreign keys, triggers, grants or sequences of the real one.
+ */
+import { type Client, DatabaseError } from "pg";
+import { HoldfastError } from "../../../core/model/error-code.ts";
+import { quoteIdentifier, quoteText } from "../server/quote.ts";
+import { type Belonging, belongingsOf } from "./belongings.ts";
+import { type FoundTable, partsOf } from "./find-table.ts";
+import { type Need, needsOf } from "./needs.ts";
+import { pour } from "./pour.ts";
+import { openPrimary, openRestored, type RestoredServer } from "./sessions.ts";
+import { type Shape, shapeOf } from "./shape.ts";
+
+export interface TableCopy {
+  readonly server: RestoredServer;
+  readonly table: FoundTable;
+  /** Its name on the primary, with or without a schema; null: its own, or with `_restored` where that is taken. */
+  readonly as: string | null;
+  /** `postgres://…`: ways to the primary, and as whom. The first that works is taken. */
+  readonly into: readonly string[];
+}
+
+export interface CopiedTable {
+  /** With its schema, quoted. */
+  readonly table: string;
+  readonly rows: number;
+  /** How it differs from what it was, and what was made beside it: a sentence each. */
+  readonly remarks: readonly string[];
+}
+
+/** One copy under way. */
+interface Work {
+  readonly source: Client;
+  readonly target: Client;
+  readonly table: FoundTable;
+  readonly path: string;
+  readonly isOwnName: boolean;
+  readonly shape: Shape;
+  readonly remarks: string[];
+}
+
+/** Writes to a table wait behind a foreign key that waits for it. */
+const lockWithin = "2s";
+
+export async function copyTable(
+  { server, table, as, into }: TableCopy,
+  signal: AbortSignal,
+): Promise<CopiedTable> {
+  using source = await openRestored(server, table.database, signal);
+  using target = await openPrimary(into, signal);
+  const remarks: string[] = [];
+  let isCommitting = false;
+  try {
+    await target.query(`begin read write; set local lock_timeout = '${lockWithin}'`);
+    const path = await freePath(target, table, as);
+    const shape = await shapeOf(source, table.oid, path);
+    const isOwnName = path === pathOf(table.schema, table.name);
+    const work = { source, target, table, path, isOwnName, shape, remarks };
+    const all = await belongingsOf(source, table.oid, path);
+    const own = all.filter(({ isOwn, isForCopy }) => (isOwnName ? isOwn : isForCopy));
+    const made = await makeNeeds(work, await needsOf(source, table.oid, own));
+    const rows = await makeWithRows(work);
+    await countOn(work, made);
+    const unchecked = await furnish(work, own);
+    for (const text of made.flatMap(({ rights }) => rights)) await attemptOrTell(work, text);
+    await tellTheRest(work, all);
+    isCommitting = true;
+    await target.query("commit");
+    for (const text of [...unchecked, `analyze ${path}`])
+      await target
+        .query(text)
+        .catch((error: unknown) => remarks.push(`Not done: ${text} (${reasonOf(error)})`));
+    return { table: path, rows, remarks };
+  } catch (error) {
+    signal.throwIfAborted();
+    if (error instanceof HoldfastError) throw error;
+    const outcome = isCommitting ? "may have been copied or not, look at the primary" : "was not copied";
+    const advice = (error as DatabaseError).code === "42501" ? [`Log in as ${table.owner}, with --into`] : [];
+    throw new HoldfastError(
+      "HOLDFAST_RESTORE_IMPOSSIBLE",
+      [
+        `${table.title} ${outcome}: ${reasonOf(error)}`,
+        ...advice,
+        ...remarks.filter((one) => one.startsWith(lacks)),
+      ].join("\n"),
+      error,
+    );
+  }
+}
+
+const pathOf = (schema: string, name: string) => `${quoteIdentifier(schema)}.${quoteIdentifier(name)}`;
+const lacks = "The primary lacks";
+
+function reasonOf(error: unknown): string {
+  const { message, detail } = error as DatabaseError;
+  return detail === undefined ? message : `${message}; ${detail}`;
+}
+
+async function freePath(target: Client, { schema, name }: FoundTable, as: string | null): Promise<string> {
+  const parts = as === null ? [] : partsOf(as, (part) => part);
+  const paths =
+    as === null
+      ? [pathOf(schema, name), pathOf(schema, `${name}_restored`)]
+      : [pathOf(parts.at(-2) ?? schema, parts.at(-1) ?? "")];
+  for (const path of paths)
+    if ((await target.query("select where to_regclass($1) is null", [path])).rowCount === 1) return path;
+  throw new HoldfastError(
+    "HOLDFAST_RESTORE_IMPOSSIBLE",
+    `the primary has ${paths.join(" and ")} already: choose another name with --as`,
+  );
+}
+
+/** Resolves with the refusal of the primary, and the transaction goes on; null: it was done. */
+async function attempt(target: Client, text: string): Promise<DatabaseError | null> {
+  try {
+    await target.query(`savepoint step; ${text}; release step`);
+    return null;
+  } catch (error) {
+    // Classes 53, 57, 58 and XX are troubles of the server, such as a full disk.
+    if (!(error instanceof DatabaseError) || /^(5[378]|XX)/.test(error.code ?? "")) throw error;
+    await target.query("rollback to step; release step");
+    return error;
+  }
+}
+
+async function attemptOrTell({ target, remarks }: Work, text: string): Promise<void> {
+  const refusal = await attempt(target, text);
+  if (refusal !== null) remarks.push(`Not done: ${text} (${reasonOf(refusal)})`);
+}
+
+async function isMissing(target: Client, { address }: Need | Belonging): Promise<boolean> {
+  const refusal = await attempt(
+    target,
+    `select pg_get_object_address(type, object_names, object_args)
+      from json_to_record(${quoteText(address)}) as a (type text, object_names text[], object_args text[])`,
+  );
+  // What may not be looked at, or is locked, is there.
+  return refusal !== null && !["42501", "55P03"].includes(refusal.code ?? "");
+}
+
+/** Resolves with those that it has made. */
+async function makeNeeds({ target, shape, remarks }: Work, needs: readonly Need[]): Promise<readonly Need[]> {
+  const made: Need[] = [];
+  for (const need of needs) {
+    if (!(await isMissing(target, need))) continue;
+    const refusal = need.create === null ? null : await attempt(target, need.create);
+    if (need.create === null) remarks.push(`${lacks} ${need.title}: create it as the restored copy has it`);
+    else if (refusal !== null) remarks.push(`${lacks} ${need.title} (${reasonOf(refusal)}): ${need.create}`);
+    else made.push(need);
+  }
+  const others = made.filter(({ sequence }) => !shape.sequences.some(({ name }) => name === sequence));
+  if (0 < others.length) remarks.push(`Made again with it: ${others.map(({ title }) => title).join(", ")}`);
+  return made;
+}
+
+async function makeWithRows({ source, target, table, path, isOwnName, shape }: Work): Promise<number> {
+  await target.query(`${shape.create}${isOwnName ? shape.partitioning : ""}`);
+  const columns = shape.columns.join(", ");
+  const from = `${shape.children === null ? "" : "only "}${pathOf(table.schema, table.name)}`;
+  const encoding = `(encoding ${quoteText(shape.encoding)})`;
+  return pour(
+    { client: source, text: `copy (select ${columns} from ${from}) to stdout ${encoding}` },
+    { client: target, text: `copy ${path} ${columns && `(${columns})`} from stdin ${encoding}` },
+  );
+}
+
+/** Lets new sequences go on where theirs were. TABLE-1: one that the primary still has is further on. */
+async function countOn(work: Work, made: readonly Need[]): Promise<void> {
+  const { source, target, path, shape } = work;
+  const moveOn = async (name: string, sequence: string) => {
+    const { rows } = await source.query({
+      text: `select last_value, is_called from ${name}`,
+      rowMode: "array",
+    });
+    await target.query(`select setval(${sequence}, $1::bigint, $2)`, rows[0]);
+  };
+  for (const { sequence } of made) if (sequence !== null) await moveOn(sequence, quoteText(sequence));
+  for (const { name, column, isIdentity } of shape.sequences)
+    if (isIdentity) await moveOn(name, `pg_get_serial_sequence(${quoteText(path)}, ${quoteText(column)})`);
+    else if (made.some(({ sequence }) => sequence === name))
+      await target.query(`alter sequence ${name} owned by ${path}.${quoteIdentifier(column)}`);
+}
+
+/** Resolves with the statements that check its foreign keys, which lock no other table against writes. */
+async function furnish(work: Work, belongings: readonly Belonging[]): Promise<readonly string[]> {
+  const { target, table, path, isOwnName, shape, remarks } = work;
+  const tables = isOwnName ? shape.tables : [path];
+  const { rows: defaults } = await target.query<{ text: string }>(
+    `select distinct format('revoke all on %s from %s', oid::regclass, case grantee when 0 then 'public' else grantee::regrole::text end) as text
+      from pg_class, aclexplode(relacl) where oid = any ($1::regclass[]) and grantee <> relowner`,
+    [tables],
+  );
+  // Default privileges may give a new table more readers than it had.
+  for (const { text } of defaults) await target.query(text);
+  const asCopy = [
+    `comment on table ${path} is 'copied from the archive by Holdfast'`,
+    ...(shape.hasRowSecurity ? [`alter table ${path} enable row level security`] : []),
+  ];
+  for (const text of isOwnName ? shape.settings : asCopy) await attemptOrTell(work, text);
+  const unchecked: string[] = [];
+  for (const { title, create, unnamed, validate, comment } of belongings) {
+    const text = (isOwnName ? create : unnamed) ?? "";
+    const refusal = await attempt(target, text);
+    if (refusal === null && isOwnName && comment !== null) await attemptOrTell(work, comment);
+    if (refusal === null && validate !== null) unchecked.push(validate);
+    // A table that was renamed has kept the names of its indexes.
+    if (refusal?.code === "42P07" && unnamed !== null) await attemptOrTell(work, unnamed);
+    else if (refusal !== null) remarks.push(`It lacks ${title} (${reasonOf(refusal)}): ${text}`);
+  }
+  if (isOwnName) for (const text of shape.lastSettings) await attemptOrTell(work, text);
+  for (const one of tables)
+    await attemptOrTell(work, `alter table ${one} owner to ${quoteIdentifier(table.owner)}`);
+  return unchecked;
+}
+
+/** TABLE-1: what would change other objects is left to a person. */
+async function tellTheRest(
+  { target, isOwnName, shape, remarks }: Work,
+  all: readonly Belonging[],
+): Promise<void> {
+  if (shape.isUnlogged) remarks.push("It is unlogged, so no archive has its rows");
+  if (shape.children !== null)
+    remarks.push(
+      `It has its own rows alone. Copy the tables that inherit from it one by one: ${shape.children}`,
+    );
+  if (!isOwnName) {
+    remarks.push(
+      "It is a plain table to compare and merge, without partitions, foreign keys, triggers, policies and grants",
+    );
+    return;
+  }
+  if (shape.attach !== null) remarks.push(`Its parent shows its rows after: ${shape.attach}`);
+  for (const one of all.filter(({ isOwn }) => !isOwn)) {
+    const statement = [one.create, one.validate].filter(Boolean).join("; ");
+    if (await isMissing(target, one))
+      remarks.push(
+        `${lacks} ${one.title}, which used it: ${statement || "create it as the restored copy has it"}`,
+      );
+  }
+}

@@ -1,0 +1,65 @@
+/** A data store itself begins again with restored data: in place, or after the loss of every member. */
+import { beginWithRestored, prepareFolder, requireEmpty } from "../../adapters/adapters.ts";
+import { HoldfastError } from "../../core/model/error-code.ts";
+import type { WallMs } from "../../core/model/time.ts";
+import type { DataStore, Topology } from "../../core/model/topology.ts";
+import { complain } from "../connect.ts";
+import { exit } from "../exit.ts";
+import { regionsHere } from "../regions-here.ts";
+import { askAndFollow } from "../request.ts";
+import { carryOut, choose, say, tellPlan } from "./from-archive.ts";
+import type { Options } from "./options.ts";
+
+/** The agents carry it out, whether or not this command goes on. */
+export async function restoreInPlace(
+  topology: Topology,
+  store: DataStore,
+  to: WallMs | null,
+  options: Options,
+  signal: AbortSignal,
+): Promise<void> {
+  const chosen = await choose(topology, store, to, options, signal);
+  tellPlan(store, chosen, "the host of the primary");
+  say(
+    `${store.name} goes on meanwhile. Then writes pause for some seconds, and all regions go on from that moment. What was written after it is kept beside the data of the primary, until "holdfast restore ${store.name} --back" begins with it again or a person removes it`,
+  );
+  if (!options.plan) await askInPlace(store, to, options);
+}
+
+export async function askInPlace({ name }: DataStore, to: WallMs | null, options: Options): Promise<void> {
+  const { why = "", topology, tokenFile: file } = options;
+  if (why === "") return complain("say why, for those who read the record later: --why <text>", exit.usage);
+  await askAndFollow(
+    { kind: "restore", dataStore: name, toRegion: null, restore: { to, from: options.from ?? null } },
+    { topology, why, wait: true, ...(file !== undefined && { tokenFile: file }) },
+  );
+}
+
+export async function restoreAsFirst(
+  topology: Topology,
+  store: DataStore,
+  to: WallMs | null,
+  options: Options,
+  signal: AbortSignal,
+): Promise<void> {
+  const here = await regionsHere(topology, options.secretsDir);
+  const member = store.members.find(({ region }) => here?.has(region) ?? true);
+  if (!member)
+    throw new HoldfastError(
+      "HOLDFAST_RESTORE_IMPOSSIBLE",
+      `this host has no member of ${store.name}: run the command on the host of ${store.members.map(({ name }) => name).join(" or ")}`,
+    );
+  await requireEmpty(member);
+  const chosen = await choose(topology, store, to, options, signal);
+  const until = tellPlan(store, chosen, member.dataDir);
+  say(
+    `${store.name} begins with it on ${member.name}, and the other members copy it. Missing will be what was written after that moment`,
+  );
+  if (options.plan) return;
+  const folder = await prepareFolder(member, options.pgUser);
+  const { server } = await carryOut(chosen, folder, options, signal);
+  await beginWithRestored({ server, folder, member, runAs: options.pgUser }, signal);
+  process.stdout.write(
+    `${member.name} has ${store.name} as it was at ${until}. Start the agents of all regions, or let the other hosts join: ${member.name} becomes the first primary then, and the others copy it\n`,
+  );
+}

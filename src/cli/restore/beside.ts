@@ -1,0 +1,70 @@
+/** A copy of a data store as it was at a moment, which runs beside the real one until it is removed. */
+import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { endForGood } from "../../adapters/adapters.ts";
+import { describeSpan } from "../../core/model/describe.ts";
+import { HoldfastError } from "../../core/model/error-code.ts";
+import { defaultDatabase } from "../../core/model/postgres.ts";
+import type { WallMs } from "../../core/model/time.ts";
+import type { DataStore, Topology } from "../../core/model/topology.ts";
+import { carryOut, choose, say, tellPlan } from "./from-archive.ts";
+import type { Options } from "./options.ts";
+
+/** Beside the restored data, for the commands that come after. */
+interface Beside {
+  readonly store: string;
+  readonly to: string;
+  readonly socketDir: string;
+  readonly port: number;
+}
+
+const besideFile = "beside.json";
+
+export async function restoreBeside(
+  topology: Topology,
+  store: DataStore,
+  folder: string,
+  to: WallMs | null,
+  options: Options,
+  signal: AbortSignal,
+): Promise<void> {
+  if (existsSync(join(folder, besideFile)) && !options.plan)
+    throw new HoldfastError(
+      "HOLDFAST_RESTORE_IMPOSSIBLE",
+      `${folder} has a copy already: look at it, or remove it with "holdfast restore ${store.name} --end"`,
+    );
+  const chosen = await choose(topology, store, to, options, signal);
+  const until = tellPlan(store, chosen, folder);
+  say(`missing will be what was written after that moment. The real ${store.name} goes on unchanged`);
+  if (options.plan) return;
+  const { server, copyMs, recoveryMs } = await carryOut(chosen, folder, options, signal);
+  const beside: Beside = { store: store.name, to: until, socketDir: server.socketDir, port: server.port };
+  writeFileSync(join(folder, besideFile), `${JSON.stringify(beside)}\n`);
+  process.stdout.write(
+    [
+      `${store.name} as it was at ${until} runs beside the real one, after ${describeSpan(copyMs + recoveryMs)} (last commit: ${chosen.plan.stop.lastCommitAt ?? "none near it"})`,
+      `look at it:         psql -h ${server.socketDir} -U holdfast ${defaultDatabase}`,
+      `copy a table back:  holdfast restore ${store.name} --table NAME`,
+      `remove it:          holdfast restore ${store.name} --end`,
+      "",
+    ].join("\n"),
+  );
+}
+
+export function besideIn(folder: string, { name }: DataStore): Beside {
+  const path = join(folder, besideFile);
+  if (existsSync(path)) return JSON.parse(readFileSync(path, "utf8")) as Beside;
+  throw new HoldfastError(
+    "HOLDFAST_RESTORE_IMPOSSIBLE",
+    `there is no restored copy in ${folder}: make one with "holdfast restore ${name} --to 14:03"`,
+  );
+}
+
+export async function endCopy(folder: string): Promise<void> {
+  if (!existsSync(join(folder, "restore.json")))
+    throw new HoldfastError("HOLDFAST_RESTORE_IMPOSSIBLE", `there is no restored copy in ${folder}`);
+  await endForGood(join(folder, "data"));
+  for (const name of ["data", "wal", "socket", besideFile, "restore.json"])
+    rmSync(join(folder, name), { recursive: true, force: true });
+  process.stdout.write(`the copy in ${folder} is removed\n`);
+}

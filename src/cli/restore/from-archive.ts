@@ -1,0 +1,103 @@
+/** What all restores share: the place that has a moment, the plan in words, and its progress. */
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import {
+  openPlace,
+  planRestore,
+  type RestorePlan,
+  restoreFromArchive,
+  systemClock,
+} from "../../adapters/adapters.ts";
+import { describeEstimate, describeProgress, restoreMs, usualRates } from "../../core/archive/estimate.ts";
+import type { RestoreRates } from "../../core/model/archive.ts";
+import { describeSize } from "../../core/model/describe.ts";
+import { HoldfastError } from "../../core/model/error-code.ts";
+import type { WallMs } from "../../core/model/time.ts";
+import type { DataStore, Topology } from "../../core/model/topology.ts";
+import { statusOf } from "../status-of.ts";
+import type { Options } from "./options.ts";
+
+interface Chosen {
+  readonly place: ReturnType<typeof openPlace>;
+  readonly plan: RestorePlan;
+  /** Of the last trial restore, if an agent tells them. */
+  readonly rates: RestoreRates;
+}
+
+/** The first place that can, unless one is named. */
+export async function choose(
+  topology: Topology,
+  store: DataStore,
+  to: WallMs | null,
+  { from, secretsDir }: Options,
+  signal: AbortSignal,
+) {
+  const { places = [], keyFile } = store.archive ?? {};
+  const wanted = places.filter(({ name }) => from === undefined || name === from);
+  const failures: string[] = [];
+  for (const one of wanted) {
+    const place = openPlace(one, store.name, keyFile);
+    try {
+      return await provenPlan(topology, store, one.name, place, to, secretsDir, signal);
+    } catch (error) {
+      signal.throwIfAborted();
+      failures.push(error instanceof Error ? error.message : String(error));
+    }
+  }
+  throw new HoldfastError("HOLDFAST_RESTORE_IMPOSSIBLE", failures.join("; "));
+}
+
+/** The newest writes are archived within this time. */
+const archivedWithinMs = 30_000;
+
+/** An archive that ends before the moment must not look like one in which nothing was written since. */
+async function provenPlan(
+  topology: Topology,
+  store: DataStore,
+  name: string,
+  place: ReturnType<typeof openPlace>,
+  to: WallMs | null,
+  secretsDir: string,
+  signal: AbortSignal,
+): Promise<Chosen> {
+  const giveUpAt = performance.now() + archivedWithinMs;
+  for (let isTold = false; ; isTold = true) {
+    const status = await statusOf(topology, join(secretsDir, "token"));
+    const sight = status?.archives?.find((one) => one.dataStore === store.name && one.place === name);
+    const completeAt = sight?.completeAt ?? null;
+    const plan = await planRestore(place, to, signal);
+    if (plan.isProven || to === null || (completeAt !== null && to <= completeAt))
+      return { place, plan, rates: sight?.rates ?? usualRates };
+    if (giveUpAt < performance.now())
+      throw new HoldfastError(
+        "HOLDFAST_RESTORE_IMPOSSIBLE",
+        `${place.title} ends before ${new Date(to).toISOString()}: its last commit is from ${plan.stop.lastCommitAt ?? "before its base backup"}, and ${completeAt === null ? "no agent says that nothing was written since" : `it is complete up to ${new Date(completeAt).toISOString()}`}. "--to latest" restores all that it has`,
+      );
+    if (!isTold) say(`waiting until ${place.title} has everything up to that moment`);
+    await sleep(1000, undefined, { signal });
+  }
+}
+
+/** Resolves with the moment, for people. */
+export function tellPlan(store: DataStore, { place, plan, rates }: Chosen, into: string): string {
+  const { backup, segments, segmentBytes, to, stop } = plan;
+  const walBytes = segments.length * segmentBytes;
+  const estimateMs = restoreMs({ bytes: backup.bytes, walBytes }, rates);
+  const until = to === null ? (stop.lastCommitAt ?? "the end of the archive") : new Date(to).toISOString();
+  say(
+    `${store.name} as it was at ${until}, from ${place.title}: the base backup ${backup.name} (${describeSize(backup.bytes)}) and ${describeSize(walBytes)} of WAL, into ${into}; about ${describeEstimate(estimateMs)}`,
+  );
+  return until;
+}
+
+export function carryOut(chosen: Chosen, folder: string, { pgBin, pgUser }: Options, signal: AbortSignal) {
+  const request = { ...chosen, folder, binDir: pgBin, runAs: pgUser, clock: systemClock };
+  return restoreFromArchive(
+    { ...request, onProgress: (progress) => say(describeProgress(progress)) },
+    signal,
+  );
+}
+
+export function say(text: string): void {
+  process.stderr.write(`${text}\n`);
+}

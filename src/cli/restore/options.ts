@@ -1,0 +1,25 @@
+/** The options of `holdfast restore`. */
+import type { WallMs } from "../../core/model/time.ts";
+
+export interface Options {
+  readonly topology: string;
+  readonly secretsDir: string;
+  readonly to?: WallMs | "latest";
+  readonly plan?: boolean;
+  readonly beside?: boolean;
+  readonly from?: string;
+  readonly folder: string;
+  readonly table?: string;
+  readonly as?: string;
+  readonly into?: string;
+  readonly end?: boolean;
+  readonly asFirst?: boolean;
+  readonly inPlace?: boolean;
+  readonly back?: boolean;
+  readonly why?: string;
+  readonly tokenFile?: string;
+  readonly verify?: boolean;
+  readonly pgBin?: string;
+  readonly pgUser?: string;
+  readonly within: number;
+}

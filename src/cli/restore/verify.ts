@@ -1,0 +1,22 @@
+/** `holdfast restore --verify`: reads all that an archive has. */
+import { openPlace, verifyArchive } from "../../adapters/adapters.ts";
+import { describeSize } from "../../core/model/describe.ts";
+import type { DataStore } from "../../core/model/topology.ts";
+import { exit, exitWith } from "../exit.ts";
+import { say } from "./from-archive.ts";
+import type { Options } from "./options.ts";
+
+export async function verify(store: DataStore, { from }: Options, signal: AbortSignal): Promise<void> {
+  const { places = [], keyFile } = store.archive ?? {};
+  for (const one of places.filter(({ name }) => from === undefined || name === from)) {
+    const place = openPlace(one, store.name, keyFile);
+    const { backups, bytes, segments, damages } = await verifyArchive(place, say, signal);
+    const what = `${one.name}: ${backups} base backups (${describeSize(bytes)}) and ${segments} segments of WAL`;
+    process.stdout.write(
+      damages.length === 0
+        ? `${what}, all whole\n`
+        : `${what}, DAMAGED:\n${damages.map(({ file, because }) => `  ${file}: ${because}\n`).join("")}`,
+    );
+    if (damages.length > 0) exitWith(exit.damaged);
+  }
+}
