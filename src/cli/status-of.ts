@@ -1,30 +1,42 @@
 /** What the agents say of a topology, for commands that work without them too. */
 import { AgentClient, operatorConnector } from "../adapters/client.ts";
-import type { Topology } from "../core/model/topology.ts";
+import type { StatusView } from "../core/model/status.ts";
+import type { Address, Topology } from "../core/model/topology.ts";
 import { votingRegions } from "../core/model/voters.ts";
 import { readToken } from "../host/token.ts";
 
-const answersWithinMs = 1000;
-
 /** Of the first agent that answers; null: none does, or there is no token. */
-export async function statusOf(topology: Topology, tokenFile: string) {
-  let token: string | null = null;
-  try {
-    token = readToken(tokenFile);
-  } catch {
-    // Another user's, or none yet.
-  }
-  if (token === null) return null;
-  const connector = operatorConnector([tokenFile]);
-  for (const { agent: address } of votingRegions(topology)) {
-    const client = new AgentClient({ address, token, timeoutMs: answersWithinMs, connector });
-    try {
-      return await client.status();
-    } catch {
-      // The next may answer.
-    } finally {
-      await client.close();
-    }
+export async function statusOf(topology: Topology, tokenFile: string): Promise<StatusView | null> {
+  for (const { agent } of votingRegions(topology)) {
+    const view = await statusAt(agent, tokenFile, 1000);
+    if (view !== null) return view;
   }
   return null;
+}
+
+/** The same, but only agents that answer now are alive: the last heartbeat of a host that has just left is still fresh. */
+export async function statusOfAll(topology: Topology, tokenFile: string): Promise<StatusView | null> {
+  const voters = votingRegions(topology);
+  const views = await Promise.all(voters.map(({ agent }) => statusAt(agent, tokenFile, 3000)));
+  const view = views.find((one) => one !== null);
+  if (view === undefined) return null;
+  const silent = voters.filter((_, at) => views[at] === null).map(({ name }) => name);
+  const regions = view.regions.map((one) =>
+    silent.includes(one.name) ? { ...one, agentAlive: false } : one,
+  );
+  return { ...view, regions };
+}
+
+async function statusAt(address: Address, tokenFile: string, timeoutMs: number): Promise<StatusView | null> {
+  let client: AgentClient | undefined;
+  try {
+    const token = readToken(tokenFile);
+    client = new AgentClient({ address, token, timeoutMs, connector: operatorConnector([tokenFile]) });
+    return await client.status();
+  } catch {
+    // No answer; or the token is another user's, or there is none yet.
+    return null;
+  } finally {
+    await client?.close();
+  }
 }

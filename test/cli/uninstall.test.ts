@@ -91,7 +91,8 @@ test("a host that leads what no other region can take over ends only by force", 
   assert.equal(made.code, exit.ok, made.stderr);
   // Its agent, as it speaks before hosts have certificates: the others are gone.
   rmSync(join(home, "last-etc/secrets/trust"), { recursive: true, force: true });
-  const agentAlive = (name: string) => ({ name, agentAlive: name === "west" });
+  // The witness has left a moment ago: its last heartbeat is still fresh.
+  const agentAlive = (name: string) => ({ name, agentAlive: name !== "east" });
   const view = {
     regions: ["west", "east", "north"].map(agentAlive),
     dataStores: [{ name: "last-db", primary: { region: "west", member: "pg-west" }, members: [] }],

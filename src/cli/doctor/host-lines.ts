@@ -177,7 +177,7 @@ export async function partLines(topology: Topology, regions: RegionsHere): Promi
   lines.push({
     what: "parts: rights",
     fit: "ok",
-    measured: `${isRoot ? "root" : "not root"}; cgroups version 2 ${cgroup}`,
+    measured: `${isRoot ? "root" : "not root"}; cgroups version 2: ${cgroup}`,
     fits: "agent and fencer run as the same user; they need neither root nor cgroups",
     advice: isRoot ? "run doctor as the user that runs agent and fencer" : "",
     numbers: {},

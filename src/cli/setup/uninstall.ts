@@ -11,7 +11,7 @@ import { askPerson } from "../ask-person.ts";
 import { complain, connect } from "../connect.ts";
 import { exit } from "../exit.ts";
 import { move } from "../maintenance.ts";
-import { statusOf } from "../status-of.ts";
+import { statusOfAll } from "../status-of.ts";
 import { findProgram, installedPlaces, unitFolder } from "../systemd-units.ts";
 import { inForceOrComplain } from "../topology-in-force.ts";
 import { endRunning, runningIn } from "./background.ts";
@@ -62,7 +62,7 @@ export async function uninstall(given: GivenUninstall): Promise<void> {
     const answer = await askPerson(`${what}. Go on? [y/N] `);
     if (!/^y(es)?$/i.test(answer ?? "")) return complain("Nothing was changed.", exit.interrupted);
   }
-  const view = topology === null ? null : await statusOf(topology, filesIn(configDir).token);
+  const view = topology === null ? null : await statusOfAll(topology, filesIn(configDir).token);
   const isForced = given.force === true;
   const needs = topology === null || view === null ? [] : await handOver(view, region, host, file, isForced);
   if (needs.length > 0 && !given.force)
@@ -158,11 +158,13 @@ async function endAll(
 /** Also without systemd, as in an image: then the links go that would start them. */
 function end(units: readonly string[]): void {
   if (units.length === 0 || findProgram("systemctl") === null) return;
+  const is = (what: string, unit: string) => spawnSync("systemctl", [what, unit]).status === 0;
+  const living = units.filter((unit) => is("is-enabled", unit) || is("is-active", unit));
   const asked = ["disable", ...(hasSystemd() ? ["--now"] : []), ...units];
   const { status, stderr } = spawnSync("systemctl", asked, { encoding: "utf8" });
   // The others end all the same.
-  if (status === 0) say("ended", units.join(", "));
-  else complain(`systemctl ${asked.join(" ")}: ${stderr.trim()}`, exit.failed);
+  if (status !== 0) complain(`systemctl ${asked.join(" ")}: ${stderr.trim()}`, exit.failed);
+  else if (living.length > 0) say("ended", living.join(", "));
 }
 
 function removeAll({ made, folders }: Belongings): void {

@@ -28,7 +28,7 @@ export function needsFor(view: Known, region: RegionName): readonly Need[] {
       ? ""
       : ` while ${worked.map(({ name }) => name).join(" and ")} ${worked.length === 1 ? "is" : "are"} in maintenance`;
   const voters = view.regions.filter(({ hasAgent }) => hasAgent !== false);
-  const alive = voters.filter(({ name, agentAlive }) => !away.has(name) && agentAlive);
+  const alive = voters.filter(({ name, agentAlive, isGone }) => !away.has(name) && agentAlive && !isGone);
   const needed = majorityOf(voters);
   const votes = voters.some(({ name }) => name === region) && alive.length < needed;
   return [

@@ -120,7 +120,7 @@ const stepTexts: Readonly<Record<string, string>> = {
   promote: "PostgreSQL was promoted",
   commit: "the new primary was confirmed",
   writable: "writes were accepted again",
-  route: "traffic went to the new primary",
+  route: "every running edge had confirmed the new primary",
   validate: "test requests passed",
   declare: "the change was over",
 };

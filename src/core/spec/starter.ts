@@ -79,8 +79,9 @@ export function starterText(starter: Starter): string {
     ]),
   ];
   const lines = [
-    `# Regions, data and services of ${name}: the same file on every host.`,
+    `# Regions, data and services of ${name}.`,
     '# "holdfast validate" checks a change, "holdfast check" computes what it means for a failover.',
+    '# "holdfast apply" lets all hosts run it, and leaves their files as they are: "holdfast apply --print" prints what runs.',
     "# Every field: docs/reference/topology.md in the package.",
     ...document("Topology", name, [
       '  # auto: another region takes over by itself. approve: after a person has run "holdfast approve".',

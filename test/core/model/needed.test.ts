@@ -58,3 +58,12 @@ test("where the newest WAL is kept, the only standby may be switched off", () =>
   assert.deepEqual(because(view, "b"), ["shop-db would have no standby"]);
   assert.deepEqual(because(kept, "b"), []);
 });
+
+test("an agent that is known to be gone is no vote, although its last heartbeat is fresh", () => {
+  const view = viewOf(["a", "b"], []);
+  const regions = view.regions.map((one) => (one.name === "b" ? { ...one, isGone: true as const } : one));
+  assert.deepEqual(because(view, "witness"), []);
+  assert.deepEqual(because({ ...view, regions }, "witness"), [
+    "1 agent would be alive, and nobody takes over without 2",
+  ]);
+});
