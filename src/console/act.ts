@@ -1,13 +1,13 @@
 /** An act of a person: its effect first, then the reason, then the button that says what it does. */
 import type { VNode } from "preact";
-import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { RequestRecord } from "../core/model/record.ts";
 import type { DataStoreView, StatusView } from "../core/model/status.ts";
 import { type AskError, ask } from "./ask.ts";
 import { useFeed } from "./feed.ts";
 import { type Content, html } from "./html.ts";
 import { useMe } from "./login.ts";
-import { Command, Mark } from "./parts.ts";
+import { Command, Mark, pause, typing } from "./parts.ts";
 
 export interface Act {
   /** "Switch orders over to eu-central" */
@@ -61,7 +61,7 @@ export async function followed(
 ): Promise<RequestRecord> {
   let record = first;
   while (!isOver(record) && isWatched(record)) {
-    await new Promise((resolve) => setTimeout(resolve, followEveryMs));
+    await pause(followEveryMs);
     // In a failover answers may be missing: the act goes on all the same.
     record = await ask<RequestRecord>(`/v1/requests/${record.id}`).catch(() => record);
   }
@@ -83,115 +83,71 @@ function newsFor({ about, loss }: Act, view: StatusView | null): string {
   return loss === undefined || standing.includes(loss) ? "" : "this loss was settled, or has changed";
 }
 
-type Progress =
-  | { readonly kind: "asking" }
-  | { readonly kind: "sent" }
-  | { readonly kind: "running"; readonly record: RequestRecord }
-  | { readonly kind: "told"; readonly text: string }
-  | { readonly kind: "done"; readonly record: RequestRecord | null }
-  | { readonly kind: "failed"; readonly error: AskError };
+/** What the dialog says of its act. Without a tone it is under way. */
+interface Outcome {
+  readonly text: Content;
+  readonly tone?: "good" | "bad";
+  /** It was not taken, and may be sent again. */
+  readonly isRefused?: true;
+}
 
 export function ActDialog(): VNode {
   const dialog = useRef<HTMLDialogElement>(null);
-  const [act, setAct] = useState<Act | null>(null);
-  const [by, setBy] = useState("");
+  const [shown, show] = useState<{ readonly act: Act; readonly id: string } | null>(null);
   const me = useMe();
-  const { view } = useFeed();
+  open = (act) => show({ act, id: crypto.getRandomValues(new Uint32Array(4)).join("-") });
+  // Once its form is there, which gets the focus.
+  useLayoutEffect(() => void (shown && dialog.current?.showModal()), [shown]);
+  // A form for each act: who begins another one must not see the outcome of the last.
+  return html`<dialog ref=${dialog} aria-labelledby="act-title">${shown && html`<${Form} key=${shown.id} ...${shown} name=${me?.name} />`}</dialog>`;
+}
+
+/** `id`: the act is done once, however often it is sent. `name`: of the account, if the person has one. */
+function Form(props: { readonly act: Act; readonly id: string; readonly name?: string }): VNode {
+  const { act, id, name } = props;
+  const form = useRef<HTMLFormElement>(null);
+  const [by, setBy] = useState(() => localStorage.getItem(nameKey) ?? "");
   const [why, setWhy] = useState("");
   const [typed, setTyped] = useState("");
-  const [progress, setProgress] = useState<Progress>({ kind: "asking" });
-  const key = useRef("");
+  const [outcome, tell] = useState<Outcome | null>(null);
+  const { view } = useFeed();
 
-  useEffect(() => {
-    open = (next) => {
-      key.current = crypto.getRandomValues(new Uint32Array(4)).join("-");
-      setAct(next);
-      // Not before: the first look into the storage makes the page wait.
-      setBy(localStorage.getItem(nameKey) ?? "");
-      setWhy("");
-      setTyped("");
-      setProgress({ kind: "asking" });
-    };
-  }, []);
-  // Once its form is there, which gets the focus.
-  useLayoutEffect(() => {
-    if (act) dialog.current?.showModal();
-  }, [act]);
-
+  const isWatched = ({ detail }: RequestRecord) => {
+    tell({ text: `Under way${detail && `: ${detail}`}` });
+    return form.current !== null;
+  };
   const run = async (event: Event) => {
     event.preventDefault();
-    if (!act) return;
-    if (me === null) localStorage.setItem(nameKey, by);
-    // A person who closes the dialog and begins another act must not see the outcome of this one.
-    const mine = key.current;
-    const isShown = () => key.current === mine;
-    const show = (next: Progress) => {
-      if (isShown()) setProgress(next);
-    };
-    show({ kind: "sent" });
+    if (name === undefined) localStorage.setItem(nameKey, by);
+    tell({ text: "Sent; waiting for the agent." });
     try {
-      const answer = await act.run({ by: me?.name ?? by.trim(), why: why.trim(), key: mine });
-      if (typeof answer === "string") return show({ kind: "told", text: answer });
-      const isWatched = (record: RequestRecord) => {
-        show({ kind: "running", record });
-        return isShown();
-      };
-      show({ kind: "done", record: answer && (await followed(answer, isWatched)) });
+      const answer = await act.run({ by: name ?? by.trim(), why: why.trim(), key: id });
+      if (answer === null || typeof answer === "string")
+        return tell({ tone: "good", text: answer ?? "Done" });
+      const { status, detail } = await followed(answer, isWatched);
+      tell({ tone: status === "succeeded" ? "good" : "bad", text: `${status}${detail && `: ${detail}`}` });
     } catch (error) {
-      show({ kind: "failed", error: error as AskError });
+      const { message, advice } = error as AskError;
+      tell({ tone: "bad", isRefused: true, text: html`${message}${advice && html`<br />${advice}`}` });
     }
   };
 
-  const mayStart = progress.kind === "asking" || progress.kind === "failed";
-  const news = act && mayStart ? newsFor(act, view) : "";
-  const isNamed = me !== null || by.trim() !== "";
-  const isReady =
-    isNamed && (why.trim() !== "" || act?.isReasonNeeded === false) && typed === (act?.typed ?? "");
-  return html`<dialog ref=${dialog} aria-labelledby="act-title">
-    ${
-      act &&
-      html`<form onSubmit=${run}>
-        <h2 id="act-title">${act.title}</h2>
-        <div class="effect">${act.effect}</div>
-        ${act.isReasonNeeded !== false && html`<label>Reason <input value=${why} onInput=${(event: InputEvent) => setWhy(textIn(event))} required maxlength="500" autofocus placeholder="for the record" /></label>`}
-        ${me === null && html`<label>Your name <input value=${by} onInput=${(event: InputEvent) => setBy(textIn(event))} required maxlength="100" autocomplete="username" /></label>`}
-        ${
-          act.typed !== undefined &&
-          html`<label>Type <b>${act.typed}</b> to confirm <input value=${typed} onInput=${(event: InputEvent) => setTyped(textIn(event))} autocomplete="off" /></label>`
-        }
-        ${news ? html`<p class="outcome bad" role="alert"><${Mark} tone="warn" /> Nothing was sent: ${news}. Close this, and look again.</p>` : html`<${Outcome} progress=${progress} />`}
-        <details><summary>The same as a command</summary><${Command} line=${act.command(why || "...")} /></details>
-        <p class="buttons">
-          <button type="button" onClick=${() => dialog.current?.close()}>${progress.kind === "asking" ? "Cancel" : "Close"}</button>
-          ${mayStart && news === "" && html`<button class="main" disabled=${!isReady}>${act.verb}</button>`}
-        </p>
-      </form>`
-    }
-  </dialog>`;
-}
-
-function Outcome({ progress }: { readonly progress: Progress }): VNode | null {
-  switch (progress.kind) {
-    case "asking":
-      return null;
-    case "sent":
-      return html`<p class="outcome" role="status">Sent; waiting for the agent.</p>`;
-    case "running":
-      return html`<p class="outcome" role="status">Under way${progress.record.detail && `: ${progress.record.detail}`}</p>`;
-    case "told":
-      return html`<p class="outcome good" role="status"><${Mark} tone="good" /> ${progress.text}</p>`;
-    case "failed":
-      return html`<p class="outcome bad" role="alert"><${Mark} tone="bad" /> ${progress.error.message}${progress.error.advice && html`<br />${progress.error.advice}`}</p>`;
-    case "done": {
-      const { record } = progress;
-      const isGood = record === null || record.status === "succeeded";
-      return html`<p class="outcome ${isGood ? "good" : "bad"}" role="status"><${Mark} tone=${isGood ? "good" : "bad"} /> ${record === null ? "Done" : `${record.status}${record.detail && `: ${record.detail}`}`}</p>`;
-    }
-    default:
-      return progress satisfies never;
-  }
-}
-
-function textIn(event: InputEvent): string {
-  return (event.target as HTMLInputElement).value;
+  const mayStart = outcome === null || outcome.isRefused;
+  const news = mayStart ? newsFor(act, view) : "";
+  const isReasonNeeded = act.isReasonNeeded !== false;
+  const isReady = (name ?? by.trim()) && (why.trim() || !isReasonNeeded) && typed === (act.typed ?? "");
+  return html`<form ref=${form} onSubmit=${run}>
+    <h2 id="act-title">${act.title}</h2>
+    <div class="effect">${act.effect}</div>
+    ${isReasonNeeded && html`<label>Reason <input value=${why} onInput=${typing(setWhy)} required maxlength="500" autofocus placeholder="for the record" /></label>`}
+    ${name === undefined && html`<label>Your name <input value=${by} onInput=${typing(setBy)} required maxlength="100" autocomplete="username" /></label>`}
+    ${act.typed !== undefined && html`<label>Type <b>${act.typed}</b> to confirm <input value=${typed} onInput=${typing(setTyped)} autocomplete="off" /></label>`}
+    ${news && html`<p class="outcome bad" role="alert"><${Mark} tone="warn" /> Nothing was sent: ${news}. Close this, and look again.</p>`}
+    ${!news && outcome && html`<p class="outcome ${outcome.tone}" role=${outcome.isRefused ? "alert" : "status"}>${outcome.tone && html`<${Mark} tone=${outcome.tone} /> `}${outcome.text}</p>`}
+    <details><summary>The same as a command</summary><${Command} line=${act.command(why || "...")} /></details>
+    <p class="buttons">
+      <button type="button" onClick=${() => form.current?.closest("dialog")?.close()}>${outcome ? "Close" : "Cancel"}</button>
+      ${mayStart && !news && html`<button class="main" disabled=${!isReady}>${act.verb}</button>`}
+    </p>
+  </form>`;
 }

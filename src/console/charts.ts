@@ -138,19 +138,12 @@ export const LagChart = memo(function LagChart(props: Props & { readonly lag: La
   if (most === lag.little)
     return html`<figure><figcaption>${lag.done}: no copy was more than ${lag.describe(most)} behind whenever this agent heard of it.</figcaption></figure>`;
   const y = (value: number) => Math.round(8 + (1 - value / most) * (plotHeight - 8));
+  // The line is broken where nothing is known.
   const path = (member: string) => {
-    let isDrawing = false;
-    return recent.samples
-      .map((sample) => {
-        const value = lagOf(sample, member);
-        if (value === null) {
-          isDrawing = false;
-          return "";
-        }
-        const step = `${isDrawing ? "L" : "M"}${x(sample.at)} ${y(value)}`;
-        isDrawing = true;
-        return step;
-      })
+    const values = recent.samples.map((sample) => lagOf(sample, member));
+    const pen = (at: number) => ((values[at - 1] ?? null) === null ? "M" : "L");
+    return values
+      .map((value, at) => (value === null ? "" : `${pen(at)}${x(recent.samples[at]?.at ?? 0)} ${y(value)}`))
       .join("");
   };
   return html`<figure><figcaption>${lag.done} behind the primary: ${members.map((member) => html`<span class="key"><i class=${colourOf(member)}></i>${member}</span>`)}</figcaption>

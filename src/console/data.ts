@@ -3,7 +3,7 @@ import type { VNode } from "preact";
 import type { ArchiveView } from "../core/model/archive.ts";
 import { describeArchive } from "../core/model/archive-text.ts";
 import { describeSize, describeSpan } from "../core/model/describe.ts";
-import { lifeOf } from "../core/model/life.ts";
+import { heardOf } from "../core/model/life.ts";
 import type { LossView } from "../core/model/loss.ts";
 import type { RecentView } from "../core/model/recent.ts";
 import { remarksOf } from "../core/model/remark.ts";
@@ -11,28 +11,27 @@ import type { DataStoreView, MemberView, StatusView } from "../core/model/status
 import { ActButton } from "./act.ts";
 import { reseed, restart, switchover } from "./acts.ts";
 import { LagChart, LeaderChart, receipt, replay } from "./charts.ts";
+import type { Feed } from "./feed.ts";
 import { html } from "./html.ts";
 import { LostVersions } from "./lost-versions.ts";
 import { agentNow, Card, Mark, type Tone, withoutCommand } from "./parts.ts";
 
-export function Data(props: { readonly view: StatusView; readonly recent: RecentView | null }): VNode {
-  const { view, recent } = props;
+export function Data({ view, feed }: { readonly view: StatusView; readonly feed: Feed }): VNode {
   if (view.dataStores.length === 0)
     return html`<${Card} title="Data"><p class="quiet">The topology has no data store.</p><//>`;
-  const heard = view.regions.flatMap((region) => (lifeOf(region) === "heard" ? [region.name] : []));
-  return html`${view.dataStores.map((store) => html`<${Store} key=${store.name} store=${store} heard=${heard} archives=${view.archives ?? []} isStoreLost=${view.isStoreLost === true} recent=${recent} />`)}
+  return html`${view.dataStores.map((store) => html`<${Store} key=${store.name} store=${store} view=${view} recent=${feed.recent} />`)}
     ${view.dataStores.some(({ partOf }) => partOf !== undefined) && html`<${LostVersions} />`}`;
 }
 
 function Store(props: {
   readonly store: DataStoreView;
-  /** Regions whose agent is heard now: what another said of its member may be over. */
-  readonly heard: readonly string[];
-  readonly archives: readonly ArchiveView[];
-  readonly isStoreLost: boolean;
+  readonly view: StatusView;
   readonly recent: RecentView | null;
 }): VNode {
-  const { store, heard, archives, isStoreLost, recent } = props;
+  const { store, view, recent } = props;
+  const { archives = [], isStoreLost = false } = view;
+  // What another agent said of its member may be over.
+  const heard = heardOf(view.regions);
   const { name, epoch, phase, primary, durable, members, holding, takeover, early, stalled } = store;
   const waits =
     durable.acknowledgements === 0
@@ -88,16 +87,7 @@ function Member(props: {
   const { store, member, isHeard } = props;
   const { name, region, role, streaming, lagBytes, replayLagMs = 0, freePercent } = member;
   const remarks = remarksOf(member);
-  const behind =
-    role === "primary"
-      ? ""
-      : lagBytes === null
-        ? "not known"
-        : lagBytes === 0
-          ? "nothing"
-          : lagBytes < 1024 * 1024
-            ? "under 1 MiB"
-            : describeSize(lagBytes);
+  const behind = role === "primary" ? "" : behindBy(lagBytes);
   return html`<tr>
     <th><${Mark} tone=${isHeard ? toneOf(member, store) : "quiet"} /> ${name}<br /><span class="quiet">${region}</span></th>
     <td>${!isHeard && member.state !== "unknown" ? `was ${member.state}` : role === "primary" ? html`<b>primary</b>` : streaming ? "standby, streams" : member.state}
@@ -112,6 +102,11 @@ function Member(props: {
         ${(!streaming || member.damaged) && html`<${ActButton} act=${() => reseed(store, region)}>Copy again\u2026<//>`}`
     }</td>
   </tr>`;
+}
+
+function behindBy(bytes: number | null): string {
+  if (bytes === null) return "not known";
+  return bytes === 0 ? "nothing" : bytes < 2 ** 20 ? "under 1 MiB" : describeSize(bytes);
 }
 
 function toneOf(member: MemberView, { primary }: DataStoreView): Tone {

@@ -5,7 +5,7 @@ import type { DrillObjective, DrillRecord } from "../core/model/drill.ts";
 import { drillCommand, isDue, outcomeText, type Rehearsed, rehearsedOf } from "../core/review/failures.ts";
 import { useAnswer } from "./answer.ts";
 import { html } from "./html.ts";
-import { Ago, agentNow, Card, Command, CopyCommand, Mark, type Tone, timeOf } from "./parts.ts";
+import { Ago, agentNow, Card, Command, Copy, Mark, type Tone, timeOf } from "./parts.ts";
 import { Readiness } from "./readiness.ts";
 
 const tones: Readonly<Record<string, Tone>> = { met: "good", done: "good", missed: "bad" };
@@ -48,7 +48,7 @@ function Kind({ rehearsed }: { readonly rehearsed: Rehearsed }): VNode {
         : html`<b class=${due ? "warn-text" : null}><${Ago} at=${last.at} /></b>
           <br /><a href=${linkTo(last)}>${last.failure}</a>: ${outcomeText[last.outcome] ?? last.outcome}`
     }</td>
-    <td class="act"><${CopyCommand} line=${commands[0] ?? ""} /></td>
+    <td class="act"><${Copy} line=${commands[0] ?? ""} isAlone /></td>
   </tr>`;
 }
 

@@ -1,5 +1,6 @@
 /** The consoles of the other regions: what to open when this agent is silent. */
 import type { VNode } from "preact";
+import { useState } from "preact/hooks";
 import type { StatusView } from "../core/model/status.ts";
 import { token } from "./ask.ts";
 import { html } from "./html.ts";
@@ -38,7 +39,9 @@ export function Elsewhere(props: { readonly places: readonly Place[]; readonly w
 /** Until the agent says something. `problem`: why it has not yet; empty: it may still. */
 export function Waiting(props: { readonly isLoggingIn: boolean; readonly problem: string }): VNode {
   const { isLoggingIn, problem } = props;
-  const seconds = useSeconds();
+  useSeconds();
+  const [since] = useState(() => performance.now());
+  const seconds = Math.floor((performance.now() - since) / 1_000);
   // Not at once: the first look into the storage makes the page wait.
   const places = seconds > 0 ? keptPlaces() : [];
   return html`<section aria-label="Waiting">

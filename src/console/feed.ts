@@ -1,11 +1,10 @@
 /** What the agent tells while the page is open: its status as it changes, and what it has seen in the last hour. */
-import { useEffect, useState } from "preact/hooks";
 import { livingOf } from "../core/model/life.ts";
 import type { OutlookView, RecentView } from "../core/model/recent.ts";
 import type { StatusView } from "../core/model/status.ts";
 import { AskError, asking, call } from "./ask.ts";
 import { keepPlaces } from "./elsewhere.ts";
-import { setAgentClock } from "./parts.ts";
+import { pause, redrawn, setAgentClock } from "./parts.ts";
 import { keepEqual } from "./unchanged.ts";
 
 export interface Feed {
@@ -38,20 +37,15 @@ let feed: Feed = {
   problem: "",
   isRefused: false,
 };
-const listeners = new Set<() => void>();
+const [redraw, useChanges] = redrawn();
 
 function change(part: Partial<Feed>): void {
   feed = { ...feed, ...part };
-  for (const tell of listeners) tell();
+  redraw();
 }
 
 export function useFeed(): Feed {
-  const [, again] = useState(0);
-  useEffect(() => {
-    const tell = () => again((count) => count + 1);
-    listeners.add(tell);
-    return () => void listeners.delete(tell);
-  }, []);
+  useChanges();
   return feed;
 }
 
@@ -155,8 +149,4 @@ async function askRest(): Promise<void> {
   } catch {
     // The connection to the events says why.
   }
-}
-
-function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
 }

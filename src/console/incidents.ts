@@ -88,7 +88,7 @@ const marks: readonly (readonly [keyof Chronicle, string])[] = [
   ["t3Decided", "decided"],
   ["t4Fenced", "old primary fenced"],
   ["t5Writable", "writes accepted"],
-  ["t6Routed", "traffic moved"],
+  ["t6Routed", "confirmed by every edge"],
   ["t7Validated", "test requests pass"],
   ["t8Mitigated", "over"],
 ];

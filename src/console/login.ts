@@ -2,6 +2,7 @@
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import type { IdentityProvider, Me } from "../core/model/people.ts";
+import { useAnswer } from "./answer.ts";
 import { ask, call, keepToken, send, token } from "./ask.ts";
 import { connect } from "./feed.ts";
 import { html } from "./html.ts";
@@ -34,15 +35,9 @@ export async function endLogin(answer: string): Promise<string> {
 
 /** `refusal`: why nobody is let in; empty: there was neither a token nor a login. */
 export function Entry({ refusal }: { readonly refusal: string }): VNode {
-  const [provider, setProvider] = useState<Pick<IdentityProvider, "issuer"> | null>(null);
+  // Without it there is still the token.
+  const provider = useAnswer<{ readonly provider: IdentityProvider | null }>("/v1/login").answer?.provider;
   const [problem, setProblem] = useState("");
-  useEffect(() => {
-    // Without it there is still the token.
-    void ask<{ readonly provider: IdentityProvider | null }>("/v1/login").then(
-      (answer) => setProvider(answer.provider),
-      () => undefined,
-    );
-  }, []);
   const enter = (event: Event) => {
     event.preventDefault();
     keepToken(new FormData(event.target as HTMLFormElement).get("token") as string);

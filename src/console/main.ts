@@ -1,8 +1,7 @@
 /** The console, one page for people on call: the file that the browser starts with. */
 import { render, type VNode } from "preact";
-import { useEffect, useState } from "preact/hooks";
+import { useEffect } from "preact/hooks";
 import { describeSpan } from "../core/model/describe.ts";
-import type { StatusView } from "../core/model/status.ts";
 import { ActDialog } from "./act.ts";
 import { takeToken, token } from "./ask.ts";
 import { Data } from "./data.ts";
@@ -13,33 +12,22 @@ import { html } from "./html.ts";
 import { Incidents } from "./incidents.ts";
 import { Entry, endLogin, Person, takeAnswer } from "./login.ts";
 import { Now } from "./now.ts";
-import { Mark, useSeconds } from "./parts.ts";
+import { Mark, tick, useSeconds } from "./parts.ts";
 import { Plans } from "./plans.ts";
 import { Services } from "./services.ts";
 import { Traffic } from "./traffic.ts";
 
+/** Name in the address -> title, and what it draws of `view`, `feed` and `focus`. */
 const pages = {
-  now: "Now",
-  services: "Services",
-  data: "Data",
-  traffic: "Traffic",
-  incidents: "Incidents",
-  drills: "Drills",
-  plans: "Plans",
+  now: ["Now", Now],
+  services: ["Services", Services],
+  data: ["Data", Data],
+  traffic: ["Traffic", Traffic],
+  incidents: ["Incidents", Incidents],
+  drills: ["Drills", Drills],
+  plans: ["Plans", Plans],
 } as const;
-type Page = keyof typeof pages;
-const names = Object.keys(pages) as readonly Page[];
-
-interface Place {
-  readonly page: Page;
-  /** What of it: the id of an incident, the name of a service. */
-  readonly focus: string;
-}
-
-function placeNow(): Place {
-  const [, page = "", focus = ""] = location.hash.split("/");
-  return { page: names.find((name) => name === page) ?? "now", focus: decoded(focus) };
-}
+const names = Object.keys(pages) as readonly (keyof typeof pages)[];
 
 /** An address that somebody typed may have a lone %. */
 function decoded(text: string): string {
@@ -52,40 +40,20 @@ function decoded(text: string): string {
 
 function App(): VNode {
   const feed = useFeed();
-  const [place, setPlace] = useState(placeNow);
-  useEffect(() => {
-    const moved = () => {
-      // Somebody has opened a new address from "holdfast console" in this tab.
-      if (takeToken()) connect();
-      setPlace(placeNow());
-    };
-    const typed = (event: KeyboardEvent) => {
-      const isTyping = (event.target as HTMLElement).closest("input, select, textarea, dialog") !== null;
-      if (isTyping || event.ctrlKey || event.metaKey || event.altKey) return;
-      const page = names[Number(event.key) - 1];
-      if (page) location.hash = `#/${page}`;
-      if (event.key === "/") {
-        event.preventDefault();
-        document.querySelector<HTMLInputElement>("input[type=search]")?.focus();
-      }
-    };
-    addEventListener("hashchange", moved);
-    addEventListener("keydown", typed);
-    return () => {
-      removeEventListener("hashchange", moved);
-      removeEventListener("keydown", typed);
-    };
-  }, []);
   const { view } = feed;
+  // The focus: the id of an incident, the name of a service.
+  const [, named, focus = ""] = location.hash.split("/");
+  const page = names.find((name) => name === named) ?? "now";
+  const [title, Page] = pages[page];
   useEffect(() => {
-    document.title = view ? `${pages[place.page]} \u2013 ${view.topology} \u2013 Holdfast` : "Holdfast";
-  }, [view?.topology, place.page]);
+    document.title = view ? `${title} \u2013 ${view.topology} \u2013 Holdfast` : "Holdfast";
+  }, [view?.topology, title]);
   return html`<header class="top">
       <a class="brand" href="#/now">Holdfast</a>
       <span class="topology">${view?.topology ?? ""}</span>
       <nav aria-label="Pages">${names.map(
         (name, index) =>
-          html`<a key=${name} href=${`#/${name}`} aria-current=${name === place.page ? "page" : null} title=${`Key ${index + 1}`}>${pages[name]}</a>`,
+          html`<a key=${name} href=${`#/${name}`} aria-current=${name === page ? "page" : null} title=${`Key ${index + 1}`}>${pages[name][0]}</a>`,
       )}</nav>
       <${Freshness} feed=${feed} />
       ${view && !feed.isRefused && html`<${Person} />`}
@@ -97,33 +65,11 @@ function App(): VNode {
           ? html`<${Entry} refusal=${token() === "" ? loginProblem : feed.problem} />`
           : view === null
             ? html`<${Waiting} isLoggingIn=${isLoggingIn} problem=${feed.problem} />`
-            : html`${place.page !== "now" && html`<h1 class="hidden">${pages[place.page]}</h1>`}
-                <${Content} place=${place} feed=${feed} view=${view} />`
+            : html`${page !== "now" && html`<h1 class="hidden">${title}</h1>`}
+                <${Page} view=${view} feed=${feed} focus=${decoded(focus)} />`
       }
     </main>
     ${view && !feed.isRefused && html`<${ActDialog} />`}`;
-}
-
-function Content(props: { readonly place: Place; readonly feed: Feed; readonly view: StatusView }): VNode {
-  const { place, feed, view } = props;
-  switch (place.page) {
-    case "now":
-      return html`<${Now} feed=${feed} view=${view} />`;
-    case "services":
-      return html`<${Services} view=${view} focus=${place.focus} />`;
-    case "data":
-      return html`<${Data} view=${view} recent=${feed.recent} />`;
-    case "traffic":
-      return html`<${Traffic} view=${view} />`;
-    case "incidents":
-      return html`<${Incidents} view=${view} focus=${place.focus} />`;
-    case "drills":
-      return html`<${Drills} focus=${place.focus} />`;
-    case "plans":
-      return html`<${Plans} focus=${place.focus} />`;
-    default:
-      return place.page satisfies never;
-  }
 }
 
 function Freshness({ feed }: { readonly feed: Feed }): VNode | null {
@@ -158,12 +104,29 @@ function Isolation({ feed }: { readonly feed: Feed }): VNode | null {
     ${places.length > 0 && html`<br /><${Elsewhere} places=${places} withToken=${true} />`}</div></section>`;
 }
 
+const draw = () => render(html`<${App} />`, document.body);
+addEventListener("hashchange", () => {
+  // Somebody has opened a new address from "holdfast console" in this tab.
+  if (takeToken()) connect();
+  draw();
+});
+addEventListener("keydown", (event) => {
+  const isTyping = (event.target as HTMLElement).closest("input, select, textarea, dialog") !== null;
+  if (isTyping || event.ctrlKey || event.metaKey || event.altKey) return;
+  const page = names[Number(event.key) - 1];
+  if (page) location.hash = `#/${page}`;
+  if (event.key !== "/") return;
+  event.preventDefault();
+  document.querySelector<HTMLInputElement>("input[type=search]")?.focus();
+});
+setInterval(tick, 1_000);
+
 takeToken();
 const answer = takeAnswer();
 let isLoggingIn = answer !== "";
 let loginProblem = "";
 if (!isLoggingIn) connect();
-render(html`<${App} />`, document.body);
+draw();
 if (isLoggingIn) {
   loginProblem = await endLogin(answer);
   isLoggingIn = false;

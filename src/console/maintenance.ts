@@ -8,7 +8,7 @@ import { type Act, followed } from "./act.ts";
 import { keptBy } from "./acts.ts";
 import { ask, send } from "./ask.ts";
 import { html } from "./html.ts";
-import { quoted } from "./parts.ts";
+import { pause, quoted } from "./parts.ts";
 
 export function maintenanceOf({ drains = [] }: RegionView): DrainView | undefined {
   return drains.find(({ maintenance }) => maintenance !== undefined);
@@ -54,7 +54,7 @@ export function goOnAlone(view: StatusView, region: string, drain: DrainView): A
       for (let tries = 1; tries <= triesMax; tries++) {
         if (awaitedThere(await ask<StatusView>("/v1/status"), region).length === 0)
           return `Writes wait for no copy in ${region}: its hosts may be switched off.`;
-        await new Promise((resolve) => setTimeout(resolve, 1_000));
+        await pause(1_000);
       }
       throw new Error(`commits may still wait for a copy in ${region}: leave its hosts on`);
     },

@@ -1,7 +1,7 @@
 /** The regions as a drawing: who takes the writes, where copies flow, and which link is bad. */
 import type { VNode } from "preact";
 import type { RegionName } from "../core/model/id.ts";
-import { type Life, lifeOf } from "../core/model/life.ts";
+import { heardOf, type Life, lifeOf } from "../core/model/life.ts";
 import type { RegionView, StatusView } from "../core/model/status.ts";
 import { html } from "./html.ts";
 
@@ -26,10 +26,8 @@ export function RegionMap({ view }: { readonly view: StatusView }): VNode {
   const rows = Math.ceil(regions.length / columns);
   const isGrid = ellipseMax < regions.length;
   const height = isGrid ? rows * rowHeight : regions.length <= 3 ? 250 : regions.length <= 6 ? 330 : 420;
-  const places = (isGrid ? gridOf : placesOf)(
-    regions.map(({ name }) => name),
-    height,
-  );
+  const laid = isGrid ? gridOf(regions.length) : ellipseOf(regions.length, height);
+  const places = new Map(regions.map(({ name }, index) => [name, laid[index]]));
   const flows = flowsOf(view);
   const isOnly = view.dataStores.length === 1;
   const areNamed = !isOnly && flows.length <= namedFlowsMax;
@@ -63,41 +61,24 @@ export function RegionMap({ view }: { readonly view: StatusView }): VNode {
   </svg>`;
 }
 
-function gridOf(names: readonly RegionName[]): ReadonlyMap<RegionName, Place> {
-  const step = width / columns;
-  return new Map(
-    names.map((name, index) => [
-      name,
-      { x: (index % columns) * step + step / 2, y: Math.floor(index / columns) * rowHeight + rowHeight / 2 },
-    ]),
-  );
+function gridOf(count: number): readonly Place[] {
+  return Array.from({ length: count }, (_, index) => ({
+    x: ((index % columns) + 0.5) * (width / columns),
+    y: (Math.floor(index / columns) + 0.5) * rowHeight,
+  }));
 }
 
-/** On an ellipse that fills the drawing, the first at the left. */
-function placesOf(names: readonly RegionName[], height: number): ReadonlyMap<RegionName, Place> {
-  const turned = names.map((_, index) => {
-    const angle = Math.PI + (2 * Math.PI * index) / names.length;
-    return { x: Math.cos(angle), y: Math.sin(angle) };
-  });
-  const fit = (values: readonly number[], size: number, box: number) => {
+/** It fills the drawing, the first at the left. */
+function ellipseOf(count: number, height: number): readonly Place[] {
+  const along = (wave: (angle: number) => number, size: number, box: number) => {
+    const values = Array.from({ length: count }, (_, index) => wave(Math.PI * (1 + (2 * index) / count)));
     const least = Math.min(...values);
     const span = Math.max(...values) - least;
-    const room = size - box - 16;
-    return values.map((value) =>
-      Math.round(8 + box / 2 + (span < 0.01 ? room / 2 : ((value - least) / span) * room)),
-    );
+    const shares = values.map((value) => (span < 0.01 ? 0.5 : (value - least) / span));
+    return shares.map((share) => Math.round(8 + box / 2 + share * (size - box - 16)));
   };
-  const xs = fit(
-    turned.map(({ x }) => x),
-    width,
-    boxWidth,
-  );
-  const ys = fit(
-    turned.map(({ y }) => y),
-    height,
-    boxHeight,
-  );
-  return new Map(names.map((name, index) => [name, { x: xs[index] ?? 0, y: ys[index] ?? 0 }]));
+  const ys = along(Math.sin, height, boxHeight);
+  return along(Math.cos, width, boxWidth).map((x, index) => ({ x, y: ys[index] ?? 0 }));
 }
 
 /** Ends of a line that begins and ends outside the boxes. */
@@ -105,11 +86,7 @@ function between(a: Place = { x: 0, y: 0 }, b: Place = { x: 0, y: 0 }): readonly
   const dx = b.x - a.x;
   const dy = b.y - a.y;
   const gap = 8;
-  const reach = Math.min(
-    dx === 0 ? Number.POSITIVE_INFINITY : (boxWidth / 2 + gap) / Math.abs(dx),
-    dy === 0 ? Number.POSITIVE_INFINITY : (boxHeight / 2 + gap) / Math.abs(dy),
-  );
-  const part = Math.min(0.45, reach);
+  const part = Math.min(0.45, (boxWidth / 2 + gap) / Math.abs(dx), (boxHeight / 2 + gap) / Math.abs(dy));
   const at = (share: number) => ({ x: Math.round(a.x + dx * share), y: Math.round(a.y + dy * share) });
   return [at(part), at(1 - part)];
 }
@@ -125,7 +102,7 @@ interface Flow {
 
 /** Data stores between the same two regions share a line. */
 function flowsOf({ dataStores, regions }: StatusView): readonly Flow[] {
-  const heard = regions.filter((region) => lifeOf(region) === "heard").map(({ name }) => name);
+  const heard = heardOf(regions);
   const flows = new Map<string, Flow>();
   for (const { name, primary, members } of dataStores)
     for (const { region, role, streaming } of members) {

@@ -1,54 +1,45 @@
 /** Small parts that several pages share: marks with a shape and a colour, ages, commands to copy. */
 import type { VNode } from "preact";
-import { useEffect, useState } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 import { type Content, html } from "./html.ts";
 
 export type Tone = "good" | "warn" | "bad" | "quiet";
 
-const shapes: Readonly<Record<Tone, string>> = {
-  good: "M4.5 8.4l2.4 2.4 4.8-5.4",
-  warn: "M8 4.2v4.6M8 11v.8",
-  bad: "M5.2 5.2l5.6 5.6M10.8 5.2l-5.6 5.6",
-  quiet: "M5 8h6",
-};
-const names: Readonly<Record<Tone, string>> = {
-  good: "well",
-  warn: "needs a look",
-  bad: "failing",
-  quiet: "unknown",
+const marks: Readonly<Record<Tone, readonly [name: string, shape: string]>> = {
+  good: ["well", "M4.5 8.4l2.4 2.4 4.8-5.4"],
+  warn: ["needs a look", "M8 4.2v4.6M8 11v.8"],
+  bad: ["failing", "M5.2 5.2l5.6 5.6M10.8 5.2l-5.6 5.6"],
+  quiet: ["unknown", "M5 8h6"],
 };
 
 /** A mark that does not depend on colour, with a word for screen readers. */
 export function Mark({ tone, title }: { readonly tone: Tone; readonly title?: string }): VNode {
-  return html`<svg class="mark ${tone}" viewBox="0 0 16 16" role="img" aria-label=${title ?? names[tone]}>
-    <circle cx="8" cy="8" r="7.2" /><path d=${shapes[tone]} />
+  return html`<svg class="mark ${tone}" viewBox="0 0 16 16" role="img" aria-label=${title ?? marks[tone][0]}>
+    <circle cx="8" cy="8" r="7.2" /><path d=${marks[tone][1]} />
   </svg>`;
 }
 
-const clocks = new Set<() => void>();
-let timer: ReturnType<typeof setInterval> | undefined;
-
-/** Calls all who want it at the same moment, so that the page is drawn once. Returns what ends it. */
-function eachSecond(tell: () => void): () => void {
-  clocks.add(tell);
-  timer ??= setInterval(() => {
-    for (const clock of clocks) clock();
-  }, 1_000);
-  return () => {
-    clocks.delete(tell);
-    if (clocks.size > 0) return;
-    clearInterval(timer);
-    timer = undefined;
+/** Parts of the page that are drawn again together, and the hook by which one joins them. */
+export function redrawn(): readonly [all: () => void, useRedraw: (textOf?: () => string) => void] {
+  const parts = new Set<() => void>();
+  // With `textOf` only when that has changed.
+  const useRedraw = (textOf?: () => string) => {
+    const [, set] = useState<unknown>(textOf);
+    const latest = useRef(textOf);
+    latest.current = textOf;
+    useEffect(() => {
+      const draw = () => set(latest.current?.() ?? {});
+      parts.add(draw);
+      return () => void parts.delete(draw);
+    }, []);
   };
+  return [() => parts.forEach((draw) => void draw()), useRedraw];
 }
 
-/** Draws again each second. Whole seconds since the first time. */
-export function useSeconds(): number {
-  const [first] = useState(() => performance.now());
-  const [, again] = useState(0);
-  useEffect(() => eachSecond(() => again((count) => count + 1)), []);
-  return Math.floor((performance.now() - first) / 1_000);
-}
+const [tick, useSeconds] = redrawn();
+
+/** Draws again each second, all parts at the same moment. */
+export { tick, useSeconds };
 
 let aheadMs = 0;
 
@@ -63,10 +54,8 @@ export function setAgentClock(saidAt: number): void {
 
 /** `at`: since 1970. Draws itself again when its words change. */
 export function Ago({ at }: { readonly at: number }): VNode {
-  const text = agoOf(at);
-  const [, setText] = useState(text);
-  useEffect(() => eachSecond(() => setText(agoOf(at))), [at]);
-  return html`<time datetime=${new Date(at).toISOString()} title=${timeOf(at)}>${text}</time>`;
+  useSeconds(() => agoOf(at));
+  return html`<time datetime=${new Date(at).toISOString()} title=${timeOf(at)}>${agoOf(at)}</time>`;
 }
 
 function agoOf(at: number): string {
@@ -99,18 +88,11 @@ export function useBeginning<T>(entries: readonly T[], most = 12): readonly [rea
 }
 
 export function Command({ line }: { readonly line: string }): VNode {
-  const [isCopied, copy] = useCopy(line);
-  return html`<span class="command"><code>${line}</code>
-    <button type="button" class="small" onClick=${copy}>${isCopied ? "Copied" : "Copy"}</button></span>`;
+  return html`<span class="command"><code>${line}</code> <${Copy} line=${line} /></span>`;
 }
 
-/** For a command that would be too long to show beside others. */
-export function CopyCommand({ line }: { readonly line: string }): VNode {
-  const [isCopied, copy] = useCopy(line);
-  return html`<button type="button" title=${line} onClick=${copy}>${isCopied ? "Copied" : "Copy the command"}</button>`;
-}
-
-function useCopy(line: string): readonly [boolean, () => void] {
+/** `isAlone`: for a command that would be too long to show beside others. */
+export function Copy({ line, isAlone }: { readonly line: string; readonly isAlone?: true }): VNode {
   const [isCopied, setCopied] = useState(false);
   const copy = async () => {
     // Pages without HTTPS have no clipboard.
@@ -119,7 +101,7 @@ function useCopy(line: string): readonly [boolean, () => void] {
     setCopied(true);
     setTimeout(() => setCopied(false), 1_500);
   };
-  return [isCopied, () => void copy()];
+  return html`<button type="button" class=${isAlone ? null : "small"} title=${isAlone && line} onClick=${copy}>${isCopied ? "Copied" : isAlone ? "Copy the command" : "Copy"}</button>`;
 }
 
 function selectText(line: string): void {
@@ -152,3 +134,9 @@ export function Card(props: {
 }): VNode {
   return html`<section class="card" id=${props.id} aria-label=${props.title}><h2>${props.title}</h2>${props.children}</section>`;
 }
+
+/** For `onInput` of a field. */
+export const typing = (set: (text: string) => void) => (event: InputEvent) =>
+  set((event.target as HTMLInputElement).value);
+
+export const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));

@@ -8,7 +8,7 @@ import { degrade } from "./acts.ts";
 import { useAnswer } from "./answer.ts";
 import { Checks } from "./checks.ts";
 import { html } from "./html.ts";
-import { Ago, Card, Mark, type Tone, useBeginning } from "./parts.ts";
+import { Ago, Card, Mark, type Tone, typing, useBeginning } from "./parts.ts";
 import { memo } from "./unchanged.ts";
 
 /** More than a screen, and few enough to be drawn at once. */
@@ -32,7 +32,7 @@ export function Services({ view, focus }: { readonly view: StatusView; readonly 
   const [shown, more] = useBeginning(found, shownFirst);
   return html`<${Card} title="Services">
     <p class="tools">
-      <input type="search" aria-label="Name or region" placeholder="Name or region" value=${word} onInput=${(event: InputEvent) => setWord((event.target as HTMLInputElement).value)} />
+      <input type="search" aria-label="Name or region" placeholder="Name or region" value=${word} onInput=${typing(setWord)} />
       <label class="check"><input type="checkbox" checked=${isOnlyBad} onChange=${() => setOnlyBad(!isOnlyBad)} /> only what is not well (${bad.size})</label>
       <span class="quiet">${found.length} of ${view.services.length}</span>
     </p>

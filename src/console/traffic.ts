@@ -1,92 +1,39 @@
 /** The data planes beside this agent: which routing table each uses, how much it answers, and what it cannot do. */
 import type { VNode } from "preact";
-import { useEffect, useState } from "preact/hooks";
 import type { PlaneView, RoutersView } from "../core/model/plane.ts";
 import type { StatusView } from "../core/model/status.ts";
-import { ask } from "./ask.ts";
+import { useAnswer } from "./answer.ts";
 import { html } from "./html.ts";
 import { Card, Mark, type Tone } from "./parts.ts";
 
-const lookEveryMs = 2_000;
+type Counts = NonNullable<PlaneView["counts"]>;
+/** By name, a second, the largest first. */
+type Rates = ReadonlyMap<string, number>;
 
-interface Counted {
-  readonly at: number;
-  readonly planes: RoutersView;
-}
-
-/** Requests a second. */
-interface Rate {
-  readonly service: string;
-  readonly region: string;
-  readonly answered: number;
-  readonly failed: number;
-}
-
-/** Over all data planes of the region. One that has started again since counts from zero. */
-function ratesBetween(before: Counted, now: Counted): readonly Rate[] {
-  const seconds = (now.at - before.at) / 1_000;
-  const rates = new Map<string, Rate>();
-  for (const { name, counts } of now.planes.planes) {
-    const old = before.planes.planes.find((plane) => plane.name === name)?.counts?.requests ?? [];
-    for (const { service, region, answered, failed } of counts?.requests ?? []) {
-      const then = old.find((row) => row.service === service && row.region === region);
-      const since = then && then.answered <= answered ? then : { answered: 0, failed: 0 };
-      const known = rates.get(`${service} ${region}`) ?? { service, region, answered: 0, failed: 0 };
-      rates.set(`${service} ${region}`, {
-        ...known,
-        answered: known.answered + (answered - since.answered) / seconds,
-        failed: known.failed + (failed - since.failed) / seconds,
-      });
-    }
-  }
-  return [...rates.values()].sort((a, b) => b.answered - a.answered);
-}
-
-/** Why requests fail now, the most frequent reason first. */
-function reasonsBetween(before: Counted, now: Counted): readonly (readonly [code: string, rate: number])[] {
-  const sums = new Map<string, number>();
-  for (const { name, counts } of now.planes.planes) {
-    const old = before.planes.planes.find((plane) => plane.name === name)?.counts?.errors ?? {};
-    for (const [code, count] of Object.entries(counts?.errors ?? {})) {
-      const then = old[code] ?? 0;
-      sums.set(code, (sums.get(code) ?? 0) + count - (then <= count ? then : 0));
-    }
-  }
-  const seconds = (now.at - before.at) / 1_000;
-  return [...sums]
-    .filter(([, count]) => count > 0)
-    .map(([code, count]) => [code, count / seconds] as const)
-    .sort(([, a], [, b]) => b - a);
-}
+const requests = (kind: "answered" | "failed") => (counts: Counts) =>
+  Object.fromEntries(counts.requests.map((row) => [`${row.service} ${row.region}`, row[kind]]));
 
 export function Traffic({ view }: { readonly view: StatusView }): VNode {
-  const [planes, setPlanes] = useState<RoutersView | null>(null);
-  const [rates, setRates] = useState<readonly Rate[] | null>(null);
-  const [reasons, setReasons] = useState<ReturnType<typeof reasonsBetween>>([]);
-  const [problem, setProblem] = useState("");
-  useEffect(() => {
-    let before: Counted | null = null;
-    const look = () =>
-      void ask<RoutersView>("/v1/routers").then(
-        (answer) => {
-          const now = { at: performance.now(), planes: answer };
-          if (before) {
-            setRates(ratesBetween(before, now));
-            setReasons(reasonsBetween(before, now));
-          }
-          before = now;
-          setPlanes(answer);
-          setProblem("");
-        },
-        (error: Error) => setProblem(error.message),
-      );
-    look();
-    const timer = setInterval(look, lookEveryMs);
-    return () => clearInterval(timer);
-  }, []);
+  const { answer: planes, problem, before, sinceMs } = useAnswer<RoutersView>("/v1/routers", true);
+  /** Over all data planes of the region. One that has started again since counts from zero. */
+  const ratesOf = (read: (counts: Counts) => Readonly<Record<string, number>>): Rates => {
+    const rates = new Map<string, number>();
+    for (const { name, counts } of before ? (planes?.planes ?? []) : []) {
+      const old = before?.planes.find((plane) => plane.name === name)?.counts;
+      const earlier = old ? read(old) : {};
+      for (const [key, count] of Object.entries(counts ? read(counts) : {})) {
+        const more = count < (earlier[key] ?? 0) ? count : count - (earlier[key] ?? 0);
+        if (more > 0) rates.set(key, (rates.get(key) ?? 0) + (1_000 * more) / sinceMs);
+      }
+    }
+    return new Map([...rates].sort(([, a], [, b]) => b - a));
+  };
+  const reasons = [...ratesOf(({ errors = {} }) => errors)];
+  const holding = (planes?.planes ?? []).reduce((sum, { counts }) => sum + (counts?.holding ?? 0), 0);
   const { routing, unpublished } = view;
   return html`<${Card} title=${`Requests that arrive in ${view.region}`}>
-      <${Shares} rates=${rates} holding=${(planes?.planes ?? []).reduce((sum, { counts }) => sum + (counts?.holding ?? 0), 0)} />
+      ${holding > 0 && html`<p class="warn-text">${holding} requests are held until writes are accepted again.</p>`}
+      ${before ? html`<${Shares} answered=${ratesOf(requests("answered"))} failed=${ratesOf(requests("failed"))} />` : html`<p class="quiet">Counting\u2026</p>`}
       ${reasons.length > 0 && html`<p>Why requests fail: ${reasons.map(([code, rate], index) => html`${index > 0 && ", "}<code>${code}</code> ${figure(rate)} a second`)}</p>`}
     <//>
     <${Card} title=${`Edges and routers of ${view.region}`}>
@@ -101,30 +48,17 @@ export function Traffic({ view }: { readonly view: StatusView }): VNode {
     <//>`;
 }
 
-function Shares({
-  rates,
-  holding,
-}: {
-  readonly rates: readonly Rate[] | null;
-  readonly holding: number;
-}): VNode {
-  if (rates === null) return html`<p class="quiet">Counting\u2026</p>`;
-  const most = Math.max(1, ...rates.map(({ answered }) => answered));
-  const shown = rates.filter(({ answered }) => answered > 0);
-  return html`${holding > 0 && html`<p class="warn-text">${holding} requests are held until writes are accepted again.</p>`}
-    ${shown.length === 0 && html`<p class="quiet">None in the last seconds.</p>`}
-    ${
-      shown.length > 0 &&
-      html`<table class="rows"><thead><tr><th>Service</th><th>Answered by</th><th class="n">Per second</th><th class="n">Failed</th></tr></thead>
-      <tbody>${shown.map(
-        ({ service, region, answered, failed }) => html`<tr key=${`${service} ${region}`}>
-          <th>${service}</th>
-          <td>${region === "none" ? "the edge itself" : region}
-            <meter min="0" max=${most} value=${answered} aria-label=${`Share of ${region}`}></meter></td>
-          <td class="n" data-name="per second">${figure(answered)}</td>
-          <td class=${failed > 0 ? "n bad" : "n"} data-name="failed">${figure(failed)}</td></tr>`,
-      )}</tbody></table>`
-    }`;
+function Shares({ answered, failed }: { readonly answered: Rates; readonly failed: Rates }): VNode {
+  if (answered.size === 0) return html`<p class="quiet">None in the last seconds.</p>`;
+  const most = Math.max(1, ...answered.values());
+  return html`<table class="rows"><thead><tr><th>Service</th><th>Answered by</th><th class="n">Per second</th><th class="n">Failed</th></tr></thead>
+    <tbody>${[...answered].map(([key, rate]) => {
+      const [service, region] = key.split(" ");
+      return html`<tr key=${key}><th>${service}</th>
+        <td>${region === "none" ? "the edge itself" : region} <meter min="0" max=${most} value=${rate} aria-label=${`Share of ${region}`}></meter></td>
+        <td class="n" data-name="per second">${figure(rate)}</td>
+        <td class=${failed.has(key) ? "n bad" : "n"} data-name="failed">${figure(failed.get(key) ?? 0)}</td></tr>`;
+    })}</tbody></table>`;
 }
 
 function figure(rate: number): string {

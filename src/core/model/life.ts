@@ -17,6 +17,10 @@ export function livingOf(regions: readonly RegionView[]): readonly RegionName[] 
   return regions.flatMap((one) => (one.agentAlive && lifeOf(one) !== "silent" ? [one.name] : []));
 }
 
+export function heardOf(regions: readonly RegionView[]): readonly RegionName[] {
+  return regions.flatMap((one) => (lifeOf(one) === "heard" ? [one.name] : []));
+}
+
 export function lifeOf({
   agentAlive,
   hasAgent,
