@@ -121,6 +121,12 @@ inCluster(
     });
     /** One attempt at what stalls, whose outcome is not known; all that follow go to one that answers. */
     const leaves = async (stalling: Relay, key: string) => {
+      // On a busy machine one slow answer keeps it away for a moment.
+      await eventuallyAsync(async () => {
+        const before = far.bytes;
+        await store.get("any", deadline());
+        return far.bytes === before;
+      });
       stalling.stall(true);
       assert.equal((await store.compareAndSwap(`${key} first`, 0, key, deadline())).kind, "unknown");
       for (const then of ["second", "third"]) {
