@@ -103,6 +103,17 @@ test("each name has its certificate, wildcards too, and an unknown name the firs
   assert.equal(await shownFor(it.edge, ""), "DNS:a.example");
 });
 
+test("of several certificates for a name, its own comes before a wildcard, and RSA, which every client takes, before others", async () => {
+  using state = folder();
+  await using it = await startWith(state.path, [
+    makeCertificate(state.path, "all", ["*.shops.example"]),
+    makeCertificate(state.path, "ec", ["one.shops.example", "b.example"]),
+    makeCertificate(state.path, "rsa", ["b.example"], "rsa"),
+  ]);
+  assert.equal(await shownFor(it.edge, "one.shops.example"), "DNS:one.shops.example, DNS:b.example");
+  assert.equal(await shownFor(it.edge, "b.example"), "DNS:b.example");
+});
+
 test("TLS 1.2 and 1.3 are spoken, and nothing older", async () => {
   using state = folder();
   await using it = await startWith(state.path, [makeCertificate(state.path, "a", ["a.example"])]);

@@ -91,7 +91,9 @@ export class Certificates {
   contextFor(name: string): SecureContext | undefined {
     const found = this.#byName.get(name);
     if (found) return found;
-    const shown = this.#there.find(({ certificate }) => certificate.checkHost(name) !== undefined);
+    const [shown] = this.#there
+      .filter(({ certificate }) => certificate.checkHost(name) !== undefined)
+      .toSorted((a, b) => drawbacksOf(a, name) - drawbacksOf(b, name));
     if (!shown) this.#tellUnknown(name);
     const context = (shown ?? this.#there[0])?.context;
     if (context === undefined) return undefined;
@@ -103,9 +105,9 @@ export class Certificates {
   /** Reads the files again. Does nothing if their bytes are the same. */
   async reload(): Promise<void> {
     const changed = await Promise.all(this.#files.map((files, at) => this.#look(files, at)));
-    if (!changed.includes(true)) return;
+    // Also without a change: one may have expired.
     this.#byName.clear();
-    this.onChange();
+    if (changed.includes(true)) this.onChange();
   }
 
   close(): void {
@@ -196,6 +198,13 @@ function take(cert: Buffer, key: Buffer, minVersion: SecureVersion): Shown {
 /** Reports doubts about a certificate and uses it all the same, because some clients accept it. */
 function tellDoubts(certFile: string, { doubts }: Shown): void {
   for (const { message, hint } of doubts(Date.now())) complain(`${code}: ${certFile}: ${message}; ${hint}`);
+}
+
+/** The gravest counts most. Node shows one certificate for a name, whatever the client offers, and every client takes RSA. */
+function drawbacksOf(shown: Shown, name: string): number {
+  const isWildcard = shown.certificate.checkHost(name, { wildcards: false }) === undefined;
+  const isRsa = shown.certificate.publicKey.asymmetricKeyType === "rsa";
+  return (hasExpired(shown) ? 4 : 0) + (isWildcard ? 2 : 0) + (isRsa ? 0 : 1);
 }
 
 function hasExpired({ certificate }: Shown): boolean {

@@ -10,7 +10,12 @@ export interface MadeCertificate {
 }
 
 /** `names`: the first is its subject too. Files of the same `as` are replaced. */
-export function makeCertificate(folder: string, as: string, names: readonly string[]): MadeCertificate {
+export function makeCertificate(
+  folder: string,
+  as: string,
+  names: readonly string[],
+  kind: "ec" | "rsa" = "ec",
+): MadeCertificate {
   const certFile = join(folder, `${as}.crt`);
   const keyFile = join(folder, `${as}.key`);
   const made = join(folder, `${as}.made`);
@@ -18,17 +23,8 @@ export function makeCertificate(folder: string, as: string, names: readonly stri
   execFileSync(
     "openssl",
     [
-      ...[
-        "req",
-        "-x509",
-        "-newkey",
-        "ec",
-        "-pkeyopt",
-        "ec_paramgen_curve:prime256v1",
-        "-nodes",
-        "-days",
-        "1",
-      ],
+      ...["req", "-x509", "-nodes", "-days", "1", "-newkey"],
+      ...(kind === "rsa" ? ["rsa:2048"] : ["ec", "-pkeyopt", "ec_paramgen_curve:prime256v1"]),
       ...["-subj", `/CN=${names[0]}`, "-addext", `subjectAltName=${alternatives}`],
       ...["-keyout", `${made}.key`, "-out", `${made}.crt`],
     ],
