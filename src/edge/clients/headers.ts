@@ -23,7 +23,15 @@ const ownResponseFields: ReadonlySet<string> = new Set([
 
 type Kind =
   | ("pass" | "strip" | "host" | "length" | "coding" | "connection" | "keep-alive" | "expect")
-  | ("forwarded" | "forwarded-for" | "forwarded-host" | "forwarded-proto" | "upgrade" | "trace")
+  | (
+      | "forwarded"
+      | "forwarded-for"
+      | "forwarded-host"
+      | "forwarded-proto"
+      | "forwarded-other"
+      | "upgrade"
+      | "trace"
+    )
   | ("key" | "id" | "retry" | "retry-after");
 
 const kinds: ReadonlyMap<string, Kind> = new Map([
@@ -37,6 +45,7 @@ const kinds: ReadonlyMap<string, Kind> = new Map([
   ["x-forwarded-for", "forwarded-for"],
   ["x-forwarded-host", "forwarded-host"],
   ["x-forwarded-proto", "forwarded-proto"],
+  ["x-real-ip", "forwarded-other"],
   ["upgrade", "upgrade"],
   ["traceparent", "trace"],
   ["idempotency-key", "key"],
@@ -52,7 +61,7 @@ const kinds: ReadonlyMap<string, Kind> = new Map([
 function isDisguised(lower: string): boolean {
   if (!lower.includes("_")) return false;
   const plain = lower.replaceAll("_", "-");
-  return kinds.has(plain) || stripped.has(plain) || plain.startsWith("x-holdfast-");
+  return kinds.has(plain) || stripped.has(plain) || /^x-(holdfast|forwarded)-/.test(plain);
 }
 
 /** Spelling -> kind. Clients use few spellings, so that this saves the conversion to lower case. */
@@ -63,7 +72,8 @@ export function kindOf(name: string): Kind {
   if (found !== undefined) return found;
   const lower = name.toLowerCase();
   const isOurs = stripped.has(lower) || lower.startsWith("x-holdfast-") || isDisguised(lower);
-  const kind = kinds.get(lower) ?? (isOurs ? "strip" : "pass");
+  const kind =
+    kinds.get(lower) ?? (isOurs ? "strip" : lower.startsWith("x-forwarded-") ? "forwarded-other" : "pass");
   // Limited, because spellings come from clients. Copied, because a substring would keep its whole head in memory.
   if (known.size < 1000 && name.length <= 64) known.set(copied([name])[0] as string, kind);
   return kind;

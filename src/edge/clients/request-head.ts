@@ -171,6 +171,10 @@ export function parseRequestHead(
       case "forwarded-proto":
         if (peer.isTrusted && (value === "http" || value === "https")) forwardedProto = value;
         break;
+      case "forwarded-other":
+        // Frameworks that trust their proxy take the client's address, the port and the path's prefix from these.
+        if (peer.isTrusted) headers.push(name, value);
+        break;
       case "upgrade":
         upgrade = upgrade === null ? value : "";
         break;

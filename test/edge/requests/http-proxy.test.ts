@@ -91,13 +91,18 @@ test("a connection that nobody takes is tried in the next region, whatever the m
 
 test("what clients say of others is believed of trusted networks only", async () => {
   await using west = await startOrigin(({ headers }, response) => {
-    const said = ["for", "proto", "host"].map((name) => headers[`x-forwarded-${name}`]);
-    response.end(JSON.stringify([...said, headers.forwarded]));
+    const said = ["for", "proto", "host", "port"].map((name) => headers[`x-forwarded-${name}`]);
+    response.end(
+      JSON.stringify([...said, headers["x-real-ip"], headers.x_forwarded_prefix, headers.forwarded]),
+    );
   });
   const headers = {
     "x-forwarded-for": "192.0.2.1",
     "x-forwarded-proto": "https",
     "x-forwarded-host": "shop.example",
+    "x-forwarded-port": "8443",
+    "x-real-ip": "192.0.2.1",
+    x_forwarded_prefix: "/shop",
     forwarded: "for=192.0.2.1;proto=https",
   };
   const heard = async (trustedProxies: string[]): Promise<unknown> => {
@@ -110,12 +115,15 @@ test("what clients say of others is believed of trusted networks only", async ()
   };
   const ours = 'for=127.0.0.1;host="edge";proto=http';
   for (const trusted of [[], ["10.0.0.0/8", "::1"]])
-    assert.deepEqual(await heard(trusted), ["127.0.0.1", "http", "edge", ours]);
+    assert.deepEqual(await heard(trusted), ["127.0.0.1", "http", "edge", null, null, null, ours]);
   for (const trusted of [["127.0.0.1"], ["fd00::/8", "127.0.0.0/8"]])
     assert.deepEqual(await heard(trusted), [
       "192.0.2.1, 127.0.0.1",
       "https",
       "shop.example",
+      "8443",
+      "192.0.2.1",
+      null,
       `for=192.0.2.1;proto=https, ${ours}`,
     ]);
 });
