@@ -41,6 +41,15 @@ export function zoneFileLine(domain: string, survey: ZoneFileSurvey): DoctorLine
       const advice = "BIND and Knot refuse such a zone, also as secondaries: keep the CNAME or the others";
       return lineOf(what, `${survey.name} has a CNAME and other records`, { fit: "warning", fits, advice });
     }
+    case "other-server": {
+      const advice =
+        "resolvers ask it too, and get addresses that do not move: remove the record, or give that server a copy in `secondaries`";
+      return lineOf(what, `it names ${survey.name} as a name server of ${domain}`, {
+        fit: "warning",
+        fits,
+        advice,
+      });
+    }
     case "several-redirects": {
       const advice = "BIND and Knot refuse such a zone, also as secondaries: keep one of them";
       return lineOf(what, `${survey.name} has several DNAME records`, { fit: "warning", fits, advice });

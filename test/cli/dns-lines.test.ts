@@ -102,6 +102,18 @@ const cases: readonly (readonly [what: string, line: DoctorLine, fit: string, te
     /no answer\n.* other names/,
   ],
   ["a good zone file", file("www CNAME old\nmail A 192.0.2.1\n"), "ok", /2 records/],
+  [
+    "an export with the provider's name server",
+    file("@ NS ns1\n@ NS ns.old.example.\n"),
+    "warning",
+    /names ns\.old\.example as a name server/,
+  ],
+  [
+    "name servers of the edges and of a subdomain",
+    file("@ NS NS1\nsub NS ns.old.example.\n"),
+    "ok",
+    /2 records/,
+  ],
   ["an empty zone file", file("; export of\n"), "warning", /no records/],
   ["a mistake in the zone file", file("\nmail A 192.0.2\nx y\n"), "problem", /line 2: .*; line 3: /],
   ["a CNAME for the domain", file("@ CNAME cdn.example.net.\n"), "warning", /aliases/],

@@ -17,6 +17,8 @@ export type ZoneFileSurvey =
   | { readonly kind: "alias-beside-others"; readonly name: string }
   /** A name that ends with the domain twice, since its last dot is missing: `name` itself, or where its record of `type` leads. */
   | { readonly kind: "dot-missing"; readonly name: string; readonly type: string | null }
+  /** An NS record of the domain for a server that has no copy of the zone, as far as the topology knows. */
+  | { readonly kind: "other-server"; readonly name: string }
   /** Several DNAME records for one name, with which other name servers refuse the whole zone. */
   | { readonly kind: "several-redirects"; readonly name: string }
   /** A DNAME record above a name that edges answer for, which they leave out. */
@@ -27,7 +29,7 @@ export type ZoneFileSurvey =
 /** More mistakes of a file are only counted. */
 const shownMax = 3;
 
-type Zone = Pick<DnsZone, "domain" | "names" | "servers" | "file">;
+type Zone = Pick<DnsZone, "domain" | "names" | "servers" | "file"> & Partial<Pick<DnsZone, "secondaries">>;
 
 /** null: there is none, it is on other machines, or this account may not read it. */
 export function surveyZoneFile(zone: Zone): ZoneFileSurvey | null {
@@ -71,7 +73,27 @@ export function judgeZoneFile(zone: Zone, { records, problems }: ZoneFile): Zone
     return alias !== undefined && (alias.type !== type || alias.data !== data);
   });
   if (crowded) return { kind: "alias-beside-others", name: shown(crowded.name) };
-  return judgeRedirects(records, ours, origin) ?? { kind: "good", records: records.length };
+  return (
+    judgeRedirects(records, ours, origin) ??
+    judgeServers(zone, records, origin) ?? { kind: "good", records: records.length }
+  );
+}
+
+function judgeServers(
+  { servers, secondaries = [] }: Zone,
+  records: ZoneFile["records"],
+  origin: WireName,
+): ZoneFileSurvey | null {
+  // A secondary without a name may be any of them.
+  if (servers.length === 0 || secondaries.some(({ name }) => name === undefined)) return null;
+  const known = [
+    ...servers.map(({ name }) => parseName(name, origin)),
+    ...secondaries.map(({ name }) => parseName(`${name}.`)),
+  ];
+  const other = records.find(
+    ({ name, type, data }) => name === origin && type === types.NS && !known.includes(data),
+  );
+  return other ? { kind: "other-server", name: shown(other.data) } : null;
 }
 
 function judgeRedirects(

@@ -10,7 +10,7 @@ const reserved = ["public", "none"];
 
 export function doubtfulPostgres({ DataStore }: Drafts): readonly Doubt[] {
   return DataStore.flatMap((draft) => {
-    const found: Doubt[] = [...unknownSettings(draft), ...wrongUnits(draft)];
+    const found: Doubt[] = [...unknownSettings(draft), ...wrongUnits(draft), ...notPreloaded(draft)];
     const { locale, roles } = draft.spec;
     const name = locale?.name;
     if (locale?.provider === "builtin" && name !== undefined && !builtin.includes(name))
@@ -53,6 +53,38 @@ function unknownSettings(draft: Draft<"DataStore">): readonly Doubt[] {
       },
     ];
   });
+}
+
+/** Extensions whose library, of the same name, works only if PostgreSQL loads it when it starts. */
+const preloaded = [
+  "pg_stat_statements",
+  "pg_cron",
+  "pgaudit",
+  "timescaledb",
+  "citus",
+  "pglogical",
+  "pg_squeeze",
+];
+
+/** Only a warning: an adopted cluster may load it by its own files. */
+function notPreloaded(draft: Draft<"DataStore">): readonly Doubt[] {
+  const preload = draft.spec.preload ?? [];
+  return (draft.spec.databases ?? []).flatMap((database, at) =>
+    (database?.extensions ?? []).flatMap((name, place): readonly Doubt[] =>
+      name === undefined || !preloaded.includes(name) || preload.includes(name)
+        ? []
+        : [
+            {
+              severity: "warning",
+              cause: `preload ${name}`,
+              draft,
+              path: ["spec", "databases", at, "extensions", place],
+              message: `${name} works only if PostgreSQL loads it when it starts`,
+              hint: `write preload: [${[...preload, name].join(", ")}] into the spec; where members run already, "holdfast restart" follows`,
+            },
+          ],
+    ),
+  );
 }
 
 /** Settings that take a size. */

@@ -199,6 +199,16 @@ const rows: readonly (readonly [
     /work_mem cannot be "64mb": PostgreSQL has no unit "mb"/,
     /^write 64MB$/,
   ],
+  [
+    edit(
+      three,
+      "  members:",
+      "  databases: [{ name: orders, extensions: [citext, pg_stat_statements] }]\n  members:",
+    ),
+    "warning",
+    /^pg_stat_statements works only if/,
+    /preload: \[pg_stat_statements\]/,
+  ],
   [edit(three, "99.99%", "100%"), "warning", /leaves no budget for errors/, /99\.99%/],
   [
     edit(three, "  members:", "  settings: { xyzzy: 1 }\n  members:"),
