@@ -165,8 +165,20 @@ export class BucketObjects implements Objects {
     const because = [fieldIn(text, "Code"), fieldIn(text, "Message")].filter(Boolean).join(": ");
     return new HoldfastError(
       "HOLDFAST_ARCHIVE_PLACE",
-      `${this.title} does not ${what}: ${status}${because && ` (${because})`}`,
+      `${this.title} does not ${what}: ${status}${because && ` (${because})`}${this.#mendFor(fieldIn(text, "Code"))}`,
     );
+  }
+
+  /** Source: Amazon S3, "List of error codes". */
+  #mendFor(code: string): string {
+    const { credentialsFile, region } = this.#place;
+    if (/^(SignatureDoesNotMatch|InvalidAccessKeyId|ExpiredToken|InvalidToken)$/.test(code))
+      return `; correct the key in ${credentialsFile}`;
+    if (code === "AccessDenied") return `; allow it for the key in ${credentialsFile}`;
+    if (code === "NoSuchBucket") return "; create the bucket, or correct its name in the topology";
+    if (/^(AuthorizationHeaderMalformed|PermanentRedirect)$/.test(code))
+      return `; the topology has the region ${region}: name that of the bucket`;
+    return code === "RequestTimeTooSkewed" ? "; set the clock of this host" : "";
   }
 }
 

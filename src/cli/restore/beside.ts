@@ -43,7 +43,7 @@ export async function restoreBeside(
   process.stdout.write(
     [
       `${store.name} as it was at ${until} runs beside the real one, after ${describeSpan(copyMs + recoveryMs)} (last commit: ${chosen.plan.stop.lastCommitAt ?? "none near it"})`,
-      `look at it:         psql -h ${server.socketDir} -U holdfast ${defaultDatabase}`,
+      `look at it:         psql -h ${server.socketDir} -U holdfast ${store.databases?.[0]?.name ?? defaultDatabase}`,
       `copy a table back:  holdfast restore ${store.name} --table NAME`,
       `remove it:          holdfast restore ${store.name} --end`,
       "",

@@ -27,7 +27,11 @@ export const archiveKind = object({
             }),
             s3: object({
               bucket: required(
-                text("^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$", "the name of a bucket", "acme-archive"),
+                text(
+                  "^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$",
+                  "the name of a bucket alone (a path in it is the `prefix`)",
+                  "acme-archive",
+                ),
                 "Bucket of a store that speaks S3. Every region with a member writes there, whichever is alive.",
               ),
               jurisdiction: required(
@@ -44,7 +48,11 @@ export const archiveKind = object({
                 "Where the store answers. Absent: Amazon's address for `region`.",
               ),
               prefix: byDefault(
-                text("^([A-Za-z0-9._-]+(/[A-Za-z0-9._-]+)*)?$", "names with / between them", "holdfast"),
+                text(
+                  "^([A-Za-z0-9._-]+(/[A-Za-z0-9._-]+)*)?$",
+                  "names with / between them, and none at either end",
+                  "holdfast",
+                ),
                 '""',
                 "What the names of all objects begin with.",
               ),

@@ -81,6 +81,12 @@ test("a bucket keeps the same promises, and an answer that is late, cut or an er
   await using server = await startS3();
   const place = new PackedObjects(new BucketObjects(server.place, "orders-db"));
   await keepsItsPromises(place);
+  const credentialsFile = join(root, "wrong-key");
+  writeFileSync(credentialsFile, "aws_access_key_id = holdfast\naws_secret_access_key = wrong\n");
+  const listWith = (other: object) =>
+    new BucketObjects({ ...server.place, ...other }, "orders-db").list("b/", within());
+  await assert.rejects(listWith({ credentialsFile }), /correct the key in .*wrong-key$/);
+  await assert.rejects(listWith({ bucket: "never-made" }), /create the bucket/);
   await place.put("b/1", Buffer.from("one"), within());
   const [{ name } = { name: "" }] = await place.list("b/", within());
   for (const fault of [500, 503, "half", 403, 404] as const) {
