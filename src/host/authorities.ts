@@ -31,9 +31,12 @@ export const trustFor = (url: string) =>
 /** As OpenSSL names it. */
 const unknownAuthority =
   /^(SELF_SIGNED_CERT_IN_CHAIN|DEPTH_ZERO_SELF_SIGNED_CERT|UNABLE_TO_GET_ISSUER_CERT|UNABLE_TO_VERIFY_LEAF)/;
+/** For libraries that replace the code, as that for mail does. */
+const unknownAuthorityInWords =
+  /self.signed certificate|unable to (get (local )?issuer|verify the first) certificate/;
 
 export function isOfUnknownAuthority({ code, message }: NodeJS.ErrnoException): boolean {
-  return unknownAuthority.test(code ?? "") || message.includes("--use-system-ca");
+  return unknownAuthority.test(code ?? "") || unknownAuthorityInWords.test(message);
 }
 
 /** Why a service of others was not reached. For an unknown authority Node advises an option of its own, which changes nothing here. */
