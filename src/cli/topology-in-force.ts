@@ -1,7 +1,9 @@
 /** Which topology a process starts with: the file of its host, or the last one that `holdfast apply` brought (`kept-topology.ts`). */
-import { join, resolve } from "node:path";
+import { statSync } from "node:fs";
+import { basename, dirname, join, resolve } from "node:path";
 import { compileInPlace, digestOf, keptName, readKept } from "../agent/process/kept-topology.ts";
 import type { TopologyInForce } from "../agent/topology-reader.ts";
+import { readEnvironment } from "../host/text-file.ts";
 import {
   fileFor,
   hostFile,
@@ -16,14 +18,23 @@ interface Host {
   readonly stateDir: string;
 }
 
-const thisHost: Host = { file: hostFile, stateDir: "/var/lib/holdfast" };
+/** `holdfast init` and `join` note the state folder beside the topology, wherever they were told to put the two. */
+function hostOf(file: string): Host {
+  const note = join(dirname(file), "region");
+  const isNoted =
+    basename(file) === basename(hostFile) && statSync(note, { throwIfNoEntry: false })?.isFile();
+  const stateDir = isNoted ? readEnvironment(note).HOLDFAST_STATE_DIR : undefined;
+  return stateDir === undefined ? { file: hostFile, stateDir: "/var/lib/holdfast" } : { file, stateDir };
+}
 
 /**
  * For commands that work on what runs. `holdfast apply` leaves the hosts' files as they are, so the file of this host may be outdated;
  * any other file counts as it is. null after printing the problems and setting the exit code.
  */
-export function runningOrComplain(named: string, options: LoadOptions = {}, host: Host = thisHost) {
-  if (resolve(fileFor(named)) !== host.file) return topologyOrComplain(named, options);
+export function runningOrComplain(named: string, options: LoadOptions = {}) {
+  const file = resolve(fileFor(named));
+  const host = hostOf(file);
+  if (file !== host.file) return topologyOrComplain(named, options);
   return inForceOrComplain(host.file, host.stateDir, options)?.loaded ?? null;
 }
 

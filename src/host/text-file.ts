@@ -88,3 +88,9 @@ function firstMisfit(bytes: Uint8Array): { readonly line: number; readonly colum
   const before = lenient.slice(0, Math.max(0, lenient.indexOf("\uFFFD"))).split("\n");
   return { line: before.length, column: (before.at(-1) as string).length + 1 };
 }
+
+/** Reads `NAME=value` as systemd's `EnvironmentFile=` does: with or without quotes, spaces around it and comments. */
+export function readEnvironment(path: string): Readonly<Record<string, string>> {
+  const lines = readTextFile(path).matchAll(/^[ \t]*(\w+)[ \t]*=[ \t]*(?:(["'])(.*)\2|(.*?))[ \t]*$/gm);
+  return Object.fromEntries([...lines].map(([, name = "", , quoted, plain = ""]) => [name, quoted ?? plain]));
+}

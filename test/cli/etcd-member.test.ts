@@ -1,4 +1,5 @@
 /** A host's member of etcd and its data belong together: neither starts without the other, nor after the cluster has let it go. */
+
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -10,7 +11,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { findFreePorts } from "../../src/adapters/adapters.ts";
 import { bindToData } from "../../src/agent/process/etcd-settings.ts";
 import { joinCluster, writeFirstMember } from "../../src/cli/setup/etcd-member.ts";
-import { filesIn, readEnvironment } from "../../src/cli/setup/host.ts";
+import { filesIn } from "../../src/cli/setup/host.ts";
+import { readEnvironment } from "../../src/host/text-file.ts";
 import { hasEtcd, leaveOut, startCluster } from "../adapters/etcd/cluster.ts";
 import { threeRegions } from "../agent/three-regions.ts";
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { describeHidden, hiddenNames } from "../../src/agent/process/addresses.ts";
-import { hostIn, parseRegion, whyApart } from "../../src/cli/setup/questions.ts";
+import { hostIn, parseEndpoints, parseRegion, whyApart } from "../../src/cli/setup/questions.ts";
 
 test("a host is taken as URLs have it, and what is more or less than a host is refused", () => {
   for (const [given, host] of [
@@ -61,4 +61,9 @@ test("a host's own name that means its loopback interface is told", async () => 
     found.map(describeHidden).join(),
     /^db1.example means 127.0.1.1 on this host, .*correct \/etc\/hosts$/,
   );
+});
+
+test("members of etcd are taken as etcdctl lists them, and none without its scheme", () => {
+  assert.deepEqual(parseEndpoints("http://a:2379/, https://b:2379"), ["http://a:2379", "https://b:2379"]);
+  assert.throws(() => parseEndpoints("etcd1:2379"), /such as http:/);
 });

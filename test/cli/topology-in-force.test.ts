@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { compileFor, keepApplied } from "../../src/agent/process/kept-topology.ts";
+import { writeRegion } from "../../src/cli/setup/host.ts";
 import { inForceOrComplain, runningOrComplain } from "../../src/cli/topology-in-force.ts";
 import { composed } from "../agent/three-regions.ts";
 
@@ -61,11 +62,12 @@ test("commands on a host work on the topology that was applied, and on another f
   const stateDir = mkdtempSync(join(tmpdir(), "holdfast-running-"));
   context.after(() => rmSync(stateDir, { recursive: true, force: true }));
   const host = { file: join(stateDir, "holdfast.yaml"), stateDir };
+  writeRegion({ configDir: stateDir, stateDir }, "eu-west");
   const other = join(stateDir, "other.yaml");
   for (const file of [host.file, other]) writeFileSync(file, file1);
   const topology = compileFor(host.file, applied);
   assert.ok(typeof topology !== "string", "the topology is not valid");
   keepApplied(stateDir, host.file, { topology, text: applied, number: 3, overrides: null });
-  const found = [host.file, other].map((file) => runningOrComplain(file, {}, host)?.topology.profile.name);
+  const found = [host.file, other].map((file) => runningOrComplain(file)?.topology.profile.name);
   assert.deepEqual(found, ["balanced", "fast"]);
 });

@@ -4,9 +4,8 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { readSecret } from "../../src/adapters/notify/secret.ts";
-import { readEnvironment } from "../../src/cli/setup/host.ts";
 import { readTsigKey } from "../../src/edge/dns/keys.ts";
-import { decodeText, readTextFile } from "../../src/host/text-file.ts";
+import { decodeText, readEnvironment, readTextFile } from "../../src/host/text-file.ts";
 import { temporaryFolder } from "../adapters/system/temporary-folder.ts";
 
 const text = "name: Köln\r\npassword: hush\n";

@@ -5,7 +5,7 @@ import { orComplain } from "../connect.ts";
 import { fromHere } from "../place.ts";
 import { hostOptions } from "../setup/host.ts";
 import type { GivenInit } from "../setup/init.ts";
-import { isPort, parseName, parseRegion } from "../setup/questions.ts";
+import { isPort, parseEndpoints, parseName, parseRegion } from "../setup/questions.ts";
 
 export function register(program: Command): void {
   program
@@ -42,7 +42,7 @@ export function register(program: Command): void {
     .option(
       "--etcd <url>",
       "URL of an etcd member that you run yourself; repeat it for each. Default: one is set up on each host",
-      addText,
+      (text: string, before: readonly string[] = []) => [...before, ...parseEndpoints(text)],
     )
     .option(
       "--kit <file>",
@@ -62,11 +62,6 @@ export function register(program: Command): void {
 
 function regionThat(votesOnly: boolean) {
   return (text: string, before: readonly StarterRegion[] = []) => [...before, parseRegion(text, votesOnly)];
-}
-
-function addText(text: string, before: readonly string[] = []): readonly string[] {
-  if (!URL.canParse(text)) throw new InvalidArgumentError("must be a URL, such as http://10.1.0.5:2379");
-  return [...before, text.replace(/\/$/, "")];
 }
 
 function parseService(text: string): number | null {

@@ -15,7 +15,7 @@ import { Option } from "commander";
 import { nearestFolder } from "../../adapters/adapters.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { replaceFile } from "../../host/atomic-file.ts";
-import { readTextFile } from "../../host/text-file.ts";
+import { readEnvironment } from "../../host/text-file.ts";
 import { fromHere } from "../place.ts";
 
 export interface HostFolders {
@@ -81,14 +81,9 @@ export function regionOf(configDir: string): string | null {
   return readEnvironment(region).REGION ?? null;
 }
 
-/** Reads `NAME=value` as systemd's `EnvironmentFile=` does: with or without quotes, spaces around it and comments. */
-export function readEnvironment(path: string): Readonly<Record<string, string>> {
-  const lines = readTextFile(path).matchAll(/^[ \t]*(\w+)[ \t]*=[ \t]*(?:(["'])(.*)\2|(.*?))[ \t]*$/gm);
-  return Object.fromEntries([...lines].map(([, name = "", , quoted, plain = ""]) => [name, quoted ?? plain]));
-}
-
-export function writeRegion(configDir: string, region: string): void {
-  replaceFile(filesIn(configDir).region, `REGION=${region}\n`, 0o644);
+/** With the state folder, where commands find the topology that was applied. */
+export function writeRegion({ configDir, stateDir }: HostFolders, region: string): void {
+  replaceFile(filesIn(configDir).region, `REGION=${region}\nHOLDFAST_STATE_DIR="${stateDir}"\n`, 0o644);
 }
 
 export const isRoot = () => process.getuid?.() === 0;

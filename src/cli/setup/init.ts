@@ -115,7 +115,7 @@ export async function init(given: GivenInit): Promise<void> {
     replaceFile(files.topology, text, 0o644);
     say("written", `${files.topology}: regions, data and services, with comments`);
   }
-  writeRegion(configDir, region);
+  writeRegion(options, region);
   say(hadSecrets ? "kept" : "created", `the secrets in ${files.secrets}`);
   if (member !== null) {
     await makeEtcdCertificate(files.secrets, topology, region);

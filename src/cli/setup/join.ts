@@ -153,7 +153,7 @@ async function arrive(token: Token, given: GivenJoin): Promise<KnownHost | null>
   const welcome = await askInviter(token, { guest, step: "take" });
   if (welcome.kind !== "welcome") return refused(welcome);
   writeBaggage(files.secrets, welcome.secrets);
-  writeRegion(configDir, region);
+  writeRegion(given, region);
   replaceFile(files.topology, seen.topology, 0o644);
   rmSync(guestFile(configDir));
   say("joined", `${topology.name} as ${region}, with its topology, secrets and certificates in ${configDir}`);

@@ -1,4 +1,5 @@
 /** The processes that a region needs on its host, and how to start each of them without a service manager. */
+
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { hasOwnEtcd, ownMember } from "../../agent/process/own-member.ts";
@@ -6,7 +7,8 @@ import { membersIn } from "../../agent/units.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
 import { packageFolder } from "../../host/program-file.ts";
-import { filesIn, type HostFolders, readEnvironment } from "./host.ts";
+import { readEnvironment } from "../../host/text-file.ts";
+import { filesIn, type HostFolders } from "./host.ts";
 
 export const processNames = ["etcd", "fencer", "edge", "agent"] as const;
 export type ProcessName = (typeof processNames)[number];

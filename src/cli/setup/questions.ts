@@ -139,3 +139,10 @@ const yesOrNo = (answer: string) => (/^(y|yes|n|no)$/i.test(answer) ? "" : "yes 
 export function isPort(text: string): boolean {
   return /^\d{1,5}$/.test(text) && 1 <= Number(text) && Number(text) <= 65_535;
 }
+
+/** One member of etcd, or several with commas between them, as `etcdctl --endpoints` takes them. */
+export function parseEndpoints(text: string): readonly string[] {
+  const urls = text.split(",").map((one) => one.trim().replace(/\/$/, ""));
+  if (urls.every((one) => /^https?:\/\//.test(one) && URL.canParse(one))) return urls;
+  throw new InvalidArgumentError("must be a URL for each member, such as http://10.1.0.5:2379");
+}
