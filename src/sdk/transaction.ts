@@ -173,6 +173,31 @@ async function runIn<Session extends SqlSession>(
     await rollBack(session, statementWithinMs);
     return { kind: "answered", reply, kept: false };
   }
+  try {
+    return await keep(session, doubt, limits, remembered, reply);
+  } catch (error) {
+    if (codeOf(error) !== failedTransaction) throw error;
+    if (reply.status < 400)
+      throw new Error(
+        "a statement of the work has failed, so PostgreSQL commits nothing of it: answer with a refusal, or run that statement in a transaction of its own within the work",
+        { cause: error },
+      );
+    // The work has caught the error, as that of a unique index, and refuses the request.
+    await rollBack(session, statementWithinMs);
+    return { kind: "answered", reply, kept: false };
+  }
+}
+
+const failedTransaction = "25P02";
+
+async function keep(
+  session: SqlSession,
+  doubt: CommitDoubt,
+  limits: Limits,
+  remembered: Remembered | null,
+  reply: Reply,
+): Promise<Ended> {
+  const { table, statementWithinMs } = limits;
   if (remembered !== null) {
     const values = keepValues(remembered, reply, limits.keepMs);
     const kept = await within(
@@ -206,7 +231,9 @@ async function commit(
   }
   // A COMMIT of a transaction that had failed is answered by success and the tag ROLLBACK.
   if ((results.at(-1)?.command ?? "COMMIT") !== "COMMIT")
-    throw new Error("the transaction had failed before its COMMIT, and was rolled back");
+    throw Object.assign(new Error("the transaction had failed before its COMMIT, and was rolled back"), {
+      code: failedTransaction,
+    });
   if (doubt.because !== null) return { kind: "unavailable", applied: "unknown", because: doubt.because };
   return { kind: "answered", reply, kept: true };
 }

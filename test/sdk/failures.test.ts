@@ -404,13 +404,28 @@ test("work that ends its transaction is a mistake that is told, not an answer", 
 test("work that swallows an error of PostgreSQL is not committed", async () => {
   const name = randomUUID();
   const swallowing = inserting(name, (session) => session.query("SELECT 1/0").catch(() => undefined));
-  await assert.rejects(aProcess().ask(randomUUID(), name, swallowing), /current transaction is aborted/);
+  await assert.rejects(aProcess().ask(randomUUID(), name, swallowing), /a statement of the work has failed/);
   const unguarded = aProcess().idempotency.perform(
     { method: "POST", path: "/", key: null, body: "", scope: "", required: false },
     swallowing,
   );
-  await assert.rejects(unguarded, /had failed before its COMMIT/);
+  await assert.rejects(unguarded, /a statement of the work has failed/);
   assert.equal(await rowsOf(name), 0);
+});
+
+test("work that catches an error of PostgreSQL and refuses is heard, and its key stays free", async () => {
+  const [key, name] = [randomUUID(), randomUUID()];
+  const refusing = (session: pg.PoolClient) =>
+    session.query("SELECT 1/0").then(
+      () => ({ status: 200 }),
+      () => ({ status: 409 }),
+    );
+  const { ask, idempotency } = aProcess();
+  assert.equal((await ask(key, name, refusing)).status, 409);
+  const call = { method: "POST", path: "/", key: null, body: "", scope: "", required: false };
+  assert.equal((await idempotency.perform(call, refusing)).status, 409);
+  await ask(key, name, inserting(name));
+  assert.equal(await rowsOf(name), 1);
 });
 
 test("the victim of a deadlock has done nothing, and may come again", async () => {
