@@ -73,8 +73,10 @@ after(async () => {
 test("somebody with an account acts in their own name, and their role decides", async () => {
   const added = await run(null, "people", "add", "on-call", "--role", "operator");
   const login = ["login", "--with-token", "--topology", "holdfast.yaml"];
-  const saved = await holdfast(login, { cwd: home, env: envOf("on-call"), input: added.stdout });
+  const saved = await holdfast(login, { cwd: home, env: envOf("on-call"), input: `Bearer ${added.stdout}` });
   assert.match(saved.stdout, /^on-call: operator, with a token until /, saved.stderr);
+  const empty = await holdfast(login, { cwd: home, env: envOf("on-call"), input: "\n" });
+  assert.match(empty.stderr, /^standard input is empty: /);
   const wrong = await holdfast(login, { cwd: home, env: envOf("on-call"), input: "hfp_wrong" });
   assert.equal(wrong.code, exit.refused, wrong.stderr);
   const done = await run(

@@ -53,8 +53,8 @@ export interface Api {
 
 /** A question of a peer has some 150 bytes, a request of a person at most 1.5 KB. */
 const bodyBytesMax = 16 * 1024;
-/** PagerDuty tells of an acknowledgement in up to 55 KB, and never again if that is refused. The two tokens of a login have up to 48 KB. */
-const foreignBytesMax = 64 * 1024;
+/** PagerDuty tells of an acknowledgement in up to 55 KB, and never again if that is refused. The two tokens of a login have up to 120 KB. */
+const foreignBytesMax = 128 * 1024;
 /** Each holds a socket and a queue. */
 const listenersMax = 64;
 /** A proxy in between ends what is silent for longer, often after 30 s. */

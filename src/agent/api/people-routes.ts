@@ -51,8 +51,8 @@ export const peopleBodySchema = z.discriminatedUnion("act", [
   z.strictObject({ act: z.literal("sign-out"), by }),
 ]);
 
-/** With a role in each of many projects, or 200 groups, a token has some 10 KB. */
-const tokenMax = 24_000;
+/** Entra ID sends up to 200 groups, and directories name each by a path of some 120 characters: 33 KB, and roles beside them. */
+const tokenMax = 60_000;
 
 const tokensSchema = z.strictObject({
   idToken: text

@@ -104,13 +104,21 @@ async function saying<T>({ issuer }: LoginClient, act: () => Promise<T>): Promis
   try {
     return await act();
   } catch (error) {
-    const { message, cause } = error as Error;
-    const { error_description: told } = error as { readonly error_description?: string };
-    const why = told ?? (cause instanceof Error ? `${message}: ${cause.message}` : message);
     throw new Error(
-      `the login at ${issuer} failed: ${why}; in an emergency run "holdfast break-glass" on an agent's host`,
+      `the login at ${issuer} failed: ${whyLoginFailed(error)}; in an emergency run "holdfast break-glass" on an agent's host`,
     );
   } finally {
     asking--;
   }
+}
+
+/** In the provider's own words (RFC 6749, 5.2), where it has given any. */
+export function whyLoginFailed(failure: unknown): string {
+  const { message, cause } = failure as Error;
+  const { error, error_description: told = error, status } = failure as Partial<oidc.ResponseBodyError>;
+  const why = told ?? (cause instanceof Error ? `${message}: ${cause.message}` : message);
+  // A provider that wants the secret in a header refuses with a header.
+  return error === "invalid_client" || status === 401
+    ? `${why}; check the client id, and whether the provider wants a secret, which belongs into login-client-secret in the secrets folder of each agent's host`
+    : why;
 }

@@ -27,7 +27,7 @@ export function register(program: Command): void {
       askAgents(
         options,
         async (connection) => {
-          const token = options.withToken ? (await text(process.stdin)).trim() : await atProvider(options);
+          const token = options.withToken ? await fromInput() : await atProvider(options);
           if (token === null) return;
           // A token that nobody knows must not replace the one that works.
           const tried = `${connection.login}.new`;
@@ -44,6 +44,19 @@ export function register(program: Command): void {
         "nobody",
       ),
     );
+}
+
+/** null after printing the problem. */
+async function fromInput(): Promise<string | null> {
+  // People copy it from a header too.
+  const token = (await text(process.stdin)).trim().replace(/^Bearer\s+/i, "");
+  if (/^[!-~]+$/.test(token)) return token;
+  const found = token === "" ? "is empty" : "has more than a token";
+  complain(
+    `standard input ${found}: give it the one word that "holdfast people add" or "holdfast people token" has printed`,
+    exit.invalid,
+  );
+  return null;
 }
 
 /** null after printing the problem. */
@@ -66,8 +79,8 @@ async function atProvider(options: Options): Promise<string | null> {
     return (await connection.ask((client) => client.login(tokens))).token;
   } catch (error) {
     if ((error as { code?: string }).code?.startsWith("HOLDFAST_")) throw error;
-    const { message, cause } = error as Error;
-    const why = cause instanceof Error ? `${message}: ${cause.message}` : message;
+    const { whyLoginFailed } = await import("../../agent/people/browser-login.ts");
+    const why = whyLoginFailed(error);
     complain(
       `the login at ${provider.issuer} failed: ${why}. If it cannot be reached and somebody has to act now: "holdfast break-glass" on an agent's host`,
       exit.failed,

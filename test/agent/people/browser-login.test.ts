@@ -7,7 +7,7 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { beginLogin } from "../../../src/agent/people/browser-login.ts";
+import { beginLogin, whyLoginFailed } from "../../../src/agent/people/browser-login.ts";
 import { logInAtProvider } from "../../../src/cli/provider-login.ts";
 import type { LoginPlace } from "../../../src/core/model/people.ts";
 import { browse, startProvider } from "../../cli/identity-provider.ts";
@@ -121,7 +121,9 @@ test("a provider that wants a secret of every client gets it from the agent, and
     await browsing;
     return await west.send("POST", "/v1/login", { "content-type": "application/json" }, body);
   };
-  await assert.rejects(logIn(), "the secret is missing");
+  await assert.rejects(logIn(), (error) =>
+    /authentication failed; .* login-client-secret/.test(whyLoginFailed(error)),
+  );
   writeFileSync(join(root, "west", "secrets", "login-client-secret"), `${secret}\n`);
   const answer = await logIn();
   const told = await answer.text();
@@ -138,7 +140,7 @@ test("a login may bring two large tokens", async (t) => {
     await west.close();
     await store.close();
   });
-  const token = "x".repeat(20_000);
+  const token = "x".repeat(50_000);
   const { status, json } = await west.ask("", "POST", "/v1/login", { idToken: token, accessToken: token });
   assert.equal(status, 401, JSON.stringify(json));
 });
