@@ -24,6 +24,8 @@ const answerMaxBytes = 256 * 1024;
 /** Nonces end when an authority restarts. */
 const triesMax = 3;
 
+const checkDirectory = "compare the address in acme.directory with the one that the authority publishes";
+
 interface Wish extends AcmeOrder {
   /** Private key of the account, PEM. */
   readonly account: string;
@@ -79,10 +81,14 @@ class Conversation {
   async order(key: KeyObject): Promise<string> {
     const { directory, email } = this.#wish;
     const names = this.#wish.names.map((name) => name.toLowerCase());
-    const { newNonce, newAccount, newOrder, meta } = parsed<Readonly<Record<string, string>>>(
-      await this.#send("GET", directory),
-    );
-    if (!newNonce || !newAccount || !newOrder) throw new Refusal(`${directory} is no ACME directory`, "");
+    const { newNonce, newAccount, newOrder, meta } = await this.#send("GET", directory)
+      .then(parsed<Readonly<Record<string, string>>>)
+      .catch((error: unknown) => {
+        if (!(error instanceof Refusal) || error.mend !== "") throw error;
+        throw new Refusal(error.message, checkDirectory, error.type, error.retryAfterMs);
+      });
+    if (!newNonce || !newAccount || !newOrder)
+      throw new Refusal(`${directory} is no ACME directory`, checkDirectory);
     if ((meta as { externalAccountRequired?: boolean } | undefined)?.externalAccountRequired)
       throw Refusal.from({ type: "externalAccountRequired", detail: "it serves only accounts of its own" });
     this.#newNonce = newNonce;

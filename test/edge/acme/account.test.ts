@@ -99,12 +99,15 @@ test("an authority that this host does not know is told with the field for its r
   t.after(() => rmSync(place, { recursive: true }));
   const { pem, keyFile } = makeCertificate(place, "private", ["localhost"]);
   const key = readFileSync(keyFile);
-  const server = createServer({ cert: pem, key }).listen(0, "localhost");
+  const server = createServer({ cert: pem, key }, (_, response) =>
+    response.writeHead(405).end("<html>"),
+  ).listen(0, "localhost");
   t.after(() => server.close());
   await once(server, "listening");
   const directory = `https://localhost:${(server.address() as AddressInfo).port}/directory`;
   const order = (root?: string) =>
     orderCertificate({ ...acme, directory, account: acmeAccount, root }, createPrivateKey(key), t.signal);
+  await assert.rejects(order(pem), { message: /status 405/, mend: /acme\.directory/ });
   await assert.rejects(
     order(),
     /does not trust its authority .* name its root certificate with authorityFile$/,
