@@ -1,6 +1,6 @@
 /** What in a cluster itself would break its adoption. */
 
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { existsSync, lstatSync, readdirSync, readFileSync } from "node:fs";
 import { statfs } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { Client } from "pg";
@@ -10,6 +10,7 @@ import type { Member } from "../../../core/model/topology.ts";
 import { adoptedDatabase } from "../server/adopted-settings.ts";
 import type { FormerCluster } from "../server/adoption.ts";
 import { type EarlyRow, lookAtEarly, mendEarly, whoCommits } from "../server/early-commits.ts";
+import type { OsUser } from "../server/os-user.ts";
 import { type Counted, commandFor, rowsOf, type SurveyPlace } from "./facts.ts";
 
 export function findObstacles(
@@ -118,6 +119,43 @@ export async function findClusterObstacles(
       command: "holdfast adopt ... --from postgres://..., on another host, which copies it first",
     });
   return found;
+}
+
+/** Only PostgreSQL writes there, and they may have a million files. */
+const ownFolders = ["base", "pg_wal", "pg_tblspc"];
+const unreadableMax = 3;
+
+/** A copy takes every file of the data folder, and fails at one that PostgreSQL may not read, such as a backup that root has made. */
+export function findUnreadable(
+  dataDir: string,
+  { name, uid, gid }: Pick<OsUser, "name" | "uid" | "gid">,
+): readonly Obstacle[] {
+  const below = (folder: string): readonly string[] =>
+    namesIn(folder).flatMap((entry) => {
+      const path = join(folder, entry);
+      const found = lstatSync(path, { throwIfNoEntry: false });
+      if (found === undefined || found.isSymbolicLink() || (folder === dataDir && ownFolders.includes(entry)))
+        return [];
+      // It may be in further groups, though hardly in that of root.
+      const mayRead = found.uid === uid ? 0o400 : found.gid === gid || found.gid !== 0 ? 0o044 : 0o004;
+      if ((found.mode & mayRead) === 0) return [path];
+      return found.isDirectory() ? below(path) : [];
+    });
+  return below(dataDir)
+    .slice(0, unreadableMax)
+    .map((path) => ({
+      what: `${name} may not read ${path}, so no copy of the cluster can be made`,
+      command: `chown -R ${name} '${path}' && chmod -R u+rX '${path}'`,
+    }));
+}
+
+/** Empty for a folder that has gone meanwhile. */
+function namesIn(folder: string): readonly string[] {
+  try {
+    return readdirSync(folder);
+  } catch {
+    return [];
+  }
 }
 
 /** Bytes that its user may still write there; null: the file system does not say. A folder that is to be made counts as the one above. */

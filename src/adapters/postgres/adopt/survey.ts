@@ -7,6 +7,7 @@ import {
   findClusterObstacles,
   findObstacles,
   findUnread,
+  findUnreadable,
   findUnsafe,
   type Obstacle,
 } from "./cluster-obstacles.ts";
@@ -48,7 +49,14 @@ export async function surveyCluster(former: FormerCluster, member: Member, accou
     connect: (database: string) => connectToFormer(former, account, database),
   };
   const survey = await surveyPlace(place, member);
-  return { ...survey, obstacles: [...survey.obstacles, ...(await findClusterObstacles(former, member))] };
+  return {
+    ...survey,
+    obstacles: [
+      ...survey.obstacles,
+      ...(await findClusterObstacles(former, member)),
+      ...findUnreadable(former.dataDir, account),
+    ],
+  };
 }
 
 export async function surveyPlace(place: SurveyPlace, member: Member): Promise<Survey> {

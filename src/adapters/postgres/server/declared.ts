@@ -108,7 +108,12 @@ async function makeDeclared(
           await ask(session, `alter database ${database} owner to ${role}`);
         if (!isThere || extensions.length > 0) await fill(server, name, !isThere, extensions, problems);
       } catch (error) {
-        tell(`cannot create database ${name}`)(error);
+        // As where "holdfast init" has named a database, and a cluster with other names was adopted then.
+        if (!isThere && (error as { code?: string }).code === "42704")
+          problems.push(
+            `cannot create database ${name}: there is no role ${owner}; name its owner in spec.databases, or take it out there if you do not need it`,
+          );
+        else tell(`cannot create database ${name}`)(error);
       }
     }
   } finally {

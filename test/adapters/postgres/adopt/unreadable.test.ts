@@ -1,0 +1,21 @@
+/** Files in a cluster's folder at which every copy of it would fail. */
+import assert from "node:assert/strict";
+import { chmodSync, mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { findUnreadable } from "../../../../src/adapters/postgres/adopt/cluster-obstacles.ts";
+
+test("files that PostgreSQL's user may not read are obstacles, and links to such files are none", (t) => {
+  const dataDir = mkdtempSync(join(tmpdir(), "holdfast-unreadable-"));
+  t.after(() => rmSync(dataDir, { recursive: true }));
+  mkdirSync(join(dataDir, "log"));
+  chmodSync(join(dataDir, "log"), 0o755);
+  writeFileSync(join(dataDir, "log", "old.gz"), "", { mode: 0o600 });
+  symlinkSync(join(dataDir, "log", "old.gz"), join(dataDir, "server.key"));
+  const { uid, gid } = statSync(dataDir);
+  assert.deepEqual(findUnreadable(dataDir, { name: "postgres", uid, gid }), []);
+  const [found, ...others] = findUnreadable(dataDir, { name: "postgres", uid: uid + 1, gid });
+  assert.match(found?.what ?? "", /^postgres may not read .*log\/old\.gz, so no copy/);
+  assert.deepEqual(others, []);
+});
