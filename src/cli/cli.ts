@@ -33,6 +33,11 @@ if (meant !== null) {
 // The completion of a shell knows all of them.
 await registerIn(program, (name) => !isKnown || name === asked || asked === "completion");
 nameVersion(program.commands);
+program.hook("preAction", async (_program, command) => {
+  const hasFolders = command.options.some(({ long }) => long === "--state-dir" || long === "--secrets-dir");
+  // Loaded only then: other commands must start quickly.
+  if (hasFolders) (await import("./host-folders.ts")).takeHostFolders(command);
+});
 
 /** Of every command: `holdfast fencer --version` is what one types who wonders what a unit runs. */
 function nameVersion(commands: readonly Command[]): void {

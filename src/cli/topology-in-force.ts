@@ -1,9 +1,8 @@
 /** Which topology a process starts with: the file of its host, or the last one that `holdfast apply` brought (`kept-topology.ts`). */
-import { statSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { compileInPlace, digestOf, keptName, readKept } from "../agent/process/kept-topology.ts";
 import type { TopologyInForce } from "../agent/topology-reader.ts";
-import { readEnvironment } from "../host/text-file.ts";
+import { notedStateDir } from "./host-folders.ts";
 import {
   fileFor,
   hostFile,
@@ -18,13 +17,9 @@ interface Host {
   readonly stateDir: string;
 }
 
-/** `holdfast init` and `join` note the state folder beside the topology, wherever they were told to put the two. */
 function hostOf(file: string): Host {
-  const note = join(dirname(file), "region");
-  const isNoted =
-    basename(file) === basename(hostFile) && statSync(note, { throwIfNoEntry: false })?.isFile();
-  const stateDir = isNoted ? readEnvironment(note).HOLDFAST_STATE_DIR : undefined;
-  return stateDir === undefined ? { file: hostFile, stateDir: "/var/lib/holdfast" } : { file, stateDir };
+  const stateDir = basename(file) === basename(hostFile) ? notedStateDir(dirname(file)) : null;
+  return stateDir === null ? { file: hostFile, stateDir: "/var/lib/holdfast" } : { file, stateDir };
 }
 
 /**

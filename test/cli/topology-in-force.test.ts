@@ -4,7 +4,10 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import { Command } from "commander";
 import { compileFor, keepApplied } from "../../src/agent/process/kept-topology.ts";
+import { takeHostFolders } from "../../src/cli/host-folders.ts";
+import { secretsDir, stateDir } from "../../src/cli/place.ts";
 import { writeRegion } from "../../src/cli/setup/host.ts";
 import { inForceOrComplain, runningOrComplain } from "../../src/cli/topology-in-force.ts";
 import { composed } from "../agent/three-regions.ts";
@@ -70,4 +73,23 @@ test("commands on a host work on the topology that was applied, and on another f
   keepApplied(stateDir, host.file, { topology, text: applied, number: 3, overrides: null });
   const found = [host.file, other].map((file) => runningOrComplain(file)?.topology.profile.name);
   assert.deepEqual(found, ["balanced", "fast"]);
+});
+
+test("a command finds the folders that its host was set up with, unless it is given others", (context) => {
+  const configDir = mkdtempSync(join(tmpdir(), "holdfast-folders-"));
+  context.after(() => rmSync(configDir, { recursive: true, force: true }));
+  const foldersWith = (...args: readonly string[]) => {
+    const command = new Command()
+      .option("--topology <file>")
+      .addOption(stateDir(""))
+      .addOption(secretsDir(""));
+    takeHostFolders(
+      command.parse(["--topology", join(configDir, "holdfast.yaml"), ...args], { from: "user" }),
+    );
+    return [command.opts().stateDir, command.opts().secretsDir];
+  };
+  assert.deepEqual(foldersWith(), ["/var/lib/holdfast", "/etc/holdfast/secrets"]);
+  writeRegion({ configDir, stateDir: "/srv/my state" }, "eu-west");
+  assert.deepEqual(foldersWith(), ["/srv/my state", join(configDir, "secrets")]);
+  assert.deepEqual(foldersWith("--state-dir", "/other"), ["/other", join(configDir, "secrets")]);
 });

@@ -1,0 +1,28 @@
+/** `holdfast init` and `join` may be given other folders than the usual ones. Later commands find them without being told again. */
+import { statSync } from "node:fs";
+import { dirname, join, resolve } from "node:path";
+import type { Command } from "commander";
+import { readEnvironment } from "../host/text-file.ts";
+import { fileFor } from "./topology-file.ts";
+
+/** The state folder that was noted beside the topology in `configDir`; null: none was. */
+export function notedStateDir(configDir: string): string | null {
+  try {
+    const note = join(configDir, "region");
+    return (statSync(note).isFile() && readEnvironment(note).HOLDFAST_STATE_DIR) || null;
+  } catch {
+    // It is no folder of a host, or not for this user to read.
+    return null;
+  }
+}
+
+/** Gives the options for folders that nobody has set the values of the host whose topology or configuration the command has. */
+export function takeHostFolders(command: Command): void {
+  const { topology, configDir: given } = command.opts<{ topology?: string; configDir?: string }>();
+  const configDir = given ?? (topology === undefined ? null : dirname(resolve(fileFor(topology))));
+  const stateDir = configDir && notedStateDir(configDir);
+  if (!configDir || !stateDir) return;
+  for (const [name, folder] of Object.entries({ stateDir, secretsDir: join(configDir, "secrets") }))
+    if (command.getOptionValueSource(name) === "default")
+      command.setOptionValueWithSource(name, folder, "config");
+}
