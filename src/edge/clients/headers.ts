@@ -45,7 +45,6 @@ const kinds: ReadonlyMap<string, Kind> = new Map([
   ["x-forwarded-for", "forwarded-for"],
   ["x-forwarded-host", "forwarded-host"],
   ["x-forwarded-proto", "forwarded-proto"],
-  ["x-real-ip", "forwarded-other"],
   ["upgrade", "upgrade"],
   ["traceparent", "trace"],
   ["idempotency-key", "key"],

@@ -172,7 +172,7 @@ export function parseRequestHead(
         if (peer.isTrusted && (value === "http" || value === "https")) forwardedProto = value;
         break;
       case "forwarded-other":
-        // Frameworks that trust their proxy take the client's address, the port and the path's prefix from these.
+        // Frameworks that trust their proxy take the port and the path's prefix from these.
         if (peer.isTrusted) headers.push(name, value);
         break;
       case "upgrade":

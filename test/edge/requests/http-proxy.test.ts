@@ -115,7 +115,7 @@ test("what clients say of others is believed of trusted networks only", async ()
   };
   const ours = 'for=127.0.0.1;host="edge";proto=http';
   for (const trusted of [[], ["10.0.0.0/8", "::1"]])
-    assert.deepEqual(await heard(trusted), ["127.0.0.1", "http", "edge", null, null, null, ours]);
+    assert.deepEqual(await heard(trusted), ["127.0.0.1", "http", "edge", null, "192.0.2.1", null, ours]);
   for (const trusted of [["127.0.0.1"], ["fd00::/8", "127.0.0.0/8"]])
     assert.deepEqual(await heard(trusted), [
       "192.0.2.1, 127.0.0.1",
