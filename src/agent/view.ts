@@ -291,7 +291,7 @@ function stalledText(
   };
 }
 
-/** An agent without a copy decides nothing while there is no primary: then those that have one say why they wait. */
+/** An agent without a copy that runs decides nothing while there is no primary: then those that have one say why they wait. */
 function heldBy(
   state: AgentState,
   { dataStore, lease, holding, local, asked, member }: DataStoreState,
@@ -303,15 +303,16 @@ function heldBy(
   // Why this one does not lead is no matter while another one takes over.
   const own = (record?.holder !== member && claim) || holding || local.problem || claim;
   const hasMember = member !== null && member !== dataStore.walCopy?.name;
-  if (own !== "" || hasMember || isLed)
-    return { holding: own, ...(asked && asked.because === own && { asks: asked.ask }) };
+  const mine = { holding: own, ...(asked && asked.because === own && { asks: asked.ask }) };
+  if (isLed || claim !== "" || mine.asks || (hasMember && local.sight?.state === "standby")) return mine;
   const others = dataStore.members.flatMap(({ region }) => {
-    const record = wasHeard(state, region) ? state.agents[region]?.record : undefined;
+    const record =
+      region !== state.self && wasHeard(state, region) ? state.agents[region]?.record : undefined;
     const why = record?.holding[dataStore.name];
     const asks = record?.asks?.[dataStore.name];
     return why ? [{ holding: why, ...(asks && { asks }) }] : [];
   });
-  return others.find(({ asks }) => asks) ?? others[0] ?? { holding: "" };
+  return others.find(({ asks }) => asks) ?? (own !== "" || hasMember ? mine : (others[0] ?? mine));
 }
 
 /** Whether the lease is in force as far as this agent knows. Its own promise extends the lease while the store is down (LEASE-6). */

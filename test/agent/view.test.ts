@@ -278,10 +278,10 @@ test("a disk that is full or nearly is told, with what is left, and measured", (
     lease,
   );
   const [west, central, east] = viewStatus(state, 1010).dataStores[0]?.members ?? [];
-  assert.match(west?.disk ?? "", /^disk nearly full: 9 % free; free space on the disk of \/.+west/);
+  assert.match(west?.disk ?? "", /^disk nearly full: 9 % free; make room on the disk of \/.+west/);
   assert.match(
     central?.disk ?? "",
-    /^disk full: PostgreSQL cannot write any more; free space on the disk of \/srv\/wal, on the host of central$/,
+    /^disk full: PostgreSQL cannot write any more; make room on the disk of \/srv\/wal, on the host of central$/,
   );
   assert.deepEqual([east?.disk, east?.freePercent], [undefined, null]);
   const text = agentMetrics(state, 1010, { transitions: 0, commands: 0 });
@@ -528,7 +528,7 @@ const acts: readonly (readonly [
     "a standby's agent is stopped, and its PostgreSQL streams on",
     {},
     (state) => ({ ...state, storeSeenAt: state.storeSeenAt + 60_000 }),
-    /no member can take over without a person: central has a copy, but its agent is silent$/,
+    /no member can take over: central has a copy, but its agent is silent$/,
   ],
   [
     "the standbys are declared as copies that never lead",
@@ -654,4 +654,23 @@ test("a control store that refuses writes, as a full one does, is not said to be
     outcome: { kind: "unknown", because: "no answer" },
   });
   assert.equal(said(down), "the control store does not answer the agent of east");
+});
+
+test("an agent whose copy does not run says what another one asks of a person", () => {
+  const state = stateWith({}, committedLease);
+  const at = 1010 + 2 * state.topology.profile.leaseMs;
+  const asks = { kind: "loss", awaits: ["west"] } as const;
+  const seen = state.agents.central as SeenAgent;
+  const record = { ...seen.record, holding: { [storeName]: "it lacks writes" }, asks: { [storeName]: asks } };
+  const agents = { ...state.agents, central: { ...seen, seenAt: at, record } };
+  const shown = (own: "absent" | "standby") => {
+    const known = state.dataStores[storeName] as DataStoreState;
+    const local = { ...known.local, sight: inspectionOf("e#1", { state: own }) };
+    const dataStores = { [storeName]: { ...known, local, holding: "its own reason" } };
+    const [store] = viewStatus({ ...state, storeSeenAt: at, agents, dataStores }, at).dataStores;
+    return [store?.holding, store?.asks];
+  };
+  assert.deepEqual(shown("absent"), ["it lacks writes", asks]);
+  // It may be about to take over without any loss.
+  assert.deepEqual(shown("standby"), ["its own reason", undefined]);
 });
