@@ -11,7 +11,13 @@ const alarmRecord = z.looseObject({
   openedAt: z.number(),
   conditions: z.record(
     z.string(),
-    z.looseObject({ urgency, text: z.string(), since: z.number(), until: z.number().nullable() }),
+    z.looseObject({
+      urgency,
+      text: z.string(),
+      latest: z.string().optional(),
+      since: z.number(),
+      until: z.number().nullable(),
+    }),
   ),
   acknowledged: acknowledgement.nullable(),
   lapsed: acknowledgement.optional(),

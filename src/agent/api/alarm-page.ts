@@ -28,7 +28,9 @@ const nameMax = 100;
 export function createAlarmPage({ links, notifying, topology, channels, servedBy, note }: Options) {
   const linesOf = ({ conditions }: AlarmRecord): readonly string[] => [
     servedBy(),
-    ...Object.values(conditions).map(({ text, until }) => (until === null ? text : `over: ${text}`)),
+    ...Object.values(conditions).map(({ text, latest = text, until }) =>
+      until === null ? latest : `over: ${text}`,
+    ),
   ];
   /** Resolves with why not; empty: it is done. `name`: as typed, or as the receiver's service says it. */
   const acknowledge = async (alarm: string, notifier: NotifierName, name: string, { signal }: Request) => {

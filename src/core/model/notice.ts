@@ -60,6 +60,8 @@ export interface Acknowledgement {
 export interface AlarmCondition {
   readonly urgency: Urgency;
   readonly text: string;
+  /** What `text` has become, which stays: PagerDuty knows an alarm by its first title. Absent: the same. */
+  readonly latest?: string | undefined;
   readonly since: WallMs;
   readonly until: WallMs | null;
   /** When it became worth a message. Absent: an agent of an earlier version wrote this. */

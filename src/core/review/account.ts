@@ -25,6 +25,13 @@ export const restTexts: Readonly<Record<AccountView["you"], string>> = {
   rest: "Nobody has to act before morning",
 };
 
+/** Whether somebody has to act. A region that hears too few others may be the one that is cut off, while all is well elsewhere. */
+export function restText(view: StatusView, you: AccountView["you"]): string {
+  return you === "act" && !hearsMajority(view)
+    ? `${restTexts.act}, as far as ${view.region} can tell`
+    : restTexts[you];
+}
+
 /** Urgent as news, and no worse in the morning. */
 const canWait = /^(region-silent|unprotected)\//;
 /** The same of a copy, without which others go on. */
@@ -70,12 +77,12 @@ export function accountOf(view: StatusView, outlook: () => OutlookView): Account
     if (cause.key.startsWith("writes-held/") && cause.advice === "") return [];
     const store = view.dataStores.find(({ name }) => cause.key === stopped + name);
     if (store === undefined) return [todoOf(cause)];
-    if (store.asks) return [decision(store, store.asks)];
+    if (store.asks) return [decision(store, store.asks, view)];
     return isOnItsWay(store, view) ? [] : [todoOf({ ...cause, advice: adviceOnStuck(view) })];
   });
   // The lease of the lost primary has not ended yet, and afterwards everybody would wait for this person.
   const foreseen = ledInSilence(view).filter(({ asks, takeover }) => !asks && takeover?.needs === "approval");
-  now.push(...foreseen.map((store) => decision(store, { kind: "approval", awaits: [] })));
+  now.push(...foreseen.map((store) => decision(store, { kind: "approval", awaits: [] }, view)));
   const until = causes.length === 0 || isBlind ? "" : oneMore(view, outlook().regions);
   return {
     customers,
@@ -135,7 +142,11 @@ function todoOf({ key, text, advice, urgency, effects }: Cause): Todo {
   return { key, text, advice, urgency, ...(told.length > 0 && { effects: told }) };
 }
 
-function decision({ name }: DataStoreView, { kind, awaits }: NonNullable<DataStoreView["asks"]>): Todo {
+function decision(
+  { name }: DataStoreView,
+  { kind, awaits }: NonNullable<DataStoreView["asks"]>,
+  view: StatusView,
+): Todo {
   const about = { key: stopped + name, urgency: "page" } as const;
   if (kind === "approval")
     return { ...about, text: `writes to ${name} wait for your approval`, advice: `holdfast approve ${name}` };
@@ -145,8 +156,18 @@ function decision({ name }: DataStoreView, { kind, awaits }: NonNullable<DataSto
     : {
         ...about,
         text: `writes to ${name} wait for ${describeNames(awaits)}, which may have the latest`,
-        advice: `bring back ${awaits.length === 1 ? "its host" : "one of their hosts"}, and nothing is lost; if that is impossible: ${order}`,
+        advice: `bring back ${missingOf(awaits, view)}, and nothing is lost; if that is impossible: ${order}`,
       };
+}
+
+/** The host of a region whose agent is heard is there already. */
+function missingOf(awaits: readonly RegionName[], { regions }: StatusView): string {
+  const heard = livingOf(regions);
+  if (!awaits.some((name) => heard.includes(name)))
+    return awaits.length === 1 ? "its host" : "one of their hosts";
+  return awaits
+    .map((name) => (heard.includes(name) ? `the copy in ${name}` : `the host of ${name}`))
+    .join(" or ");
 }
 
 function byItself(view: StatusView): readonly string[] {

@@ -3,7 +3,7 @@ import type { RegionName } from "../model/id.ts";
 import type { AlarmCondition, AlarmLink, AlarmRecord, Notice, Notifier, Urgency } from "../model/notice.ts";
 import type { AlarmView, StatusView } from "../model/status.ts";
 import type { WallMs } from "../model/time.ts";
-import { accountOf, restTexts } from "./account.ts";
+import { accountOf, restText } from "./account.ts";
 import { type Cause, causesOf } from "./causes.ts";
 import { type Condition, conditionsOf } from "./conditions.ts";
 import { ledInSilence, verdictOf } from "./verdict.ts";
@@ -66,7 +66,12 @@ export function noticeOf(
     ({ key }) => key.startsWith("writes-lost/") && !stands.some((one) => one.key === key),
   );
   stands.push(...lost);
-  const over = all.filter(({ until }) => until !== null).map(({ text }) => `over: ${text}`);
+  // Writes that may be lost are named anew once they are known to be.
+  const isLoss = (key: string) => key.startsWith("writes-lost/");
+  const hasLoss = stands.some(({ key }) => isLoss(key));
+  const over = byUrgency.flatMap(([key, { text, until }]) =>
+    until === null || (hasLoss && isLoss(key)) ? [] : [`over: ${text}`],
+  );
   const worth = worthTo(notifier, all);
   const isOpen = alarm.acknowledged === null && (about === "opened" || about === "worse");
   const acknowledge = isOpen ? (acknowledgeAt?.({ alarm: alarm.id, notifier: notifier.name }) ?? []) : [];
@@ -81,7 +86,7 @@ export function noticeOf(
     title: titleOf(alarm, isAgain ? "again" : about, worth, view),
     lines: [
       served,
-      stands.length === 0 ? "" : restTexts[you],
+      stands.length === 0 ? "" : restText(view, you),
       ...shortList(foreseen.map(({ text, advice }) => `${text}: ${advice}`)),
       ...shortList(causesOf(stands).map(lineOf)),
       ...shortList(over),
@@ -119,8 +124,8 @@ export function headOf({ conditions }: Pick<AlarmRecord, "conditions">): AlarmCo
 
 /** For the status. All of it is past once the most urgent is. */
 export function headView(alarm: AlarmRecord): Pick<AlarmView, "text" | "since" | "isPast"> {
-  const { text = "alarm", since = alarm.openedAt, until = null } = headOf(alarm) ?? {};
-  return { text, since: until ?? since, isPast: until !== null };
+  const { text = "alarm", latest = text, since = alarm.openedAt, until = null } = headOf(alarm) ?? {};
+  return { text: latest, since: until ?? since, isPast: until !== null };
 }
 
 export function headlineOf(alarm: Pick<AlarmRecord, "conditions">): string {
@@ -136,13 +141,14 @@ function titleOf(
 ): string {
   const standing = worth.filter(({ until }) => until === null);
   const first = shortened((standing[0] ?? worth[0])?.text ?? "all is well");
+  const latest = standing[0]?.latest === undefined ? first : shortened(standing[0].latest);
   const more = standing.length > 1 ? ` (and ${standing.length - 1} more)` : "";
   const joined = ({ joinedAt, since }: AlarmCondition) => joinedAt ?? since;
   switch (about) {
     case "opened":
       return `${view.topology}: ${first}${more}${forCustomers(view, first)}`;
     case "again":
-      return `${view.topology}: nobody has acknowledged: ${first}${more}${forCustomers(view, first)}`;
+      return `${view.topology}: nobody has acknowledged: ${latest}${more}${forCustomers(view, latest)}`;
     case "worse": {
       const [newest] = standing.toSorted((a, b) => joined(b) - joined(a));
       const worst = newest ? shortened(newest.text) : first;
@@ -152,7 +158,7 @@ function titleOf(
       return `${view.topology} is worse: ${worst}${more}${forCustomers(view, worst)}`;
     }
     case "acknowledged":
-      return `${view.topology}: acknowledged by ${alarm.acknowledged?.by ?? "somebody"}: ${first}`;
+      return `${view.topology}: acknowledged by ${alarm.acknowledged?.by ?? "somebody"}: ${latest}`;
     case "over": {
       const isHurt = verdictOf(view, conditionsOf(view)).tone === "bad";
       return `${view.topology}: over: ${first}${isHurt ? forCustomers(view, "") : ""}`;

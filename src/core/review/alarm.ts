@@ -26,7 +26,7 @@ import type {
 } from "../model/notice.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
 import { type AlarmFacts, type Due, noticeOf, ranks, worthTo } from "./alarm-text.ts";
-import { type Condition, isMoreUrgent } from "./conditions.ts";
+import { type Condition, isCovered, isMoreUrgent } from "./conditions.ts";
 import { isHurting } from "./verdict.ts";
 
 export const calmMs: SpanMs = 120_000;
@@ -64,7 +64,7 @@ export function nextAlarm(last: AlarmRecord | null, facts: AlarmFacts): AlarmSte
   const isOpen = before !== null && (before.closedAt === null || (worth.length === 0 && !isToldOver(before)));
   const open = isOpen ? before : null;
   if (open === null && worth.length === 0) return { record: null, due: [] };
-  const followed = stillAcknowledged(follow(open ?? opened(facts), worth, facts.now));
+  const followed = stillAcknowledged(follow(open ?? opened(facts), worth, facts));
   const hasLapsed = Boolean(open?.acknowledged) && followed.acknowledged === null;
   const alarm = isCalm(Object.values(followed.conditions), facts.now)
     ? { ...followed, closedAt: followed.closedAt ?? facts.now }
@@ -129,16 +129,26 @@ function opened({ now }: AlarmFacts): AlarmRecord {
 }
 
 /** ALARM-1. */
-function follow(alarm: AlarmRecord, standing: AlarmFacts["standing"], now: WallMs): AlarmRecord {
+function follow(
+  alarm: AlarmRecord,
+  standing: AlarmFacts["standing"],
+  { now, view }: AlarmFacts,
+): AlarmRecord {
   const conditions = { ...alarm.conditions };
   const keys = new Set(standing.map(({ condition }) => condition.key));
   for (const [key, known] of Object.entries(conditions))
-    if (known.until === null && !keys.has(key)) conditions[key] = { ...known, until: now };
+    if (known.until === null && !keys.has(key) && !isCovered(view, key))
+      conditions[key] = { ...known, until: now };
   for (const { condition, since } of standing) {
     const known = conditions[condition.key];
     const isRisen = known !== undefined && isMoreUrgent(condition, known);
     // The text of a condition may change while it stands, such as how much of a link is lost.
-    if (known?.until === null && !isRisen) continue;
+    if (known?.until === null && !isRisen) {
+      // The record is not written for that, but for a disk, of which the last percents decide what to do.
+      if (condition.key.startsWith("disk/") && condition.text !== (known.latest ?? known.text))
+        conditions[condition.key] = { ...known, latest: condition.text };
+      continue;
+    }
     // ALARM-5: customers were served in between, and the person who acknowledged it may be asleep.
     const isRelapse = known !== undefined && alarm.acknowledged !== null && isHurting(condition.key);
     // It flaps: the same trouble still.

@@ -7,7 +7,7 @@
 import type { Urgency } from "../model/notice.ts";
 import type { StatusView } from "../model/status.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
-import { type Condition, conditionsOf, isMoreUrgent } from "./conditions.ts";
+import { type Condition, conditionsOf, isCovered, isMoreUrgent } from "./conditions.ts";
 
 export interface Change {
   readonly at: WallMs;
@@ -31,6 +31,8 @@ export interface Watched {
 }
 
 const toldAfterMs: SpanMs = 3000;
+/** A region that is back is heard some 5 s before the others find its services well, which looks like a broken link. */
+const linkToldAfterMs: SpanMs = 15_000;
 
 export function watch(
   before: Watched | null,
@@ -46,13 +48,14 @@ export function watch(
     const isRisen = isMoreUrgent(condition, known.condition);
     // The clock may have been set back.
     const since = isRisen ? at : Math.min(known.since, at);
-    const isDue = !known.isTold && at - since >= toldAfterMs;
+    const isDue =
+      !known.isTold && at - since >= (condition.key.startsWith("link/") ? linkToldAfterMs : toldAfterMs);
     if (isDue) changes.push(changeOf("began", condition, since));
     standing.set(condition.key, { condition, since, isTold: known.isTold || isDue });
   }
   const told = [...(before?.standing.values() ?? [])].flatMap((one) => (one.isTold ? [one.condition] : []));
   const gone = [...(before?.open ?? []), ...told].filter(({ key }) => !standing.has(key));
-  const open = gone.filter(({ key }) => isUnmeasured(view, key));
+  const open = gone.filter(({ key }) => isUnmeasured(view, key) || isCovered(view, key));
   for (const condition of gone) if (!open.includes(condition)) changes.push(changeOf("ended", condition, at));
   return { next: { view, standing, open }, changes };
 }

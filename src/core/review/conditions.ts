@@ -4,14 +4,14 @@
  * CONDITION-1. The same fault has the same key for as long as it lasts, whichever agent sees it.
  */
 import { hostIn } from "../model/address.ts";
-import { describeSpan } from "../model/describe.ts";
+import { describeNames, describeSpan } from "../model/describe.ts";
 import type { RegionName } from "../model/id.ts";
 import { lifeOf } from "../model/life.ts";
 import { howToSettle } from "../model/loss.ts";
 import { isUnserved } from "../model/needed.ts";
 import type { Urgency } from "../model/notice.ts";
 import { lowFreePercent } from "../model/record.ts";
-import { remarksOf } from "../model/remark.ts";
+import { type Remark, remarksOf } from "../model/remark.ts";
 import {
   type DataStoreView,
   healthProblemOf,
@@ -157,7 +157,7 @@ function ofMember(member: MemberView, { primary }: DataStoreView, view: StatusVi
   for (const { key, urgency, text } of remarksOf(member))
     if (urgency !== null)
       found.push({
-        ...condition(`${key}/${name}`, urgency, `${name}: ${text}`),
+        ...condition(`${key}/${name}`, urgency, ...apart(name, { key, text })),
         ...(key === "connections" && isFull(member) && { hurtsInMs: 0 }),
       });
   const isCopy = member.role === "standby" || member.state === "hung";
@@ -176,6 +176,18 @@ function ofMember(member: MemberView, { primary }: DataStoreView, view: StatusVi
       ),
     );
   return found;
+}
+
+/** What is wrong, which is the title of an alarm, and what to do about it. */
+function apart(name: string, { key, text }: Pick<Remark, "key" | "text">): readonly [string, string] {
+  const [wrong = text, ...remedy] = text.split(/; (?=to end it, |make room )/);
+  // Whether a service reads from a standby on its own is not known here.
+  return key === "replay-held"
+    ? [
+        `${name}: reads from it return old data: ${wrong}`,
+        ["do not wait if a service reads from it", ...remedy].join("; "),
+      ]
+    : [`${name}: ${wrong}`, remedy.join("; ")];
 }
 
 /** While everything else runs, nothing shows that the next loss would leave one copy. */
@@ -258,18 +270,20 @@ function ofServices(view: StatusView): readonly Condition[] {
           "end a drain, or allow another region in the topology",
         ),
       ];
-    const found = down.map(({ region, seenBy, problem }) =>
-      within(
-        region,
-        name,
-        condition(
-          `service-down/${name}/${region}`,
-          unlessPlanned(view, region, "look"),
-          `${name} is down in ${region}, reported by ${seenBy.length > namedMax ? `${seenBy.length} regions` : seenBy.join(", ")}`,
-          problem === undefined ? "" : `look at the service there: ${problem}`,
+    const found = down
+      .filter(({ region }) => !isOutOfSight(view, region))
+      .map(({ region, seenBy, problem }) =>
+        within(
+          region,
+          name,
+          condition(
+            `service-down/${name}/${region}`,
+            unlessPlanned(view, region, "look"),
+            `${name} is down in ${region}, reported by ${seenBy.length > namedMax ? `${seenBy.length} regions` : seenBy.join(", ")}`,
+            problem === undefined ? "" : `look at the service there: ${problem}`,
+          ),
         ),
-      ),
-    );
+      );
     if (level > 0)
       found.push(
         condition(
@@ -280,6 +294,18 @@ function ofServices(view: StatusView): readonly Condition[] {
       );
     return found;
   });
+}
+
+/** Without the control store an agent cannot tell a region that has failed from its own link to it. */
+export function isOutOfSight(view: StatusView, region: RegionName): boolean {
+  return view.isStoreLost === true && region !== view.region && !isSilent(view, region);
+}
+
+/** Whether the failure of a service in a region is no longer listed, although nobody has found it well there. */
+export function isCovered(view: StatusView, key: string): boolean {
+  const [kind, service, region] = key.split("/");
+  if (kind !== "service-down" || region === undefined) return false;
+  return isOutOfSight(view, region) || view.services.some(({ name, isDown }) => isDown && name === service);
 }
 
 function isSilent({ regions }: StatusView, region: RegionName): boolean {
@@ -546,6 +572,11 @@ function ofControl(view: StatusView): readonly Condition[] {
         },
       ]
     : unsent.map((text, at) => condition(`unsent/${view.unsentTo?.[at] ?? text}`, "look", text));
+  const others = view.regions.flatMap(({ name, hasAgent }) =>
+    name === region || hasAgent === false ? [] : [name],
+  );
+  const hosts =
+    others.length === 0 ? "" : `; if none answers, bring back the hosts of ${describeNames(others)}`;
   if (storeRefusal)
     found.push(
       condition(
@@ -560,7 +591,7 @@ function ofControl(view: StatusView): readonly Condition[] {
         `control-store-silent/${region}`,
         "look",
         `the control store does not answer the agent of ${region}`,
-        "ask the agent of another region whether it is cut off too; if all are, start the members of the store",
+        `ask the agent of another region whether it is cut off too; if all are, start the members of the store${hosts}`,
       ),
     );
   if (unpublished)

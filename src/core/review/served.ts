@@ -31,12 +31,18 @@ export function servedText(view: StatusView, isNextTold: boolean): readonly stri
 }
 
 /** What customers have while nobody accepts writes. */
-function stillServed({ services, regions }: StatusView): string {
+function stillServed({ services, regions, dataStores }: StatusView): string {
   const answering = services.flatMap(({ isDown, mode, targets, down = [] }) =>
     isDown || mode === "off" ? [] : targets.filter((target) => !down.some(({ region }) => region === target)),
   );
+  const withoutCopy = dataStores
+    .filter(({ primary }) => primary === null)
+    .flatMap(({ members }) => members.flatMap(({ region, state }) => (state === "standby" ? [] : [region])));
   const alive = regions.filter(
-    (region) => answering.includes(region.name) && ["heard", "none"].includes(lifeOf(region)),
+    (region) =>
+      answering.includes(region.name) &&
+      !withoutCopy.includes(region.name) &&
+      ["heard", "none"].includes(lifeOf(region)),
   );
   return alive.length === 0
     ? "Nobody accepts writes"

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { DataStoreView, MemberView, StatusView } from "../../../src/core/model/status.ts";
-import { accountOf } from "../../../src/core/review/account.ts";
+import { accountOf, restText } from "../../../src/core/review/account.ts";
 import { about, led, lost, member, region, regions, store, unprotected, whole } from "./worlds.ts";
 
 test("while all is well there is nothing to say, and nobody asks what a loss would mean", () => {
@@ -224,4 +224,39 @@ test("nobody is asked to do what nobody can, and each advice fits what is wrong"
 test("a process that is refused because its certificate has ended does not wait until morning", () => {
   const ended = { process: "edge edge-west", endsAt: 1, hasEnded: true } as const;
   assert.equal(about({ ...whole, certificates: [ended] }).you, "act");
+});
+
+test("a region without the control store does not call people in the name of all, and names whom it misses", () => {
+  const hidden = regions.map((one) =>
+    one.name === "east" ? one : { ...one, agentAlive: false, isHidden: true },
+  );
+  const alone = { ...whole, region: "east", regions: hidden, isStoreLost: true, storeSeenMsAgo: 30_000 };
+  assert.equal(restText(alone, "act"), "Somebody has to act now, as far as east can tell");
+  assert.equal(restText(lost, "rest"), "Nobody has to act before morning");
+  assert.match(about(alone).now[0]?.advice ?? "", /if none answers, bring back the hosts of west and north$/);
+});
+
+test("nobody is sent for a host that runs: what it lacks is its copy", () => {
+  const asks = { kind: "loss", awaits: ["west", "east"] } as const;
+  const { now } = about({ ...lost, dataStores: [{ ...store, primary: null, asks }] });
+  assert.match(
+    now[0]?.advice ?? "",
+    /^bring back the host of west or the copy in east, and nothing is lost; /,
+  );
+});
+
+test("what is wrong with a member is told apart from what to do, and old reads are named", () => {
+  const todo = (more: Partial<MemberView>) => {
+    const members = led.members.map((one) => (one.name === "pg-north" ? { ...one, ...more } : one));
+    const [first] = about({ ...whole, dataStores: [{ ...led, members }] }).byMorning;
+    return [first?.text, first?.advice];
+  };
+  assert.deepEqual(todo({ replayHeldBy: "replay is blocked by a manual pause; to end it, run: resume" }), [
+    "pg-north: reads from it return old data: replay is blocked by a manual pause",
+    "do not wait if a service reads from it; to end it, run: resume",
+  ]);
+  assert.deepEqual(todo({ disk: "disk nearly full: 3 % free; make room on the disk of /srv" }), [
+    "pg-north: disk nearly full: 3 % free",
+    "make room on the disk of /srv",
+  ]);
 });

@@ -4,10 +4,10 @@ import { test } from "node:test";
 import type { AlarmRecord, Notice, Notifier, Urgency } from "../../../src/core/model/notice.ts";
 import type { DataStoreView, StatusView } from "../../../src/core/model/status.ts";
 import { markedSent, nextAlarm, sendWithinMs, withAcknowledgement } from "../../../src/core/review/alarm.ts";
-import { headlineOf, headOf } from "../../../src/core/review/alarm-text.ts";
+import { headlineOf, headOf, headView } from "../../../src/core/review/alarm-text.ts";
 import type { Condition } from "../../../src/core/review/conditions.ts";
 import { statusView } from "../../agent/api/fake-handlers.ts";
-import { led, regions, whole } from "./worlds.ts";
+import { led, regions, shop, whole } from "./worlds.ts";
 
 const pager: Notifier = { name: "pager", urgency: "page", to: { kind: "slack", urlFile: "/a" } };
 const chat: Notifier = { ...pager, name: "chat", urgency: "look" };
@@ -26,6 +26,7 @@ class World {
 
   /** Region of a condition that its loss explains. */
   readonly within: Record<string, string> = {};
+  says = "is wrong";
 
   tick(standing: Readonly<Record<string, Urgency>>, seconds = 1): void {
     for (let second = 0; second < seconds; second++) {
@@ -39,7 +40,7 @@ class World {
         this.#since.set(known(key), since);
         const region = this.within[key];
         const within = region === undefined ? {} : { within: { region, subject: key } };
-        return { condition: { key, urgency, text: `${key} is wrong`, advice: "", ...within }, since };
+        return { condition: { key, urgency, text: `${key} ${this.says}`, advice: "", ...within }, since };
       });
       const { record, due } = nextAlarm(this.record, {
         now: this.now,
@@ -413,4 +414,28 @@ test("the title of an end says so if customers are still not served", () => {
   world.tick({ "control-store-silent/west": "page" });
   world.tick({}, 130);
   assert.match(world.sent.at(-1)?.title ?? "", /: over: .*; writes to orders are not served$/);
+});
+
+test("a disk that has become full is no longer called nearly full, and that wakes nobody again", () => {
+  const world = new World();
+  world.tick({ "disk/pg-west": "page" });
+  world.says = "is full";
+  world.tick({ "disk/pg-west": "page" }, 70);
+  assert.equal(world.record && headView(world.record).text, "disk/pg-west is full");
+  // PagerDuty names the alarm by its first title when somebody acknowledges it there.
+  assert.equal(world.record?.conditions["disk/pg-west"]?.text, "disk/pg-west is wrong");
+  assert.deepEqual(world.to("pager"), ["opened"]);
+});
+
+test("no message calls over what has become worse", () => {
+  const world = new World();
+  world.tick({ "service-down/shop/west": "look", "writes-lost/4-pg-west": "look" }, 70);
+  const loss = { id: "3-2026", epoch: 3, member: "pg-west", region: "west", text: "2 transactions lost" };
+  world.view = { ...whole, dataStores: [{ ...led, losses: [loss] }], services: [{ ...shop, isDown: true }] };
+  world.tick({ "service-down/shop": "page", "writes-lost/3-2026": "look" });
+  assert.deepEqual(world.to("chat"), ["opened", "worse"]);
+  assert.deepEqual(
+    world.sent.flatMap(({ lines }) => lines.filter((line) => line.startsWith("over: "))),
+    [],
+  );
 });

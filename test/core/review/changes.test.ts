@@ -5,7 +5,7 @@ import type { DataStoreView, StatusView } from "../../../src/core/model/status.t
 import { type Change, type Watched, watch } from "../../../src/core/review/changes.ts";
 import { conditionsOf } from "../../../src/core/review/conditions.ts";
 import { statusView } from "../../agent/api/fake-handlers.ts";
-import { member } from "./worlds.ts";
+import { member, region, regions, shop } from "./worlds.ts";
 
 const store: DataStoreView = {
   name: "orders",
@@ -146,4 +146,33 @@ test("a standby that hangs is named, with the reason", () => {
     conditionsOf({ ...calm, dataStores: [{ ...store, members }] }).map(({ key, advice }) => [key, advice]),
     [["not-streaming/pg-east", because]],
   );
+});
+
+const during = (view: StatusView, seconds: number) => Array.from({ length: seconds }, () => view);
+const toldOf = (kind: string, views: readonly StatusView[]) =>
+  follow(views).flatMap((change) => (change.key.startsWith(kind) ? [change.kind] : []));
+
+test("a region that may be cut off calls no service of another region down, and none well again", () => {
+  const down = { ...calm, region: "east", regions, services: [shop] };
+  const blind = { ...down, isStoreLost: true };
+  const key = "service-down/shop/west";
+  assert.deepEqual(toldOf(key, during(blind, 5)), []);
+  assert.deepEqual(toldOf(key, [...during(down, 5), blind, down]), ["began"]);
+  assert.deepEqual(toldOf(key, [...during(down, 5), blind, { ...down, services: [] }]), ["began", "ended"]);
+});
+
+test("a service that goes down everywhere is not well again where it was down", () => {
+  const down = { ...calm, regions, services: [shop] };
+  const everywhere = { ...down, services: [{ ...shop, isDown: true }] };
+  assert.deepEqual(toldOf("service-down/shop/west", [...during(down, 5), everywhere]), ["began"]);
+});
+
+test("the seconds in which a region that is back is not yet found well are no broken link", () => {
+  const seeing = [
+    region("west", { sees: { "shop/west": "up" } }),
+    region("east", { sees: { "shop/west": "down" } }),
+  ];
+  const apart = { ...calm, regions: seeing, services: [{ ...shop, down: [] }] };
+  assert.deepEqual(toldOf("link/", [...during(apart, 7), calm]), []);
+  assert.deepEqual(toldOf("link/", during(apart, 20)), ["began"]);
 });

@@ -66,6 +66,7 @@ const worlds: Readonly<Record<string, readonly [StatusView, ...(readonly StatusV
     reading({ down: [{ region: "west", seenBy: ["east"] }] }),
     { ...reading(), regions: silent("west") },
     { ...reading(), isStoreLost: true },
+    { ...reading(), dataStores: [{ ...unled, members: [member("pg-west", "west", { state: "absent" })] }] },
   ],
   "Nobody has to act before morning": [
     lost,

@@ -1,6 +1,12 @@
 /** Situations of three regions, as an agent sees them, and what is said of them. */
 import type { OutlookView } from "../../../src/core/model/recent.ts";
-import type { DataStoreView, MemberView, RegionView, StatusView } from "../../../src/core/model/status.ts";
+import type {
+  DataStoreView,
+  MemberView,
+  RegionView,
+  ServiceView,
+  StatusView,
+} from "../../../src/core/model/status.ts";
 import { accountOf } from "../../../src/core/review/account.ts";
 import { statusView } from "../../agent/api/fake-handlers.ts";
 
@@ -40,6 +46,11 @@ export const lost = {
   ...whole,
   dataStores: whole.dataStores.map((one) => ({ ...one, takeover: unprotected })),
   regions: [region("west", { agentAlive: false, beatMsAgo: 90_000 }), ...regions.slice(1)],
+};
+/** A service that east does not reach in the west. */
+export const shop: ServiceView = {
+  ...{ name: "shop", mode: "rw", level: 0, levelName: "", levels: 0, order: null, targets: ["west", "east"] },
+  down: [{ region: "west", seenBy: ["east"] }],
 };
 export const outlook = (): OutlookView => ({
   regions: [
