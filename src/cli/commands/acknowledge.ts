@@ -1,5 +1,6 @@
 /** `holdfast acknowledge`: tell the others that you take care of the open alarm. */
 import type { Command } from "commander";
+import { HoldfastError } from "../../core/model/error-code.ts";
 import { userName } from "../../host/accounts.ts";
 import { askAgents, type ConnectOptions, withConnection } from "../connect.ts";
 
@@ -11,8 +12,19 @@ export function register(program: Command): void {
   ).action((options: ConnectOptions) =>
     askAgents(options, async (connection) => {
       const by = userName();
-      await connection.ask((client) => client.acknowledge(by));
-      process.stdout.write(`acknowledged by ${by}: everybody who got the message hears it\n`);
+      const first = await connection.ask(async (client) => {
+        // The acknowledgement does not depend on it.
+        const before = await client.status().catch((error: unknown) => {
+          if (error instanceof HoldfastError && error.code === "HOLDFAST_AGENT_UNREACHABLE") throw error;
+        });
+        await client.acknowledge(by);
+        return before?.alarm?.acknowledgedBy;
+      });
+      process.stdout.write(
+        first
+          ? `${first} has acknowledged it before you: their name stays, and no message is sent\n`
+          : `acknowledged by ${by}: everybody who got the message hears it\n`,
+      );
     }),
   );
 }

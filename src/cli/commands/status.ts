@@ -18,10 +18,11 @@ import type {
   ServiceView,
   StatusView,
 } from "../../core/model/status.ts";
-import { restTexts } from "../../core/review/account.ts";
+import { restText } from "../../core/review/account.ts";
 import {
   adviceOnSilent,
   failsEverywhere,
+  isOutOfSight,
   revocationListAdvice,
   tellAwaits,
   tellRevocationList,
@@ -162,7 +163,7 @@ function render(view: StatusView, paint: Paint): string {
       lines.push(
         `  ${paint(leftMs <= 0 ? "red" : "yellow", tellRevocationList(authority, leftMs, region))}; ${revocationListAdvice}`,
       );
-  const services = view.services.map((service) => serviceRow(service, paint));
+  const services = view.services.map((service) => serviceRow(service, view, paint));
   if (services.length > 0) lines.push("", paint("bold", "services"), ...rowLines(services));
   const { inForce } = view;
   if (inForce?.onItsWay) lines.push("", `${paint("yellow", "topology:")} ${inForce.onItsWay}`);
@@ -212,7 +213,8 @@ function archiveLine(archive: ArchiveView, paint: Paint): string {
 }
 
 /** For who was woken: what to do now, and what can wait. */
-function tellAccount({ account }: StatusView, paint: Paint): readonly string[] {
+function tellAccount(view: StatusView, paint: Paint): readonly string[] {
+  const { account } = view;
   if (account === undefined) return [];
   const { you, now, byItself, byMorning, until } = account;
   if (now.length + byItself.length + byMorning.length === 0) return [];
@@ -221,7 +223,7 @@ function tellAccount({ account }: StatusView, paint: Paint): readonly string[] {
       ({ text, advice }, at) => `  ${(at === 0 ? title : "").padEnd(12)} ${text}${advice && `: ${advice}`}`,
     );
   return [
-    paint(you === "act" ? "red" : "yellow", `${restTexts[you]}.`),
+    paint(you === "act" ? "red" : "yellow", `${restText(view, you)}.`),
     ...group("now", now),
     ...group(
       "by itself",
@@ -327,12 +329,25 @@ function tellDown(down: NonNullable<ServiceView["down"]>, isDown: boolean): stri
 
 function serviceRow(
   { name, mode, level, levelName, levels, targets, order, isDown = false, down = [], unled }: ServiceView,
+  view: StatusView,
   paint: Paint,
 ): Row {
   const isWhole = level === 0 && mode === "rw" && down.length === 0 && !unled;
   const but = unled ? ` but ${unled.join(", ")} without a known primary` : "";
   const mark = `  ${isDown ? paint("red", "×") : isWhole ? paint("green", "●") : paint("yellow", "●")}`;
-  const where = `${mode}${but}, ${targets.length === 0 ? "no region serves it" : `from ${targets.join(", ")}`}${tellDown(down, isDown)}`;
+  const unreached = down.flatMap(({ region }) => (!isDown && isOutOfSight(view, region) ? [region] : []));
+  const failed = down.filter(({ region }) => !unreached.includes(region));
+  // The routing table may still name a region that has failed.
+  const serving = targets.filter((target) => !failed.some(({ region }) => region === target));
+  const from =
+    serving.length > 0
+      ? `from ${serving.join(", ")}`
+      : targets.length > 0
+        ? `routed to ${targets.join(", ")}`
+        : "no region serves it";
+  const unsure =
+    unreached.length === 0 ? "" : `; ${view.region} does not reach it in ${unreached.join(", ")}`;
+  const where = `${mode}${but}, ${from}${tellDown(failed, isDown)}${unsure}`;
   // An agent of the version before says nothing of levels.
   if (!levels) return { mark, name, text: where };
   const at = level === 0 ? `level 0 of ${levels}` : `level ${level} of ${levels} (${levelName})`;

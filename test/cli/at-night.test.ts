@@ -1,0 +1,51 @@
+/** What the command line tells a person who was woken, of a status that an agent gives. */
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { createApi } from "../../src/agent/api/api.ts";
+import type { StatusView } from "../../src/core/model/status.ts";
+import { fakeHandlers } from "../agent/api/fake-handlers.ts";
+import { shop, whole } from "../core/review/worlds.ts";
+import { exampleText } from "../core/spec/text.ts";
+import { runHere } from "./run-here.ts";
+
+async function said(command: string, view: StatusView): Promise<string> {
+  const token = "a-token-of-this-test-alone";
+  const api = createApi({ token, logger: () => undefined, handlers: fakeHandlers({ status: () => view }) });
+  const { port } = await api.listen({ host: "127.0.0.1", port: 0 });
+  const folder = mkdtempSync(join(tmpdir(), "holdfast-night-"));
+  try {
+    const [topology, tokenFile] = [join(folder, "holdfast.yaml"), join(folder, "token")];
+    writeFileSync(topology, exampleText("three-regions.yaml").replace(/7401$/m, String(port)));
+    writeFileSync(tokenFile, token);
+    const asked = ["--topology", topology, "--token-file", tokenFile, "--agent", "eu-west"];
+    const { stdout, stderr } = await runHere([command, ...asked], {});
+    return stdout + stderr;
+  } finally {
+    await api.close();
+    rmSync(folder, { recursive: true, force: true });
+  }
+}
+
+test("a service is not said to be served from where it is down, nor to be down by a region that may be cut off", async () => {
+  const view = { ...whole, region: "east", services: [shop] };
+  assert.match(await said("status", view), /shop +rw, from east; down in west \(reported by east\)/);
+  assert.match(
+    await said("status", { ...view, isStoreLost: true }),
+    /shop +rw, from west, east; east does not reach it in west\n/,
+  );
+});
+
+test("who acknowledges an alarm second hears who was first", async () => {
+  const withAlarm = (acknowledgedBy: string | null) => ({
+    ...whole,
+    alarm: { id: "a", openedAt: 1, acknowledgedBy },
+  });
+  assert.match(await said("acknowledge", withAlarm(null)), /everybody who got the message hears it/);
+  assert.equal(
+    await said("acknowledge", withAlarm("ana")),
+    "ana has acknowledged it before you: their name stays, and no message is sent\n",
+  );
+});
