@@ -23,6 +23,8 @@ export interface Act {
   readonly about?: DataStoreView;
   /** Id of the loss that it is about: the same once that no longer stands. */
   readonly loss?: string;
+  /** It acknowledges the alarm, which only the first one does. */
+  readonly isAcknowledging?: true;
   /** Absent: yes. */
   readonly isReasonNeeded?: false;
   /** Resolves with the request to follow, with what to tell, or with null when it is done. */
@@ -77,7 +79,9 @@ function whatChanged({ name, epoch, primary }: DataStoreView, view: StatusView |
     : `${name} has no primary by now`;
 }
 
-function newsFor({ about, loss }: Act, view: StatusView | null): string {
+function newsFor({ about, loss, isAcknowledging }: Act, view: StatusView | null): string {
+  const first = view?.alarm?.acknowledgedBy;
+  if (isAcknowledging && first) return `${first} has acknowledged it by now`;
   if (about) return whatChanged(about, view);
   const standing = view?.dataStores.flatMap(({ losses = [] }) => losses.map(({ id }) => id)) ?? [];
   return loss === undefined || standing.includes(loss) ? "" : "this loss was settled, or has changed";

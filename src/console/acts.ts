@@ -193,6 +193,7 @@ export function acknowledgement(): Act {
     title: "Acknowledge the open alarm",
     effect: html`<p>The others see your name here, and get it by the same ways as the alarm.</p>`,
     verb: "Acknowledge",
+    isAcknowledging: true,
     isReasonNeeded: false,
     command: () => "holdfast acknowledge",
     run: ({ by }) => send("POST", "/v1/alarm/acknowledge", { by }),

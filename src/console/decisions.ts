@@ -50,19 +50,27 @@ function Loss({ view, store }: { readonly view: StatusView; readonly store: Data
   const awaits = store.asks?.awaits ?? [];
   const away = view.regions.filter(({ name }) => awaits.includes(name));
   return html`<ol class="choices">
-    ${awaits.length > 0 && html`<li><b>Wait for ${describeNames(awaits)}</b>: loses nothing, if its disk is whole.<${Away} regions=${away} /></li>`}
+    ${awaits.length > 0 && html`<li><b>Wait for ${describeNames(awaits)}</b>: loses nothing, if ${awaits.length === 1 ? "its disk" : "the disk of one"} is whole.<${Away} regions=${away} store=${store} /></li>`}
     <li><b>Go on without</b>: loses ${priceOf(view, store)}.
       <span class="buttons"><${ActButton} act=${() => dataLoss(store, priceOf(view, store))}>Accept the loss of writes\u2026<//></span></li>
   </ol>`;
 }
 
-function Away({ regions }: { readonly regions: readonly RegionView[] }): VNode {
+function Away({
+  regions,
+  store,
+}: {
+  readonly regions: readonly RegionView[];
+  readonly store: DataStoreView;
+}): VNode {
+  const isEmpty = (name: string) =>
+    store.members.some(({ region, state }) => region === name && state === "absent");
   const now = agentNow();
   return html`<ul>${regions.map(
     ({ name, agent, beatMsAgo }) =>
       html`<li key=${name}>${name}: ${
         livingOf(regions).includes(name)
-          ? "its agent is heard, and its copy does not run: look at the log of its agent"
+          ? `its agent is heard, and ${isEmpty(name) ? "finds no data: see whether its disk is mounted" : "its copy does not run: look at the log of its agent"}`
           : html`${beatMsAgo !== null && html`last heard <${Ago} at=${now - beatMsAgo} />; `}${adviceOnSilent(agent)}`
       }</li>`,
   )}</ul>`;

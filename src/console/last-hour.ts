@@ -18,7 +18,7 @@ export const LastHour = memo(function Changes({ recent }: { readonly recent: Rec
   return html`<${Card} title="The last hour">
     ${
       changes.length === 0
-        ? html`<p class="quiet">Nothing has changed${recent && html` since <${Ago} at=${recent.since} />`}.</p>`
+        ? html`<p class="quiet">No entry${recent && html` since <${Ago} at=${recent.since} />`}.</p>`
         : html`<ol class="changes">${shown.map(
             ({ at, kind, key, urgency, text }) =>
               html`<li key=${`${at} ${key} ${kind}`}><span class="age"><${Ago} at=${at} /></span>

@@ -6,7 +6,7 @@ import { hostIn } from "../core/model/address.ts";
 import { enterRows, type LossView } from "../core/model/loss.ts";
 import type { RecentView } from "../core/model/recent.ts";
 import type { StatusView } from "../core/model/status.ts";
-import { restTexts } from "../core/review/account.ts";
+import { restText } from "../core/review/account.ts";
 import { ActButton } from "./act.ts";
 import { acknowledgement, settlement } from "./acts.ts";
 import { Decisions, storesWithoutPrimary } from "./decisions.ts";
@@ -47,7 +47,7 @@ function Verdict(props: {
     <${Mark} tone=${tone} />
     <div>
       <h1>${isOld && `${view.region} said last: `}${withoutCommand(customers.text)}</h1>
-      ${!isOld && now.length + byMorning.length > 0 && html`<p><b>${restTexts[you]}</b></p>`}
+      ${!isOld && now.length + byMorning.length > 0 && html`<p><b>${restText(view, you)}</b></p>`}
       ${!isOld && writes.map((text) => html`<p key=${text}>${withoutCommand(text)}.</p>`)}
       ${until && html`<p>${until.slice(0, 1).toUpperCase() + withoutCommand(until.slice(1))}.</p>`}
     </div>
@@ -63,7 +63,7 @@ function Alarm(props: { readonly view: StatusView; readonly isFirst: boolean }):
     acknowledgedBy !== null
       ? `acknowledged by ${acknowledgedBy}`
       : isPast
-        ? "it is past, and ends when all has been calm for two minutes"
+        ? "it is past; the alarm closes after two calm minutes"
         : "nobody has acknowledged it";
   return html`<section class="card alarm" aria-label="Alarm">
     <p><${Mark} tone=${isPast ? "good" : acknowledgedBy === null ? "bad" : "warn"} /> ${isPast ? "Over" : "Alarm"}: ${withoutCommand(text)}, ${!isPast && "first seen "}<${Ago} at=${since} />: ${state}. <a href=${`#/incidents/${encodeURIComponent(id)}`}>Who does what</a></p>

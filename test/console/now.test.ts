@@ -11,6 +11,7 @@ import { fakeHandlers, statusView } from "../agent/api/fake-handlers.ts";
 import { told } from "./told.ts";
 
 let isPast = false;
+let acknowledgedBy: string | null = null;
 let asks: Ask | undefined = { kind: "approval", awaits: [] };
 let primary: DataStoreView["primary"] = null;
 let losses: NonNullable<DataStoreView["losses"]> = [];
@@ -24,7 +25,7 @@ const status = (): StatusView => ({
   alarm: {
     id: "a",
     openedAt: Date.now() + 3_560_000,
-    acknowledgedBy: null,
+    acknowledgedBy,
     text: "writes are not served; to accept the loss of writes, run: holdfast failover orders --allow-data-loss",
     isPast,
   },
@@ -123,6 +124,11 @@ test("it loads in three files, offers a loss of writes only where the agent advi
   const acknowledge = page.getByRole("button", { name: "Acknowledge" });
   await page.getByText("Alarm: writes are not served, first seen 40 s ago").waitFor();
   await acknowledge.waitFor();
+  await acknowledge.click();
+  acknowledgedBy = "ana";
+  await dialog.getByText("Nothing was sent: ana has acknowledged it by now").waitFor({ timeout: 10_000 });
+  await dialog.getByRole("button", { name: "Cancel" }).click();
+  acknowledgedBy = null;
   isPast = true;
   await page.getByText("it is past").waitFor();
   assert.equal(await acknowledge.count(), 0);
