@@ -31,6 +31,7 @@ async function statusAt(address: Address, tokenFile: string, timeoutMs: number):
   let client: AgentClient | undefined;
   try {
     const token = readToken(tokenFile);
+    if (token === null) return null;
     client = new AgentClient({ address, token, timeoutMs, connector: operatorConnector([tokenFile]) });
     return await client.status();
   } catch {
