@@ -2,7 +2,7 @@
 import type { VNode } from "preact";
 import type { ArchiveView } from "../core/model/archive.ts";
 import { describeArchive } from "../core/model/archive-text.ts";
-import { describeSize, describeSpan } from "../core/model/describe.ts";
+import { describeSize, describeSpan, withoutCommand } from "../core/model/describe.ts";
 import { heardOf } from "../core/model/life.ts";
 import type { LossView } from "../core/model/loss.ts";
 import type { RecentView } from "../core/model/recent.ts";
@@ -14,7 +14,7 @@ import { LagChart, LeaderChart, receipt, replay } from "./charts.ts";
 import type { Feed } from "./feed.ts";
 import { html } from "./html.ts";
 import { LostVersions } from "./lost-versions.ts";
-import { agentNow, Card, Mark, type Tone, withoutCommand } from "./parts.ts";
+import { agentNow, Card, Mark, type Tone } from "./parts.ts";
 
 export function Data({ view, feed }: { readonly view: StatusView; readonly feed: Feed }): VNode {
   if (view.dataStores.length === 0)

@@ -1,14 +1,14 @@
 /** What waits for a person: each choice with its price, the safe one first. */
 import type { VNode } from "preact";
 import type { AccountView } from "../core/model/account.ts";
-import { describeNames } from "../core/model/describe.ts";
+import { describeNames, withoutCommand } from "../core/model/describe.ts";
 import { livingOf } from "../core/model/life.ts";
 import { type DataStoreView, isUnled, type RegionView, type StatusView } from "../core/model/status.ts";
 import { adviceOnSilent } from "../core/review/conditions.ts";
 import { ActButton } from "./act.ts";
 import { approval, confirmation, dataLoss } from "./acts.ts";
 import { html } from "./html.ts";
-import { Ago, agentNow, Card, withoutCommand } from "./parts.ts";
+import { Ago, agentNow, Card } from "./parts.ts";
 import { OpenRuns } from "./runs.ts";
 
 export function storesWithoutPrimary({ dataStores }: StatusView): readonly DataStoreView[] {

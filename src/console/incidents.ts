@@ -1,7 +1,7 @@
 /** Changes of primary and orders of people: the list, and one of them with its evidence. */
 import type { VNode } from "preact";
 import type { Degradation } from "../core/model/degradation.ts";
-import { describeSpan } from "../core/model/describe.ts";
+import { describeSpan, withoutCommand } from "../core/model/describe.ts";
 import type { ReviewView } from "../core/model/review.ts";
 import type { RunView } from "../core/model/run.ts";
 import type { StatusView } from "../core/model/status.ts";
@@ -9,7 +9,7 @@ import { type Chronicle, type IncidentRecord, titleOf } from "../core/review/inc
 import { useAnswer } from "./answer.ts";
 import { Losses } from "./data.ts";
 import { html } from "./html.ts";
-import { Ago, Card, Command, Mark, timeOf, withoutCommand } from "./parts.ts";
+import { Ago, Card, Command, Mark, timeOf } from "./parts.ts";
 import { Review } from "./review.ts";
 import { Run } from "./runs.ts";
 import { Trends } from "./trends.ts";

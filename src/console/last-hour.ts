@@ -1,10 +1,11 @@
 /** What began and ended in the last hour, the newest first. What a region took with it is one line. */
 import type { VNode } from "preact";
+import { withoutCommand } from "../core/model/describe.ts";
 import type { Urgency } from "../core/model/notice.ts";
 import type { RecentView } from "../core/model/recent.ts";
 import { gatheredChanges } from "../core/review/causes.ts";
 import { html } from "./html.ts";
-import { Ago, Card, Mark, type Tone, useBeginning, withoutCommand } from "./parts.ts";
+import { Ago, Card, Mark, type Tone, useBeginning } from "./parts.ts";
 import { memo } from "./unchanged.ts";
 
 export const tones: Readonly<Record<Urgency, Tone>> = { page: "bad", look: "warn", note: "quiet" };

@@ -3,6 +3,7 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import type { AccountView, Todo } from "../core/model/account.ts";
 import { hostIn } from "../core/model/address.ts";
+import { withoutCommand } from "../core/model/describe.ts";
 import { enterRows, type LossView } from "../core/model/loss.ts";
 import type { RecentView } from "../core/model/recent.ts";
 import type { StatusView } from "../core/model/status.ts";
@@ -14,7 +15,7 @@ import { type Feed, isLate } from "./feed.ts";
 import { html } from "./html.ts";
 import { LastHour, tones } from "./last-hour.ts";
 import { RegionMap } from "./map.ts";
-import { Ago, Card, Command, Mark, useBeginning, useSeconds, withoutCommand } from "./parts.ts";
+import { Ago, Card, Command, Mark, useBeginning, useSeconds } from "./parts.ts";
 import { Regions } from "./regions.ts";
 
 export function Now({ feed, view }: { readonly feed: Feed; readonly view: StatusView }): VNode {

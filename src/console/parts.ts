@@ -114,14 +114,6 @@ function selectText(line: string): void {
   area.remove();
 }
 
-/** Where a button does the same, nobody needs the command that a sentence ends with. */
-export function withoutCommand(text: string): string {
-  return text.replace(
-    /[:;] (?:(?:if that is impossible, )?to accept the loss of writes, )?(?:run: )?holdfast [a-z]+ [\w.-]+(?: --allow-data-loss)?$/,
-    "",
-  );
-}
-
 /** A word of the command line, in quotes if it needs them. */
 export function quoted(word: string): string {
   return /^[\w.,:/@=-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;

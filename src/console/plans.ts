@@ -1,5 +1,6 @@
 /** Plans: how to leave each region and to return to it, to read before it is needed. */
 import type { VNode } from "preact";
+import { withoutCommand } from "../core/model/describe.ts";
 import type { PlanCase, PlanStepView, PlansView, PlanView } from "../core/model/plan.ts";
 import { pageOf } from "../core/model/plan.ts";
 import type { RunView } from "../core/model/run.ts";
@@ -7,7 +8,7 @@ import { caseText, hasCases, planMarkdown, rescueSteps, stepsIn, tookText } from
 import { ActButton } from "./act.ts";
 import { useAnswer } from "./answer.ts";
 import { html } from "./html.ts";
-import { Card, Command, Mark, timeOf, withoutCommand } from "./parts.ts";
+import { Card, Command, Mark, timeOf } from "./parts.ts";
 import { Run, RunList, starting } from "./runs.ts";
 
 const runPrefix = "run:";

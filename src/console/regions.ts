@@ -1,6 +1,6 @@
 /** The regions as a table: what each does, what its loss would do, and how to take it out. */
 import type { VNode } from "preact";
-import { describeNames, describeSpan } from "../core/model/describe.ts";
+import { describeNames, describeSpan, withoutCommand } from "../core/model/describe.ts";
 import { lifeOf } from "../core/model/life.ts";
 import type { RegionView, StatusView } from "../core/model/status.ts";
 import { ActButton, begin } from "./act.ts";
@@ -8,7 +8,7 @@ import { drain, undrain } from "./acts.ts";
 import { type Feed, isLate } from "./feed.ts";
 import { html } from "./html.ts";
 import { beginMaintenance, endMaintenance, goOnAlone, Maintenance, maintenanceOf } from "./maintenance.ts";
-import { ageOf, Mark, type Tone, useSeconds, withoutCommand } from "./parts.ts";
+import { ageOf, Mark, type Tone, useSeconds } from "./parts.ts";
 
 export function Regions({ feed, view }: { readonly feed: Feed; readonly view: StatusView }): VNode {
   useSeconds();
@@ -31,7 +31,11 @@ export function Regions({ feed, view }: { readonly feed: Feed; readonly view: St
         <td data-name=${isLost ? null : "if it died now"}>${
           isLost
             ? html`<span class="quiet">nothing is served from there now</span>`
-            : next === undefined || next.severity === "gone" || oldMs > 0 || view.isStoreLost
+            : next === undefined ||
+                next.severity === "gone" ||
+                tone === "bad" ||
+                oldMs > 0 ||
+                view.isStoreLost
               ? html`<span class="quiet">not known</span>`
               : html`<span class="severity ${next.severity}">${severities[next.severity]}${next.writesWithinMs !== null && next.severity === "pause" ? ` up to ${describeSpan(next.writesWithinMs)}` : ""}</span>
               <ul class="effects">${next.effects.map((effect) => html`<li>${withoutCommand(effect)}</li>`)}</ul>`

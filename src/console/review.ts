@@ -1,14 +1,14 @@
 /** The review of an incident: what all regions saw, and what people add. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { describeSpan } from "../core/model/describe.ts";
+import { describeSpan, withoutCommand } from "../core/model/describe.ts";
 import type { ReviewBody, ReviewView } from "../core/model/review.ts";
 import { reviewMarkdown } from "../core/review/review.ts";
 import { nameKey } from "./act.ts";
 import { send } from "./ask.ts";
 import { html } from "./html.ts";
 import { useMe } from "./login.ts";
-import { Card, Command, Mark, timeOf, withoutCommand } from "./parts.ts";
+import { Card, Command, Mark, timeOf } from "./parts.ts";
 
 /** `isBrief`: its figures stand above it. */
 export function Review(props: { readonly review: ReviewView; readonly isBrief: boolean }): VNode {

@@ -1,6 +1,6 @@
 /** Plans that are carried out: started, followed and answered by a person. */
 import type { VNode } from "preact";
-import { describeSpan } from "../core/model/describe.ts";
+import { describeSpan, withoutCommand } from "../core/model/describe.ts";
 import type { PlanView } from "../core/model/plan.ts";
 import type { RunAnswer, RunBrief, RunStepView, RunView } from "../core/model/run.ts";
 import { isWaiting } from "../core/plan/answers.ts";
@@ -9,7 +9,7 @@ import { askedText } from "../core/plan/run-view.ts";
 import { type Act, ActButton } from "./act.ts";
 import { send } from "./ask.ts";
 import { html } from "./html.ts";
-import { Ago, Card, Command, Mark, quoted, type Tone, timeOf, withoutCommand } from "./parts.ts";
+import { Ago, Card, Command, Mark, quoted, type Tone, timeOf } from "./parts.ts";
 
 export function runLink(id: string): string {
   return `#/plans/${encodeURIComponent(`run:${id}`)}`;

@@ -405,7 +405,9 @@ test("a link that is cut takes no service down: both regions answer, and the lin
   assert.deepEqual(status.services[0]?.down, []);
   const found = (shown: StatusView) =>
     conditionsOf(shown).flatMap(({ key, text }) => (/^(link|service)/.test(key) ? [text] : []));
-  assert.deepEqual(found(status), ["central and west do not reach each other, and both are heard elsewhere"]);
+  assert.deepEqual(found(status), [
+    "central and west have not reached each other lately, and both are heard elsewhere",
+  ]);
   const regions = status.regions.map((one) => (one.name === "west" ? { ...one, isGone: true } : one));
   assert.deepEqual(found({ ...status, regions }), []);
   assert.deepEqual(found({ ...status, isStoreLost: true }), []);

@@ -1,13 +1,16 @@
-/** `holdfast status --watch` in an outage: it goes on while nobody answers. */
+/** `holdfast status` in an outage: it asks who knows most, and with `--watch` goes on while nobody answers. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { findFreePorts } from "../../src/adapters/adapters.ts";
+import { statusView } from "../agent/api/fake-handlers.ts";
 import { exampleText } from "../core/spec/text.ts";
+import { runHere } from "./run-here.ts";
 
 const cli = fileURLToPath(new URL("../../src/cli/cli.ts", import.meta.url));
 
@@ -30,4 +33,43 @@ test("a watched status goes on while no agent answers", { timeout: 60_000 }, asy
     child.kill("SIGKILL");
     rmSync(folder, { recursive: true, force: true });
   }
+});
+
+test("an agent that has lost the control store speaks only if it is asked by name, or no other knows more", async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), "holdfast-watch-"));
+  t.after(() => rmSync(folder, { recursive: true, force: true }));
+  const ports = await findFreePorts(3);
+  const [topology, token] = [join(folder, "holdfast.yaml"), join(folder, "token")];
+  writeFileSync(
+    topology,
+    exampleText("three-regions.yaml").replace(/740(\d)$/gm, (_, at) => String(ports[at - 1])),
+  );
+  writeFileSync(token, "a-token-of-this-test-alone\n");
+  const views = ["eu-west", "eu-central"].map((region, at) => ({
+    ...statusView,
+    region,
+    isStoreLost: at === 0,
+  }));
+  for (const [at, view] of views.entries()) {
+    const agent = createServer((_, response) => {
+      response.setHeader("content-type", "application/json").end(JSON.stringify(view));
+    }).listen(ports[at], "127.0.0.1");
+    t.after(() => agent.close());
+  }
+  const speaker = async (...more: string[]) => {
+    const { stdout } = await runHere([
+      "status",
+      "--json",
+      "--topology",
+      topology,
+      "--token-file",
+      token,
+      ...more,
+    ]);
+    return JSON.parse(stdout).region;
+  };
+  assert.equal(await speaker(), "eu-central");
+  assert.equal(await speaker("--agent", "eu-west"), "eu-west");
+  for (const view of views) view.isStoreLost = true;
+  assert.equal(await speaker(), "eu-west");
 });

@@ -42,7 +42,7 @@ export function register(program: Command): void {
     .option(
       "--etcd <url>",
       "URL of an etcd member that you run yourself; repeat it for each. Default: one is set up on each host",
-      (text: string, before: readonly string[] = []) => [...before, ...parseEndpoints(text)],
+      (text: string, before?: readonly string[]) => [...(before ?? []), ...parseEndpoints(text)],
     )
     .option(
       "--kit <file>",

@@ -7,7 +7,7 @@ import type { ArchiveView } from "../../core/model/archive.ts";
 import { describeArchive } from "../../core/model/archive-text.ts";
 import { describeSpan, formatDuration } from "../../core/model/describe.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
-import { lifeOf } from "../../core/model/life.ts";
+import { heardOf, lifeOf } from "../../core/model/life.ts";
 import { howToSettle } from "../../core/model/loss.ts";
 import { isUnserved } from "../../core/model/needed.ts";
 import { remarksOf } from "../../core/model/remark.ts";
@@ -28,7 +28,7 @@ import {
   tellRevocationList,
 } from "../../core/review/conditions.ts";
 import { lateMs } from "../../host/trust/credentials.ts";
-import { askAgents, type ConnectOptions, complain, withConnection } from "../connect.ts";
+import { askAgents, type Connection, type ConnectOptions, complain, withConnection } from "../connect.ts";
 import { tellDrain } from "../drains.ts";
 import { exit, exitWith } from "../exit.ts";
 import { describeFailure } from "../failure.ts";
@@ -54,7 +54,7 @@ export function register(program: Command): void {
     .action((options: Options) =>
       askAgents(options, async (connection) => {
         for (;;) {
-          const view = await connection.ask((client) => client.status()).catch((error: Error) => error);
+          const view = await bestStatus(connection).catch((error: Error) => error);
           // A failure is what people watch for: agents may be back in a moment.
           const isGone = view instanceof HoldfastError && view.code === "HOLDFAST_AGENT_UNREACHABLE";
           if (view instanceof Error && !(options.watch && isGone)) throw view;
@@ -77,6 +77,14 @@ export function register(program: Command): void {
     );
 }
 
+/** An agent that has lost the control store may be the one that is cut off: then another one knows more. */
+async function bestStatus(connection: Connection): Promise<StatusView> {
+  const first = await connection.ask((client) => client.status());
+  if (!first.isStoreLost) return first;
+  const others = await connection.askEach((client) => client.status()).catch(() => []);
+  return others.find(({ answer }) => answer !== null && !answer.isStoreLost)?.answer ?? first;
+}
+
 function render(view: StatusView, paint: Paint): string {
   const served =
     view.dataStores.every((store) => !isUnserved(store, view) && !store.frozen) &&
@@ -88,7 +96,7 @@ function render(view: StatusView, paint: Paint): string {
     "",
   ];
   // What another agent said of its member may be over.
-  const heard = view.regions.flatMap((region) => (lifeOf(region) === "heard" ? [region.name] : []));
+  const heard = heardOf(view.regions);
   for (const store of view.dataStores) {
     lines.push(
       `${paint("bold", store.name)}  epoch ${store.epoch}, ${store.phase}, ${tellLease(store)}; ${tellDurable(store)}`,

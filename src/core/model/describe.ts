@@ -42,3 +42,11 @@ export function describeSize(bytes: number): string {
   const mebibytes = Math.ceil(bytes / 2 ** 20);
   return mebibytes < 10_240 ? `${mebibytes} MiB` : `${Math.ceil(mebibytes / 1024)} GiB`;
 }
+
+/** Where a button does the same, or it is over, nobody needs the command that a sentence ends with. */
+export function withoutCommand(text: string): string {
+  return text.replace(
+    /[:;] (?:(?:if that is impossible, )?to accept the loss of writes, )?(?:run: )?holdfast [a-z]+ [\w.-]+(?: --allow-data-loss)?$/,
+    "",
+  );
+}

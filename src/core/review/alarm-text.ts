@@ -1,4 +1,5 @@
 /** What a message of an alarm says: a title for the phone, and the lines below it. */
+import { withoutCommand } from "../model/describe.ts";
 import type { RegionName } from "../model/id.ts";
 import type { AlarmCondition, AlarmLink, AlarmRecord, Notice, Notifier, Urgency } from "../model/notice.ts";
 import type { AlarmView, StatusView } from "../model/status.ts";
@@ -70,7 +71,7 @@ export function noticeOf(
   const isLoss = (key: string) => key.startsWith("writes-lost/");
   const hasLoss = stands.some(({ key }) => isLoss(key));
   const over = byUrgency.flatMap(([key, { text, until }]) =>
-    until === null || (hasLoss && isLoss(key)) ? [] : [`over: ${text}`],
+    until === null || (hasLoss && isLoss(key)) ? [] : [`over: ${withoutCommand(text)}`],
   );
   const worth = worthTo(notifier, all);
   const isOpen = alarm.acknowledged === null && (about === "opened" || about === "worse");
@@ -161,7 +162,7 @@ function titleOf(
       return `${view.topology}: acknowledged by ${alarm.acknowledged?.by ?? "somebody"}: ${latest}`;
     case "over": {
       const isHurt = verdictOf(view, conditionsOf(view)).tone === "bad";
-      return `${view.topology}: over: ${first}${isHurt ? forCustomers(view, "") : ""}`;
+      return `${view.topology}: over: ${shortened(withoutCommand(worth[0]?.text ?? first))}${isHurt ? forCustomers(view, "") : ""}`;
     }
     default:
       return about satisfies never;

@@ -6,11 +6,11 @@
  * ALARM-2. A message is written into the record before it is sent, and marked afterwards. Its id stays the same when another agent
  *     sends it again, so that a receiver can drop the repetition.
  * ALARM-3. An open alarm sends `worse` only for a condition that it has not had in the last `calmMs`, as urgent as the notifier asks for,
- *     and at most once in `againAfterMs`, unless it ends an acknowledgement.
+ *     and at most once in `againAfterMs`, unless it ends an acknowledgement, or is the first that hurts customers.
  * ALARM-4. Less urgent conditions may stand for weeks. So a notifier hears that it is over once all that it wants to hear of has been
  *     calm for `calmMs`, and what comes later opens the alarm again for it.
- * ALARM-5. An acknowledgement covers what had begun by then, and what follows within `againAfterMs` without hurting customers. Anything
- *     else that is as urgent ends it, and is an alert of its own for a pager, which wakes nobody for an acknowledged one.
+ * ALARM-5. An acknowledgement covers what had begun by then, and what follows within `againAfterMs`, is no more urgent and hurts no customers.
+ *     Anything else that is as urgent ends it, and is an alert of its own for a pager, which wakes nobody for an acknowledged one.
  * ALARM-6. What is urgent, stands and has been acknowledged by nobody is told again, sooner if it hurts customers: who was asleep, or
  *     without a network, has missed the message.
  */
@@ -184,7 +184,9 @@ function hasGrown({ conditions }: AlarmRecord, at: WallMs): boolean {
     ([key, condition]) =>
       isNew(condition) &&
       worst <= ranks[condition.urgency] &&
-      (isHurting(key) || at + againAfterMs <= condition.since),
+      (isHurting(key) ||
+        at + againAfterMs <= condition.since ||
+        (known.length > 0 && worst < ranks[condition.urgency])),
   );
 }
 
@@ -253,11 +255,19 @@ function dueTo(notifier: Notifier, alarm: AlarmRecord, now: WallMs, hasLapsed: b
   if (alarm.acknowledged !== null && last.at < alarm.acknowledged.at && last.about !== "acknowledged")
     return next("acknowledged");
   // ALARM-3. Who has acknowledged it hears at once of what that does not cover.
-  if (isNew && (hasLapsed || last.about === "acknowledged" || now - last.at >= againAfterMs))
-    return next("worse");
+  const isAtOnce = hasLapsed || last.about === "acknowledged" || newsAt(last) < hurtsSince(alarm);
+  if (isNew && (isAtOnce || now - last.at >= againAfterMs)) return next("worse");
   // ALARM-6.
   const isForgotten = alarm.acknowledged === null && remindAfter(alarm) <= now - last.at;
   return isForgotten ? { ...next("opened"), isAgain: true } : null;
+}
+
+/** When the first condition that hurts customers joined it; 0: none has. */
+function hurtsSince({ conditions }: AlarmRecord): WallMs {
+  const joined = Object.entries(conditions).flatMap(([key, { since, joinedAt = since }]) =>
+    isHurting(key) ? [joinedAt] : [],
+  );
+  return joined.length === 0 ? 0 : Math.min(...joined);
 }
 
 function remindAfter({ conditions }: AlarmRecord): SpanMs {

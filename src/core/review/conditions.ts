@@ -443,7 +443,7 @@ function ofRegions(view: StatusView): readonly Condition[] {
         condition(
           `link/${a}/${b}`,
           "look",
-          `${a} and ${b} do not reach each other, and both are heard elsewhere`,
+          `${a} and ${b} have not reached each other lately, and both are heard elsewhere`,
           adviceOnLink,
         ),
       ),

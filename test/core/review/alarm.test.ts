@@ -199,11 +199,11 @@ test("what becomes urgent while it stands wakes people", () => {
 
 test("who acknowledges a trouble still hears what had joined it, and was not told yet", () => {
   const world = new World();
-  world.tick({ "region-silent/west": "page" }, 5);
-  world.tick({ "region-silent/west": "page", "writes-stopped/orders": "page" }, 10);
+  world.tick({ "writes-stopped/carts": "page" }, 5);
+  world.tick({ "writes-stopped/carts": "page", "writes-stopped/orders": "page" }, 10);
   assert.ok(world.record);
   world.record = { ...world.record, acknowledged: { by: "lead", at: world.now } };
-  world.tick({ "region-silent/west": "page", "writes-stopped/orders": "page" }, 10);
+  world.tick({ "writes-stopped/carts": "page", "writes-stopped/orders": "page" }, 10);
   assert.deepEqual(world.to("pager"), ["opened", "acknowledged", "worse"]);
   assert.equal(world.sent.at(-1)?.alert, 2);
 });
@@ -235,7 +235,7 @@ test("a message names the writes that a failover has lost, whatever its receiver
     ...{ now: 9, self: "east", standing: [{ condition, since: 1 }], notifiers: [pager], link: "" },
     view: { ...statusView, dataStores: [{ ...store, primary } as unknown as DataStoreView] },
   });
-  assert.match(due[0]?.notice.lines.join("\n") ?? "", /^writes may be lost: bring back the host of pg-west/m);
+  assert.match(due[0]?.notice.lines.join("\n") ?? "", /^writes may be lost: pg-west alone knows them/m);
 });
 
 test("what a lost region brings with it is no new alert, once somebody has taken it on", () => {
@@ -438,4 +438,32 @@ test("no message calls over what has become worse", () => {
     world.sent.flatMap(({ lines }) => lines.filter((line) => line.startsWith("over: "))),
     [],
   );
+});
+
+test("ALARM-3: that customers begin to feel it is told at once, however lately the last message came", () => {
+  const world = new World();
+  const silent = { "region-silent/north": "page" } as const;
+  world.tick(silent, 20);
+  world.tick({ ...silent, "writes-stopped/orders": "page" }, 2);
+  assert.deepEqual(world.to("pager"), ["opened", "worse"]);
+  world.tick({ ...silent, "writes-stopped/orders": "page", "writes-stopped/carts": "page" }, 20);
+  assert.deepEqual(world.to("pager"), ["opened", "worse"]);
+});
+
+test("ALARM-5: who has acknowledged a small trouble has not acknowledged a great one that follows at once", () => {
+  const world = new World();
+  world.tick({ "replay-held/pg-east": "look" }, 5);
+  world.record = withAcknowledgement(world.record as AlarmRecord, "ana", world.now);
+  world.tick({ "replay-held/pg-east": "look" }, 5);
+  world.tick({ "replay-held/pg-east": "look", "region-silent/north": "page" }, 2);
+  assert.equal(world.record?.acknowledged, null);
+});
+
+test("what is over is told without the command that it called for", () => {
+  const world = new World();
+  world.says = "stands; to accept the loss of writes, run: holdfast failover orders --allow-data-loss";
+  world.tick({ "writes-stopped/orders": "page" }, 2);
+  world.tick({}, 130);
+  assert.equal(world.sent.at(-1)?.about, "over");
+  assert.doesNotMatch(JSON.stringify(world.sent.at(-1)), /allow-data-loss/);
 });
