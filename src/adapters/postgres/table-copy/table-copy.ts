@@ -1,9 +1,9 @@
 /**
  * Copies one table from a restored server to the primary, in one transaction.
  *
- * TABLE-1. Nothing that the primary has is changed: neither a table, nor a type, nor the next number of a sequence.
- * TABLE-2. Columns and rows come whole, or nothing comes. All else that PostgreSQL had removed with the table is made again, or is named.
- * TABLE-3. Under another name it is a plain table for its owner, tied to nothing: no foreign keys, triggers, grants or sequences of the real one.
+ * RETURN-1. Nothing that the primary has is changed: neither a table, nor a type, nor the next number of a sequence.
+ * RETURN-2. Columns and rows come whole, or nothing comes. All else that PostgreSQL had removed with the table is made again, or is named.
+ * RETURN-3. Under another name it is a plain table for its owner, tied to nothing: no foreign keys, triggers, grants or sequences of the real one.
  */
 import { type Client, DatabaseError } from "pg";
 import { HoldfastError } from "../../../core/model/error-code.ts";
@@ -168,7 +168,7 @@ async function makeWithRows({ source, target, table, path, isOwnName, shape }: W
   );
 }
 
-/** Lets new sequences go on where theirs were. TABLE-1: one that the primary still has is further on. */
+/** Lets new sequences go on where theirs were. RETURN-1: one that the primary still has is further on. */
 async function countOn(work: Work, made: readonly Need[]): Promise<void> {
   const { source, target, path, shape } = work;
   const moveOn = async (name: string, sequence: string) => {
@@ -217,7 +217,7 @@ async function furnish(work: Work, belongings: readonly Belonging[]): Promise<re
   return unchecked;
 }
 
-/** TABLE-1: what would change other objects is left to a person. */
+/** RETURN-1: what would change other objects is left to a person. */
 async function tellTheRest(
   { target, isOwnName, shape, remarks }: Work,
   all: readonly Belonging[],
