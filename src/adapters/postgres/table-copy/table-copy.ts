@@ -114,7 +114,7 @@ async function freePath(target: Client, { schema, name }: FoundTable, as: string
   );
 }
 
-/** Resolves with the refusal of the primary, and the transaction goes on; null: it was done. */
+/** RETURN-2. Resolves with the refusal of the primary, and the transaction goes on; null: it was done. */
 async function attempt(target: Client, text: string): Promise<DatabaseError | null> {
   try {
     await target.query(`savepoint step; ${text}; release step`);
@@ -185,7 +185,7 @@ async function countOn(work: Work, made: readonly Need[]): Promise<void> {
       await target.query(`alter sequence ${name} owned by ${path}.${quoteIdentifier(column)}`);
 }
 
-/** Resolves with the statements that check its foreign keys, which lock no other table against writes. */
+/** RETURN-3. Resolves with the statements that check its foreign keys, which lock no other table against writes. */
 async function furnish(work: Work, belongings: readonly Belonging[]): Promise<readonly string[]> {
   const { target, table, path, isOwnName, shape, remarks } = work;
   const tables = isOwnName ? shape.tables : [path];
