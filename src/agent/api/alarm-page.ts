@@ -3,6 +3,7 @@
  * nothing, because mail programs open links by themselves. The service of a receiver posts to `/alarm/NOTIFIER`.
  */
 
+import { withoutCommand } from "../../core/model/describe.ts";
 import type { NotifierName } from "../../core/model/id.ts";
 import type { AlarmRecord } from "../../core/model/notice.ts";
 import type { OpenChannel } from "../../ports/messenger.ts";
@@ -29,7 +30,7 @@ export function createAlarmPage({ links, notifying, topology, channels, servedBy
   const linesOf = ({ conditions }: AlarmRecord): readonly string[] => [
     servedBy(),
     ...Object.values(conditions).map(({ text, latest = text, until }) =>
-      until === null ? latest : `over: ${text}`,
+      until === null ? latest : `over: ${withoutCommand(text)}`,
     ),
   ];
   /** Resolves with why not; empty: it is done. `name`: as typed, or as the receiver's service says it. */
