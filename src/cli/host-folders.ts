@@ -3,7 +3,7 @@ import { statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import type { Command } from "commander";
 import { readEnvironment } from "../host/text-file.ts";
-import { fileFor } from "./topology-file.ts";
+import { defaultFile, fileFor } from "./topology-file.ts";
 
 /** The state folder that was noted beside the topology in `configDir`; null: none was. */
 export function notedStateDir(configDir: string): string | null {
@@ -18,7 +18,10 @@ export function notedStateDir(configDir: string): string | null {
 
 /** Gives the options for folders that nobody has set the values of the host whose topology or configuration the command has. */
 export function takeHostFolders(command: Command): void {
-  const { topology, configDir: given } = command.opts<{ topology?: string; configDir?: string }>();
+  const options = command.opts<{ topology?: string; configDir?: string }>();
+  // `doctor` and `trust` take the topology as their argument.
+  const at = command.registeredArguments.findIndex(({ defaultValue }) => defaultValue === defaultFile);
+  const { topology = command.processedArgs[at] as string | undefined, configDir: given } = options;
   const configDir = given ?? (topology === undefined ? null : dirname(resolve(fileFor(topology))));
   const stateDir = configDir && notedStateDir(configDir);
   if (!configDir || !stateDir) return;

@@ -91,5 +91,8 @@ test("a command finds the folders that its host was set up with, unless it is gi
   assert.deepEqual(foldersWith(), ["/var/lib/holdfast", "/etc/holdfast/secrets"]);
   writeRegion({ configDir, stateDir: "/srv/my state" }, "eu-west");
   assert.deepEqual(foldersWith(), ["/srv/my state", join(configDir, "secrets")]);
+  const doctor = new Command().argument("[file]", "", "holdfast.yaml").addOption(secretsDir(""));
+  takeHostFolders(doctor.parse([join(configDir, "holdfast.yaml")], { from: "user" }));
+  assert.equal(doctor.opts().secretsDir, join(configDir, "secrets"));
   assert.deepEqual(foldersWith("--state-dir", "/other"), ["/other", join(configDir, "secrets")]);
 });
