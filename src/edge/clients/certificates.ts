@@ -7,6 +7,7 @@
  */
 import { createHash } from "node:crypto";
 import { createSecureContext, type SecureContext, type SecureVersion } from "node:tls";
+import { readAccounts } from "../../host/accounts.ts";
 import { loadBounded, readBounded } from "../../host/bounded-file.ts";
 import { type CertificatePair, pairOf } from "../../host/certificate-pair.ts";
 import { ConfigError } from "../config-error.ts";
@@ -66,7 +67,7 @@ export class Certificates {
       } catch (error) {
         // The edge orders another one, and meanwhile serves clients without TLS.
         if (certFile === ordered) return null;
-        throw new ConfigError(`cannot use ${certFile} with ${keyFile}: ${(error as Error).message}`, {
+        throw new ConfigError(`cannot use ${certFile} with ${keyFile}: ${reasonOf(error)}`, {
           cause: error,
         });
       }
@@ -152,7 +153,7 @@ export class Certificates {
         this.#count("refused");
         complain(
           `${code}: cannot use ${certFile} with ${keyFile}, so the edge keeps serving the old certificate ` +
-            `until ${before.certificate.validTo}: ${(error as Error).message}`,
+            `until ${before.certificate.validTo}: ${reasonOf(error)}`,
         );
       }
       this.#refused[at] = digest;
@@ -205,6 +206,19 @@ function drawbacksOf(shown: Shown, name: string): number {
   const isWildcard = shown.certificate.checkHost(name, { wildcards: false }) === undefined;
   const isRsa = shown.certificate.publicKey.asymmetricKeyType === "rsa";
   return (hasExpired(shown) ? 4 : 0) + (isWildcard ? 2 : 0) + (isRsa ? 0 : 1);
+}
+
+/** Renewal tools run as root, and let nobody else read a key. */
+function reasonOf(error: unknown): string {
+  const { code, message, path } = error as NodeJS.ErrnoException;
+  return code === "EACCES"
+    ? `${whoRuns()} may not read ${path}: let the tool that writes it give it to that user`
+    : message;
+}
+
+function whoRuns(): string {
+  const uid = process.getuid?.();
+  return `the edge's user, ${readAccounts().find((one) => one.uid === uid)?.name ?? uid},`;
 }
 
 function hasExpired({ certificate }: Shown): boolean {

@@ -5,6 +5,7 @@
  * known to read differently: bare line feeds, folded lines, space before a colon, two lengths (equal ones too), a length beside a
  * transfer coding, codings but `chunked`, codings in HTTP/1.0, two hosts, also one in the target and another one in `Host`.
  */
+import { isUtf8 } from "node:buffer";
 import { fieldsMax } from "./client-limits.ts";
 import type { ClientPeer } from "./client-peer.ts";
 import { isToken, kindOf, removeNamed, saneValue, valueBehind } from "./headers.ts";
@@ -65,7 +66,7 @@ const methods: ReadonlySet<string> = new Set([
   ...["UNBIND", "UNLINK", "UNLOCK", "UNSUBSCRIBE"],
 ]);
 
-const requestLine = /^([!#$%&'*+\-.^_`|~0-9A-Za-z]{1,24}) (\S+) HTTP\/(\d)\.(\d)$/;
+const requestLine = /^([!#$%&'*+\-.^_`|~0-9A-Za-z]{1,24}) ([!-\xff]+) HTTP\/(\d)\.(\d)$/;
 /** Printable ASCII without `#`: clients never send a fragment, and attackers have used one to bypass access rules. */
 const originForm = /^\/[\x21\x22\x24-\x7e]*$/;
 /** How clients write to a proxy (RFC 9112 section 3.2.2): every server has to take it. */
@@ -91,7 +92,7 @@ export function parseRequestHead(
     return { status: 505, because: "only HTTP/1.0 and 1.1" };
   if (!methods.has(method)) return { status: 405, because: `an edge knows no method ${method}` };
   const [, authority, rest = ""] = (target.startsWith("/") ? null : absoluteForm.exec(target)) ?? [];
-  const path = authority === undefined ? target : pathOf(method, rest);
+  const path = withEscapes(authority === undefined ? target : pathOf(method, rest));
   if (!originForm.test(path) && !(path === "*" && method === "OPTIONS")) return bad("the target is no path");
   const isOld = minor === "0";
   const headers: string[] = [];
@@ -241,4 +242,12 @@ export function hasBareLineFeed(bytes: Buffer): boolean {
   for (let at = bytes.indexOf(10); 0 <= at; at = bytes.indexOf(10, at + 1))
     if (at === 0 || bytes[at - 1] !== 13) return true;
   return false;
+}
+
+const aboveAscii = /[\x80-\xff]/g;
+
+/** curl and scripts send UTF-8 as it was typed. Services get it as a browser sends it: parsers disagree on such bytes. */
+function withEscapes(target: string): string {
+  if (target.search(aboveAscii) < 0 || !isUtf8(Buffer.from(target, "latin1"))) return target;
+  return target.replace(aboveAscii, (byte) => `%${byte.charCodeAt(0).toString(16).toUpperCase()}`);
 }

@@ -89,6 +89,16 @@ test("a connection that nobody takes is tried in the next region, whatever the m
   assert.equal(answer.headers.get("x-holdfast-tries"), "2");
 });
 
+test("UTF-8 in a target reaches the service as a browser would have sent it", async () => {
+  await using west = await startOrigin(({ url }, response) => response.end(url));
+  using own = folder();
+  await using edge = await startHere(edgeConfig(own.path));
+  await edge.apply(signed(table(1, { services: { orders: service([target("west", west.port)]) } })));
+  const socket = connect(Number(new URL(edge.http).port), "127.0.0.1");
+  socket.write("GET /voilà?q=ö HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
+  assert.match((await socket.toArray()).join(""), /\r\n\/voil%C3%A0\?q=%C3%B6/);
+});
+
 test("what clients say of others is believed of trusted networks only", async () => {
   await using west = await startOrigin(({ headers }, response) => {
     const said = ["for", "proto", "host", "port"].map((name) => headers[`x-forwarded-${name}`]);
