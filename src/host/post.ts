@@ -27,9 +27,14 @@ export async function post(
     });
     const text = await answer.body.text();
     if (answer.statusCode < 300) return { kind: "sent" };
+    const { location } = answer.headers;
+    const said =
+      typeof location === "string" && URL.canParse(location, way.url)
+        ? `it leads to ${new URL(location, way.url).origin}, and messages follow no redirect: name the address that it leads to`
+        : text.replace(/\s+/g, " ").trim().slice(0, 200);
     return {
       kind: "failed",
-      because: `${hostOf(url)}${by} answered ${answer.statusCode}${text && `: ${text.slice(0, 200)}`}`,
+      because: `${hostOf(url)}${by} answered ${answer.statusCode}${said && `: ${said}`}`,
     };
   } catch (error) {
     const reason =

@@ -20,7 +20,13 @@ export function openSlack(options: { readonly urlFile: string }): Messenger {
   return {
     async send(notice, signal) {
       const url = readSecret(options.urlFile);
-      return url.kind === "failed" ? url : post(url.text, JSON.stringify(messageOf(notice)), {}, signal);
+      if (url.kind === "failed") return url;
+      if (!URL.canParse(url.text))
+        return {
+          kind: "failed",
+          because: `${options.urlFile} holds no URL: put the address of the incoming webhook there`,
+        };
+      return post(url.text, JSON.stringify(messageOf(notice)), {}, signal);
     },
   };
 }

@@ -47,7 +47,8 @@ async function receiver(status = 202) {
   const server = createServer((request, response) => {
     void text(request).then((body) => {
       taken.push({ path: request.url ?? "", headers: request.headers, body });
-      response.writeHead(status).end(status < 300 ? "ok" : "no such hook");
+      const moved = status === 301 ? { location: "https://hooks.example.com/secret" } : {};
+      response.writeHead(status, moved).end(status < 300 ? "ok" : "no such hook");
     });
   }).listen(0, "127.0.0.1");
   await once(server, "listening");
@@ -77,6 +78,14 @@ test("a webhook gets the notice as JSON, with an id and a signature that it can 
   const [, time = "", signature] =
     /^t=(\d+),v1=(\w+)$/.exec(String(taken?.headers["x-holdfast-signature"])) ?? [];
   assert.equal(signature, createHmac("sha256", "a secret").update(`${time}.${taken?.body}`).digest("hex"));
+});
+
+test("a redirect is told with where it leads, and a file without an address by its name", async () => {
+  using hook = await receiver(301);
+  const moved = JSON.stringify(await send({ kind: "slack", urlFile: fileWith("moved", hook.url) }));
+  assert.match(moved, /answered 301: it leads to https:\/\/hooks\.example\.com, /);
+  const unset = await send({ kind: "slack", urlFile: fileWith("unset", "<your webhook>") });
+  assert.match(JSON.stringify(unset), /unset holds no URL/);
 });
 
 test("what a receiver refuses is told without its address, which may be a secret", async () => {
