@@ -19,7 +19,7 @@ function doubtOf(path: string): readonly [cause: string, message: string, hint: 
       `${quote(path)} means a folder named ${path.split("/")[0]} beside this file, because only shells expand it to a home folder`,
       `write the whole path, such as /home/you${path.replace(/^~[^/]*/, "")}, or ./${path} if you mean that folder`,
     ];
-  if (/^(\$[A-Za-z_{(]|%[A-Za-z_]+%)/.test(path))
+  if (/\$[A-Za-z_{(]|%[A-Za-z_]+%|\{\{/.test(path))
     return [
       "variable",
       `${quote(path)} is used literally: variables are not expanded`,

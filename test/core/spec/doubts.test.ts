@@ -112,6 +112,7 @@ const rows: readonly (readonly [
     /a folder named ~ beside/,
     /write the whole path, such as \/home\/you\/store\.db, or \.\/~\/store\.db if you mean that folder/,
   ],
+  [edit(three, "./data/pg-west", "/srv/$STAGE/pg"), "warning", /is used literally/, /whole path/],
   [
     edit(three, "./data/pg-west", "$HOME/pg"),
     "warning",
