@@ -127,6 +127,9 @@ test("a login at an identity provider gives the role of an account or a group, a
   const byBrowser = await logIn("sre@example.com", "browser");
   assert.equal(byBrowser.code, exit.ok, byBrowser.said);
   assert.match(byBrowser.page, /go back to the terminal/);
+  await run(null, "people", "add", "jane.doe@example.com", "--role", "viewer", "--no-token");
+  const inCapitals = await logIn("Jane.Doe@Example.com", "browser");
+  assert.match(inCapitals.said, /^jane.doe@example.com: viewer, /m);
   const nobody = await logIn("stranger@example.com", "browser");
   assert.equal(nobody.code, exit.refused, nobody.said);
   assert.match(

@@ -160,6 +160,12 @@ export class People {
     return { kind: "known", actor: actorOf(name, how, account ?? session.grant), until };
   }
 
+  /** Providers tell an address with the capitals that somebody once typed. Only ASCII is folded: the Kelvin sign is no K. */
+  #accountOfAddress(address: string) {
+    const folded = (text: string) => text.replace(/[A-Z]/g, (letter) => letter.toLowerCase());
+    return this.#record.accounts.find((one) => folded(one.name) === folded(address) && one.kind === "person");
+  }
+
   #accountOf(name: string) {
     return this.#record.accounts.find((one) => one.name === name && one.kind === "person");
   }
@@ -182,7 +188,8 @@ export class People {
     // An agent starts sooner without it, and most need it never.
     const { claimsOf } = await import("./identity-provider.ts");
     const { name, groups, unsure } = await claimsOf(provider, tokens);
-    const account = this.#accountOf(name);
+    const account =
+      this.#accountOf(name) ?? (provider.claim === "email" ? this.#accountOfAddress(name) : undefined);
     const given = groups.flatMap((group) =>
       Object.hasOwn(provider.groups, group) ? [provider.groups[group] as Grant["role"]] : [],
     );
@@ -195,7 +202,7 @@ export class People {
     const { services, regions } = account ?? { services: [], regions: [] };
     return this.#open({
       how: "session",
-      name,
+      name: account?.name ?? name,
       grant: {
         role: account?.role ?? (role as Grant["role"]),
         services: [...services],
