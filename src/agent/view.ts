@@ -44,12 +44,19 @@ import {
   wasHeard,
 } from "./served-by.ts";
 import { viewServices } from "./service-view.ts";
+import { withStoreLeft } from "./store-majority.ts";
 import { isStreaming, reportOf } from "./streaming.ts";
 
 /** With the links between regions, which the machine does not know of. */
 export function shownStatus(
   state: AgentState,
-  { clock, links, inForce, silence }: Pick<AgentParts, "clock" | "links" | "inForce" | "silence">,
+  {
+    clock,
+    links,
+    inForce,
+    silence,
+    store,
+  }: Pick<AgentParts, "clock" | "links" | "inForce" | "silence" | "store">,
 ): StatusView {
   const seen = links?.() ?? [];
   const now = clock.now();
@@ -60,9 +67,11 @@ export function shownStatus(
     goneMs < now - (state.agents[name]?.seenAt ?? now) &&
     goneMs < (silence?.(name) ?? 0);
   const gone = state.topology.regions.map(({ name }) => name).filter(isGone);
-  const view = viewStatus(state, now, gone);
+  const silentStoreMembers = store.silentMembers?.() ?? [];
+  const view = viewStatus(state, now, gone, silentStoreMembers);
   return {
     ...view,
+    ...(silentStoreMembers.length > 0 && { silentStoreMembers }),
     regions: view.regions.map((one) => (gone.includes(one.name) ? { ...one, isGone: true } : one)),
     ...(seen.length > 0 && { links: seen }),
     ...(inForce && { inForce: inForce() }),
@@ -78,11 +87,21 @@ function goneAfterMs({ timing: { beatMs } }: AgentState): SpanMs {
 }
 
 /** `gone`: regions that the status shows as lost, although the lease still waits for them. */
-export function viewStatus(state: AgentState, now: InstantMs, gone: readonly RegionName[] = []): StatusView {
+export function viewStatus(
+  state: AgentState,
+  now: InstantMs,
+  gone: readonly RegionName[] = [],
+  silentStoreMembers: readonly string[] = [],
+): StatusView {
   const { topology, routing, self, storeRefusal } = state;
   const dataStores = topology.dataStores.map(({ name }): DataStoreView => {
     const store = viewStore(state, state.dataStores[name] as DataStoreState, now);
-    return store.primary === null ? store : { ...store, takeover: takeoverOf(state, store, now, gone) };
+    if (store.primary === null) return store;
+    const takeover = takeoverOf(state, store, now, gone);
+    return {
+      ...store,
+      takeover: withStoreLeft(takeover, topology, store.primary.region, silentStoreMembers),
+    };
   });
   const seen = topology.regions.map((region) => viewRegion(state, region, now));
   const regions = seen.map((region) => ({

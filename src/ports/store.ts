@@ -60,6 +60,8 @@ export interface Store {
   ): Promise<CasOutcome>;
   /** Reports all changes after revision `from` (0: starts with a snapshot). Ends when the signal aborts; never rejects. */
   watch(prefix: string, from: Revision, signal: AbortSignal): AsyncIterable<WatchEvent>;
+  /** Addresses of its members that have not answered for half a minute. For people, never for decisions. Absent: it has no members. */
+  silentMembers?(): readonly string[];
   close(): Promise<void>;
 }
 

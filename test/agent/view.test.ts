@@ -619,6 +619,30 @@ test("how long nobody has led is told, so that nobody waits for a takeover that 
   assert.equal(viewStatus(state, 91_010).dataStores[0]?.unledMs, 90_000);
 });
 
+test("nobody is said to take over while the control store would lose its majority with the primary", () => {
+  const state = stateWith({}, committedLease);
+  const endpoints = ["http://10.1.0.5:2379", "http://10.2.0.5:2379", "http://10.3.0.5:2379"];
+  const shown = (westHost: string, silent: readonly string[]) => {
+    const regions = state.topology.regions.map((one) =>
+      one.name === "west" ? { ...one, agent: { host: westHost, port: 7400 } } : one,
+    );
+    return shownStatus(
+      { ...state, topology: { ...state.topology, regions, store: { kind: "etcd", endpoints } } },
+      {
+        clock: { now: () => 1010 },
+        store: { silentMembers: () => silent },
+      } as unknown as Parameters<typeof shownStatus>[1],
+    );
+  };
+  const [, , third = ""] = endpoints;
+  assert.match(shown("10.1.0.5", []).servedBy, /central takes over/);
+  assert.match(shown("10.1.0.5", [third]).servedBy, /no member can take over: .* keep 1 of its 3 members/);
+  assert.match(shown("10.9.0.5", [third]).servedBy, /central takes over/, "the store is on other hosts");
+  assert.ok(
+    conditionsOf(shown("10.9.0.5", [third])).some(({ key }) => key === "store-member-silent/10.3.0.5"),
+  );
+});
+
 test("a region that people are told is lost is not said to take over, or to vote", () => {
   const state = stateWith({}, committedLease);
   const at = 1010 + 3000;
@@ -627,6 +651,7 @@ test("a region that people are told is lost is not said to take over, or to vote
     shownStatus({ ...state, storeSeenAt: at, agents: { ...state.agents, west } }, {
       clock: { now: () => at },
       silence: () => silentMs,
+      store: {},
     } as unknown as Parameters<typeof shownStatus>[1]);
   assert.match(shown(0).servedBy, /if it fails now, central takes over/);
   assert.ok(conditionsOf(shown(3000)).some(({ key }) => key === "region-silent/central"));

@@ -51,6 +51,10 @@ const MEASURE_WITHIN_MS = 600;
 const MEASURE_SOON = 10;
 /** How often a preferred endpoint is tried again after it fell silent. */
 const RETURN_MS = 10_000;
+/** A member on another continent answers by then. */
+const ROLL_WITHIN_MS = 3000;
+/** Rolls in a row: a restart of a member takes less than half a minute. */
+const ABSENT_AFTER = 3;
 /** How often a silent endpoint is asked whether it is back. */
 const ASK_SILENT_MS = 1000;
 /** The least time for a login: a quorum read, a password check (bcrypt, 60 ms and more) and a commit. */
@@ -62,6 +66,7 @@ export class Endpoints {
   readonly #connections: Connections;
   readonly #choice: Choice;
   readonly #closing = new AbortController();
+  readonly #missed = new Map<string, number>();
   #returning: NodeJS.Timeout | undefined;
   #asking: NodeJS.Timeout | undefined;
   /** Empty: authentication is off in etcd. null: not logged in. */
@@ -80,9 +85,22 @@ export class Endpoints {
     const [nearest] = this.#choice.better;
     if (nearest !== undefined) this.#choice.use(nearest);
     if (this.#options.endpoints.length === 1 || this.closing.aborted) return;
-    this.#returning = setInterval(() => void this.#goBack(), RETURN_MS);
+    this.#returning = setInterval(() => void Promise.all([this.#goBack(), this.callTheRoll()]), RETURN_MS);
     this.#returning.unref();
     void this.#measureSoon();
+  }
+
+  /** Asks the endpoints that are not in use, since no call would show that one of them is gone. */
+  async callTheRoll(): Promise<void> {
+    const ask = async (url: string) => {
+      const isThere = url === this.#choice.url || (await this.#roundTripMs(url, ROLL_WITHIN_MS)) !== null;
+      this.#missed.set(url, isThere ? 0 : (this.#missed.get(url) ?? 0) + 1);
+    };
+    await Promise.all(this.#options.endpoints.map(ask));
+  }
+
+  get absent(): readonly string[] {
+    return this.#options.endpoints.filter((url) => ABSENT_AFTER <= (this.#missed.get(url) ?? 0));
   }
 
   /** Members that start together with the agent answer a little later, or much later on a busy machine. */
@@ -101,8 +119,8 @@ export class Endpoints {
     this.#choice.measured(new Map(await Promise.all(roundTrips)));
   }
 
-  async #roundTripMs(url: string): Promise<number | null> {
-    const signal = AbortSignal.any([this.closing, AbortSignal.timeout(MEASURE_WITHIN_MS)]);
+  async #roundTripMs(url: string, withinMs = MEASURE_WITHIN_MS): Promise<number | null> {
+    const signal = AbortSignal.any([this.closing, AbortSignal.timeout(withinMs)]);
     let bestMs = Number.POSITIVE_INFINITY;
     try {
       const { maintenance } = await this.#connect(url, signal);

@@ -81,6 +81,10 @@ class EtcdStore implements Store {
     return this.#options.callTimeoutMs ?? 700;
   }
 
+  silentMembers(): readonly string[] {
+    return this.#endpoints.absent;
+  }
+
   async get(key: string, signal: AbortSignal): Promise<StoredRecord | null> {
     const { kvs } = await this.#read(`read ${JSON.stringify(key)}`, key, signal, { key: this.#keys.of(key) });
     return kvs[0] === undefined ? null : toRecord(this.#keys, kvs[0]);

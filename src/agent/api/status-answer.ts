@@ -192,6 +192,10 @@ export const statusAnswer = z.looseObject({
   storeRefusal: text
     .optional()
     .describe("with `isStoreLost`: why it refuses writes, such as that it is full"),
+  silentStoreMembers: z
+    .array(text)
+    .optional()
+    .describe("members of the control store that have not answered this agent for half a minute"),
   servedBy: text.describe("who serves, and what would happen if it died now"),
   dataStores: z.array(dataStore),
   regions: z.array(region),

@@ -34,6 +34,8 @@ export interface StatusView {
   readonly isStoreLost?: boolean;
   /** With `isStoreLost`: why it refuses writes, such as that it is full. Absent: it gives no reason. */
   readonly storeRefusal?: string;
+  /** Members of the control store that do not answer this agent. Absent: none. */
+  readonly silentStoreMembers?: readonly string[];
   /**
    * Who serves, and what would happen now: "customers are served by eu-west; if it fails now, eu-central takes over (2 copies
    * hold every acknowledged write)".

@@ -594,6 +594,18 @@ function ofControl(view: StatusView): readonly Condition[] {
         `ask the agent of another region whether it is cut off too; if all are, start the members of the store${hosts}`,
       ),
     );
+  // A member that is silent with its region is no trouble of its own.
+  const lostHosts = view.regions.filter((one) => lifeOf(one) === "silent").map(({ agent }) => hostIn(agent));
+  for (const url of isStoreLost ? [] : (view.silentStoreMembers ?? []))
+    if (!lostHosts.includes(hostIn(url)))
+      found.push(
+        condition(
+          `store-member-silent/${hostIn(url)}`,
+          "look",
+          `the member of the control store at ${url} does not answer`,
+          'start it; if it has lost its data, "holdfast invite" replaces a member that "holdfast init" or "join" has made',
+        ),
+      );
   if (unpublished)
     found.push({
       ...condition("table-unpublished", "look", `the newest routing table is not published: ${unpublished}`),

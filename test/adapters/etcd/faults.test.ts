@@ -5,6 +5,7 @@ import { after, test } from "node:test";
 import { setTimeout } from "node:timers/promises";
 import { Code, ConnectError } from "@connectrpc/connect";
 import { Connections } from "../../../src/adapters/etcd/connections.ts";
+import { Endpoints } from "../../../src/adapters/etcd/endpoints.ts";
 import { openEtcdStore } from "../../../src/adapters/etcd/etcd.ts";
 import { toFailure } from "../../../src/adapters/etcd/failure.ts";
 import { type Store, StoreError } from "../../../src/ports/store.ts";
@@ -45,6 +46,28 @@ inCluster("a member that is stopped costs no more than one attempt, and no event
   // One attempt of 700 ms and a reconnection; the rest for a busy machine.
   assert.ok(gapMs < 2500, `no write for ${gapMs} ms`);
 });
+
+inCluster(
+  "a member that no call goes to is found absent, and present again when it is back",
+  async (cluster) => {
+    const [one, other] = cluster.members;
+    assert.ok(one && other);
+    const endpoints = new Endpoints({ endpoints: [one.url, other.url], callTimeoutMs: 5000 });
+    await other.kill();
+    try {
+      const found = [];
+      for (let roll = 0; roll < 3; roll++)
+        found.push(await endpoints.callTheRoll().then(() => endpoints.absent));
+      assert.deepEqual(found, [[], [], [other.url]]);
+    } finally {
+      other.start();
+      for (const signal = deadline(); 0 < endpoints.absent.length && !signal.aborted; )
+        await endpoints.callTheRoll();
+      endpoints.close();
+    }
+    assert.deepEqual(endpoints.absent, []);
+  },
+);
 
 inCluster("the nearest endpoint is used, and gone back to when it answers again", (cluster) =>
   comesBack(cluster, false),
