@@ -18,7 +18,7 @@ import type { FormerCluster } from "../server/adoption.ts";
 import { writeDurable } from "../server/durable-file.ts";
 import type { OsUser } from "../server/os-user.ts";
 import { findPostmaster, readLogTail } from "../server/postmaster.ts";
-import { agentOptions, ownDefaults } from "../server/session.ts";
+import { agentOptions, destroy, ownDefaults } from "../server/session.ts";
 import { until } from "../until.ts";
 
 const run = promisify(execFile);
@@ -119,6 +119,8 @@ export async function connectToFormer(
     await connected;
     return client;
   } catch (cause) {
+    // Where the client has given up for want of a password, the server waits for one for a minute.
+    destroy(client);
     throw new DatabaseError(
       "HOLDFAST_PG_STATE",
       `${account.name} cannot log in as ${superuser} to the PostgreSQL of ${socketDir || "127.0.0.1"}, port ${port}: ${(cause as Error).message}${adviceOn(cause as Error, superuser, database)}`,
@@ -133,6 +135,7 @@ function adviceOn(
   database: string,
 ): string {
   if (code === "3D000") return `, but Holdfast keeps its own tables there: create it (createdb ${database})`;
+  if (/^role .* does not exist/.test(message)) return "; name a superuser of this cluster with --superuser";
   // Without a password, the client itself refuses to answer.
   return code.startsWith("28") || message.includes("password")
     ? `; make "local all ${superuser} peer" the first rule in its pg_hba.conf, or set PGPASSWORD`
