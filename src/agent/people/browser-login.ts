@@ -116,6 +116,11 @@ async function saying<T>({ issuer }: LoginClient, act: () => Promise<T>): Promis
 export function whyLoginFailed(failure: unknown): string {
   const { message, cause } = failure as Error;
   const { error, error_description: told = error, status } = failure as Partial<oidc.ResponseBodyError>;
+  const { attribute, body } = (cause ?? {}) as {
+    readonly attribute?: string;
+    readonly body?: { readonly issuer?: string };
+  };
+  if (attribute === "issuer") return `it calls itself ${body?.issuer}: use exactly that as the issuer`;
   const why = told ?? (cause instanceof Error ? `${message}: ${cause.message}` : message);
   // A provider that wants the secret in a header refuses with a header.
   return error === "invalid_client" || status === 401

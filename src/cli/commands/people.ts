@@ -91,7 +91,13 @@ export function register(program: Command): void {
       if (options.none) return await send(options, { act: "no-provider" });
       if (issuer === undefined || clientId === undefined)
         return complain("name --issuer and --client-id, or --none", exit.usage);
-      await send(options, { act: "provider", issuer, clientId, claim, groups: group ?? {} });
+      await send(options, {
+        act: "provider",
+        issuer: issuer.replace(/\/\.well-known\/openid-configuration$/, ""),
+        clientId,
+        claim,
+        groups: group ?? {},
+      });
     });
 
   add("shared-token", "restrict the regions' shared token to processes, or allow it everything again")

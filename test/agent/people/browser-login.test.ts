@@ -7,7 +7,7 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { beginLogin, whyLoginFailed } from "../../../src/agent/people/browser-login.ts";
+import { beginLogin, findProvider, whyLoginFailed } from "../../../src/agent/people/browser-login.ts";
 import { logInAtProvider } from "../../../src/cli/provider-login.ts";
 import type { LoginPlace } from "../../../src/core/model/people.ts";
 import { browse, startProvider } from "../../cli/identity-provider.ts";
@@ -129,6 +129,14 @@ test("a provider that wants a secret of every client gets it from the agent, and
   const told = await answer.text();
   assert.equal(answer.status, 200, told);
   assert.equal(JSON.parse(told).name, "sre@example.com");
+});
+
+test("a provider that calls itself otherwise is told with its own name", async (t) => {
+  const provider = await startProvider("holdfast");
+  t.after(() => provider.close());
+  const place = { issuer: provider.issuer.replace("127.0.0.1", "localhost"), clientId: "holdfast" };
+  const why = await findProvider(place).then(() => "", whyLoginFailed);
+  assert.equal(why, `it calls itself ${provider.issuer}: use exactly that as the issuer`);
 });
 
 test("a login may bring two large tokens", async (t) => {
