@@ -20,6 +20,8 @@ const ways = {
   ...{ beside: "--beside", inPlace: "--in-place", asFirst: "--as-first", back: "--back" },
   ...{ table: "--table", end: "--end", verify: "--verify" },
 };
+/** The clock that a person has read may be ahead of this host's. */
+const aheadMaxMs = 5 * 60_000;
 const dayMs = 24 * 3_600_000;
 
 export function register(program: Command): void {
@@ -113,6 +115,11 @@ async function run(named: string | undefined, options: Options): Promise<void> {
   if (options.back) return askInPlace(store, null, options);
   if (options.to === undefined)
     return complain("say to which moment, such as --to 14:03 or --to latest", exit.usage);
+  if (options.to !== "latest" && Date.now() + aheadMaxMs < options.to)
+    return complain(
+      `${new Date(options.to).toISOString()} is in the future: check date and zone, or say --to latest`,
+      exit.usage,
+    );
   if (options.inPlace && options.to === "latest")
     return complain("say to which earlier moment, such as --to 14:03", exit.usage);
   const to = options.to === "latest" ? null : options.to;

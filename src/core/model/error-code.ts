@@ -57,7 +57,8 @@ export const errorCodes = {
   HOLDFAST_BACKUP_NO_ROOM: {
     means: "The disk has too little free space for the backup or its test; partial files are removed.",
     retryable: false,
-    advice: "Free space, keep fewer backups with --keep, or choose a folder on another disk.",
+    advice:
+      "Free space, or choose a folder on another disk. For base backups on one host, keep fewer with --keep.",
   },
   HOLDFAST_BACKUP_NO_SOURCE: {
     means: "There is no member to copy: neither the primary nor a standby that streams from it answered.",
@@ -412,7 +413,7 @@ export const errorCodes = {
     means: "The request has no valid token.",
     retryable: false,
     advice:
-      'Log in with "holdfast login", or name a valid token file with --token-file. On an agent\'s host, that is "token" in its secrets folder.',
+      'Log in with "holdfast login", or name a valid token file with --token-file. On an agent\'s host, that is "token" in its secrets folder; if no admin is left, "holdfast break-glass" there.',
   },
   HOLDFAST_REQUEST_UNAVAILABLE: {
     means: "The agent cannot do this now.",
