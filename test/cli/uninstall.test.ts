@@ -111,4 +111,9 @@ test("a host that leads what no other region can take over ends only by force", 
   assert.equal(forced.code, exit.ok, forced.stderr);
   assert.match(forced.stdout, /This was the last host of last that ran/);
   assert.doesNotMatch(forced.stdout, /wait for west/);
+  // The package manager asks again afterwards, and the agent of another host answers.
+  await new Promise((closed) => agent.close(closed));
+  await once(agent.listen(7400, "127.0.25.5"), "listening");
+  const again = await runHere(["uninstall", "--purge-list", list, ...folders], { HOME: home });
+  assert.equal(again.code, exit.ok, again.stderr);
 });

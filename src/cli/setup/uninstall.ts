@@ -4,7 +4,7 @@ import { existsSync, rmdirSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { endForGood } from "../../adapters/adapters.ts";
 import { membersIn } from "../../agent/units.ts";
-import { ledIn, needsFor } from "../../core/model/needed.ts";
+import { isAlive, ledIn, needsFor } from "../../core/model/needed.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { askPerson } from "../ask-person.ts";
@@ -64,7 +64,10 @@ export async function uninstall(given: GivenUninstall): Promise<void> {
   }
   const view = topology === null ? null : await statusOfAll(topology, filesIn(configDir).token);
   const isForced = given.force === true;
-  const needs = topology === null || view === null ? [] : await handOver(view, region, host, file, isForced);
+  // A host on which all has ended already is needed by nobody.
+  const hasProcesses = runningIn(host.stateDir) !== null || units.some((unit) => is("is-active", unit));
+  const runsHere = view !== null && (hasProcesses || isAlive(view, region));
+  const needs = runsHere ? await handOver(view, region, host, file, isForced) : [];
   if (needs.length > 0 && !given.force)
     return complain(
       `Nothing has ended, since this host is needed: ${needs.join("; ")}. To end it all the same: holdfast uninstall --force`,
@@ -155,10 +158,12 @@ async function endAll(
   end(units.filter(isGuard));
 }
 
+const is = (what: "is-active" | "is-enabled", unit: string) =>
+  spawnSync("systemctl", [what, unit]).status === 0;
+
 /** Also without systemd, as in an image: then the links go that would start them. */
 function end(units: readonly string[]): void {
   if (units.length === 0 || findProgram("systemctl") === null) return;
-  const is = (what: string, unit: string) => spawnSync("systemctl", [what, unit]).status === 0;
   const living = units.filter((unit) => is("is-enabled", unit) || is("is-active", unit));
   const asked = ["disable", ...(hasSystemd() ? ["--now"] : []), ...units];
   const { status, stderr } = spawnSync("systemctl", asked, { encoding: "utf8" });
