@@ -28,6 +28,8 @@ export interface Watched {
   >;
   /** Announced, and neither standing nor over: there is no primary, or no control store, to measure them by. */
   readonly open?: readonly Condition[];
+  /** Who was last seen to lead, by key: a primary that was out of sight is no new one. */
+  readonly led: ReadonlyMap<string, string>;
 }
 
 const toldAfterMs: SpanMs = 3000;
@@ -40,8 +42,15 @@ export function watch(
   at: WallMs,
 ): { readonly next: Watched; readonly changes: readonly Change[] } {
   const standing = new Map<string, { condition: Condition; since: WallMs; isTold: boolean }>();
+  const leading = leaders(view, at);
+  const led = new Map([...(before?.led ?? []), ...leading.map(({ key, text }) => [key, text] as const)]);
   const changes: Change[] =
-    before === null ? [] : [...leaders(before.view, view, at), ...states(before.view, view, at)];
+    before === null
+      ? []
+      : [
+          ...leading.filter(({ key, text }) => before.led.get(key) !== text),
+          ...states(before.view, view, at),
+        ];
   for (const condition of conditionsOf(view)) {
     const isTold = before?.open?.some(({ key }) => key === condition.key) === true;
     const known = before?.standing.get(condition.key) ?? { condition, since: at, isTold };
@@ -57,7 +66,7 @@ export function watch(
   const gone = [...(before?.open ?? []), ...told].filter(({ key }) => !standing.has(key));
   const open = gone.filter(({ key }) => isUnmeasured(view, key) || isCovered(view, key));
   for (const condition of gone) if (!open.includes(condition)) changes.push(changeOf("ended", condition, at));
-  return { next: { view, standing, open }, changes };
+  return { next: { view, standing, open, led }, changes };
 }
 
 function isUnmeasured({ dataStores, isStoreLost }: StatusView, key: string): boolean {
@@ -72,13 +81,9 @@ function changeOf(kind: Change["kind"], { key, urgency, text }: Condition, at: W
   return { at, kind, key, urgency, text };
 }
 
-function leaders(before: StatusView, after: StatusView, at: WallMs): readonly Change[] {
-  return after.dataStores.flatMap(({ name, primary, epoch }) => {
-    const known = before.dataStores.find((store) => store.name === name);
-    const led = known?.primary ?? null;
-    // A committed epoch may be seen a moment before its primary.
-    if (primary === null || known === undefined || (led?.member === primary.member && known.epoch === epoch))
-      return [];
+function leaders({ dataStores }: StatusView, at: WallMs): readonly Change[] {
+  return dataStores.flatMap(({ name, primary, epoch }) => {
+    if (primary === null) return [];
     const text = `${primary.region} leads ${name} (${primary.member}, epoch ${epoch})`;
     return [{ at, kind: "happened", key: `primary/${name}`, urgency: "look", text }] as const;
   });

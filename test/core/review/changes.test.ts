@@ -61,8 +61,13 @@ test("an emergency access is told, and whoever must decide on lost data is woken
   );
 });
 
+test("a primary that was out of sight is no new one", () => {
+  assert.deepEqual(follow([calm, leaderless, leaderless, calm]), []);
+});
+
 test("what lasts is told once with its beginning, and again when it is over", () => {
-  const changes = follow([calm, leaderless, leaderless, leaderless, leaderless, leaderless, calm]);
+  const next = { ...calm, dataStores: [{ ...store, epoch: 4 }] };
+  const changes = follow([calm, leaderless, leaderless, leaderless, leaderless, leaderless, next]);
   assert.deepEqual(
     changes.map(({ at, kind, key }) => [at, kind, key]),
     [
