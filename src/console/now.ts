@@ -58,7 +58,7 @@ function Verdict(props: {
 /** `isFirst`: nothing is more urgent than to say who takes care. */
 function Alarm(props: { readonly view: StatusView; readonly isFirst: boolean }): VNode | null {
   const { alarm } = props.view;
-  if (!alarm) return null;
+  if (!alarm || (alarm.isPast && props.view.isStoreLost)) return null;
   const { id, acknowledgedBy, openedAt, since = openedAt, text = "opened", isPast = false } = alarm;
   const state =
     acknowledgedBy !== null

@@ -11,6 +11,7 @@ import { fakeHandlers, statusView } from "../agent/api/fake-handlers.ts";
 import { told } from "./told.ts";
 
 let isPast = false;
+let isStoreLost = false;
 let acknowledgedBy: string | null = null;
 let asks: Ask | undefined = { kind: "approval", awaits: [] };
 let primary: DataStoreView["primary"] = null;
@@ -20,6 +21,7 @@ const status = (): StatusView => ({
   ...statusView,
   mode: "approve",
   regions,
+  isStoreLost,
   // The browser's clock is an hour behind.
   saidAt: Date.now() + 3_600_000,
   alarm: {
@@ -132,6 +134,10 @@ test("it loads in three files, offers a loss of writes only where the agent advi
   isPast = true;
   await page.getByText("it is past").waitFor();
   assert.equal(await acknowledge.count(), 0);
+  // Without the control store nobody here knows whether it is calm.
+  isStoreLost = true;
+  await page.getByText("it is past").waitFor({ state: "hidden", timeout: 10_000 });
+  isStoreLost = false;
   isPast = false;
   await acknowledge.waitFor();
 

@@ -70,8 +70,9 @@ export function noticeOf(
   // Writes that may be lost are named anew once they are known to be.
   const isLoss = (key: string) => key.startsWith("writes-lost/");
   const hasLoss = stands.some(({ key }) => isLoss(key));
+  // Without the control store this agent does not see whether it stands again.
   const over = byUrgency.flatMap(([key, { text, until }]) =>
-    until === null || (hasLoss && isLoss(key)) ? [] : [`over: ${withoutCommand(text)}`],
+    until === null || view.isStoreLost || (hasLoss && isLoss(key)) ? [] : [`over: ${withoutCommand(text)}`],
   );
   const worth = worthTo(notifier, all);
   const isOpen = alarm.acknowledged === null && (about === "opened" || about === "worse");

@@ -440,6 +440,15 @@ test("no message calls over what has become worse", () => {
   );
 });
 
+test("an agent that has lost the control store calls nothing over: it may stand again, or still", () => {
+  const world = new World();
+  world.tick({ "region-silent/east": "page" }, 70);
+  world.view = { ...whole, isStoreLost: true };
+  world.tick({ "control-store-silent/west": "page" });
+  assert.deepEqual(world.to("pager"), ["opened", "worse"]);
+  assert.doesNotMatch(world.sent.flatMap(({ lines }) => lines).join("\n"), /^over: /m);
+});
+
 test("ALARM-3: that customers begin to feel it is told at once, however lately the last message came", () => {
   const world = new World();
   const silent = { "region-silent/north": "page" } as const;
