@@ -109,7 +109,7 @@ function Change(props: { readonly incident: IncidentRecord; readonly review: Rev
       <div><dt>Without writes</dt><dd>${writable === null ? "not yet over" : describeSpan(Math.round(writable))}</dd></div>
       <div><dt>Primary</dt><dd>${from ? `${from} \u2192 ${to}` : to}</dd></div>
       <div><dt>Epoch</dt><dd>${epochBefore} \u2192 ${epoch}</dd></div>
-      <div><dt>Copies that held every write</dt><dd>${redundancy}</dd></div>
+      <div><dt>Standbys that commits then waited for</dt><dd>${redundancy}</dd></div>
     </dl>
     <h3>Why ${to}</h3><p>${because}</p>
     <h3>When</h3>

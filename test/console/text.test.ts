@@ -260,6 +260,7 @@ test("every text that an agent can tell is shown as it is, and none becomes mark
     seen += await page.evaluate("document.body.textContent");
     assert.equal(await page.locator("img").count(), 0, place);
   }
+  assert.match(seen, /Standbys that commits then waited for\s*1/);
   assert.deepEqual(faults, []);
   assert.deepEqual(
     [...given].filter((text) => !seen.includes(text)),

@@ -25,7 +25,7 @@ export interface IncidentRecord {
   readonly because: string;
   readonly steps: readonly IncidentStep[];
   readonly status: "running" | "declared" | "paused";
-  /** Copies that held every write when clients were admitted. */
+  /** For how many standbys each commit waited when clients were admitted. */
   readonly redundancy: number;
 }
 
