@@ -124,7 +124,7 @@ test("it loads in three files, offers a loss of writes only where the agent advi
   assert.equal(await page.locator(".decision > p").first().textContent(), "orders: it waits");
 
   const acknowledge = page.getByRole("button", { name: "Acknowledge" });
-  await page.getByText("Alarm: writes are not served, first seen 40 s ago").waitFor();
+  await page.getByText("Alarm: writes are not served, first sign seen 40 s ago").waitFor();
   await acknowledge.waitFor();
   await acknowledge.click();
   acknowledgedBy = "ana";
