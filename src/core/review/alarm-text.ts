@@ -153,7 +153,9 @@ function titleOf(
       return `${view.topology}: nobody has acknowledged: ${latest}${more}${forCustomers(view, latest)}`;
     case "worse": {
       const [newest] = standing.toSorted((a, b) => joined(b) - joined(a));
-      const worst = newest ? shortened(newest.text) : first;
+      const was = newest ? shortened(newest.text) : first;
+      // PagerDuty knows an alarm by the first text of a condition.
+      const worst = newest?.latest === undefined ? was : `${shortened(newest.latest)} (before: ${was})`;
       const { served, text } = verdictOf(view, conditionsOf(view));
       // What customers have got better meanwhile.
       if (served === "yes") return `${view.topology}: ${lowered(text)}: ${worst}${more}`;

@@ -427,6 +427,15 @@ test("a disk that has become full is no longer called nearly full, and that wake
   assert.deepEqual(world.to("pager"), ["opened"]);
 });
 
+test("a title that waited for its minute says what the disk has become, and keeps the words that PagerDuty knows", () => {
+  const world = new World();
+  world.tick({ "region-silent/east": "page" });
+  world.tick({ "disk/pg-west": "page" }, 20);
+  world.says = "is full";
+  world.tick({ "disk/pg-west": "page" }, 50);
+  assert.match(world.sent.at(-1)?.title ?? "", /: disk\/pg-west is full \(before: disk\/pg-west is wrong\)/);
+});
+
 test("no message calls over what has become worse", () => {
   const world = new World();
   world.tick({ "service-down/shop/west": "look", "writes-lost/4-pg-west": "look" }, 70);
