@@ -33,6 +33,7 @@ const alarmRecord = z.looseObject({
       failedBy: z.array(z.string()).optional(),
       alert: z.int().optional(),
       newsAt: z.number().optional(),
+      wasUnserved: z.boolean().optional(),
     }),
   ),
 });

@@ -40,7 +40,8 @@ export function messageOf({ about, title, lines, link, acknowledge = [] }: Notic
     ...acknowledge.map(({ region, url }) => `<${url}|Acknowledge at ${escaped(region)}>`),
     ...(link === "" ? [] : [`<${link}|Open the console>`]),
   ];
-  const head = `${signs[about]} ${title}`;
+  // Good news of an open alarm.
+  const head = `${about === "worse" && !title.includes(" is worse: ") ? "\u{1F7E1}" : signs[about]} ${title}`;
   const room = Math.max(0, shownMax - [head, ...links].join("\n").length);
   const body = lines
     .map((line) => `\u2022 ${line}`)
@@ -51,7 +52,7 @@ export function messageOf({ about, title, lines, link, acknowledge = [] }: Notic
     text: [escaped(head), escaped(body), ...links].join("\n"),
     // Names and reasons are plain text: in `mrkdwn` an asterisk or a backtick would be markup.
     blocks: [
-      section("plain_text", `${signs[about]} ${title}`),
+      section("plain_text", head),
       ...(lines.length === 0
         ? []
         : [section("plain_text", lines.map((line) => `\u2022 ${line}`).join("\n"))]),

@@ -82,13 +82,15 @@ export interface ToldNotice {
   readonly alert?: number;
   /** Of an acknowledgement: when the message before it was sent, which said what is wrong. */
   readonly newsAt?: WallMs;
+  /** It could not say that customers are served. */
+  readonly wasUnserved?: boolean;
 }
 
 export interface Notice {
   /** The same for every repetition. */
   readonly id: string;
   readonly alarm: string;
-  /** `worse`: something new has joined an open alarm. */
+  /** `worse`: something new has joined an open alarm, or customers are served again while it stays open. */
   readonly about: "opened" | "worse" | "acknowledged" | "over";
   readonly urgency: Urgency;
   /** One line. */

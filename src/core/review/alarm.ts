@@ -13,6 +13,8 @@
  *     Anything else that is as urgent ends it, and is an alert of its own for a pager, which wakes nobody for an acknowledged one.
  * ALARM-6. What is urgent, stands and has been acknowledged by nobody is told again, sooner if it hurts customers: who was asleep, or
  *     without a network, has missed the message.
+ * ALARM-7. Who heard last that customers are not served, or may not be, hears after `againAfterMs` that they are, and what is left. It goes
+ *     as `worse`, the one form that all receivers know for an open alarm, and is no new alert.
  */
 import type { RegionName } from "../model/id.ts";
 import type {
@@ -26,8 +28,8 @@ import type {
 } from "../model/notice.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
 import { type AlarmFacts, type Due, noticeOf, ranks, worthTo } from "./alarm-text.ts";
-import { type Condition, isCovered, isMoreUrgent } from "./conditions.ts";
-import { isHurting } from "./verdict.ts";
+import { type Condition, conditionsOf, isCovered, isMoreUrgent } from "./conditions.ts";
+import { isHurting, verdictOf } from "./verdict.ts";
 
 export const calmMs: SpanMs = 120_000;
 export const againAfterMs: SpanMs = 60_000;
@@ -69,8 +71,9 @@ export function nextAlarm(last: AlarmRecord | null, facts: AlarmFacts): AlarmSte
   const alarm = isCalm(Object.values(followed.conditions), facts.now)
     ? { ...followed, closedAt: followed.closedAt ?? facts.now }
     : followed;
+  const isServed = verdictOf(facts.view, conditionsOf(facts.view)).served === "yes";
   const due = facts.notifiers.flatMap((notifier) => {
-    const due = dueTo(notifier, alarm, facts.now, hasLapsed);
+    const due = dueTo(notifier, alarm, facts.now, { hasLapsed, isServed });
     if (due === null) return [];
     const last = alarm.told[notifier.name];
     const isAnother = due.about === "worse" && last?.number !== due.number && hasGrown(alarm, newsAt(last));
@@ -84,6 +87,7 @@ export function nextAlarm(last: AlarmRecord | null, facts: AlarmFacts): AlarmSte
         ...{ number, about, by: facts.self, at: facts.now, isDone: false },
         ...(about === "acknowledged" && { newsAt: newsAt(known) }),
         ...(alert > 1 && { alert }),
+        ...(!isServed && { wasUnserved: true }),
       };
       return [name, failedBy ? { ...told, failedBy } : told];
     }),
@@ -237,7 +241,12 @@ function notAfter(alarm: AlarmRecord, now: WallMs): AlarmRecord {
   };
 }
 
-function dueTo(notifier: Notifier, alarm: AlarmRecord, now: WallMs, hasLapsed: boolean): Due | null {
+function dueTo(
+  notifier: Notifier,
+  alarm: AlarmRecord,
+  now: WallMs,
+  { hasLapsed, isServed }: { readonly hasLapsed: boolean; readonly isServed: boolean },
+): Due | null {
   const last = alarm.told[notifier.name];
   const worth = worthTo(notifier, Object.values(alarm.conditions));
   if (last === undefined)
@@ -257,6 +266,9 @@ function dueTo(notifier: Notifier, alarm: AlarmRecord, now: WallMs, hasLapsed: b
   // ALARM-3. Who has acknowledged it hears at once of what that does not cover.
   const isAtOnce = hasLapsed || last.about === "acknowledged" || newsAt(last) < hurtsSince(alarm);
   if (isNew && (isAtOnce || now - last.at >= againAfterMs)) return next("worse");
+  // ALARM-7.
+  const isBetter = last.wasUnserved && isServed && worth.some(({ until }) => until === null);
+  if (isBetter && againAfterMs <= now - last.at) return next("worse");
   // ALARM-6.
   const isForgotten = alarm.acknowledged === null && remindAfter(alarm) <= now - last.at;
   return isForgotten ? { ...next("opened"), isAgain: true } : null;

@@ -485,3 +485,19 @@ test("what is over is told without the command that it called for", () => {
   assert.equal(world.sent.at(-1)?.about, "over");
   assert.doesNotMatch(JSON.stringify(world.sent.at(-1)), /allow-data-loss/);
 });
+
+test("ALARM-7: who heard that customers feel it hears once that they are served again, and what is left", () => {
+  const world = new World();
+  const silent = { "region-silent/west": "page" } as const;
+  const unled = { ...whole, dataStores: [{ ...led, primary: null }] };
+  for (let flap = 0; flap < 3; flap++) {
+    world.view = unled;
+    world.tick({ ...silent, "writes-stopped/orders": "page" }, 5);
+    world.view = whole;
+    world.tick(silent, 70);
+  }
+  assert.deepEqual(world.to("pager"), ["opened", "worse"]);
+  const { title, alert } = world.sent.at(-1) as Notice;
+  assert.match(title, /: customers are served: region-silent\/west/);
+  assert.equal(alert, undefined);
+});
