@@ -6,7 +6,7 @@
  * ALARM-2. A message is written into the record before it is sent, and marked afterwards. Its id stays the same when another agent
  *     sends it again, so that a receiver can drop the repetition.
  * ALARM-3. An open alarm sends `worse` only for a condition that it has not had in the last `calmMs`, as urgent as the notifier asks for,
- *     and at most once in `againAfterMs`, unless it ends an acknowledgement, or is the first news that customers are hurt.
+ *     and at most once in `againAfterMs`, unless it ends an acknowledgement, or is the first that hurts customers.
  * ALARM-4. Less urgent conditions may stand for weeks. So a notifier hears that it is over once all that it wants to hear of has been
  *     calm for `calmMs`, and what comes later opens the alarm again for it.
  * ALARM-5. An acknowledgement covers what had begun by then, and what follows within `againAfterMs`, is no more urgent and hurts no customers.
@@ -264,8 +264,7 @@ function dueTo(
   if (alarm.acknowledged !== null && last.at < alarm.acknowledged.at && last.about !== "acknowledged")
     return next("acknowledged");
   // ALARM-3. Who has acknowledged it hears at once of what that does not cover.
-  const isFirstHurt = !last.wasUnserved && newsAt(last) < hurtsSince(alarm);
-  const isAtOnce = hasLapsed || last.about === "acknowledged" || isFirstHurt;
+  const isAtOnce = hasLapsed || last.about === "acknowledged" || newsAt(last) < hurtsSince(alarm);
   if (isNew && (isAtOnce || now - last.at >= againAfterMs)) return next("worse");
   // ALARM-7.
   const isBetter = last.wasUnserved && isServed && worth.some(({ until }) => until === null);

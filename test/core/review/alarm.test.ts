@@ -466,12 +466,6 @@ test("ALARM-3: that customers begin to feel it is told at once, however lately t
   assert.deepEqual(world.to("pager"), ["opened", "worse"]);
   world.tick({ ...silent, "writes-stopped/orders": "page", "writes-stopped/carts": "page" }, 20);
   assert.deepEqual(world.to("pager"), ["opened", "worse"]);
-  // The first message has said that writes may wait.
-  const warned = new World();
-  warned.view = { ...whole, dataStores: [{ ...led, stalled: "no standby streams" }] };
-  warned.tick(silent, 4);
-  warned.tick({ ...silent, "writes-stopped/orders": "page" }, 20);
-  assert.deepEqual(warned.to("pager"), ["opened"]);
 });
 
 test("ALARM-5: who has acknowledged a small trouble has not acknowledged a great one that follows at once", () => {
