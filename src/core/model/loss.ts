@@ -38,7 +38,7 @@ export function howToSettle(loss: Pick<LossView, "id" | "member" | "folder" | "r
   const { id, member, folder, rows = [] } = loss;
   const order = `holdfast settle ${id} --why ...`;
   if (folder === undefined)
-    return `${member} alone knows them, and names them once it is back; if it is lost for good: ${order}`;
+    return `bring back ${member}; if it is lost for good: ${order}`;
   const [first] = rows;
   return `${first === undefined ? "" : `${enterRows(first)} enters their rows again; `}when you have dealt with them: ${order}`;
 }

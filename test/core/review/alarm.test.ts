@@ -235,7 +235,7 @@ test("a message names the writes that a failover has lost, whatever its receiver
     ...{ now: 9, self: "east", standing: [{ condition, since: 1 }], notifiers: [pager], link: "" },
     view: { ...statusView, dataStores: [{ ...store, primary } as unknown as DataStoreView] },
   });
-  assert.match(due[0]?.notice.lines.join("\n") ?? "", /^writes may be lost: pg-west alone knows them/m);
+  assert.match(due[0]?.notice.lines.join("\n") ?? "", /^writes may be lost: bring back pg-west/m);
 });
 
 test("what a lost region brings with it is no new alert, once somebody has taken it on", () => {
