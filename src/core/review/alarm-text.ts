@@ -67,7 +67,7 @@ export function noticeOf(
     ({ key }) => key.startsWith("writes-lost/") && !stands.some((one) => one.key === key),
   );
   stands.push(...lost);
-  // Writes that may be lost are named anew once they are known to be.
+  // Writes that may be lost are named again once they are known to be.
   const isLoss = (key: string) => key.startsWith("writes-lost/");
   const hasLoss = stands.some(({ key }) => isLoss(key));
   // Without the control store this agent does not see whether it stands again.
