@@ -328,7 +328,8 @@ export class Inspector {
   #silent(error: unknown, timeoutMs: number, activity: string): MemberInspection {
     const status = statusOf(this.#server.dataDir);
     if (isStarting(error, status)) return { ...this.#stopped(activity), problem: activity || "starting up" };
-    if (status === "stopping") return { ...this.#stopped(activity), problem: activity || "shutting down" };
+    if (status === "stopping" || this.#server.isStopping)
+      return { ...this.#stopped(activity), problem: activity || "shutting down" };
     return {
       ...this.#blank(),
       state: "hung",

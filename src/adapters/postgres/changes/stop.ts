@@ -14,7 +14,7 @@ import { readRecordEnd } from "../replication/wal-files.ts";
 import { readRecords } from "../replication/wal-reader.ts";
 import { readControlFile } from "../server/coupled-settings.ts";
 import type { MemberFile } from "../server/member-file.ts";
-import type { Server } from "../server/server.ts";
+import type { Server, Watch } from "../server/server.ts";
 import type { Prepared } from "../server/session.ts";
 import { archiveSlot } from "../server/slot-settings.ts";
 import { positionOfStandby } from "../server/standby-status.ts";
@@ -26,7 +26,7 @@ export async function stopInOrder(server: Server, file: MemberFile, signal: Abor
     if (server.hasProcesses()) {
       if (file.memory.role === "standby") standbyPosition = await positionOfStandby(server);
       else {
-        const rest = await awaitRest(server, signal);
+        const rest = await awaitRest(server.beginStop(), signal);
         if (rest !== null) return await endAtRest(server, rest, signal);
       }
       await server.shutDown(signal);
@@ -108,14 +108,14 @@ export async function readyStop(server: Server): Promise<void> {
 }
 
 /** null: writing does not stop in time, or an archive or a slot needs a normal shutdown. */
-async function awaitRest(server: Server, signal: AbortSignal): Promise<Rest | null> {
+async function awaitRest(watch: Watch, signal: AbortSignal): Promise<Rest | null> {
   const patience = AbortSignal.timeout(restWithinMs);
   const rest = await until<Rest | "none">(
     async () => {
-      const [row] = await server.watch<RestRow>(lookForRest, restWithinMs);
+      const [row] = await watch<RestRow>(lookForRest, restWithinMs);
       if (row === undefined || row.is_waited_for || row.is_at_rest === null) return "none";
       if (row.is_at_rest) return { timeline: row.timeline, position: parseLsn(row.position) };
-      if (!row.is_flushed) await server.watch(flush, restWithinMs);
+      if (!row.is_flushed) await watch(flush, restWithinMs);
       return undefined;
     },
     2,

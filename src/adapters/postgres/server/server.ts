@@ -28,6 +28,8 @@ const statementTimeoutMs = 2000;
 /** An inspection query that has no answer by then will get none. */
 const lateLookMs: SpanMs = 1000;
 
+export type Watch = Server["watch"];
+
 export class Server {
   readonly files: ServerFiles;
   readonly dataDir: string;
@@ -94,6 +96,15 @@ export class Server {
     return this.#watch.query<R>(statement, [], timeoutMs);
   }
 
+  /**
+   * Refuses looks until the server has ended, and returns their session for the stop. Even a look can write WAL: it leaves hints
+   * in the catalogs.
+   */
+  beginStop(): Watch {
+    this.#isStopping = true;
+    return (statement, timeoutMs) => this.#watch.query(statement, [], timeoutMs);
+  }
+
   /** A folder that cannot be read does not count as empty; otherwise its data could be overwritten. */
   hasData(): boolean {
     try {
@@ -111,6 +122,10 @@ export class Server {
   hasOrphans(): boolean {
     const tree = findTree(treePlace(this.dataDir));
     return tree.length > 0 && !tree.some((each) => each.isPostmaster);
+  }
+
+  get isStopping(): boolean {
+    return this.#isStopping;
   }
 
   get place(): ServerPlace {
