@@ -16,7 +16,7 @@ export function LostVersions(): VNode | null {
   const [shown, more] = useBeginning(open);
   return html`<${Card} title="Versions that lost" id="lost-versions">
     ${problem && html`<p class="bad" role="alert">${problem}</p>`}
-    ${answer !== null && open.length === 0 && html`<p class="quiet">None waits for a decision.</p>`}
+    ${answer !== null && open.length === 0 && html`<p class="quiet">None that this region saw lose waits for a decision. <code>holdfast lost</code> asks all regions.</p>`}
     ${
       open.length > 0 &&
       html`<p>Two regions wrote these rows without knowing of each other.</p>

@@ -139,7 +139,17 @@ test("a version that lost is brought back in the console, and counts in all regi
   await gift.connect();
   await gift.query("begin; update carts set note = 'gift' where product = 'tea'");
   await ask("eu-central", "update carts set note = 'fragile' where product = 'tea'");
-  await gift.query("commit");
+  // Only a region that has read a version before it was replaced sees it lose.
+  await gift.query("commit; begin; select from carts where product = 'tea' for update");
+  const lostInCentral = async () =>
+    (JSON.parse(await askAgent("eu-central", "/v1/lost-versions")) as LostVersion[]).find(
+      ({ values }) => values?.note === "gift",
+    );
+  await eventually(
+    "the other region sees it lose",
+    30_000,
+    async () => (await lostInCentral()) !== undefined,
+  );
   await gift.end();
   const noteIn = async (region: string) => (await ask(region, "select note from carts"))[0]?.note;
   await eventually("the later note counts", 30_000, async () => (await noteIn("eu-west")) === "fragile");
@@ -165,10 +175,7 @@ test("a version that lost is brought back in the console, and counts in all regi
   for (const { name } of layout.regions)
     await eventually(`${name} has it`, 30_000, async () => (await noteIn(name)) === "gift");
   await eventually("the decision is known in the other region", 30_000, async () => {
-    const versions = JSON.parse(await askAgent("eu-central", "/v1/lost-versions")) as LostVersion[];
-    return versions.some(
-      ({ values, settled }) => values?.note === "gift" && settled === "brought back by Ada",
-    );
+    return (await lostInCentral())?.settled === "brought back by Ada";
   });
 });
 
