@@ -391,10 +391,12 @@ function lossesAway(
   return members.flatMap(({ name, region }) => {
     const report = reports.get(name);
     if (report === undefined || epoch <= report.floor) return [];
-    const text =
-      lossMaxMs === undefined
-        ? `writes of ${dataStore} may be lost: epoch ${epoch} began without what ${name} alone has; that is set aside, and named here, when ${name} is back`
-        : `writes of ${dataStore} may be lost, at most those of the last ${describeSpan(lossMaxMs)} before epoch ${epoch}: ${name} alone has them; they are set aside, and named here, when it is back`;
+    const bound = lossMaxMs === undefined ? "" : `, at most those of the last ${describeSpan(lossMaxMs)}`;
+    const rest =
+      report.state === "absent"
+        ? ", whose agent finds no data"
+        : `; what only it has is set aside, and named here, when ${name} is back`;
+    const text = `writes of ${dataStore} may be lost${bound}: epoch ${epoch} began without ${name}${rest}`;
     return [{ id: `${epoch}-${name}`, epoch, member: name, region, text }];
   });
 }

@@ -16,7 +16,8 @@ interface Place {
 const placesKey = "holdfast-regions";
 
 export function placesIn({ regions, region }: StatusView): readonly Place[] {
-  return regions.flatMap(({ name, agent }) => (name !== region && agent ? [{ name, agent }] : []));
+  const livingFirst = regions.toSorted((a, b) => Number(b.agentAlive) - Number(a.agentAlive));
+  return livingFirst.flatMap(({ name, agent }) => (name !== region && agent ? [{ name, agent }] : []));
 }
 
 export function keepPlaces(view: StatusView): void {

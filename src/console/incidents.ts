@@ -5,7 +5,7 @@ import { describeSpan, withoutCommand } from "../core/model/describe.ts";
 import type { ReviewView } from "../core/model/review.ts";
 import type { RunView } from "../core/model/run.ts";
 import type { StatusView } from "../core/model/status.ts";
-import { type Chronicle, type IncidentRecord, titleOf } from "../core/review/incident.ts";
+import { type Chronicle, type IncidentRecord, statusText, titleOf } from "../core/review/incident.ts";
 import { useAnswer } from "./answer.ts";
 import { Losses } from "./data.ts";
 import { html } from "./html.ts";
@@ -28,13 +28,6 @@ export function Incidents({ view, focus }: { readonly view: StatusView; readonly
     ${focus === "" ? html`<${List} /><${Trends} />` : html`<${Incident} id=${focus} />`}`;
 }
 
-const states: Readonly<Record<string, string>> = {
-  running: "under way",
-  stands: "open",
-  declared: "over",
-  ended: "over",
-};
-
 function isOpen(status: string): boolean {
   return status === "running" || status === "stands";
 }
@@ -52,7 +45,7 @@ function List(): VNode {
       <tbody>${answer.map(
         ({ id, title, beganAt, status }) => html`<tr key=${id}>
           <th><a href=${`#/incidents/${encodeURIComponent(id)}`}>${withoutCommand(title)}</a></th>
-          <td data-name="began"><${Ago} at=${Date.parse(beganAt)} /></td><td data-name="status">${isOpen(status) ? html`<b class="bad">${states[status]}</b>` : (states[status] ?? status)}</td></tr>`,
+          <td data-name="began"><${Ago} at=${Date.parse(beganAt)} /></td><td data-name="status">${isOpen(status) ? html`<b class="bad">${statusText(status)}</b>` : statusText(status)}</td></tr>`,
       )}</tbody></table>`
     }
   <//>`;

@@ -95,7 +95,7 @@ function Isolation({ feed }: { readonly feed: Feed }): VNode | null {
   const isAlone = others.length > 0 && others.every(({ agentAlive }) => !agentAlive);
   if (!isGone && !isAlone && !view.isStoreLost) return null;
   const why = isGone
-    ? `The agent of ${view.region} does not answer. This page shows what it said last.`
+    ? `No answer arrives from the agent of ${view.region}. This page shows what it said last.`
     : isAlone
       ? `${view.region} hears no other region: it is cut off, or all others have failed.`
       : `The control store does not answer the agent of ${view.region}, so this page may be old.`;

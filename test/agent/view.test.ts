@@ -458,12 +458,16 @@ test("what an old primary has alone is named from the failover on, and not only 
   const texts = [{}, { lossMaxMs: 5000 }].map((more) => away({ ...began, ...more })?.map(({ text }) => text));
   assert.deepEqual(texts, [
     [
-      "writes of orders-db may be lost: epoch 4 began without what pg-west alone has; that is set aside, and named here, when pg-west is back",
+      "writes of orders-db may be lost: epoch 4 began without pg-west; what only it has is set aside, and named here, when pg-west is back",
     ],
     [
-      "writes of orders-db may be lost, at most those of the last 5 s before epoch 4: pg-west alone has them; they are set aside, and named here, when it is back",
+      "writes of orders-db may be lost, at most those of the last 5 s: epoch 4 began without pg-west; what only it has is set aside, and named here, when pg-west is back",
     ],
   ]);
+  assert.match(
+    away(began, { state: "absent" })?.[0]?.text ?? "",
+    /without pg-west, whose agent finds no data$/,
+  );
 });
 
 test("writes that were set aside are named if somebody may have been told that they were done", () => {

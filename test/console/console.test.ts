@@ -119,7 +119,7 @@ test("a person sees a region die, goes to another one, reads why, approves the f
   assert.equal(killed.code, 0, killed.stderr);
 
   // Her page is of the region that died: it says so, and leads to the others.
-  const banner = page.getByRole("alert").filter({ hasText: "The agent of eu-west does not answer" });
+  const banner = page.getByRole("alert").filter({ hasText: "No answer arrives from the agent of eu-west" });
   await banner.getByRole("link", { name: "eu-central" }).click();
   await page.getByText("live from eu-central").waitFor();
 

@@ -207,7 +207,7 @@ test("it loads in three files, offers a loss of writes only where the agent advi
   assert.equal(await page.locator("html").evaluate((all) => all.scrollWidth), 390);
 
   await api.close();
-  await page.getByText("The agent of eu-west does not answer").waitFor();
+  await page.getByText("No answer arrives from the agent of eu-west").waitFor();
   await lose.waitFor({ state: "hidden" });
   for (const name of ["Accept the loss of writes", "Acknowledge"])
     assert.equal(await page.getByRole("button", { name }).count(), 0, name);

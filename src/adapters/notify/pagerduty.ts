@@ -7,6 +7,7 @@
 
 import { createHmac, timingSafeEqual } from "node:crypto";
 import { z } from "zod";
+import { withoutCommand } from "../../core/model/describe.ts";
 import type { Notice } from "../../core/model/notice.ts";
 import { jsonIfAny } from "../../host/json.ts";
 import { post } from "../../host/post.ts";
@@ -118,7 +119,9 @@ function heard({ body, topology, alarm }: Posted): Heard {
   const isOurs =
     (data.incident_key ?? "").startsWith(keyOf(topology, alarm.id)) ||
     (title.startsWith(`${topology}: `) &&
-      Object.values(alarm.conditions).some(({ text }) => title.includes(text.slice(0, comparedMax))));
+      Object.values(alarm.conditions).some(({ text }) =>
+        title.includes(withoutCommand(text).slice(0, comparedMax)),
+      ));
   return isOurs ? { kind: "acknowledged", by: agent?.summary ?? "" } : { kind: "nothing-to-do" };
 }
 

@@ -6,6 +6,7 @@
 import { withoutCommand } from "../../core/model/describe.ts";
 import type { NotifierName } from "../../core/model/id.ts";
 import type { AlarmRecord } from "../../core/model/notice.ts";
+import type { StatusView } from "../../core/model/status.ts";
 import type { OpenChannel } from "../../ports/messenger.ts";
 import type { AlarmLinks } from "../alarm-links.ts";
 import type { Notifying } from "../notifying.ts";
@@ -16,8 +17,7 @@ interface Options {
   readonly notifying: () => Pick<Notifying, "last" | "acknowledge">;
   readonly topology: string;
   readonly channels: ReadonlyMap<NotifierName, OpenChannel>;
-  /** As the status says it now. */
-  readonly servedBy: () => string;
+  readonly view: () => Pick<StatusView, "servedBy" | "isStoreLost">;
   /** For the audit. */
   readonly note: Access["note"];
 }
@@ -26,13 +26,16 @@ const takenWithinMs = 2_500;
 const nameMax = 100;
 
 /** Resolves with null: this request is not for it. */
-export function createAlarmPage({ links, notifying, topology, channels, servedBy, note }: Options) {
-  const linesOf = ({ conditions }: AlarmRecord): readonly string[] => [
-    servedBy(),
-    ...Object.values(conditions).map(({ text, latest = text, until }) =>
-      until === null ? latest : `over: ${withoutCommand(text)}`,
-    ),
-  ];
+export function createAlarmPage({ links, notifying, topology, channels, view, note }: Options) {
+  const linesOf = ({ conditions }: AlarmRecord): readonly string[] => {
+    const { servedBy, isStoreLost } = view();
+    const lines = Object.values(conditions).flatMap(({ text, latest = text, until }) => {
+      if (until === null) return [latest];
+      // Without the control store this agent does not see whether it stands again.
+      return isStoreLost ? [] : [`over: ${withoutCommand(text)}`];
+    });
+    return [servedBy, ...lines];
+  };
   /** Resolves with why not; empty: it is done. `name`: as typed, or as the receiver's service says it. */
   const acknowledge = async (alarm: string, notifier: NotifierName, name: string, { signal }: Request) => {
     const by = name === "" ? notifier : `${name} (${notifier})`;

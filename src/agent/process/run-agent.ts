@@ -187,7 +187,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
     topology: topology.name,
     channels,
     notifying: () => running().notifying,
-    servedBy: () => running().view().servedBy,
+    view: () => running().view(),
     note: people.access.note,
   });
   const consoleFiles = createConsole();

@@ -6,7 +6,7 @@ import { describeSpan } from "../../core/model/describe.ts";
 import type { RunView } from "../../core/model/run.ts";
 import { runText } from "../../core/plan/run-view.ts";
 import type { IncidentRecord } from "../../core/review/incident.ts";
-import { measured, titleOf } from "../../core/review/incident.ts";
+import { measured, statusText, titleOf } from "../../core/review/incident.ts";
 import { askAgents, type ConnectOptions, withConnection } from "../connect.ts";
 import { type Paint, paintFor } from "../paint.ts";
 import { iso } from "../plans/show.ts";
@@ -54,7 +54,9 @@ export function register(program: Command): void {
 function list(incidents: readonly Summary[]): string {
   if (incidents.length === 0) return "no incidents\n";
   return incidents
-    .map(({ id, title, beganAt, status }) => `${beganAt}  ${id.padEnd(20)} ${title} (${status})\n`)
+    .map(
+      ({ id, title, beganAt, status }) => `${beganAt}  ${id.padEnd(20)} ${title} (${statusText(status)})\n`,
+    )
     .join("");
 }
 
@@ -67,7 +69,7 @@ function tell(incident: IncidentRecord | Degradation | RunView): string {
   const lines = [
     paint(
       "bold",
-      `${titleOf(incident)}, epoch ${incident.epochBefore} -> ${incident.epoch} (${incident.status})`,
+      `${titleOf(incident)}, epoch ${incident.epochBefore} -> ${incident.epoch} (${statusText(incident.status)})`,
     ),
     `  began     ${new Date(incident.impactAt).toISOString()} or earlier; recorded by ${incident.writtenBy}`,
     `  cause     ${incident.because}`,

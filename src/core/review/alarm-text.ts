@@ -78,8 +78,9 @@ export function noticeOf(
   const isOpen = alarm.acknowledged === null && (about === "opened" || about === "worse");
   const acknowledge = isOpen ? (acknowledgeAt?.({ alarm: alarm.id, notifier: notifier.name }) ?? []) : [];
   const { you, now: todos } = accountOf(view, () => ({ regions: [] }));
-  // While the lease of a silent primary lasts, no condition names the decision that will be needed.
-  const foreseen = todos.filter(({ key }) => unsure.some(({ name }) => key === `writes-stopped/${name}`));
+  // No condition names the choice about a loss, nor the decision that will be needed when the lease of a silent primary has ended.
+  const deciding = [...unsure, ...view.dataStores.filter(({ asks }) => asks?.kind === "loss")];
+  const decisions = todos.filter(({ key }) => deciding.some(({ name }) => key === `writes-stopped/${name}`));
   return {
     id: `${alarm.id}-${notifier.name}-${number}`,
     alarm: alarm.id,
@@ -87,9 +88,9 @@ export function noticeOf(
     urgency: (worth.find(({ until }) => until === null) ?? worth[0])?.urgency ?? "note",
     title: titleOf(alarm, isAgain ? "again" : about, worth, view),
     lines: [
-      served,
+      decisions.length === 0 ? served : withoutLoss(served),
       stands.length === 0 ? "" : restText(view, you),
-      ...shortList(foreseen.map(({ text, advice }) => `${text}: ${advice}`)),
+      ...shortList(decisions.map(({ text, advice }) => `${text}: ${advice}`)),
       ...shortList(causesOf(stands).map(lineOf)),
       ...shortList(over),
     ].filter((line) => line !== ""),
@@ -124,9 +125,17 @@ export function headOf({ conditions }: Pick<AlarmRecord, "conditions">): AlarmCo
   return all.find(({ until }) => until === null) ?? all[0];
 }
 
-/** For the status. All of it is past once the most urgent is. */
+/** For the status. When all is past, it is what ended last: the calm is counted from then. */
 export function headView(alarm: AlarmRecord): Pick<AlarmView, "text" | "since" | "isPast"> {
-  const { text = "alarm", latest = text, since = alarm.openedAt, until = null } = headOf(alarm) ?? {};
+  const head = headOf(alarm);
+  const [last] = Object.values(alarm.conditions).toSorted((a, b) => (b.until ?? 0) - (a.until ?? 0));
+  const isLater = head?.until != null && head.until < (last?.until ?? 0);
+  const {
+    text = "alarm",
+    latest = text,
+    since = alarm.openedAt,
+    until = null,
+  } = (isLater ? last : head) ?? {};
   return { text: latest, since: until ?? since, isPast: until !== null };
 }
 
@@ -184,6 +193,12 @@ function lowered(text: string): string {
 
 const textMax = 160;
 
-function shortened(text: string): string {
+/** Accepting a loss is offered only after the way that loses nothing, for which a title has no room. */
+function withoutLoss(text: string): string {
+  return text.endsWith("--allow-data-loss") ? withoutCommand(text) : text;
+}
+
+function shortened(whole: string): string {
+  const text = withoutLoss(whole);
   return text.length <= textMax ? text : `${text.slice(0, textMax - 1)}\u2026`;
 }

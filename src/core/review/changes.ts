@@ -54,11 +54,13 @@ export function watch(
   for (const condition of conditionsOf(view)) {
     const isTold = before?.open?.some(({ key }) => key === condition.key) === true;
     const known = before?.standing.get(condition.key) ?? { condition, since: at, isTold };
-    const isRisen = isMoreUrgent(condition, known.condition);
+    const isFilled = isFullDisk(condition) && !isFullDisk(known.condition);
+    const isRisen = isFilled || isMoreUrgent(condition, known.condition);
     // The clock may have been set back.
     const since = isRisen ? at : Math.min(known.since, at);
-    const isDue =
-      !known.isTold && at - since >= (condition.key.startsWith("link/") ? linkToldAfterMs : toldAfterMs);
+    const isDue = known.isTold
+      ? isFilled
+      : at - since >= (condition.key.startsWith("link/") ? linkToldAfterMs : toldAfterMs);
     if (isDue) changes.push(changeOf("began", condition, since));
     standing.set(condition.key, { condition, since, isTold: known.isTold || isDue });
   }
@@ -67,6 +69,11 @@ export function watch(
   const open = gone.filter(({ key }) => isUnmeasured(view, key) || isCovered(view, key));
   for (const condition of gone) if (!open.includes(condition)) changes.push(changeOf("ended", condition, at));
   return { next: { view, standing, open, led }, changes };
+}
+
+/** It is as urgent as one that is nearly full, and has a beginning of its own. */
+function isFullDisk({ key, text }: Condition): boolean {
+  return key.startsWith("disk/") && text.includes("disk full");
 }
 
 function isUnmeasured({ dataStores, isStoreLost }: StatusView, key: string): boolean {

@@ -158,7 +158,7 @@ function ofMember(member: MemberView, { primary }: DataStoreView, view: StatusVi
     if (urgency !== null)
       found.push({
         ...condition(`${key}/${name}`, urgency, ...apart(name, { key, text })),
-        ...(key === "connections" && isFull(member) && { hurtsInMs: 0 }),
+        ...(((key === "connections" && isFull(member)) || isPaused(key, text)) && { hurtsInMs: 0 }),
       });
   const isCopy = member.role === "standby" || member.state === "hung";
   // Without a primary there is nothing to stream from, and another condition says so. A new one was a standby when its agent spoke last.
@@ -176,6 +176,11 @@ function ofMember(member: MemberView, { primary }: DataStoreView, view: StatusVi
       ),
     );
   return found;
+}
+
+/** Unlike a reader it holds the replay for ever, and unlike a delay it has no bound. */
+function isPaused(key: string, text: string): boolean {
+  return key === "replay-held" && text.includes("manual pause");
 }
 
 /** What is wrong, which is the title of an alarm, and what to do about it. */

@@ -111,6 +111,16 @@ export function titleOf({
   return `${kind} of ${dataStore}${from ? ` from ${from}` : ""} to ${to}`;
 }
 
+const statusTexts: Readonly<Record<string, string>> = {
+  running: "under way",
+  stands: "open",
+  declared: "over",
+  ended: "over",
+};
+
+/** The status of an incident of any kind, for people. */
+export const statusText = (status: string): string => statusTexts[status] ?? status;
+
 /** At most this many steps are kept: a failover takes some twelve; a flapping one must not fill the store. */
 const stepsMax = 100;
 

@@ -34,6 +34,13 @@ export function verdictOf(view: StatusView, conditions: readonly Condition[]): V
     const why = waiting.map(({ name, holding }) => holding || `${name} has none yet`);
     return unsure(`Not every data store has a primary: ${why.join("; ")}`);
   }
+  const paused = conditions.flatMap(({ key, hurtsInMs }) =>
+    key.startsWith("replay-held/") && hurtsInMs === 0 ? key.split("/").slice(1) : [],
+  );
+  if (paused.length > 0) {
+    const text = `Customers are served, but reads from ${describeNames(paused)} get older and older`;
+    return { tone: "warn", text, served: "yes" };
+  }
   if (conditions.some(({ urgency }) => urgency === "page"))
     return { tone: "warn", text: "Customers are served, with less protection than usual", served: "yes" };
   return { tone: "good", text: "Customers are served", served: "yes" };

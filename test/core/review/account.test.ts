@@ -245,10 +245,25 @@ test("nobody is sent for a host that runs: what it lacks is its copy", () => {
   );
 });
 
+test("nobody is sent to bed while a pause lets reads get older and older", () => {
+  const heldBy = (why: string) => {
+    const replayHeldBy = `replay is blocked by ${why}`;
+    const members = led.members.map((one) => (one.name === "pg-north" ? { ...one, replayHeldBy } : one));
+    const { customers, you } = about({ ...whole, dataStores: [{ ...led, members }] });
+    return [customers.text, you];
+  };
+  assert.deepEqual(heldBy("a manual pause"), [
+    "Customers are served, but reads from pg-north get older and older",
+    "act",
+  ]);
+  assert.deepEqual(heldBy("a reader: pid 7"), ["Customers are served", "rest"]);
+});
+
 test("what is wrong with a member is told apart from what to do, and old reads are named", () => {
   const todo = (more: Partial<MemberView>) => {
     const members = led.members.map((one) => (one.name === "pg-north" ? { ...one, ...more } : one));
-    const [first] = about({ ...whole, dataStores: [{ ...led, members }] }).byMorning;
+    const { now, byMorning } = about({ ...whole, dataStores: [{ ...led, members }] });
+    const [first] = [...now, ...byMorning];
     return [first?.text, first?.advice];
   };
   assert.deepEqual(todo({ replayHeldBy: "replay is blocked by a manual pause; to end it, run: resume" }), [

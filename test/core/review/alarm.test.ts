@@ -486,6 +486,19 @@ test("what is over is told without the command that it called for", () => {
   assert.doesNotMatch(JSON.stringify(world.sent.at(-1)), /allow-data-loss/);
 });
 
+test("a message offers to accept a loss only after the way that loses nothing", () => {
+  const world = new World();
+  const order = "to accept the loss of writes, run: holdfast failover orders --allow-data-loss";
+  const asks = { kind: "loss", awaits: ["west"] } as const;
+  world.says = `stands; ${order}`;
+  world.view = { ...whole, servedBy: `nobody; ${order}`, dataStores: [{ ...led, primary: null, asks }] };
+  world.tick({ [`writes-stopped/${led.name}`]: "page" }, 2);
+  const { title = "", lines = [] } = world.sent[0] ?? {};
+  const offers = [title, ...lines].filter((line) => line.includes("--allow-data-loss"));
+  assert.equal(offers.length, 1);
+  assert.match(offers[0] ?? "", /, and nothing is lost; if that is impossible: holdfast failover/);
+});
+
 test("ALARM-7: who heard that customers feel it hears once that they are served again, and what is left", () => {
   const world = new World();
   const silent = { "region-silent/west": "page" } as const;

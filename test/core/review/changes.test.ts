@@ -181,3 +181,21 @@ test("the seconds in which a region that is back is not yet found well are no br
   assert.deepEqual(toldOf("link/", [...during(apart, 7), calm]), []);
   assert.deepEqual(toldOf("link/", during(apart, 20)), ["began"]);
 });
+
+test("a disk that was nearly full has been full only since it is", () => {
+  const withDisk = (disk: string): StatusView => ({
+    ...calm,
+    dataStores: [{ ...store, members: [member("pg-west", "west", { disk })] }],
+  });
+  const [nearly, full] = [withDisk("disk nearly full: 3 % free"), withDisk("disk full: it cannot write")];
+  const began = follow([...Array(6).fill(nearly), ...Array(6).fill(full)]).filter(({ key }) =>
+    key.startsWith("disk/"),
+  );
+  assert.deepEqual(
+    began.map(({ kind, at }) => [kind, at]),
+    [
+      ["began", 0],
+      ["began", 6000],
+    ],
+  );
+});
