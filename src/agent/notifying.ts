@@ -24,7 +24,7 @@ import {
   withAcknowledgement,
 } from "../core/review/alarm.ts";
 import type { AlarmFacts } from "../core/review/alarm-text.ts";
-import type { Condition } from "../core/review/conditions.ts";
+import type { Condition } from "../core/review/conditions/condition.ts";
 import type { Alert, OpenChannel } from "../ports/messenger.ts";
 import type { StoredRecord } from "../ports/store.ts";
 import { readAlarm } from "./alarm-record.ts";

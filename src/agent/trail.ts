@@ -3,7 +3,7 @@ import type { RecentView } from "../core/model/recent.ts";
 import type { StatusView } from "../core/model/status.ts";
 import type { WallMs } from "../core/model/time.ts";
 import { type Watched, watch } from "../core/review/changes.ts";
-import type { Condition } from "../core/review/conditions.ts";
+import type { Condition } from "../core/review/conditions/condition.ts";
 import type { Clock } from "../ports/clock.ts";
 
 const keepMs = 3_600_000;

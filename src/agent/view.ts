@@ -30,7 +30,7 @@ import {
 } from "../core/model/topology.ts";
 import { firstVersion, version } from "../core/model/version.ts";
 import { hasAgent } from "../core/model/voters.ts";
-import { failsEverywhere } from "../core/review/conditions.ts";
+import { failsEverywhere } from "../core/review/conditions/services.ts";
 import { viewDrains, waitsFor } from "./drains-view.ts";
 import type { AgentParts } from "./parts.ts";
 import { remarksOn } from "./remarks.ts";

@@ -4,7 +4,7 @@ import type { AccountView } from "../core/model/account.ts";
 import { describeNames, withoutCommand } from "../core/model/describe.ts";
 import { livingOf } from "../core/model/life.ts";
 import { type DataStoreView, isUnled, type RegionView, type StatusView } from "../core/model/status.ts";
-import { adviceOnSilent } from "../core/review/conditions.ts";
+import { adviceOnSilent } from "../core/review/conditions/regions.ts";
 import { ActButton } from "./act.ts";
 import { approval, confirmation, dataLoss } from "./acts.ts";
 import { html } from "./html.ts";

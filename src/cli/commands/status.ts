@@ -19,14 +19,9 @@ import type {
   StatusView,
 } from "../../core/model/status.ts";
 import { restText } from "../../core/review/account.ts";
-import {
-  adviceOnSilent,
-  failsEverywhere,
-  isOutOfSight,
-  revocationListAdvice,
-  tellAwaits,
-  tellRevocationList,
-} from "../../core/review/conditions.ts";
+import { revocationListAdvice, tellRevocationList } from "../../core/review/conditions/people.ts";
+import { adviceOnSilent, tellAwaits } from "../../core/review/conditions/regions.ts";
+import { failsEverywhere, isOutOfSight } from "../../core/review/conditions/services.ts";
 import { lateMs } from "../../host/trust/credentials.ts";
 import { askAgents, type Connection, type ConnectOptions, complain, withConnection } from "../connect.ts";
 import { tellDrain } from "../drains.ts";

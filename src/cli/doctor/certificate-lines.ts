@@ -3,7 +3,7 @@ import { checkCertificates, readTrust, trustFolderOf } from "../../adapters/adap
 import { revocationListsIn } from "../../agent/process/revocation-lists.ts";
 import { describeSpan } from "../../core/model/describe.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import { revocationListAdvice, tellRevocationList } from "../../core/review/conditions.ts";
+import { revocationListAdvice, tellRevocationList } from "../../core/review/conditions/people.ts";
 import type { DoctorLine } from "../line.ts";
 import { certificatePlaces, isWell, tellCertificate } from "../process-certificates.ts";
 

@@ -15,7 +15,8 @@ import { remarksOf } from "../model/remark.ts";
 import { type DataStoreView, isFullText, isUnled, returnsAlone, type StatusView } from "../model/status.ts";
 import type { SpanMs } from "../model/time.ts";
 import { type Cause, causesOf } from "./causes.ts";
-import { conditionsOf, hearsMajority } from "./conditions.ts";
+import { hearsMajority } from "./conditions/condition.ts";
+import { conditionsOf } from "./conditions.ts";
 import { servedText } from "./served.ts";
 import { isHurting, ledInSilence, verdictOf } from "./verdict.ts";
 

@@ -6,7 +6,8 @@ import type { AlarmView, StatusView } from "../model/status.ts";
 import type { WallMs } from "../model/time.ts";
 import { accountOf, restText } from "./account.ts";
 import { type Cause, causesOf } from "./causes.ts";
-import { type Condition, conditionsOf } from "./conditions.ts";
+import type { Condition } from "./conditions/condition.ts";
+import { conditionsOf } from "./conditions.ts";
 import { ledInSilence, verdictOf } from "./verdict.ts";
 
 export const ranks: Readonly<Record<Urgency, number>> = { page: 2, look: 1, note: 0 };

@@ -28,7 +28,9 @@ import type {
 } from "../model/notice.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
 import { type AlarmFacts, type Due, noticeOf, ranks, worthTo } from "./alarm-text.ts";
-import { type Condition, conditionsOf, isCovered, isMoreUrgent } from "./conditions.ts";
+import { type Condition, isMoreUrgent } from "./conditions/condition.ts";
+import { isCovered } from "./conditions/services.ts";
+import { conditionsOf } from "./conditions.ts";
 import { isHurting, verdictOf } from "./verdict.ts";
 
 export const calmMs: SpanMs = 120_000;

@@ -2,7 +2,7 @@
 import type { RegionName } from "../model/id.ts";
 import type { RecentView } from "../model/recent.ts";
 import type { SpanMs } from "../model/time.ts";
-import type { Condition } from "./conditions.ts";
+import type { Condition } from "./conditions/condition.ts";
 
 export interface Cause {
   /** Of its condition; `region-hurt/eu-west` where only what is in the region says that something is wrong with it. */

@@ -7,7 +7,9 @@
 import type { Urgency } from "../model/notice.ts";
 import type { StatusView } from "../model/status.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
-import { type Condition, conditionsOf, isCovered, isMoreUrgent } from "./conditions.ts";
+import { type Condition, isMoreUrgent } from "./conditions/condition.ts";
+import { isCovered } from "./conditions/services.ts";
+import { conditionsOf } from "./conditions.ts";
 
 export interface Change {
   readonly at: WallMs;

@@ -3,7 +3,7 @@ import { describeNames } from "../model/describe.ts";
 import { groupBy } from "../model/group-by.ts";
 import { lifeOf } from "../model/life.ts";
 import type { DataStoreView, StatusView } from "../model/status.ts";
-import { hearsMajority } from "./conditions.ts";
+import { hearsMajority } from "./conditions/condition.ts";
 import { ledInSilence } from "./verdict.ts";
 
 /** `isNextTold`: something else says already what one more loss would mean. */

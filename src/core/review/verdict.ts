@@ -3,7 +3,7 @@ import type { Verdict } from "../model/account.ts";
 import { describeNames } from "../model/describe.ts";
 import { lifeOf } from "../model/life.ts";
 import type { DataStoreView, StatusView } from "../model/status.ts";
-import { type Condition, hearsMajority } from "./conditions.ts";
+import { type Condition, hearsMajority } from "./conditions/condition.ts";
 
 /** What customers notice: no writes, a service that answers nobody, a journey that fails. */
 const hurting = /^((writes-stopped|writes-held|journey)\/|service-down\/[^/]+$)/;

@@ -5,7 +5,7 @@ import type { AlarmRecord, Notice, Notifier, Urgency } from "../../../src/core/m
 import type { DataStoreView, StatusView } from "../../../src/core/model/status.ts";
 import { markedSent, nextAlarm, sendWithinMs, withAcknowledgement } from "../../../src/core/review/alarm.ts";
 import { headlineOf, headOf, headView } from "../../../src/core/review/alarm-text.ts";
-import type { Condition } from "../../../src/core/review/conditions.ts";
+import type { Condition } from "../../../src/core/review/conditions/condition.ts";
 import { statusView } from "../../agent/api/fake-handlers.ts";
 import { led, regions, shop, whole } from "./worlds.ts";
 

@@ -1,0 +1,227 @@
+import { describeSpan } from "../../model/describe.ts";
+import type { RegionName } from "../../model/id.ts";
+import { howToSettle } from "../../model/loss.ts";
+import { isUnserved } from "../../model/needed.ts";
+import { lowFreePercent } from "../../model/record.ts";
+import { type Remark, remarksOf } from "../../model/remark.ts";
+import { type DataStoreView, isUnled, type MemberView, type StatusView } from "../../model/status.ts";
+import type { SpanMs } from "../../model/time.ts";
+import { type Condition, condition, hearsMajority, isSilent, unlessPlanned, within } from "./condition.ts";
+
+/** A person has confirmed that it goes on without a copy for that time. */
+function isPlannedAlone({ members }: DataStoreView, { regions }: StatusView): boolean {
+  return regions.some(
+    ({ name, drains = [] }) =>
+      members.some(({ region }) => region === name) && drains.some(({ maintenance }) => maintenance?.alone),
+  );
+}
+
+export function ofStore(store: DataStoreView, view: StatusView): readonly Condition[] {
+  const { isStoreLost, region } = view;
+  const { name, primary, frozen, takeover, losses = [], early, passwords, phase, stalled } = store;
+  const found: Condition[] = [];
+  // Before the first lease there was never a primary to lose, and after "holdfast release" others run it.
+  if (isUnled({ primary, phase }) && !isUnserved(store, view))
+    found.push(
+      condition(
+        `writes-elsewhere/${name}`,
+        "look",
+        `${store.members[0]?.region} takes no writes to ${store.partOf}: its clients write in another region`,
+      ),
+    );
+  else if (isUnled({ primary, phase }))
+    found.push(
+      condition(
+        `writes-stopped/${name}`,
+        "page",
+        isStoreLost
+          ? `the agent of ${region} does not know whether writes to ${name} are served: it has lost the control store`
+          : `writes to ${name} are not served${hearsMajority(view) ? "" : `, as far as ${region} can tell`}${store.holding && `: ${store.holding}`}`,
+      ),
+    );
+  if (frozen && primary !== null)
+    found.push(
+      condition(
+        `writes-held/${name}`,
+        "page",
+        `writes to ${name} are held`,
+        // Otherwise the lease was not renewed in time: it is in a moment, or another region takes over.
+        store.durable.acknowledgements === 0 ? "bring back its standbys: they are too far behind" : "",
+      ),
+    );
+  const isStuck = isMissingCopies(store, view);
+  if (isStuck)
+    found.push(
+      condition(
+        `writes-stalled/${name}`,
+        "page",
+        `writes to ${name} may wait: ${stalled}`,
+        "bring back the agents and standbys that are missing",
+      ),
+    );
+  if (takeover?.needs === "repair" && !isStuck && !isStoreLost) {
+    const unprotected = condition(
+      `unprotected/${name}`,
+      isPlannedAlone(store, view) ? "note" : "page",
+      `${name} is not protected: ${takeover.text}`,
+      "bring back the agents and standbys that are missing",
+    );
+    const away = missingWith(store, view);
+    found.push(away === undefined ? unprotected : within(away, name, unprotected));
+  }
+  for (const loss of losses)
+    found.push(condition(`writes-lost/${loss.id}`, "look", loss.text, howToSettle(loss)));
+  if (early) found.push(condition(`early-commits/${name}`, "look", `${name}: ${early}`));
+  if (passwords) found.push(condition(`passwords/${name}`, "look", passwords));
+  return found;
+}
+
+/** A silent region that brings back all that the data store lacks. */
+function missingWith({ members, walCopy, primary }: DataStoreView, view: StatusView): RegionName | undefined {
+  const copies = walCopy ? [...members, walCopy] : members;
+  const isWhole = (copy: MemberView) =>
+    copy.name === primary?.member ||
+    (copy.streaming && remarksOf(copy).every(({ urgency }) => urgency !== "page"));
+  if (!copies.every((copy) => isSilent(view, copy.region) || isWhole(copy))) return undefined;
+  return view.regions.find(({ name }) => isSilent(view, name))?.name;
+}
+
+export function ofMember(
+  member: MemberView,
+  { primary }: DataStoreView,
+  view: StatusView,
+): readonly Condition[] {
+  const { name, region } = member;
+  const found: Condition[] = [];
+  for (const { key, urgency, text } of remarksOf(member))
+    if (urgency !== null)
+      found.push({
+        ...condition(`${key}/${name}`, urgency, ...apart(name, { key, text })),
+        ...(((key === "connections" && isFull(member)) || isPaused(key, text)) && { hurtsInMs: 0 }),
+      });
+  const isCopy = member.role === "standby" || member.state === "hung";
+  // Without a primary there is nothing to stream from, and another condition says so. A new one was a standby when its agent spoke last.
+  if (isCopy && !member.streaming && primary !== null && primary.member !== name)
+    found.push(
+      within(
+        region,
+        name,
+        condition(
+          `not-streaming/${name}`,
+          unlessPlanned(view, region, "look"),
+          `${name} does not stream from the primary`,
+          member.because,
+        ),
+      ),
+    );
+  return found;
+}
+
+/** Unlike a reader it holds the replay for ever, and unlike a delay it has no bound. */
+function isPaused(key: string, text: string): boolean {
+  return key === "replay-held" && text.includes("manual pause");
+}
+
+/** What is wrong, which is the title of an alarm, and what to do about it. */
+function apart(name: string, { key, text }: Pick<Remark, "key" | "text">): readonly [string, string] {
+  const [wrong = text, ...remedy] = text.split(/; (?=to end it, |make room )/);
+  // Whether a service reads from a standby on its own is not known here.
+  return key === "replay-held"
+    ? [
+        `${name}: reads from it return old data: ${wrong}`,
+        ["do not wait if a service reads from it", ...remedy].join("; "),
+      ]
+    : [`${name}: ${wrong}`, remedy.join("; ")];
+}
+
+/** While everything else runs, nothing shows that the next loss would leave one copy. */
+export function ofWalCopy({ name, walCopy, primary }: DataStoreView, view: StatusView): readonly Condition[] {
+  if (!walCopy || primary === null) return [];
+  const tell = (key: string, text: string, advice?: string) => {
+    const found = condition(
+      `${key}/${walCopy.name}`,
+      unlessPlanned(view, walCopy.region, "look"),
+      text,
+      advice,
+    );
+    return [within(walCopy.region, walCopy.name, found)];
+  };
+  if (!walCopy.streaming)
+    return tell(
+      "not-streaming",
+      `${walCopy.name} gets no WAL: if a member is lost now, ${name} goes on with one copy`,
+      walCopy.because,
+    );
+  const { freePercent } = walCopy;
+  if (freePercent === null || lowFreePercent <= freePercent) return [];
+  return tell(
+    "disk",
+    `${walCopy.name} keeps only the newest WAL, with ${freePercent} % of its disk free: a member that is away cannot take the rest from there`,
+    `free space on the disk of its folder, on the host of ${walCopy.region}`,
+  );
+}
+
+/** Others go on without the copies a moment later, or another region takes over. */
+function isMissingCopies({ isStrict, stalled, members, durable }: DataStoreView, view: StatusView): boolean {
+  return (
+    isStrict === true &&
+    stalled !== undefined &&
+    members.some(
+      ({ name, region, isFailing }) =>
+        durable.standbys.includes(name) && (isSilent(view, region) || isFailing),
+    )
+  );
+}
+
+function isFull({
+  role,
+  connectionsTaken = 0,
+  connectionsMax = Number.POSITIVE_INFINITY,
+}: MemberView): boolean {
+  return role === "primary" && connectionsMax <= connectionsTaken;
+}
+
+/** By then it is no pause of a network or a store. */
+const archiveLateMs: SpanMs = 60_000;
+/** Whoever declares an archive wants to lose no more. */
+const archivePageMs: SpanMs = 900_000;
+
+export function ofArchives({ archives = [] }: StatusView): readonly Condition[] {
+  return archives.flatMap((archive) => {
+    const { dataStore, place, behindMs, problem, restoreMs, restoreWithinMs, proof, undone } = archive;
+    const where = `the archive of ${dataStore} in ${place}`;
+    const key = `archive/${dataStore}/${place}`;
+    const found: Condition[] = [];
+    if (problem !== "" && archiveLateMs < (behindMs ?? archivePageMs))
+      found.push({
+        ...condition(
+          key,
+          archivePageMs < (behindMs ?? 0) ? "page" : "look",
+          `${where} stands still: ${problem}`,
+        ),
+        hurtsInMs: archivePageMs,
+      });
+    // Not for a trial restore, which a key that may only write rules out for good.
+    if (undone?.kind === "back-up" && problem === "")
+      found.push(condition(`${key}/backup`, "look", undone.text));
+    if (proof && proof.problem !== "")
+      found.push(
+        condition(
+          `${key}/proof`,
+          "look",
+          `${where} could not be restored on trial: ${proof.problem}`,
+          `holdfast restore ${dataStore} --verify --from ${place}`,
+        ),
+      );
+    if (restoreMs !== null && restoreWithinMs !== null && restoreWithinMs < restoreMs)
+      found.push(
+        condition(
+          `${key}/time`,
+          "look",
+          `a restore from ${where} would take ${describeSpan(restoreMs)}, longer than the objective of ${describeSpan(restoreWithinMs)}`,
+          "use a faster disk or place, or a longer restoreWithin",
+        ),
+      );
+    return found;
+  });
+}

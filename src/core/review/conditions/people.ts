@@ -1,0 +1,86 @@
+import { describeSpan } from "../../model/describe.ts";
+import type { RegionName } from "../../model/id.ts";
+import type { StatusView } from "../../model/status.ts";
+import type { SpanMs } from "../../model/time.ts";
+import { type Condition, condition } from "./condition.ts";
+
+/** What one person does, and the others should know. */
+export function ofPeople(view: StatusView): readonly Condition[] {
+  const { breakGlass = [], proposals = [], runs = [], planTroubles = [] } = view;
+  return [
+    ...planTroubles.map(({ plan, step, because }) =>
+      condition(
+        `plan-would-fail/${plan}/${step}`,
+        "look",
+        `the step ${step} of the plan ${plan} would fail: ${because}`,
+        `holdfast plan check ${plan}`,
+      ),
+    ),
+    ...runs.flatMap(({ id, plan, now, asks: [first] }) =>
+      first === undefined
+        ? []
+        : [
+            condition(
+              `plan-asks/${id}`,
+              // Who leaves a region that answers sits before it.
+              now === "unplanned" ? "page" : "look",
+              `the plan ${plan} waits for a person: ${first}`,
+              `holdfast plan runs ${id}`,
+            ),
+          ],
+    ),
+    ...breakGlass.map(({ id, by, why }) =>
+      condition(`emergency-access/${id}`, "look", `${by} may do everything, alone: ${why}`),
+    ),
+    ...proposals.map(({ id, act, by, why }) =>
+      condition(
+        `second-person/${id}`,
+        // A service stands still until somebody decides.
+        act === "allow-data-loss" ? "page" : "look",
+        `${by} waits for a second person: ${act}${why && `: ${why}`}`,
+        `holdfast confirm ${id}`,
+      ),
+    ),
+  ];
+}
+
+export function ofTrust({ certificates = [], revocationLists = [] }: StatusView): readonly Condition[] {
+  return [
+    ...certificates
+      .filter(({ hasEnded }) => hasEnded)
+      .map(({ process }) => ({
+        ...condition(
+          `certificate-ended/${process}`,
+          "look",
+          `the certificate of ${process} has ended: the process lives, and is refused`,
+          'see its log for what keeps it from the next one, and "holdfast trust"',
+        ),
+        // An edge gets no new routing table, and would send clients to a primary that has gone.
+        hurtsInMs: 0,
+      })),
+    ...revocationLists.flatMap(({ authority, region, lateMs }) =>
+      lateMs === undefined
+        ? []
+        : [
+            {
+              ...condition(
+                `revocation-list/${authority}${region === undefined ? "" : `/${region}`}`,
+                lateMs <= 0 ? "page" : "look",
+                tellRevocationList(authority, lateMs, region),
+                revocationListAdvice,
+              ),
+              hurtsInMs: lateMs,
+            },
+          ],
+    ),
+  ];
+}
+
+export function tellRevocationList(authority: string, lateMs: SpanMs, region?: RegionName): string {
+  const where = region === undefined ? "" : ` on the host of ${region}`;
+  return `the list of revoked certificates of "${authority}"${where} ${tellEnd(lateMs)}: ${lateMs <= 0 ? "no new connection between processes is accepted" : "after that no new connection between processes is accepted"}`;
+}
+
+export const revocationListAdvice = "put the authority's newest list into trust/revoked.pem on each host";
+
+const tellEnd = (lateMs: SpanMs) => (lateMs <= 0 ? "has ended" : `ends in ${describeSpan(lateMs)}`);

@@ -1,0 +1,134 @@
+/** What is wrong with regions, the links between them, the control store and the way to people. */
+import { hostIn } from "../../model/address.ts";
+import { describeNames } from "../../model/describe.ts";
+import type { RegionName } from "../../model/id.ts";
+import { lifeOf } from "../../model/life.ts";
+import type { StatusView } from "../../model/status.ts";
+import { type Condition, condition, unlessPlanned } from "./condition.ts";
+
+export function ofRegions(view: StatusView): readonly Condition[] {
+  const { regions, links = [], region: self } = view;
+  const silent = regions.filter((one) => one.name !== self && lifeOf(one) === "silent");
+  return [
+    ...silent.map(({ name, agent }) =>
+      condition(
+        `region-silent/${name}`,
+        unlessPlanned(view, name, "page"),
+        `the agent of ${name} is silent`,
+        adviceOnSilent(agent),
+      ),
+    ),
+    ...regions.flatMap(({ name, awaits = {} }) =>
+      Object.entries(awaits).map(([process, fields]) =>
+        condition(`awaits-restart/${process}`, "note", tellAwaits(name, process, fields)),
+      ),
+    ),
+    ...links
+      .filter(({ isBad }) => isBad)
+      .map(({ from, to, lostPercent }) =>
+        condition(
+          `link/${from}/${to}`,
+          "look",
+          `the link from ${from} to ${to} loses ${lostPercent} %`,
+          adviceOnLink,
+        ),
+      ),
+    ...unreachedOf(view)
+      .filter(([a, b]) => {
+        const between = links.filter(({ from, to }) => [a, b].sort().join() === [from, to].sort().join());
+        const isWell = between.length > 0 && between.every(({ lostPercent }) => lostPercent < 50);
+        return !isWell && !between.some(({ isBad }) => isBad);
+      })
+      .map(([a, b]) =>
+        condition(
+          `link/${a}/${b}`,
+          "look",
+          `${a} and ${b} have not reached each other lately, and both are heard elsewhere`,
+          adviceOnLink,
+        ),
+      ),
+  ];
+}
+
+const adviceOnLink = "look at the network between their hosts";
+
+/** Pairs of regions of which one finds services of the other down that answer there. */
+function unreachedOf(view: StatusView): readonly (readonly [RegionName, RegionName])[] {
+  // Without the control store nobody knows who lives.
+  const alive = view.isStoreLost ? [] : view.regions.filter((region) => lifeOf(region) === "heard");
+  const pairs = alive.flatMap(({ name: from, sees }) =>
+    view.services.flatMap(({ name }) =>
+      alive
+        .filter((to) => sees[`${name}/${to.name}`] === "down" && to.sees[`${name}/${to.name}`] === "up")
+        .map((to) => [from, to.name].sort().join(" ")),
+    ),
+  );
+  return [...new Set(pairs)].map((pair) => pair.split(" ") as [RegionName, RegionName]);
+}
+
+/** `agent`: URL of the agent. */
+export function adviceOnSilent(agent = ""): string {
+  const host = hostIn(agent);
+  return `see whether its host${host && `, ${host},`} runs and reaches the other regions; there: systemctl status holdfast-agent`;
+}
+
+export function tellAwaits(region: RegionName, process: string, fields: readonly string[]): string {
+  return `${process} takes its changed ${fields.join(", ")} at a restart: on the host of ${region} run "systemctl restart holdfast-edge"`;
+}
+
+export function ofControl(view: StatusView): readonly Condition[] {
+  const { isStoreLost, storeRefusal, unpublished, unsent = [], isMute, region } = view;
+  const found: Condition[] = isMute
+    ? [
+        {
+          ...condition(
+            "messages-lost",
+            "look",
+            `the next fault wakes nobody: ${unsent.join("; ")}`,
+            'repair one of them, and try it: "holdfast notify NAME"',
+          ),
+          hurtsInMs: 0,
+        },
+      ]
+    : unsent.map((text, at) => condition(`unsent/${view.unsentTo?.[at] ?? text}`, "look", text));
+  const others = view.regions.flatMap(({ name, hasAgent }) =>
+    name === region || hasAgent === false ? [] : [name],
+  );
+  const hosts =
+    others.length === 0 ? "" : `; if none answers, bring back the hosts of ${describeNames(others)}`;
+  if (storeRefusal)
+    found.push(
+      condition(
+        `control-store-silent/${region}`,
+        "look",
+        `the control store refuses the agent of ${region}: ${storeRefusal}`,
+      ),
+    );
+  else if (isStoreLost)
+    found.push(
+      condition(
+        `control-store-silent/${region}`,
+        "look",
+        `the control store does not answer the agent of ${region}`,
+        `ask the agent of another region whether it is cut off too; if all are, start the members of the store${hosts}`,
+      ),
+    );
+  // A member that is silent with its region is no trouble of its own.
+  const lostHosts = view.regions.filter((one) => lifeOf(one) === "silent").map(({ agent }) => hostIn(agent));
+  for (const url of isStoreLost ? [] : (view.silentStoreMembers ?? []))
+    if (!lostHosts.includes(hostIn(url)))
+      found.push(
+        condition(
+          `store-member-silent/${hostIn(url)}`,
+          "look",
+          `the member of the control store at ${url} does not answer`,
+          'start it; if it has lost its data, "holdfast invite" replaces a member that "holdfast init" or "join" has made',
+        ),
+      );
+  if (unpublished)
+    found.push({
+      ...condition("table-unpublished", "look", `the newest routing table is not published: ${unpublished}`),
+      hurtsInMs: 0,
+    });
+  return found;
+}

@@ -1,0 +1,117 @@
+import type { RegionName } from "../../model/id.ts";
+import { healthProblemOf, type StatusView } from "../../model/status.ts";
+import { type Condition, condition, isSilent, unlessPlanned, within } from "./condition.ts";
+
+/** More regions are counted. */
+const namedMax = 3;
+
+export function ofServices(view: StatusView): readonly Condition[] {
+  return view.services.flatMap((service) => {
+    const { name, isDown, down = [], level, levelName, order: ordered } = service;
+    if (isDown)
+      return [
+        condition(
+          `service-down/${name}`,
+          "page",
+          `${name} ${failsEverywhere(1)}`,
+          down.length > 0 && down.every(({ region }) => isSilent(view, region))
+            ? "bring back its regions: their agents are silent too"
+            : `look at the service itself: ${healthProblemOf(service, view.region) ?? "its health path answers nowhere"}`,
+        ),
+      ];
+    // Before the first table an agent does not know where requests go.
+    if (view.routing !== null && (service.mode === "off" || service.targets.length === 0))
+      return [
+        condition(
+          `service-down/${name}`,
+          "page",
+          `${name} is served nowhere: the routing table has no region for it`,
+          "end a drain, or allow another region in the topology",
+        ),
+      ];
+    const found = down
+      .filter(({ region }) => !isOutOfSight(view, region))
+      .map(({ region, seenBy, problem }) =>
+        within(
+          region,
+          name,
+          condition(
+            `service-down/${name}/${region}`,
+            unlessPlanned(view, region, "look"),
+            `${name} is down in ${region}, reported by ${seenBy.length > namedMax ? `${seenBy.length} regions` : seenBy.join(", ")}`,
+            problem === undefined ? "" : `look at the service there: ${problem}`,
+          ),
+        ),
+      );
+    if (level > 0)
+      found.push(
+        condition(
+          `degraded/${name}`,
+          "look",
+          `${name} runs at level ${level} (${levelName})${ordered ? `, ordered by ${ordered.by}` : ""}`,
+        ),
+      );
+    return found;
+  });
+}
+
+/** Without the control store an agent cannot tell a region that has failed from its own link to it. */
+export function isOutOfSight(view: StatusView, region: RegionName): boolean {
+  return view.isStoreLost === true && region !== view.region && !isSilent(view, region);
+}
+
+/** Whether the failure of a service in a region is no longer listed, although nobody has found it well there. */
+export function isCovered(view: StatusView, key: string): boolean {
+  const [kind, service, region] = key.split("/");
+  if (kind !== "service-down" || region === undefined) return false;
+  return isOutOfSight(view, region) || view.services.some(({ name, isDown }) => isDown && name === service);
+}
+
+/** Of so many services. Requests may be answered all the same, which no health check shows. */
+export function failsEverywhere(count: number): string {
+  return `${count === 1 ? "fails its health check" : "fail their health checks"} in all regions`;
+}
+
+/** One failure may be a change of primary that is under way. */
+const failuresMin = 2;
+
+export function ofJourneys({ journeys = [], region }: StatusView): readonly Condition[] {
+  return journeys
+    .filter(({ failed }) => failed >= failuresMin)
+    .map(({ service, name, problem }) =>
+      condition(
+        `journey/${service}/${name}/${region}`,
+        "look",
+        `the journey ${name} of ${service} fails in ${region}: ${problem}`,
+      ),
+    );
+}
+
+const dayMs = 86_400_000;
+/** Others may need some days to renew it. */
+const certificateDays = 14;
+
+export function ofDependencies({ dependencies = [], region }: StatusView): readonly Condition[] {
+  return dependencies.flatMap(({ service, name, failed, problem, at, certificateEndsAt }) => {
+    if (failed >= failuresMin)
+      return [
+        condition(
+          `dependency/${service}/${name}/${region}`,
+          "look",
+          `${service} depends on ${name}, which does not answer ${region}: ${problem}`,
+        ),
+      ];
+    const days = certificateEndsAt === null ? certificateDays : Math.floor((certificateEndsAt - at) / dayMs);
+    if (days >= certificateDays) return [];
+    return [
+      {
+        ...condition(
+          `certificate-ends/${service}/${name}`,
+          "look",
+          `${service} depends on ${name}, whose certificate ends in ${days === 1 ? "1 day" : `${days} days`}`,
+        ),
+        hurtsInMs: (certificateEndsAt ?? at) - at,
+      },
+    ];
+  });
+}
