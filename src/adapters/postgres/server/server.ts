@@ -28,6 +28,8 @@ const statementTimeoutMs = 2000;
 /** An inspection query that has no answer by then will get none. */
 const lateLookMs: SpanMs = 1000;
 
+import { hasLostRights } from "./unanswered.ts";
+
 export type Watch = Server["watch"];
 
 export class Server {
@@ -93,7 +95,10 @@ export class Server {
   watch<R extends QueryResultRow>(statement: Prepared, timeoutMs: number) {
     // Each connection that a stopping server refuses is another process that it has to wait for.
     if (this.#isStopping) return Promise.reject(new Error("it is being stopped"));
-    return this.#watch.query<R>(statement, [], timeoutMs);
+    return this.#watch.query<R>(statement, [], timeoutMs).catch((error: unknown) => {
+      if (hasLostRights(error)) this.#watch.drop();
+      throw error;
+    });
   }
 
   /**

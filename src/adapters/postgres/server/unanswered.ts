@@ -16,6 +16,11 @@ export function isShutOut(error: unknown): boolean {
   return codeOf(error) === "42501" && (error as { routine?: unknown }).routine === "pg_stat_file";
 }
 
+/** Whether the role of a session was dropped under it. Another of that name may have come: only a new session has its rights. */
+export function hasLostRights(error: unknown): boolean {
+  return codeOf(error) === "42501" && !isShutOut(error);
+}
+
 /** Whether the connection ended or was refused without a reason from the server. A killed server shows this first. */
 export function hungUp(error: unknown): boolean {
   return (

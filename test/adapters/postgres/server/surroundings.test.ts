@@ -181,3 +181,30 @@ test("a standby is copied and takes over where the database postgres was dropped
   ok(await b.promote({ epoch: 2, acknowledgements: 0, standbys: [] }, within(10_000)));
   ok(await a.rejoin({ upstream: lab.upstream("pg-b", 2), onProgress }, within(60_000)));
 });
+
+test("the agent gets the rights of a role that was made anew under its session", {
+  timeout: 60_000,
+}, async () => {
+  const [installation] = await installations();
+  assert.ok(installation);
+  await using lab = await Lab.make(installation.binDir, ["pg-a"]);
+  const [database] = await lab.cluster(0);
+  assert.ok(database);
+  const admin = await lab.admin("pg-a");
+  const makeAnew = (former: string) =>
+    admin.query(`create role anew superuser login;
+      update pg_authid set rolname = '${former}' where rolname = 'holdfast';
+      update pg_authid set rolname = 'holdfast' where rolname = 'anew'`);
+  // The first superuser owns the functions, and cannot be dropped as the role of a cancelled adoption can.
+  await makeAnew("first");
+  await admin.query(
+    "select pg_terminate_backend(pid, 5000) from pg_stat_activity where application_name = 'holdfast-watch'",
+  );
+  await database.inspect(2000);
+  await database.inspect(2000);
+  await makeAnew("second");
+  await admin.query("alter role second nosuperuser");
+  await admin.end();
+  assert.match((await database.inspect(2000)).problem, /permission denied/);
+  assert.equal((await database.inspect(2000)).problem, "");
+});
