@@ -47,6 +47,10 @@ export function changePeople(
   });
   const refuse = (because: string): Changed => ({ kind: "refused", because });
   const { accounts } = record;
+  if (locksOut(record, change, by))
+    return refuse(
+      `${by} is the only admin, and nobody could let people in afterwards: add another one first ("holdfast people add NAME --role admin")`,
+    );
   const tokenFor = (forMs: number): AccountToken => ({ ...token, until: at + forMs, by, at });
   switch (change.act) {
     case "add": {
@@ -96,6 +100,18 @@ export function changePeople(
     default:
       return change satisfies never;
   }
+}
+
+/** Somebody else may take the last admin away, such as through an emergency access after a stolen token. */
+function locksOut(
+  { accounts, provider, sharedToken }: PeopleRecord,
+  change: PeopleChange,
+  by: string,
+): boolean {
+  const gives = change.act === "remove" || (change.act === "add" && change.role !== "admin");
+  if (!gives || change.name !== by || sharedToken === "admin") return false;
+  const admins = accounts.filter(({ role }) => role === "admin").map(({ name }) => name);
+  return admins.join() === by && !Object.values(provider?.groups ?? {}).includes("admin");
 }
 
 export function withProposal(record: PeopleRecord, proposal: Proposal, at: WallMs): Changed {
