@@ -75,7 +75,7 @@ Commands that need an agent ask one after the other until one answers, 3 s each.
 
 ${tableOf(connecting.map((option) => ({ name: option.flags, text: help.optionDescription(option) })))}
 
-Where a command reads \`holdfast.yaml\` by default and this folder has none, it reads \`/etc/holdfast/holdfast.yaml\`.
+Where a command reads \`holdfast.yaml\` by default and this folder has none, it reads the file that \`HOLDFAST_TOPOLOGY\` names, or else \`/etc/holdfast/holdfast.yaml\`.
 
 Each run of a command that changes something is one request, taken up once, however many agents are asked. \`--if-epoch\` refuses it when somebody else was faster: always give it. The command follows the request for 60 s at most; then it exits with 6 and the request goes on.
 

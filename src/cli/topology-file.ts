@@ -62,7 +62,8 @@ export function loadTopology(named: string, options: LoadOptions = {}): LoadedTo
 }
 
 export function fileFor(named: string): string {
-  return named === defaultFile && !existsSync(named) && existsSync(hostFile) ? hostFile : named;
+  if (named !== defaultFile || existsSync(named)) return named;
+  return process.env.HOLDFAST_TOPOLOGY || (existsSync(hostFile) ? hostFile : named);
 }
 
 interface Unreadable {
