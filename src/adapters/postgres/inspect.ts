@@ -46,6 +46,13 @@ interface Row {
   replicas: readonly { name: string; state: string; flushed: string | null }[] | null;
 }
 
+/**
+ * A receiver calls itself `streaming` before it has asked for WAL, so one that is refused again and again would seem to stream now and
+ * then. Its two times are the same until the first message. Without new WAL that may be long in coming; a refusal is not.
+ */
+const receiverStatus = `(select status from pg_stat_wal_receiver
+  where last_msg_send_time <> last_msg_receipt_time or last_msg_receipt_time < clock_timestamp() - interval '2 s')`;
+
 // CASE is evaluated lazily: half of these functions fail in the other role. `pg_stat_file` is there to fail (`isShutOut`).
 const look: Prepared = {
   name: "inspect",
@@ -58,7 +65,7 @@ const look: Prepared = {
     case when not r.standby then pg_current_wal_insert_lsn() end::text as inserted,
     current_setting('synchronous_standby_names') as names, pg_conf_load_time()::text as loaded,
     (select sum(checksum_failures) from pg_stat_database)::text as checksum_failures,
-    (select status from pg_stat_wal_receiver) as receiver_status,
+    ${receiverStatus} as receiver_status,
     case when r.standby then coalesce(pg_last_wal_replay_lsn(), '0/0')::text end as replayed,
     case when r.standby then pg_get_wal_replay_pause_state() <> 'not paused' end as paused,
     case when r.standby

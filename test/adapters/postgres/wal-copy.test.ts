@@ -1,9 +1,10 @@
 /** A copy of the WAL alone, on real members: commits wait for it, and a standby gets from it what it lacks. */
 import assert from "node:assert/strict";
-import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { appendFile, truncate } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
+import { setTimeout as pause } from "node:timers/promises";
 import { openWalCopy } from "../../../src/adapters/postgres/wal-copy/wal-copy.ts";
 import type { WalCopy } from "../../../src/core/model/topology.ts";
 import { LiveTrust } from "../../../src/host/trust/live-trust.ts";
@@ -191,4 +192,37 @@ test("a copy that follows nobody yet does not ask what members need: its agent m
   });
   assert.equal((await copy.inspect(100)).state, "absent");
   await copy.close();
+});
+
+test("copies whose WAL the primary has removed do not count as streaming while they try again and again", {
+  timeout: 60_000,
+}, async () => {
+  const [{ binDir } = assert.fail()] = await installations();
+  await using lab = await Lab.make(binDir, ["pg-a", "pg-b"], walCopy);
+  const [, standby] = (await lab.cluster(0)) as readonly [Database, Database];
+  const copy = await openCopy(lab, walCopy);
+  const request = { upstream: lab.upstream("pg-a", 1), onProgress: () => undefined };
+  ok(await copy.rejoin(request, within(30_000)));
+  // As while it begins to follow.
+  const ofStandby = await lab.admin("pg-b");
+  await ofStandby.query("alter system set wal_retrieve_retry_interval = '10ms'");
+  await ofStandby.query("select pg_reload_conf()");
+  await ofStandby.end();
+  const admin = await lab.admin("pg-a");
+  await admin.query("alter role replicator nologin");
+  await admin.query("select pg_terminate_backend(pid, 5000) from pg_stat_replication");
+  await admin.query("create table missed ()");
+  const { rows } = await admin.query("select pg_walfile_name(pg_switch_wal()) as name");
+  rmSync(join(lab.member("pg-a").dataDir, "pg_wal", rows[0].name));
+  await admin.query("alter role replicator login");
+  await admin.end();
+  // One look that finds a copy streaming lets its agent wait anew before it makes a new copy.
+  const streamed = new Set<string>();
+  for (const until = performance.now() + 1500; performance.now() < until; await pause(1))
+    for (const [name, each] of Object.entries({ standby, copy }))
+      if ((await each.inspect(1000)).streaming) streamed.add(name);
+  const again = await copy.rejoin(request, within(30_000));
+  await copy.close();
+  assert.deepEqual([...streamed], []);
+  assert.equal(ok(again).how, "seeded");
 });

@@ -24,6 +24,7 @@ export class WalReceiver {
   #writing: Promise<void> | null = null;
   #isStopped = false;
   #heardAt = performance.now();
+  hasHeard = false;
   /** Since when the disk has owed an answer; null: it owes none. */
   #writingSince: number | null = null;
 
@@ -56,6 +57,7 @@ export class WalReceiver {
 
   async #take(message: Buffer): Promise<void> {
     this.#heardAt = performance.now();
+    this.hasHeard = true;
     if (this.#isStopped) return;
     // XLogData: 'w', start, end, time (8 bytes each), then WAL. A keepalive: 'k', end, time, and whether it wants an answer.
     if (message[0] === 0x6b && message[17] === 1) this.#tell();

@@ -93,6 +93,8 @@ class WalCopyDatabase implements Database {
   #running: { readonly control: AbortController; readonly ended: Promise<void> } | null = null;
   #receiver: WalReceiver | null = null;
   #isUp = false;
+  /** The last connection brought nothing, as when the primary has removed the WAL: the next one counts only once it does. */
+  #wasInVain = false;
   #remembered: Promise<void> = Promise.resolve();
   #problem = "";
   #tidiedAt = 0;
@@ -119,7 +121,7 @@ class WalCopyDatabase implements Database {
   inspect(): Promise<MemberInspection> {
     const { incarnation, epoch, floor, publication, sealedBasis, sealedPosition, timeline } = this.#memory;
     this.#tidy();
-    const streaming = this.#receiver?.isLive === true;
+    const streaming = this.#receiver?.isLive === true && (this.#receiver.hasHeard || !this.#wasInVain);
     return Promise.resolve({
       ...{ incarnation, epoch, floor, publication, timeline, streaming },
       state: incarnation === null ? "absent" : this.#isUp ? "standby" : "stopped",
@@ -277,6 +279,7 @@ class WalCopyDatabase implements Database {
     const { place, files } = this.#follower;
     const { timeline, history } = this.#memory;
     const name = standbyName(this.#request.walCopy.name, upstream.epoch);
+    this.#wasInVain = false;
     while (!signal.aborted) {
       let connection: ReplicationConnection | null = null;
       try {
@@ -294,6 +297,7 @@ class WalCopyDatabase implements Database {
         this.#problem = error instanceof Error ? error.message : String(error);
       }
       await this.#receiver?.stop();
+      this.#wasInVain = this.#receiver?.hasHeard !== true;
       this.#receiver = null;
       connection?.close();
       await pause(againAfterMs, undefined, { signal }).catch(() => undefined);
