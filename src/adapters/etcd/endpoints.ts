@@ -238,7 +238,7 @@ export class Endpoints {
         this.#choice.answered(url);
         return { kind: "answered", value };
       } catch (error) {
-        const failure = await this.#explained(toFailure(error));
+        const failure = await this.#explained(toFailure(error, url));
         if (failure.next === "authenticate") this.#token = null;
         else if (failure.next === "elsewhere") this.leave(url);
         return { kind: "failed", failure: { ...failure, certain: !sent || failure.certain }, error };

@@ -62,7 +62,10 @@ const byText: readonly (readonly [text: string, failure: Omit<Failure, "problem"
   ["received message larger than max", refused("raise --max-request-bytes on its members")],
   ["invalid auth token", authenticateAgain()],
   ["revision of auth store is old", authenticateAgain()],
-  ["invalid user ID or password", denied("give the right user name and password")],
+  [
+    "invalid user ID or password",
+    denied("give the right user name and password (etcd-user.json in the secrets folder)"),
+  ],
   // This also happens if authentication was enabled after the store found it off.
   [
     "user name is empty",
@@ -83,18 +86,45 @@ export function isAnswer(error: unknown): boolean {
   return error instanceof ConnectError && toFailure(error).code === "HOLDFAST_STORE_DENIED" && !isTls(error);
 }
 
-export function toFailure(error: unknown): Failure {
+/** `url`: the endpoint that was asked, if it is known. */
+export function toFailure(error: unknown, url = ""): Failure {
   if (error instanceof EtcdFailure) return error.failure;
   const text = describe(error);
-  if (isTls(error))
-    return { ...denied("give the right CA, client certificate and key"), next: "elsewhere", problem: text };
+  if (isTls(error)) {
+    const [problem, advice] = whyNoHandshake(text);
+    return { ...denied(advice), next: "elsewhere", problem };
+  }
   for (const [known, failure] of byText) if (text.includes(known)) return { ...failure, problem: text };
   if (error instanceof ConnectError && error.code === Code.DeadlineExceeded)
     return {
       ...unreachable("check that the endpoint runs and is reachable", false),
       problem: "an endpoint is silent",
     };
-  return { ...unreachable("check that its members run and are reachable", false), problem: text };
+  // So does a member that waits for a handshake.
+  const hasHungUp = url.startsWith("http:") && /error code CANCEL|ECONNRESET|EPIPE|Protocol error/.test(text);
+  const advice = `check that its members run and are reachable${hasHungUp ? ", and write https:// if they speak TLS" : ""}`;
+  return { ...unreachable(advice, false), problem: text };
+}
+
+function whyNoHandshake(text: string): readonly [problem: string, advice: string] {
+  const files = "etcd-cert.pem and etcd-key.pem in the secrets folder";
+  const alert = /alert ([a-z ]+)/.exec(text)?.[1];
+  if (alert !== undefined)
+    return [`it refuses this client (${alert})`, `give a client certificate that it trusts: ${files}`];
+  if (/wrong version number|packet length too long/.test(text))
+    return ["it speaks no TLS", "write http://, or let it speak TLS"];
+  if (text.includes("altnames"))
+    return [
+      "its certificate is not made out to the host in this address",
+      "write a name or an address that the certificate has (subjectAltName), or have a new one issued",
+    ];
+  if (/expired|not yet valid/.test(text))
+    return [`its ${text}`, "renew the certificate of that member, and check the clock of this host"];
+  return [
+    // Node advises an option of its own, which changes nothing here.
+    text.replace(/; if the root CA .*/s, ""),
+    `give the right CA (etcd-ca.pem), client certificate and key (${files})`,
+  ];
 }
 
 function unreachable(advice: string, certain: boolean): Omit<Failure, "problem"> {

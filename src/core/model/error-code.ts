@@ -465,7 +465,8 @@ export const errorCodes = {
   HOLDFAST_STORE_DENIED: {
     means: "This process has no permission to open the control store.",
     retryable: false,
-    advice: "Correct the owner and mode of the file and its folder, or the credentials.",
+    advice:
+      "Correct what the message names: certificates or login of etcd, or owner and mode of the embedded store's file and its folder.",
   },
   HOLDFAST_STORE_FAILED: {
     means: "The control store failed with an unexpected error.",

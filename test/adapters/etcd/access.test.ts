@@ -44,7 +44,9 @@ test("a member that demands client certificates serves who has one, and nobody e
     await cluster.ready();
     const options = { endpoints: cluster.endpoints, topology: "t", openTimeoutMs: 1500 };
     await worksWith({ ...options, ...shown({ tls: pem }), openTimeoutMs: 20_000 });
-    await isDenied({ ...options, ...shown({ tls: { ca: pem.ca } }) }, /client certificate/);
+    await isDenied({ ...options, ...shown({ tls: { ca: pem.ca } }) }, /refuses this client.*etcd-cert\.pem/);
+    const plain = cluster.endpoints.map((url) => url.replace("https:", "http:"));
+    await assert.rejects(openEtcdStore({ ...options, endpoints: plain, openTimeoutMs: 500 }), /write https:/);
     await isDenied({ ...options, ...shown({ tls: { ...pem, ca: other.ca } }) }, /right CA/);
     await isDenied({ ...options, ...shown({ tls: { ...other, ca: pem.ca } }) }, /client certificate/);
     await isDenied(options, /right CA/);
@@ -320,7 +322,7 @@ async function isDenied(options: EtcdStoreOptions, advice: RegExp): Promise<void
     assert.ok(error instanceof StoreError);
     assert.deepEqual([error.code, error.retryable], ["HOLDFAST_STORE_DENIED", false], error.message);
     assert.match(error.message, advice);
-    assert.doesNotMatch(error.message, /hold fast|secret/);
+    assert.doesNotMatch(error.message, /hold fast|secret\b/);
     return true;
   });
 }
