@@ -2,6 +2,7 @@
  * Notices by mail. All messages of one alarm are one thread, and a repetition has the same Message-ID. A server accepts or refuses each
  * recipient by itself, often for some minutes only (greylisting): who has a notice does not get it again.
  */
+import { networkInterfaces, hostname as ownName } from "node:os";
 import type { Notice } from "../../core/model/notice.ts";
 import { trustOfThisHost, whyNotReached } from "../../host/authorities.ts";
 import type { Messenger } from "../../ports/messenger.ts";
@@ -42,6 +43,7 @@ export function openMail(options: MailOptions): Messenger {
         host: hostname.replace(/^\[|\]$/g, ""),
         port: Number(port) || (isSecure ? 465 : 25),
         secure: isSecure,
+        name: greeting(),
         connectionTimeout: timeoutMs,
         greetingTimeout: timeoutMs,
         socketTimeout: timeoutMs,
@@ -79,6 +81,16 @@ export function openMail(options: MailOptions): Messenger {
       }
     },
   };
+}
+
+/** For EHLO: a whole name or an address (RFC 5321, 4.1.4). For a short name nodemailer would say 127.0.0.1, which relays refuse. */
+function greeting(): string {
+  const name = ownName();
+  if (/^(?!localhost\.)[\w-]+(\.[\w-]+)*\.[a-z]+$/i.test(name)) return name;
+  const own = Object.values(networkInterfaces())
+    .flat()
+    .find((each) => each?.family === "IPv4" && !each.internal);
+  return `[${own?.address ?? "127.0.0.1"}]`;
 }
 
 /** `On call <a@example.com>` */

@@ -5,8 +5,9 @@ import { createHmac } from "node:crypto";
 import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, type IncomingHttpHeaders } from "node:http";
+import { syncBuiltinESMExports } from "node:module";
 import type { AddressInfo } from "node:net";
-import { tmpdir } from "node:os";
+import os, { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { after, test } from "node:test";
@@ -233,7 +234,7 @@ test("a mail server gets one thread for one alarm", async () => {
 
 /** A mail server as distributions install it: mail without a login, and STARTTLS with a certificate that it has signed itself. */
 async function relay(refusals: readonly string[]) {
-  const [left, mails] = [[...refusals], [] as string[]];
+  const [left, mails, greetings] = [[...refusals], [] as string[], [] as string[]];
   const server = new SMTPServer({
     authOptional: true,
     onRcptTo: ({ address }, _session, done) => {
@@ -242,7 +243,8 @@ async function relay(refusals: readonly string[]) {
       left.splice(at, 1);
       done(Object.assign(new Error(`${address}: greylisted, try again later`), { responseCode: 450 }));
     },
-    onData: (stream, { envelope, secure }, done) => {
+    onData: (stream, { envelope, secure, hostNameAppearsAs }, done) => {
+      greetings.push(hostNameAppearsAs);
       const to = envelope.rcptTo.map(({ address }) => address).join();
       stream.resume().once("end", () => {
         mails.push(`${secure ? "encrypted" : "plain"} to ${to}`);
@@ -253,8 +255,28 @@ async function relay(refusals: readonly string[]) {
   const [port = 0] = await findFreePorts(1);
   await new Promise<void>((resolve) => server.listen(port, "127.0.0.1", resolve));
   const close = () => new Promise<void>((resolve) => server.close(() => resolve()));
-  return { url: `smtp://127.0.0.1:${port}`, mails, [Symbol.asyncDispose]: close };
+  return { url: `smtp://127.0.0.1:${port}`, mails, greetings, [Symbol.asyncDispose]: close };
 }
+
+test("a host with a short name greets a mail server with its address", async (t) => {
+  await using server = await relay([]);
+  const addresses = [
+    { family: "IPv4", address: "127.0.0.1", internal: true },
+    { family: "IPv4", address: "10.1.0.5", internal: false },
+  ];
+  t.mock.method(os, "networkInterfaces", () => ({ eth0: addresses }));
+  const hostname = t.mock.method(os, "hostname");
+  t.after(() => {
+    t.mock.restoreAll();
+    syncBuiltinESMExports();
+  });
+  for (const name of ["db1", "localhost.localdomain", "db1.example.com"]) {
+    hostname.mock.mockImplementation(() => name);
+    syncBuiltinESMExports();
+    await send({ kind: "mail", server: server.url, from: "a@example.com", recipients: ["b@example.com"] });
+  }
+  assert.deepEqual(server.greetings, ["[10.1.0.5]", "[10.1.0.5]", "db1.example.com"]);
+});
 
 test("a recipient who is refused for now gets the mail later, and the others only once", async () => {
   await using server = await relay(["b@example.com", "b@example.com"]);
