@@ -121,6 +121,10 @@ export function whyLoginFailed(failure: unknown): string {
     readonly body?: { readonly issuer?: string };
   };
   if (attribute === "issuer") return `it calls itself ${body?.issuer}: use exactly that as the issuer`;
+  // Of undici, so not Node's own `Response`.
+  const answer = (cause ?? {}) as Partial<Response>;
+  if (told === undefined && answer.url !== undefined && answer.status !== 401)
+    return `${answer.url} answered with status ${answer.status} and ${answer.headers?.get("content-type") ?? "no content type"}: check the issuer, and whether a proxy or a firewall answers in its place`;
   const why = told ?? (cause instanceof Error ? `${message}: ${cause.message}` : message);
   // A provider that wants the secret in a header refuses with a header.
   return error === "invalid_client" || status === 401

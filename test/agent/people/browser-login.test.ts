@@ -152,3 +152,14 @@ test("a login may bring two large tokens", async (t) => {
   const { status, json } = await west.ask("", "POST", "/v1/login", { idToken: token, accessToken: token });
   assert.equal(status, 401, JSON.stringify(json));
 });
+
+test("a page that answers in the provider's place is told with its address and status", async (t) => {
+  const server = createServer((_request, response) =>
+    response.writeHead(403, { "content-type": "text/html" }).end("<h1>Forbidden</h1>"),
+  ).listen(0, "127.0.0.1");
+  t.after(() => server.close());
+  await once(server, "listening");
+  const issuer = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const why = await findProvider({ issuer, clientId: "holdfast" }).then(() => "", whyLoginFailed);
+  assert.match(why, /openid-configuration answered with status 403 and text\/html/);
+});
