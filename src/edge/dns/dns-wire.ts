@@ -38,3 +38,6 @@ export interface ZoneState {
   /** Why the other servers do not have the newest table; empty: they do. */
   readonly updates: readonly { readonly server: string; readonly because: string }[];
 }
+
+/** `because` of a zone with which nothing is wrong. */
+export const withoutTable = "no routing table yet";

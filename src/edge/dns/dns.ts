@@ -13,7 +13,14 @@ import { ListenError } from "../listen.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
 import { complain } from "../telemetry/own-log.ts";
 import type { DnsConfig } from "./dns-config.ts";
-import type { DnsCounts, DnsThreadOptions, FromDnsThread, ToDnsThread, ZoneState } from "./dns-wire.ts";
+import {
+  type DnsCounts,
+  type DnsThreadOptions,
+  type FromDnsThread,
+  type ToDnsThread,
+  withoutTable,
+  type ZoneState,
+} from "./dns-wire.ts";
 
 const startedAgainAfterMs = 1000;
 
@@ -108,12 +115,20 @@ export class NameService {
         void this.#worker?.terminate();
         return;
       case "state":
+        this.#tellTroubles(message.zones);
         this.zones = message.zones;
         this.#count(message.counts);
         return;
       default:
         message satisfies never;
     }
+  }
+
+  /** After a reload nothing else shows that the new file is not served. */
+  #tellTroubles(zones: readonly ZoneState[]): void {
+    for (const [at, { domain, because, serial }] of zones.entries())
+      if (because !== "" && because !== withoutTable && because !== this.zones[at]?.because)
+        complain(`${domain} is ${serial === null ? "not served" : "served as it was"}: ${because}`);
   }
 
   #count(counts: DnsCounts): void {

@@ -17,7 +17,7 @@ import type { RoutingTable } from "../../core/model/routing.ts";
 import { readZoneText } from "../../host/zone-text.ts";
 import { Aliases } from "./aliases.ts";
 import type { ZoneConfig } from "./dns-config.ts";
-import type { ZoneState } from "./dns-wire.ts";
+import { withoutTable, type ZoneState } from "./dns-wire.ts";
 import { DynamicUpdates } from "./dynamic-updates.ts";
 import { readSigner, readTsigKey, signingAt } from "./keys.ts";
 import { namesAtProvider } from "./names-at-provider.ts";
@@ -144,7 +144,7 @@ export class ServedZone {
       domain: formatName(this.origin).slice(0, -1),
       serial: this.views && serialOf(this.views.plain),
       names: this.views?.plain.nodes.size ?? 0,
-      because: this.#trouble || this.#misfit || (this.views ? "" : "no routing table yet"),
+      because: this.#trouble || this.#misfit || (this.views ? "" : withoutTable),
       updates: (this.#files?.updaters ?? []).map(({ server, trouble }) => ({ server, because: trouble })),
     };
   }

@@ -7,10 +7,14 @@ import { after, test } from "node:test";
 import { parseName } from "../../../src/core/dns/name.ts";
 import { readU32, types } from "../../../src/core/dns/record.ts";
 import { serialOf, soaOf, type Zone } from "../../../src/core/dns/zone.ts";
+import { NameService } from "../../../src/edge/dns/dns.ts";
 import type { ZoneConfig } from "../../../src/edge/dns/dns-config.ts";
 import { ServedZone } from "../../../src/edge/dns/served-zone.ts";
+import { Metrics } from "../../../src/edge/telemetry/metrics.ts";
+import { writeLogTo } from "../../../src/edge/telemetry/own-log.ts";
+import { deferred } from "../../../src/host/deferred.ts";
 import { folder } from "../parts/edges.ts";
-import { tableOf, zoneConfig } from "./parts/zone.ts";
+import { dnsOf, tableOf, zoneConfig } from "./parts/zone.ts";
 
 const dir = folder();
 after(() => dir[Symbol.dispose]());
@@ -82,4 +86,21 @@ test("a zone file that has become empty changes nothing, and the state says so; 
     assert.ok(zone.views && hasMail(zone.views.plain));
     assert.match(zone.state.because, /shop\.zone has no records any more/);
   }
+});
+
+test("a mistake that a reload finds is in the edge's log", { timeout: 20_000 }, async (t) => {
+  writeFileSync(file, "mail A 192.0.2.1\n");
+  const said = deferred<string>();
+  const hear = (text: string, done: () => void) => {
+    said.resolve(text);
+    done();
+  };
+  writeLogTo(hear, hear);
+  const names = new NameService({ edge: "edge-west", config: dnsOf({ file }), token: "t" }, new Metrics());
+  t.after(() => names.close());
+  await names.listen();
+  names.follow(tableOf(1, "west"));
+  writeFileSync(file, "mail A 192.0.2.300\n");
+  names.reload();
+  assert.match(await said.promise, /^shop\.example\.com is served as it was: .*shop\.zone, line 1: /);
 });
