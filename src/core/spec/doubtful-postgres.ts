@@ -1,4 +1,5 @@
 /** Finds settings and locales that PostgreSQL does not have, and roles that it cannot make. */
+import { inNetwork, parseIp, parseNetwork } from "../model/network.ts";
 import type { Doubt, Draft, Drafts } from "./draft.ts";
 import { nearest } from "./near.ts";
 import { quote } from "./scalar.ts";
@@ -10,7 +11,12 @@ const reserved = ["public", "none"];
 
 export function doubtfulPostgres({ DataStore }: Drafts): readonly Doubt[] {
   return DataStore.flatMap((draft) => {
-    const found: Doubt[] = [...unknownSettings(draft), ...wrongUnits(draft), ...notPreloaded(draft)];
+    const found: Doubt[] = [
+      ...unknownSettings(draft),
+      ...wrongUnits(draft),
+      ...notPreloaded(draft),
+      ...rulesForClients(draft),
+    ];
     const { locale, roles } = draft.spec;
     const name = locale?.name;
     if (locale?.provider === "builtin" && name !== undefined && !builtin.includes(name))
@@ -85,6 +91,28 @@ function notPreloaded(draft: Draft<"DataStore">): readonly Doubt[] {
           ],
     ),
   );
+}
+
+/** Only a warning: the rule may be meant for a tool that connects to the members themselves. */
+function rulesForClients(draft: Draft<"DataStore">): readonly Doubt[] {
+  const hosts = (draft.spec.members ?? []).flatMap((member) => member?.address?.host ?? []);
+  return (draft.spec.hba ?? []).flatMap((line = "", at): readonly Doubt[] => {
+    const [, database, cidr = ""] = /^\s*host\w*\s+(\S+)\s+\S+\s+(\S+\/\d+)\s/.exec(line) ?? [];
+    const network = parseNetwork(cidr);
+    if (network === null || database === "replication") return [];
+    const outside = hosts.filter((host) => parseIp(host) !== null && !inNetwork(network, host));
+    if (outside.length === 0) return [];
+    return [
+      {
+        severity: "warning",
+        cause: `hba ${cidr}`,
+        draft,
+        path: ["spec", "hba", at],
+        message: `this rule fits no client of an edge while the primary is at ${[...new Set(outside)].join(" or ")}`,
+        hint: `PostgreSQL sees the address of its gate, and not the client's: write samehost for ${cidr}, and keep networks out with a firewall`,
+      },
+    ];
+  });
 }
 
 /** Settings that take a size. */

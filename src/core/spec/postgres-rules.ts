@@ -71,7 +71,7 @@ function rules(draft: Draft<"DataStore">): readonly Breach[] {
     const because = line === undefined ? "" : whyNoHbaRule(line);
     if (because === "") return [];
     const message = `${quote(line ?? "")} is no rule of pg_hba.conf: ${because}`;
-    const hint = "write it as in host all reporting 10.2.0.0/16 scram-sha-256";
+    const hint = "write it as in host all reporting samehost scram-sha-256";
     return [{ draft, path: ["spec", "hba", index], message, hint }];
   });
 }

@@ -36,7 +36,7 @@ export const postgresFields = {
     list({
       kind: "text",
       fits: "a line of pg_hba.conf",
-      example: "host all reporting 10.2.0.0/16 scram-sha-256",
+      example: "host all reporting samehost scram-sha-256",
     }),
     "Further lines of `pg_hba.conf`. PostgreSQL reads them after those of Holdfast, which admit clients of the gate.",
   ),

@@ -44,6 +44,12 @@ const rows: readonly (readonly [
   hint: RegExp,
 ])[] = [
   [
+    edit(three, "  members:", '  hba: ["host orders analyst 10.2.0.0/16 scram-sha-256"]\n  members:'),
+    "warning",
+    /fits no client of an edge while the primary is at 127\.0\.0\.1$/,
+    /write samehost for 10\.2\.0\.0\/16/,
+  ],
+  [
     edit(three, "127.0.0.1:7402", "010.000.000.005:7402"),
     "error",
     /the system reads 010\.000\.000\.005 as 8\.0\.0\.5, because a leading zero means an octal number/,
