@@ -1,3 +1,4 @@
+/** Writes that a failover has lost or could lose, as the status tells them. */
 import type { AgentState } from "../core/machine/state.ts";
 import { describeNames, describeSpan } from "../core/model/describe.ts";
 import type { MemberName, StoreName } from "../core/model/id.ts";

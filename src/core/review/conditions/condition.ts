@@ -1,3 +1,4 @@
+/** One thing that is wrong, and what all kinds of them ask of the status. */
 import type { RegionName } from "../../model/id.ts";
 import { lifeOf } from "../../model/life.ts";
 import type { Urgency } from "../../model/notice.ts";

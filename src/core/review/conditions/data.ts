@@ -1,3 +1,4 @@
+/** What is wrong with data stores, their members and their archives. */
 import { describeSpan } from "../../model/describe.ts";
 import type { RegionName } from "../../model/id.ts";
 import { howToSettle } from "../../model/loss.ts";

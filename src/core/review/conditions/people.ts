@@ -1,3 +1,4 @@
+/** What waits for a person, and whom processes no longer trust. */
 import { describeSpan } from "../../model/describe.ts";
 import type { RegionName } from "../../model/id.ts";
 import type { StatusView } from "../../model/status.ts";

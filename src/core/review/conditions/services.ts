@@ -1,3 +1,4 @@
+/** What is wrong with services, their journeys and what they depend on. */
 import type { RegionName } from "../../model/id.ts";
 import { healthProblemOf, type StatusView } from "../../model/status.ts";
 import { type Condition, condition, isSilent, unlessPlanned, within } from "./condition.ts";
