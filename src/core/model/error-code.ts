@@ -338,7 +338,8 @@ export const errorCodes = {
   HOLDFAST_PG_STATE: {
     means: "The member is not in the right state for this operation.",
     retryable: true,
-    advice: "Nothing. The agent inspects the member again and chooses the next step.",
+    advice:
+      "After a command, do what the message says. In the log of an agent, nothing: it inspects the member again and chooses the next step.",
   },
   HOLDFAST_PG_TOOL: {
     means: "A PostgreSQL program failed or is missing.",

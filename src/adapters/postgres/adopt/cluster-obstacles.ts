@@ -29,7 +29,7 @@ export function findObstacles(
     });
   if (standby)
     found.push({
-      what: `it is a standby, but ${name} has to begin as a primary`,
+      what: `it is a standby, but ${name} has to begin as a primary: adopt its primary instead. Promote this one only after that has been stopped for good, or both accept writes`,
       command: psql("select pg_promote()"),
     });
   if (!fsync && !isElsewhere)
