@@ -1,4 +1,4 @@
-/** Notices for an incoming webhook of Slack, and of the chats that take the same (Mattermost, Rocket.Chat, Discord with `/slack`). */
+/** Notices for an incoming webhook of Slack, and of the chats that take the same (Mattermost, Rocket.Chat, Google Chat, Discord with `/slack`). */
 import type { Notice } from "../../core/model/notice.ts";
 import { post } from "../../host/post.ts";
 import type { Messenger } from "../../ports/messenger.ts";
@@ -26,12 +26,20 @@ export function openSlack(options: { readonly urlFile: string }): Messenger {
           kind: "failed",
           because: `${options.urlFile} holds no URL: put the address of the incoming webhook there`,
         };
-      return post(url.text, JSON.stringify(messageOf(notice)), {}, signal);
+      const message = messageOf(notice);
+      const outcome = await post(url.text, JSON.stringify(message), {}, signal);
+      // Google Chat refuses a field that it does not know.
+      return outcome.kind === "failed" && /answered 400: .*blocks/.test(outcome.because)
+        ? post(url.text, JSON.stringify({ text: message.text }), {}, signal)
+        : outcome;
     },
   };
 }
 
-export function messageOf({ about, title, lines, link, acknowledge = [] }: Notice): object {
+export function messageOf({ about, title, lines, link, acknowledge = [] }: Notice): {
+  readonly text: string;
+  readonly blocks: readonly object[];
+} {
   const section = (type: "plain_text" | "mrkdwn", text: string) => ({
     type: "section",
     text: { type, text: text.slice(0, textMax) },

@@ -48,6 +48,8 @@ async function receiver(status = 202) {
   const server = createServer((request, response) => {
     void text(request).then((body) => {
       taken.push({ path: request.url ?? "", headers: request.headers, body });
+      if (request.url === "/text-only" && "blocks" in JSON.parse(body))
+        return void response.writeHead(400).end('{"error": "no field is called blocks"}');
       const moved = status === 301 ? { location: "https://hooks.example.com/secret" } : {};
       response.writeHead(status, moved).end(status < 300 ? "ok" : "no such hook");
     });
@@ -99,6 +101,13 @@ test("what a receiver refuses is told without its address, which may be a secret
   assert.match(missing.kind === "failed" ? missing.because : "", /nowhere: no such file/);
 });
 
+test("a chat that knows no blocks gets the text alone", async () => {
+  using hook = await receiver(200);
+  const urlFile = fileWith("text-only", `${hook.url}/text-only`);
+  assert.deepEqual(await send({ kind: "slack", urlFile }), { kind: "sent" });
+  assert.deepEqual(JSON.parse(hook.taken.at(-1)?.body ?? ""), { text: messageOf(notice).text });
+});
+
 test("names cannot become markup in a chat", async () => {
   using hook = await receiver(200);
   const title = "writes to <orders> are *not* served";
@@ -110,7 +119,7 @@ test("names cannot become markup in a chat", async () => {
   assert.match(short, /writes to &lt;orders&gt; are/);
   // All that Mattermost, Rocket.Chat and Discord show.
   for (const part of [...notice.lines, notice.link]) assert.ok(short.includes(part), short);
-  const long = messageOf({ ...notice, lines: ["x".repeat(3000)] }) as { readonly text: string };
+  const long = messageOf({ ...notice, lines: ["x".repeat(3000)] });
   assert.ok(long.text.length < 2000 && long.text.includes(notice.link));
   const marked = blocks
     .filter(({ text: { type } }) => type !== "plain_text")
