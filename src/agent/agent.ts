@@ -205,7 +205,7 @@ export function startAgent(options: AgentOptions): Agent {
     const alarm = notifying.alarm();
     const unsent = notifying.unsent();
     return {
-      ...withProblems(losses.withoutSettled(shownStatus(controller.state(), parts)), healthProblems),
+      ...withProblems(shownStatus(controller.state(), parts, losses.isSettled), healthProblems),
       saidAt: parts.clock.wall(),
       ...(alarm && {
         alarm: {

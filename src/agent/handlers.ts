@@ -132,7 +132,7 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
         })),
         ...(await agent.reviews.alarms()).map(({ id, openedAt, closedAt, conditions }) => ({
           id,
-          title: headlineOf({ conditions }),
+          title: headlineOf({ conditions, openedAt }),
           beganAt: new Date(openedAt).toISOString(),
           status: closedAt === null ? "stands" : "ended",
         })),

@@ -10,8 +10,7 @@ import { writeUntilKnown } from "./write-until-known.ts";
 
 export interface Losses {
   readonly hear: (record: Pick<StoredRecord, "key" | "value" | "revision">) => void;
-  /** Without what is settled. */
-  withoutSettled(view: StatusView): StatusView;
+  readonly isSettled: (id: string) => boolean;
   /** Resolves with why not; empty: it is settled. `view`: what stands now. */
   settle(id: string, by: string, why: string, view: StatusView, signal: AbortSignal): Promise<string>;
 }
@@ -36,14 +35,7 @@ export function createLosses(store: Store, clock: Clock): Losses {
   };
   return {
     hear,
-    withoutSettled(view) {
-      const settled = new Set(last.record.settled.map(({ id }) => id));
-      if (settled.size === 0) return view;
-      const dataStores = view.dataStores.map((one) =>
-        one.losses ? { ...one, losses: one.losses.filter(({ id }) => !settled.has(id)) } : one,
-      );
-      return { ...view, dataStores };
-    },
+    isSettled: (id) => last.record.settled.some((one) => one.id === id),
     async settle(id, by, why, { dataStores }, signal) {
       const standing = dataStores.flatMap(({ losses = [] }) => losses.map((loss) => loss.id));
       for (;;) {

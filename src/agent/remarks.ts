@@ -63,7 +63,7 @@ function damageText({ dataStore, member: { name, region }, report, lease }: Memb
 function diskText({ member: { dataDir, region }, report }: MemberFacts): string {
   const left = report?.freePercent ?? 100;
   const place = `on the disk of ${report?.leastFree ?? dataDir}, on the host of ${region}`;
-  if (report?.full) return `disk full: PostgreSQL cannot write any more; make room ${place}`;
+  if (report?.full) return `disk full: writes fail as soon as they need room; make room ${place}`;
   return left < lowFreePercent ? `disk nearly full: ${left} % free; make room ${place}` : "";
 }
 

@@ -163,11 +163,12 @@ function standbyTakeoverOf(
   }
   const { early = [], remarks = [] } =
     state.agents[store.primary?.region ?? ""]?.record.members[store.primary?.member ?? ""] ?? {};
+  const since = store.losses?.length ? " since the failover that may have lost some" : "";
   const loss = isAsynchronous
     ? `, and loses at most the writes of the last ${describeSpan(dataStore.rpoMs)}`
     : early.length > 0
       ? `, and loses the latest commits of ${describeNames(early.map(({ who }) => who))}, which wait for no standby`
-      : ` (${streaming.map(({ name }) => name).join(" and ")} ${streaming.length === 1 ? "holds" : "together hold"} every acknowledged write${remarks.some(({ key }) => key === unloggedKey) ? " but those to unlogged tables" : ""})`;
+      : ` (${streaming.map(({ name }) => name).join(" and ")} ${streaming.length === 1 ? "holds" : "together hold"} every acknowledged write${since}${remarks.some(({ key }) => key === unloggedKey) ? " but those to unlogged tables" : ""})`;
   return { region, needs: "nothing", text: `${region} takes over${loss}${replayText(heir)}${other}` };
 }
 

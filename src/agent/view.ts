@@ -56,6 +56,7 @@ export function shownStatus(
     silence,
     store,
   }: Pick<AgentParts, "clock" | "links" | "inForce" | "silence" | "store">,
+  isSettled?: (loss: string) => boolean,
 ): StatusView {
   const seen = links?.() ?? [];
   const now = clock.now();
@@ -67,7 +68,7 @@ export function shownStatus(
     goneMs < (silence?.(name) ?? 0);
   const gone = state.topology.regions.map(({ name }) => name).filter(isGone);
   const silentStoreMembers = store.silentMembers?.() ?? [];
-  const view = viewStatus(state, now, gone, silentStoreMembers);
+  const view = viewStatus(state, now, gone, silentStoreMembers, isSettled);
   return {
     ...view,
     ...(silentStoreMembers.length > 0 && { silentStoreMembers }),
@@ -91,10 +92,12 @@ export function viewStatus(
   now: InstantMs,
   gone: readonly RegionName[] = [],
   silentStoreMembers: readonly string[] = [],
+  isSettled: (loss: string) => boolean = () => false,
 ): StatusView {
   const { topology, routing, self, storeRefusal } = state;
   const dataStores = topology.dataStores.map(({ name }): DataStoreView => {
-    const store = viewStore(state, state.dataStores[name] as DataStoreState, now);
+    const seen = viewStore(state, state.dataStores[name] as DataStoreState, now);
+    const store = seen.losses ? { ...seen, losses: seen.losses.filter(({ id }) => !isSettled(id)) } : seen;
     if (store.primary === null) return store;
     const takeover = takeoverOf(state, store, now, gone);
     return {

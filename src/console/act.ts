@@ -91,7 +91,7 @@ function newsFor({ about, loss, isAcknowledging }: Act, view: StatusView | null)
 interface Outcome {
   readonly text: Content;
   readonly tone?: "good" | "bad";
-  /** It was not taken, and may be sent again. */
+  /** It was not taken, or nobody knows: it may be sent again. */
   readonly isRefused?: true;
 }
 
@@ -131,8 +131,9 @@ function Form(props: { readonly act: Act; readonly id: string; readonly name?: s
       const { status, detail } = await followed(answer, isWatched);
       tell({ tone: status === "succeeded" ? "good" : "bad", text: `${status}${detail && `: ${detail}`}` });
     } catch (error) {
-      const { message, advice } = error as AskError;
-      tell({ tone: "bad", isRefused: true, text: html`${message}${advice && html`<br />${advice}`}` });
+      const { message, advice, status } = error as AskError;
+      const more = status === 0 ? "It may have arrived all the same: look at holdfast status." : advice;
+      tell({ tone: "bad", isRefused: true, text: html`${message}${more && html`<br />${more}`}` });
     }
   };
 
@@ -146,7 +147,7 @@ function Form(props: { readonly act: Act; readonly id: string; readonly name?: s
     ${isReasonNeeded && html`<label>Reason <input value=${why} onInput=${typing(setWhy)} required maxlength="500" autofocus placeholder="for the record" /></label>`}
     ${name === undefined && html`<label>Your name <input value=${by} onInput=${typing(setBy)} required maxlength="100" autocomplete="username" /></label>`}
     ${act.typed !== undefined && html`<label>Type <b>${act.typed}</b> to confirm <input value=${typed} onInput=${typing(setTyped)} autocomplete="off" /></label>`}
-    ${news && html`<p class="outcome bad" role="alert"><${Mark} tone="warn" /> Nothing was sent: ${news}. Close this, and look again.</p>`}
+    ${news && html`<p class="outcome bad" role="alert"><${Mark} tone="warn" /> ${outcome ? "Since you sent this" : "Nothing was sent"}: ${news}. Close this, and look again.</p>`}
     ${!news && outcome && html`<p class="outcome ${outcome.tone}" role=${outcome.isRefused ? "alert" : "status"}>${outcome.tone && html`<${Mark} tone=${outcome.tone} /> `}${outcome.text}</p>`}
     <details><summary>The same as a command</summary><${Command} line=${act.command(why || "...")} /></details>
     <p class="buttons">

@@ -180,7 +180,7 @@ export function confirmation({ id, act, by, why }: ProposalView): Act {
 export function settlement(id: string, text: string): Act {
   return {
     title: "Settle the loss of writes",
-    effect: html`<p>${text}.</p><p>Status and messages no longer name it. The files stay where they are.</p>`,
+    effect: html`<p>${text}.</p><p>It no longer needs attention, in the status or in messages. The files stay where they are.</p>`,
     verb: "Settle",
     loss: id,
     command: (why) => `holdfast settle ${id} --why ${quoted(why)}`,

@@ -8,6 +8,7 @@ import { enterRows, type LossView } from "../core/model/loss.ts";
 import type { RecentView } from "../core/model/recent.ts";
 import type { StatusView } from "../core/model/status.ts";
 import { restText } from "../core/review/account.ts";
+import { conditionsOf } from "../core/review/conditions.ts";
 import { ActButton } from "./act.ts";
 import { acknowledgement, settlement } from "./acts.ts";
 import { Decisions, storesWithoutPrimary } from "./decisions.ts";
@@ -57,8 +58,10 @@ function Verdict(props: {
 
 /** `isFirst`: nothing is more urgent than to say who takes care. */
 function Alarm(props: { readonly view: StatusView; readonly isFirst: boolean }): VNode | null {
-  const { alarm } = props.view;
-  if (!alarm || (alarm.isPast && props.view.isStoreLost)) return null;
+  const { alarm, isStoreLost } = props.view;
+  // What is back joins the alarm only when it has lasted.
+  const isCalm = !isStoreLost && conditionsOf(props.view).every(({ urgency }) => urgency !== "page");
+  if (!alarm || (alarm.isPast && !isCalm)) return null;
   const { id, acknowledgedBy, openedAt, since = openedAt, text = "opened", isPast = false } = alarm;
   const state =
     acknowledgedBy !== null
@@ -111,8 +114,8 @@ function One(props: {
   const losses = view.dataStores.flatMap((store) => store.losses ?? []);
   const loss = losses.find(({ id, rows = [] }) => key === lost + id && rows.length > 0);
   const isLoss = key.startsWith(lost);
-  // Its last part is the command that the button is for.
-  const told = isLoss ? advice.split("; ").slice(0, -1).join("; ") : advice;
+  // It ends with the command that the button is for.
+  const told = isLoss ? advice.replace(/ holdfast settle .*/, "") : advice;
   // What is told of a region may have no beginning of its own.
   const at = began.get(key) ?? Math.min(...effects.flatMap((effect) => began.get(effect.key) ?? []));
   return html`<li><${Mark} tone=${tones[urgency]} title=${urgency} />

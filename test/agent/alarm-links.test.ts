@@ -52,7 +52,7 @@ function agentOf(tokens: readonly string[], alarm: AlarmRecord | null = open) {
     links: createAlarmLinks("shop", () => tokens),
     topology: "shop",
     channels,
-    view: () => ({ servedBy: "writes to orders are served by north" }),
+    view: () => ({ ...statusView, servedBy: "writes to orders are served by north" }),
     note: async ({ who, evidence }) => void noted.push([who, evidence.says]),
     notifying: () => ({
       last: () => last,

@@ -41,5 +41,5 @@ test("what is settled in one region is shown in none, and nobody's settlement is
   assert.ok(record);
   west.hear(record);
   for (const region of [west, east])
-    assert.deepEqual(region.withoutSettled(view("a", "b", "c")).dataStores[0]?.losses, [{ id: "c" }]);
+    assert.deepEqual(["a", "b", "c"].map(region.isSettled), [true, true, false]);
 });

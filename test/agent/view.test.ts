@@ -281,7 +281,7 @@ test("a disk that is full or nearly is told, with what is left, and measured", (
   assert.match(west?.disk ?? "", /^disk nearly full: 9 % free; make room on the disk of \/.+west/);
   assert.match(
     central?.disk ?? "",
-    /^disk full: PostgreSQL cannot write any more; make room on the disk of \/srv\/wal, on the host of central$/,
+    /^disk full: writes fail as soon as they need room; make room on the disk of \/srv\/wal, on the host of central$/,
   );
   assert.deepEqual([east?.disk, east?.freePercent], [undefined, null]);
   const text = agentMetrics(state, 1010, { transitions: 0, commands: 0 });

@@ -132,11 +132,16 @@ test("it loads in three files, offers a loss of writes only where the agent advi
   await dialog.getByRole("button", { name: "Cancel" }).click();
   acknowledgedBy = null;
   isPast = true;
+  // Not while writes are not served again.
+  await page.locator("section", { hasText: "Who does what" }).waitFor({ state: "hidden", timeout: 10_000 });
+  const known = regions;
+  [primary, regions] = [{ member: "pg-central", region: "eu-central" }, []];
   await page.getByText("it is past").waitFor();
   assert.equal(await acknowledge.count(), 0);
   // Without the control store nobody here knows whether it is calm.
   isStoreLost = true;
   await page.getByText("it is past").waitFor({ state: "hidden", timeout: 10_000 });
+  [primary, regions] = [null, known];
   isStoreLost = false;
   isPast = false;
   await acknowledge.waitFor();

@@ -4,11 +4,13 @@ import { test } from "node:test";
 import { withAccount } from "../../src/agent/outlook.ts";
 import { viewStatus } from "../../src/agent/view.ts";
 import type { AccountView } from "../../src/core/model/account.ts";
+import { recordKeys } from "../../src/core/model/record.ts";
+import type { IncidentRecord } from "../../src/core/review/incident.ts";
 import { nothingAblated } from "../../src/sim/ablation.ts";
 import { type Fault, type FaultKind, fault, forGood } from "../../src/sim/fault.ts";
 import { Inflictor } from "../../src/sim/inflict.ts";
 import { seconds } from "../../src/sim/kernel.ts";
-import { plainShape, type Shape } from "../../src/sim/shapes.ts";
+import { plainShape, type Shape, storeName } from "../../src/sim/shapes.ts";
 import { World } from "../../src/sim/world.ts";
 
 const begins = 20;
@@ -98,3 +100,19 @@ for (const [name, { shape, faults, store = "embedded", unseenS, ends: end }] of 
     }
     assert.deepEqual([...new Set(said.values())], [end]);
   });
+
+test("the incident counts the time in which a primary kept its lease with a full disk", () => {
+  const world = new World({
+    ...{ seed: 7, store: "embedded", clients: 6, thinkMs: 50, tellStory: false, drift: 0 },
+    ...{ shape: plainShape, ablation: nothingAblated },
+  });
+  new Inflictor(world).plan([inRegion("disk-full", 0)]);
+  let longestS = 0;
+  for (let at = begins; at <= ends; at += 0.1) {
+    world.kernel.run(seconds(at));
+    longestS = Math.max(longestS, (world.kernel.now - world.oracle.lastAckAt) / seconds(1));
+  }
+  const incident = world.store.records.get(recordKeys.incident(`${storeName}-2`))?.record as IncidentRecord;
+  const toldS = (incident.chronicle.t5Writable ?? 0) / 1000;
+  assert.ok(1 < longestS && Math.abs(toldS - longestS) < 1, `${toldS} s were told, of ${longestS} s`);
+});

@@ -7,6 +7,7 @@ import { withoutCommand } from "../../core/model/describe.ts";
 import type { NotifierName } from "../../core/model/id.ts";
 import type { AlarmRecord } from "../../core/model/notice.ts";
 import type { StatusView } from "../../core/model/status.ts";
+import { overIn } from "../../core/review/alarm-text.ts";
 import type { OpenChannel } from "../../ports/messenger.ts";
 import type { AlarmLinks } from "../alarm-links.ts";
 import type { Notifying } from "../notifying.ts";
@@ -17,7 +18,7 @@ interface Options {
   readonly notifying: () => Pick<Notifying, "last" | "acknowledge">;
   readonly topology: string;
   readonly channels: ReadonlyMap<NotifierName, OpenChannel>;
-  readonly view: () => Pick<StatusView, "servedBy" | "isStoreLost">;
+  readonly view: () => StatusView;
   /** For the audit. */
   readonly note: Access["note"];
 }
@@ -28,13 +29,13 @@ const nameMax = 100;
 /** Resolves with null: this request is not for it. */
 export function createAlarmPage({ links, notifying, topology, channels, view, note }: Options) {
   const linesOf = ({ conditions }: AlarmRecord): readonly string[] => {
-    const { servedBy, isStoreLost } = view();
-    const lines = Object.values(conditions).flatMap(({ text, latest = text, until }) => {
+    const now = view();
+    const isOver = overIn(now);
+    const lines = Object.entries(conditions).flatMap(([key, { text, latest = text, until }]) => {
       if (until === null) return [latest];
-      // Without the control store this agent does not see whether it stands again.
-      return isStoreLost ? [] : [`over: ${withoutCommand(text)}`];
+      return isOver(key) ? [`over: ${withoutCommand(text)}`] : [];
     });
-    return [servedBy, ...lines];
+    return [now.servedBy, ...lines];
   };
   /** Resolves with why not; empty: it is done. `name`: as typed, or as the receiver's service says it. */
   const acknowledge = async (alarm: string, notifier: NotifierName, name: string, { signal }: Request) => {

@@ -146,7 +146,7 @@ function whyRefused(agent: Stateful, body: RequestBody) {
   if (body.ifEpoch !== 0 && body.ifEpoch !== epoch)
     return problem(
       "HOLDFAST_REQUEST_CONFLICT",
-      `the request is for epoch ${body.ifEpoch}, but ${store.name} is at epoch ${epoch}; check "holdfast status" and send it again`,
+      `the request is for epoch ${body.ifEpoch}, but ${store.name} is at epoch ${epoch}; check "holdfast status" before you send it again`,
     );
   return null;
 }

@@ -91,10 +91,22 @@ async function newest(connection: Connection, options: ListOptions): Promise<rea
 
 const pageMax = 1000;
 
-function tell({ at, who, act, on, outcome, why, epoch, evidence }: AuditEntry, paint: Paint): string {
+const orders = new Set([
+  "switchover",
+  "failback",
+  "approve",
+  "allow-data-loss",
+  "reseed",
+  "restart",
+  "restore",
+]);
+
+function tell({ at, who, how, act, on, outcome, why, epoch, evidence }: AuditEntry, paint: Paint): string {
   const { says, confirmedBy, because, incident, request } = evidence;
   const name = says === undefined ? who : `${says} (${who})`;
   const ink = outcome === "done" ? "green" : outcome === "refused" ? "red" : "yellow";
+  // The primary's agent may still refuse such an order. What it does is an entry of its own.
+  const word = outcome === "done" && how !== "rule" && orders.has(act) ? "ordered" : outcome;
   const more = [
     ...(confirmedBy === undefined ? [] : [`confirmed by ${confirmedBy}`]),
     ...(epoch > 0 ? [`epoch ${epoch}`] : []),
@@ -104,7 +116,7 @@ function tell({ at, who, act, on, outcome, why, epoch, evidence }: AuditEntry, p
   const told = [why, because].filter((one) => one).join("; ");
   const what = `${act}${on ? ` (${on})` : ""}${more.length > 0 ? `, ${more.join(", ")}` : ""}${told ? `: ${told}` : ""}`;
   // Anybody may write a reason: it must not look like an entry of its own.
-  return `${new Date(at).toISOString()}  ${paint(ink, outcome.padEnd(7))} ${paint("bold", visible(name))}: ${visible(what)}`;
+  return `${new Date(at).toISOString()}  ${paint(ink, word.padEnd(7))} ${paint("bold", visible(name))}: ${visible(what)}`;
 }
 
 /** Regions write at different moments: what is missing in one may be on its way there. */

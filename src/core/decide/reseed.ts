@@ -21,7 +21,7 @@ export function decideReseed({ request, lease, dataStore, reports }: ReseedFacts
   const { name } = dataStore;
   if (request.ifEpoch !== 0 && request.ifEpoch !== lease.epoch)
     return refuse(
-      `the request is for epoch ${request.ifEpoch}, but ${name} is at epoch ${lease.epoch}; check "holdfast status" and send it again`,
+      `the request is for epoch ${request.ifEpoch}, but ${name} is at epoch ${lease.epoch}; check "holdfast status" before you send it again`,
     );
   const member = dataStore.members.find(({ region }) => region === request.toRegion);
   if (!member) return refuse(`${name} has no member in ${request.toRegion ?? "a region that is not named"}`);

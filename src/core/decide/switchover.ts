@@ -52,7 +52,7 @@ export function decideSwitchover(facts: SwitchoverFacts): SwitchoverDecision {
 
   if (request.ifEpoch !== 0 && request.ifEpoch !== lease.epoch)
     return refuse(
-      `the request is for epoch ${request.ifEpoch}, but ${dataStore.name} is at epoch ${lease.epoch}; check "holdfast status" and send it again`,
+      `the request is for epoch ${request.ifEpoch}, but ${dataStore.name} is at epoch ${lease.epoch}; check "holdfast status" before you send it again`,
     );
 
   const whyNot: string[] = [];

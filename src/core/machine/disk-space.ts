@@ -17,7 +17,12 @@ export function tellRoom(turn: Transition, draft: DataStoreDraft, seen: MemberIn
   const wasLow = (local.sight?.freePercent ?? 100) < lowFreePercent;
   const isLow = (seen.freePercent ?? 100) < lowFreePercent;
   if (seen.full && !local.sight?.full)
-    note(turn, "alarm", dataStore.name, `the disk of ${member} is full: PostgreSQL cannot write any more`);
+    note(
+      turn,
+      "alarm",
+      dataStore.name,
+      `the disk of ${member} is full: writes fail as soon as they need room`,
+    );
   else if (isLow && !wasLow)
     note(turn, "warning", dataStore.name, `the disk of ${member} is nearly full: ${seen.freePercent} % free`);
 }

@@ -1,7 +1,7 @@
 /** Records a change of primary that this agent leads: the time of each mark, the validation, and the final report. */
 import type { LeaseRecord } from "../model/record.ts";
 import { recordKeys } from "../model/record.ts";
-import type { InstantMs } from "../model/time.ts";
+import type { InstantMs, SpanMs } from "../model/time.ts";
 import { type Chronicle, emptyChronicle, type IncidentRecord, withStep } from "../review/incident.ts";
 import type { WriteOutcome } from "./event.ts";
 import { reportsOf } from "./reports.ts";
@@ -16,7 +16,8 @@ export function openIncident(
   before: LeaseRecord | null,
   claimed: LeaseRecord,
 ): void {
-  const startedAt = Math.min(lastLedAt(turn, draft), turn.at);
+  const stuckMs = stuckMsOf(before);
+  const startedAt = Math.min(lastLedAt(turn, draft), turn.at) - stuckMs;
   const request = claimed.handover ? turn.state.requests[claimed.handover.request]?.record : undefined;
   const kind =
     claimed.primary === null
@@ -59,6 +60,7 @@ export function openIncident(
     ],
     status: "running",
     redundancy: 0,
+    ...(stuckMs > 0 && { stuckMs }),
   };
   draft.incident = {
     record,
@@ -70,6 +72,12 @@ export function openIncident(
     validating: null,
     validateAt: turn.at,
   };
+}
+
+/** A primary that hangs, or whose disk is full, renews its lease for a while. It says for how long when it gives the lease up. */
+function stuckMsOf(before: LeaseRecord | null): SpanMs {
+  const [, ms = 0] = /has (?:been full|not answered) for (\d+) ms/.exec(before?.because ?? "") ?? [];
+  return before?.phase === "vacant" ? Number(ms) : 0;
 }
 
 /** An agent that started during the outage takes its beginning from the others. */

@@ -6,6 +6,7 @@ import type { AlarmView, StatusView } from "../model/status.ts";
 import type { WallMs } from "../model/time.ts";
 import { accountOf, restText } from "./account.ts";
 import { type Cause, causesOf } from "./causes.ts";
+import { isUnmeasured } from "./changes.ts";
 import type { Condition } from "./conditions/condition.ts";
 import { conditionsOf } from "./conditions.ts";
 import { ledInSilence, verdictOf } from "./verdict.ts";
@@ -71,9 +72,9 @@ export function noticeOf(
   // Writes that may be lost are named again once they are known to be.
   const isLoss = (key: string) => key.startsWith("writes-lost/");
   const hasLoss = stands.some(({ key }) => isLoss(key));
-  // Without the control store this agent does not see whether it stands again.
+  const isOver = overIn(view);
   const over = byUrgency.flatMap(([key, { text, until }]) =>
-    until === null || view.isStoreLost || (hasLoss && isLoss(key)) ? [] : [`over: ${withoutCommand(text)}`],
+    until === null || !isOver(key) || (hasLoss && isLoss(key)) ? [] : [`over: ${withoutCommand(text)}`],
   );
   const worth = worthTo(notifier, all);
   const isOpen = alarm.acknowledged === null && (about === "opened" || about === "worse");
@@ -140,8 +141,22 @@ export function headView(alarm: AlarmRecord): Pick<AlarmView, "text" | "since" |
   return { text: latest, since: until ?? since, isPast: until !== null };
 }
 
-export function headlineOf(alarm: Pick<AlarmRecord, "conditions">): string {
-  return headOf(alarm)?.text ?? "alarm";
+/** What one fault brings with it has begun by then. */
+const togetherMs = 30_000;
+
+/** It stands beside the time at which the alarm began. */
+export function headlineOf(alarm: Pick<AlarmRecord, "conditions" | "openedAt">): string {
+  const { text = "alarm", since = 0 } = headOf(alarm) ?? {};
+  return alarm.openedAt + togetherMs < since ? `after other troubles: ${text}` : text;
+}
+
+/**
+ * Whether a condition that has ended in the record is over by this view too. One that is back joins the record only when it has lasted,
+ * and without the control store an agent does not see it.
+ */
+export function overIn(view: StatusView): (key: string) => boolean {
+  const back = new Set(conditionsOf(view).map(({ key }) => key));
+  return (key) => !view.isStoreLost && !back.has(key) && !isUnmeasured(view, key);
 }
 
 /** One line, of which a phone shows the beginning. `worth`: what the receiver wants to hear of. */

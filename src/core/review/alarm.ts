@@ -162,9 +162,11 @@ function follow(
     // Whoever heard of a lost region knows what that brings with it.
     const cause = condition.within && conditions[`region-silent/${condition.within.region}`];
     const knownAt = cause?.until === null && !isRelapse ? cause.joinedAt : undefined;
+    // Its beginning is that of the first text.
+    const isFuller = same !== null && condition.key.startsWith("disk/") && same.text !== condition.text;
     conditions[condition.key] = {
       urgency: condition.urgency,
-      text: condition.text,
+      ...(isFuller ? { text: same.text, latest: condition.text } : { text: condition.text }),
       since: same?.since ?? since,
       until: null,
       joinedAt: same?.joinedAt ?? knownAt ?? now,

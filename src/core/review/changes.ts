@@ -78,7 +78,7 @@ function isFullDisk({ key, text }: Condition): boolean {
   return key.startsWith("disk/") && text.includes("disk full");
 }
 
-function isUnmeasured({ dataStores, isStoreLost }: StatusView, key: string): boolean {
+export function isUnmeasured({ dataStores, isStoreLost }: StatusView, key: string): boolean {
   return dataStores.some(
     ({ name, primary, members }) =>
       (primary === null || isStoreLost) &&

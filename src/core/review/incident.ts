@@ -27,6 +27,8 @@ export interface IncidentRecord {
   readonly status: "running" | "declared" | "paused";
   /** For how many standbys each commit waited when clients were admitted. */
   readonly redundancy: number;
+  /** For so long after `impactAt` the old primary hung or had a full disk, and kept its lease. Absent: it did not. */
+  readonly stuckMs?: SpanMs;
 }
 
 /** Null: has not happened (yet). */
@@ -95,7 +97,9 @@ export function crashesIn(
   return incidents.filter((one) => isFailover(one) && !isSilence(one, topology));
 }
 
-const isFailover = ({ kind, from, to }: IncidentRecord) => kind === "failover" && from !== to;
+/** One after a stuck primary says nothing of how long a crash or a silence takes. */
+const isFailover = ({ kind, from, to, stuckMs }: IncidentRecord) =>
+  kind === "failover" && from !== to && !stuckMs;
 /** How long a fitted lease was is not known afterwards; a crash is told before the shortest one ends. */
 export const isSilence = ({ chronicle }: Pick<IncidentRecord, "chronicle">, { profile }: Profile) =>
   (profile.name === "fitted" ? leaseProfiles.fast : profile).leaseMs <= (measured(chronicle).ttdMs ?? 0);

@@ -119,10 +119,11 @@ function rolesNow(roles: readonly ReviewRole[]): readonly ReviewRole[] {
   return [...new Map(roles.map((one) => [one.role.toLowerCase(), one])).values()];
 }
 
-/** An alarm closes only when all has been calm for a while. */
+/** When its last trouble ended: an alarm closes only after a time of calm. */
 function endOf({ closedAt, conditions }: AlarmRecord): WallMs | null {
-  const ends = Object.values(conditions).flatMap(({ until }) => until ?? []);
-  return closedAt === null || ends.length === 0 ? closedAt : Math.min(closedAt, Math.max(...ends));
+  const ends = Object.values(conditions).map(({ until }) => until ?? closedAt ?? Number.NaN);
+  if (ends.length === 0 || ends.some(Number.isNaN)) return closedAt;
+  return Math.min(closedAt ?? Number.POSITIVE_INFINITY, Math.max(...ends));
 }
 
 function sum(a: RequestCounts, b: RequestCounts): RequestCounts {

@@ -29,12 +29,16 @@ export function summaryOf(facts: Facts): readonly string[] {
   const { incidents, asked, runs, alarm, hurtMs, budget, withoutWritesMs, requests } = facts;
   const noticed = incidents.flatMap(({ chronicle }) => measured(chronicle).ttdMs ?? []);
   const titles = groupBy(incidents, titleOf);
+  // A full disk takes writes for as long as they fit into its files.
+  const upTo = incidents.some(({ stuckMs }) => stuckMs) ? "up to " : "";
   return [
-    writesText(incidents, withoutWritesMs),
+    writesText(incidents, withoutWritesMs, upTo),
     ...(requests === null || requests.answered === 0 ? [] : [requestsText(requests)]),
     ...(budget === null || hurtMs === 0
       ? []
-      : [`Customers were hurt for ${span(hurtMs)}: ${describeBudget(budget)} of a month's error budget.`]),
+      : [
+          `Customers were hurt for ${upTo}${span(hurtMs)}${incidents.length > 1 ? " at the longest" : ""}: ${describeBudget(budget)} of a month's error budget.`,
+        ]),
     ...(incidents.length === 0 ? [] : [`What changed: ${describeNames([...titles].map(timesText))}.`]),
     ...incidents.flatMap((incident) => approvalText(incident, asked)),
     ...runs.map(planText),
@@ -61,12 +65,12 @@ function planText({ plan, by, ended }: Run): string {
   return `${by} started the plan ${plan}: ${ended === null ? "it is under way" : ended.because}.`;
 }
 
-function writesText(incidents: readonly IncidentRecord[], longestMs: SpanMs | null): string {
+function writesText(incidents: readonly IncidentRecord[], longestMs: SpanMs | null, upTo: string): string {
   if (longestMs === null) return "Writes were accepted all the time.";
   const stops = incidents.filter(({ chronicle }) => chronicle.t5Writable !== null).length;
   return stops > 1
-    ? `Writes stopped ${stops} times, for ${span(longestMs)} at the longest.`
-    : `Writes were not accepted for ${span(longestMs)}.`;
+    ? `Writes stopped ${stops} times, for ${upTo}${span(longestMs)} at the longest.`
+    : `Writes were not accepted for ${upTo}${span(longestMs)}.`;
 }
 
 function timesText([title, { length }]: readonly [string, readonly unknown[]]): string {

@@ -92,6 +92,6 @@ test("a person is told once when little is left, and again when nothing is", () 
       ),
   );
   const low = ["warning: the disk of pg-central is nearly full: 9 % free"];
-  const full = ["alarm: the disk of pg-central is full: PostgreSQL cannot write any more"];
+  const full = ["alarm: the disk of pg-central is full: writes fail as soon as they need room"];
   assert.deepEqual(told, [[], [], [], low, [], full, [], [], low]);
 });

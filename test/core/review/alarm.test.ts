@@ -7,7 +7,7 @@ import { markedSent, nextAlarm, sendWithinMs, withAcknowledgement } from "../../
 import { headlineOf, headOf, headView } from "../../../src/core/review/alarm-text.ts";
 import type { Condition } from "../../../src/core/review/conditions/condition.ts";
 import { statusView } from "../../agent/api/fake-handlers.ts";
-import { led, regions, shop, whole } from "./worlds.ts";
+import { led, lost, regions, shop, whole } from "./worlds.ts";
 
 const pager: Notifier = { name: "pager", urgency: "page", to: { kind: "slack", urlFile: "/a" } };
 const chat: Notifier = { ...pager, name: "chat", urgency: "look" };
@@ -513,4 +513,28 @@ test("ALARM-7: who heard that customers feel it hears once that they are served 
   const { title, alert } = world.sent.at(-1) as Notice;
   assert.match(title, /: customers are served: region-silent\/west/);
   assert.equal(alert, undefined);
+});
+
+test("nothing is told as over that stands again, and has only not lasted yet", () => {
+  const world = new World();
+  const unprotected = { [`unprotected/${led.name}`]: "page" } as const;
+  world.view = whole;
+  world.tick(unprotected, 70);
+  world.tick({}, 5);
+  world.view = lost;
+  world.tick({ "region-silent/west": "page" }, 2);
+  assert.equal(world.sent.at(-1)?.about, "worse");
+  assert.doesNotMatch(JSON.stringify(world.sent.at(-1)), /over: unprotected/);
+});
+
+test("the headline of an alarm does not claim its beginning for a later trouble", () => {
+  const world = new World();
+  world.says = "nearly full";
+  world.tick({ "disk/pg-east": "page" }, 5);
+  world.tick({}, 40);
+  world.says = "full";
+  world.tick({ "disk/pg-east": "page" }, 5);
+  assert.equal(headlineOf(world.record as AlarmRecord), "disk/pg-east nearly full");
+  world.tick({ "region-silent/west": "page" }, 5);
+  assert.match(headlineOf(world.record as AlarmRecord), /^after other troubles: region-silent/);
 });

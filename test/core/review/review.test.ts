@@ -206,3 +206,12 @@ test("writes that stopped or were held without a change of primary are counted, 
   }
   assert.equal(reviewOf(facts)?.withoutWritesMs, null);
 });
+
+test("it is over when its last trouble is, although the alarm waits for a time of calm", () => {
+  const endOf = (until: number | null) => {
+    const conditions = { a: { urgency: "page", text: "west is silent", since: 9000, until } } as const;
+    const evidence = [{ ...seenBy("east", 9500), alarm: { ...alarm, conditions, closedAt: null } }];
+    return reviewOf({ ...facts, evidence })?.endedAt;
+  };
+  assert.deepEqual([endOf(50_000), endOf(null)], [50_000, null]);
+});

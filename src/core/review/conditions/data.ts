@@ -123,6 +123,9 @@ function isPaused(key: string, text: string): boolean {
   return key === "replay-held" && text.includes("manual pause");
 }
 
+/** The replay that it lets go on may cancel the statement itself. */
+const resumeMayFail = 'a "conflict with recovery" in answer to the next command does no harm';
+
 /** What is wrong, which is the title of an alarm, and what to do about it. */
 function apart(name: string, { key, text }: Pick<Remark, "key" | "text">): readonly [string, string] {
   const [wrong = text, ...remedy] = text.split(/; (?=to end it, |make room )/);
@@ -130,7 +133,11 @@ function apart(name: string, { key, text }: Pick<Remark, "key" | "text">): reado
   return key === "replay-held"
     ? [
         `${name}: reads from it return old data: ${wrong}`,
-        ["do not wait if a service reads from it", ...remedy].join("; "),
+        [
+          "do not wait if a service reads from it",
+          ...(isPaused(key, text) ? [resumeMayFail] : []),
+          ...remedy,
+        ].join("; "),
       ]
     : [`${name}: ${wrong}`, remedy.join("; ")];
 }
