@@ -69,8 +69,16 @@ export function shownStatus(
   const gone = state.topology.regions.map(({ name }) => name).filter(isGone);
   const silentStoreMembers = store.silentMembers?.() ?? [];
   const view = viewStatus(state, now, gone, silentStoreMembers, isSettled);
+  const clientCertificates = Object.entries(state.neighbours ?? {}).flatMap(([name, { certificates = {} }]) =>
+    Object.entries(certificates).map(([file, endsAt]) => ({
+      edge: name.replace(/^edge /, ""),
+      file,
+      endsAt,
+    })),
+  );
   return {
     ...view,
+    ...(clientCertificates.length > 0 && { clientCertificates }),
     ...(silentStoreMembers.length > 0 && { silentStoreMembers }),
     regions: view.regions.map((one) => (gone.includes(one.name) ? { ...one, isGone: true } : one)),
     ...(seen.length > 0 && { links: seen }),

@@ -1,7 +1,7 @@
 /** Clients over TLS: which certificate they see, and that a change of it is noticed by nobody who is connected. */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { generateKeyPairSync } from "node:crypto";
+import { generateKeyPairSync, X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { Agent, request } from "node:https";
@@ -9,8 +9,17 @@ import { connect as connectTcp } from "node:net";
 import { test } from "node:test";
 import { connect, type SecureVersion, type TLSSocket } from "node:tls";
 import { promisify } from "node:util";
+import { EdgeRouter } from "../../src/adapters/edge/edge-router.ts";
 import { type MadeCertificate, makeCertificate } from "./parts/certificates.ts";
-import { edgeConfig, folder, startHere, startProcess, type TestEdge, until } from "./parts/edges.ts";
+import {
+  adminToken,
+  edgeConfig,
+  folder,
+  startHere,
+  startProcess,
+  type TestEdge,
+  until,
+} from "./parts/edges.ts";
 import { startOrigin } from "./parts/origins.ts";
 import { openRaw } from "./parts/raw-client.ts";
 import { service, signed, table, target } from "./parts/tables.ts";
@@ -269,4 +278,15 @@ test("an edge whose certificate cannot be used does not start, and says which", 
       /cannot use .*a\.crt with .*b\.key/,
     );
   }
+});
+
+test("its agent learns when the certificates for clients end", async () => {
+  using state = folder();
+  const made = makeCertificate(state.path, "a", ["a.example"]);
+  await using it = await startWith(state.path, [made]);
+  const { hostname: host, port } = new URL(it.edge.admin);
+  const router = new EdgeRouter({ admin: { host, port: Number(port) }, token: adminToken });
+  const { speaks } = await router.look(AbortSignal.timeout(5000)).finally(() => router.close());
+  const { validTo } = new X509Certificate(readFileSync(made.certFile));
+  assert.deepEqual(speaks?.certificates, { [made.certFile]: Date.parse(validTo) });
 });

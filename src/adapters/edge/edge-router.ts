@@ -58,9 +58,20 @@ export class EdgeRouter implements Router {
       table,
       version = firstVersion,
       reads = [],
-    } = body as { readonly table: TableMark | null } & Partial<Speaks>;
+      certificates = [],
+    } = body as Partial<Pick<Speaks, "version" | "reads">> & {
+      readonly table: TableMark | null;
+      readonly certificates?: readonly { readonly certFile: string; readonly notAfter: string | null }[];
+    };
+    const ends = certificates.flatMap(({ certFile, notAfter }) =>
+      notAfter ? [[certFile, Date.parse(notAfter)] as const] : [],
+    );
     const mark = table && { epoch: table.epoch, generation: table.generation, digest: table.digest };
-    return { table: mark, drift: [], speaks: { version, reads } };
+    return {
+      table: mark,
+      drift: [],
+      speaks: { version, reads, ...(ends.length > 0 && { certificates: Object.fromEntries(ends) }) },
+    };
   }
 
   async counts(signal: AbortSignal): Promise<TrafficCounts> {

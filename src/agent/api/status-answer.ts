@@ -304,6 +304,10 @@ export const statusAnswer = z.looseObject({
     )
     .optional()
     .describe("of this agent and the processes beside it"),
+  clientCertificates: z
+    .array(z.looseObject({ edge: text, file: text, endsAt: z.number().describe("milliseconds since 1970") }))
+    .optional()
+    .describe("certificates that the edges of this region show to clients"),
   revocationLists: z
     .array(
       z.looseObject({

@@ -60,6 +60,12 @@ export interface StatusView {
   readonly inForce?: InForceView;
   /** Of this agent, the processes beside it, and agents of other regions. Absent: they speak plain text, or an older agent says this. */
   readonly certificates?: readonly CertificateView[];
+  /** Those that the edges of this region show to clients. Absent: they have none, or an older agent says this. */
+  readonly clientCertificates?: readonly {
+    readonly edge: string;
+    readonly file: string;
+    readonly endsAt: WallMs;
+  }[];
   /** Lists of revoked certificates that this agent uses. Absent: it has none that ends, or an older agent says this. */
   readonly revocationLists?: readonly RevocationListView[];
   /** Why the newest table of this agent is not in the control store, so that edges go by an older one or none. Absent: it is. */

@@ -7,6 +7,8 @@ export interface Speaks {
   readonly reads: readonly string[];
   /** Of an edge: fields of the topology that have changed since it started, and that it reads only then. Absent: none. */
   readonly awaits?: readonly string[];
+  /** Of an edge: file of each certificate for clients -> when it ends, since 1970. Absent: it has none. */
+  readonly certificates?: Readonly<Record<string, number>>;
 }
 
 /** Of a process, a record or a journal that names none. */

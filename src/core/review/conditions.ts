@@ -8,7 +8,7 @@ import { type Condition, order } from "./conditions/condition.ts";
 import { ofArchives, ofMember, ofStore, ofWalCopy } from "./conditions/data.ts";
 import { ofPeople, ofTrust } from "./conditions/people.ts";
 import { ofControl, ofRegions } from "./conditions/regions.ts";
-import { ofDependencies, ofJourneys, ofServices } from "./conditions/services.ts";
+import { ofClientCertificates, ofDependencies, ofJourneys, ofServices } from "./conditions/services.ts";
 
 export function conditionsOf(view: StatusView): readonly Condition[] {
   return [
@@ -19,6 +19,7 @@ export function conditionsOf(view: StatusView): readonly Condition[] {
     ]),
     ...ofServices(view),
     ...ofJourneys(view),
+    ...ofClientCertificates(view),
     ...ofDependencies(view),
     ...ofArchives(view),
     ...ofRegions(view),

@@ -34,6 +34,8 @@ export function verdictOf(view: StatusView, conditions: readonly Condition[]): V
     const why = waiting.map(({ name, holding }) => holding || `${name} has none yet`);
     return unsure(`Not every data store has a primary: ${why.join("; ")}`);
   }
+  if (conditions.some(({ key, urgency }) => key.startsWith("client-certificate/") && urgency === "page"))
+    return unsure(`Clients of ${region} may get a certificate that has ended`);
   const paused = conditions.flatMap(({ key, hurtsInMs }) =>
     key.startsWith("replay-held/") && hurtsInMs === 0 ? key.split("/").slice(1) : [],
   );

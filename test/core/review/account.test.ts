@@ -275,3 +275,22 @@ test("what is wrong with a member is told apart from what to do, and old reads a
     "make room on the disk of /srv",
   ]);
 });
+
+test("nobody is sent to bed while clients get a certificate that has ended, or ends before morning", () => {
+  const endingIn = (hours: number) => {
+    const clientCertificates = [{ edge: "edge-west", file: "/etc/shop.pem", endsAt: hours * 3_600_000 }];
+    const { customers, you, byMorning } = about({
+      ...whole,
+      dataStores: [led],
+      saidAt: 0,
+      clientCertificates,
+    });
+    return [customers.served, you, byMorning.length];
+  };
+  assert.deepEqual([-1, 3, 20, 48].map(endingIn), [
+    ["unknown", "act", 0],
+    ["yes", "act", 0],
+    ["yes", "rest", 1],
+    ["yes", "rest", 0],
+  ]);
+});

@@ -1,4 +1,5 @@
 /** What is wrong with services, their journeys and what they depend on. */
+import { describeSpan } from "../../model/describe.ts";
 import type { RegionName } from "../../model/id.ts";
 import { healthProblemOf, type StatusView } from "../../model/status.ts";
 import { type Condition, condition, isSilent, unlessPlanned, within } from "./condition.ts";
@@ -91,6 +92,29 @@ export function ofJourneys({ journeys = [], region }: StatusView): readonly Cond
 const dayMs = 86_400_000;
 /** Others may need some days to renew it. */
 const certificateDays = 14;
+
+/** Certificates of six days are renewed two days before their end. */
+const renewedBeforeMs = dayMs;
+
+export function ofClientCertificates({
+  clientCertificates = [],
+  saidAt = 0,
+  region,
+}: StatusView): readonly Condition[] {
+  return clientCertificates.flatMap(({ edge, file, endsAt }) => {
+    const leftMs = endsAt - saidAt;
+    if (renewedBeforeMs < leftMs) return [];
+    const found = condition(
+      `client-certificate/${edge}/${file}`,
+      leftMs <= 0 ? "page" : "look",
+      leftMs <= 0
+        ? `the certificate ${file} of ${edge} has ended: clients that get it refuse it`
+        : `the certificate ${file} of ${edge} ends in ${describeSpan(leftMs)}`,
+      `renew it on the host of ${region}, and look at those of the other regions; for one that the edge orders, its log says what fails`,
+    );
+    return [{ ...found, hurtsInMs: leftMs }];
+  });
+}
 
 export function ofDependencies({ dependencies = [], region }: StatusView): readonly Condition[] {
   return dependencies.flatMap(({ service, name, failed, problem, at, certificateEndsAt }) => {
