@@ -192,6 +192,21 @@ test("what cannot be used on disk is said and counted, and the certificate befor
   assert.match(await it.edge.metrics(), /certificate_refused\{[^}]*\} 1\n/);
 });
 
+test("a valid certificate stays until the one that replaces it is valid", async (t) => {
+  using state = folder();
+  const made = makeCertificate(state.path, "a", ["first.example"]);
+  await using it = await startWith(state.path, [made]);
+  const between = Date.now();
+  await until(async () => between + 1100 < Date.now(), "certificates count whole seconds");
+  makeCertificate(state.path, "a", ["second.example"]);
+  const clock = t.mock.method(Date, "now", () => between);
+  await it.edge.reload();
+  clock.mock.restore();
+  assert.equal(await shownFor(it.edge, "x"), "DNS:first.example");
+  await it.edge.reload();
+  assert.equal(await shownFor(it.edge, "x"), "DNS:second.example");
+});
+
 test("the process takes new files by itself, and at once at SIGHUP", async () => {
   using state = folder();
   const made = makeCertificate(state.path, "a", ["first.example"]);

@@ -137,8 +137,13 @@ export class Certificates {
       const isShown = digest === before?.digest;
       if (!isShown) {
         const next = take(cert, key, this.#options.minVersion);
-        if (hasExpired(next) && before !== null && !hasExpired(before))
-          throw new Error(`it has expired, on ${next.certificate.validTo}`);
+        const { validFrom, validTo } = next.certificate;
+        if (before !== null && isValid(before) && !isValid(next))
+          throw new Error(
+            hasExpired(next)
+              ? `it has expired, on ${validTo}`
+              : `it is taken when it is valid, from ${validFrom} on`,
+          );
         this.#shown[at] = next;
         this.#measure(at);
         tellDoubts(certFile, next);
@@ -205,7 +210,7 @@ function tellDoubts(certFile: string, { doubts }: Shown): void {
 function drawbacksOf(shown: Shown, name: string): number {
   const isWildcard = shown.certificate.checkHost(name, { wildcards: false }) === undefined;
   const isRsa = shown.certificate.publicKey.asymmetricKeyType === "rsa";
-  return (hasExpired(shown) ? 4 : 0) + (isWildcard ? 2 : 0) + (isRsa ? 0 : 1);
+  return (isValid(shown) ? 0 : 4) + (isWildcard ? 2 : 0) + (isRsa ? 0 : 1);
 }
 
 /** Renewal tools run as root, and let nobody else read a key. */
@@ -219,6 +224,10 @@ function reasonOf(error: unknown): string {
 function whoRuns(): string {
   const uid = process.getuid?.();
   return `the edge's user, ${readAccounts().find((one) => one.uid === uid)?.name ?? uid},`;
+}
+
+function isValid(shown: Shown): boolean {
+  return Date.parse(shown.certificate.validFrom) <= Date.now() && !hasExpired(shown);
 }
 
 function hasExpired({ certificate }: Shown): boolean {
