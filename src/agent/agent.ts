@@ -69,6 +69,8 @@ export interface AgentOptions {
 export interface Agent {
   state(): AgentState;
   view(): StatusView;
+  /** Target (`service/region`) -> what its last health check got, if that failed. */
+  readonly healthProblems: ReadonlyMap<string, string>;
   readonly secrets: SecretsKeeper;
   readonly trail: RunningTrail;
   readonly notifying: Notifying;
@@ -350,6 +352,7 @@ export function startAgent(options: AgentOptions): Agent {
         });
       }),
     addMember,
+    healthProblems,
     takeSeal: ({ member, ...told }) => controller.tell({ kind: "seal-told", member, told }),
     async rest() {
       stopping.abort(new Error("the agent is being stopped"));

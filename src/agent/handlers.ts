@@ -25,7 +25,7 @@ const peerAnswerMs = 1000;
 const judgedForMs = 60_000;
 
 /** The agent without `addMember`: the API cannot add members, only their own host can. */
-export type AskedAgent = Omit<Agent, "addMember" | "rest">;
+export type AskedAgent = Omit<Agent, "addMember" | "rest" | "healthProblems">;
 
 /** Replay lag of the members beside this agent. */
 function replayLags(state: AgentState): { readonly replay?: ReplayLags } {

@@ -46,6 +46,7 @@ export interface RolloutOptions {
   readonly whyNoStore: (next: Topology) => Promise<string>;
   /** What this agent does for a plan at this moment, and could not tell the outcome of afterwards; empty: nothing. Absent: nothing ever. */
   readonly inHand?: () => string;
+  readonly healthProblems?: () => ReadonlyMap<string, string>;
   /** What this host lacks for the members that `next` gives it. */
   readonly lacks: (next: Topology) => Promise<HostLacks>;
   /** A topology is in force in all regions. Called at least once for the last one. */
@@ -163,10 +164,17 @@ export function createRollout(options: RolloutOptions): Rollout {
     const { record, revision } = heard;
     const watchedNames = await watchedBefore(record);
     const agents = agentsOf(options.state(), clock.now());
+    const troubles = troublesOf(agents, record, watchedNames, record.next);
+    // Only an agent with the new topology asks the new endpoints, and it forgets their answers when that is taken back.
+    for (const target of Object.keys(troubles)) {
+      const got = options.healthProblems?.().get(target);
+      if (got !== undefined && watch?.troubles[target] === undefined && !record.known.includes(target))
+        log("warning", `${troubles[target]}: ${got}`);
+    }
     const step = watchRollout(watch, record, {
       now: clock.now(),
       wall: clock.wall(),
-      troubles: troublesOf(agents, record, watchedNames, record.next),
+      troubles,
       agents,
       because: record.regions[record.reached - 1] === region ? trouble : "",
     });

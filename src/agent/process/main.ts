@@ -89,6 +89,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
       });
       return { refused, missing: [...missing, ...(await lackingFolders(next, region))] };
     },
+    healthProblems: () => life.agent.healthProblems,
     inHand: () => life.agent.planning.runs?.inHand() ?? "",
     settled: (before, now) =>
       void releaseMembers(before, now, options.secretsDir, log, () => inForce.topology === now),

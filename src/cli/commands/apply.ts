@@ -244,7 +244,10 @@ function awaitsPerson({ reached, regions, confirmWithinMs, confirmedBy, isWell }
 function lastSentence({ number, ended }: RolloutView): string {
   const how =
     ended?.how === "kept" ? "is in force" : ended?.how === "taken-back" ? "was taken back" : "has ended";
-  return `Topology ${number} ${how}: ${ended?.because}`;
+  const region = /^(\S+) gets no answer from /.exec(ended?.because ?? "")?.[1];
+  const more =
+    region === undefined ? "" : `; the log of the agent of ${region} says what its health check got`;
+  return `Topology ${number} ${how}: ${ended?.because}${more}`;
 }
 
 const isYes = (answer: string | null) => /^y(es)?$/i.test(answer ?? "");
