@@ -17,6 +17,8 @@ export type ZoneFileSurvey =
   | { readonly kind: "alias-beside-others"; readonly name: string }
   /** A name that ends with the domain twice, since its last dot is missing: `name` itself, or where its record of `type` leads. */
   | { readonly kind: "dot-missing"; readonly name: string; readonly type: string | null }
+  /** A CNAME that leads to a URL, as for the redirect of a registrar. */
+  | { readonly kind: "alias-to-url"; readonly name: string }
   /** An NS record of the domain for a server that has no copy of the zone, as far as the topology knows. */
   | { readonly kind: "other-server"; readonly name: string }
   /** Several DNAME records for one name, with which other name servers refuse the whole zone. */
@@ -67,6 +69,8 @@ export function judgeZoneFile(zone: Zone, { records, problems }: ZoneFile): Zone
   }
   const aliases = records.filter(({ type }) => type === types.CNAME);
   if (aliases.some(({ name }) => name === origin)) return { kind: "alias-of-domain" };
+  const toUrl = aliases.find(({ data }) => data.includes("://"));
+  if (toUrl) return { kind: "alias-to-url", name: shown(toUrl.name) };
   const aliasOf = new Map(aliases.filter(({ name }) => !ours.has(name)).map((alias) => [alias.name, alias]));
   const crowded = records.find(({ name, type, data }) => {
     const alias = aliasOf.get(name);

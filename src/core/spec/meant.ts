@@ -86,7 +86,8 @@ function addresses(word: string, example: string): readonly string[] {
     // A name as zones have it.
     .replace(/(?<=[A-Za-z])\.(?=:|$)/, "")
     // Any address, as many programs take it.
-    .replace(/^\*?(?=:\d+$)/, "0.0.0.0");
+    .replace(/^\*?(?=:\d+$)/, "0.0.0.0")
+    .replace(/^(?=\d+$)/, "0.0.0.0:");
   const port = example.slice(example.lastIndexOf(":"));
   const version6 = /^([0-9a-f:]*:[0-9a-f]*:[0-9a-f:]*?):(\d{4,5})$/i.exec(bare);
   return [

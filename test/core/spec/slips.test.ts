@@ -99,6 +99,7 @@ const slips: readonly (readonly [name: string, from: string, to: string, message
     /^write a.example.com:7402/,
   ],
   ["any address", "http: 127.0.0.1:8110", 'http: "*:8110"', /found/, /^write 0.0.0.0:8110/],
+  ["a port alone", "http: 127.0.0.1:8110", 'http: "8110"', /found/, /^write 0.0.0.0:8110/],
   ["the same without the star", "http: 127.0.0.1:8110", "http: :8110", /found/, /^write 0.0.0.0:8110/],
   ["an interface in an address", "agent: 127.0.0.1:7402", "agent: [fe80::1%eth0]:7402", /found/, /host:port/],
   ["a duration as clocks show it", "stableFor: 10m", "stableFor: 0:10:00", /found/, /^write 10m/],
