@@ -16,6 +16,10 @@ export function register(program: Command): void {
       'current epoch in "holdfast status"; the request is refused if the epoch has changed',
       parseEpoch,
     )
+    // `status` prints this command without them.
+    .showHelpAfterError(
+      '(it needs --if-epoch with the epoch that "holdfast status" shows, and --why with your reason)',
+    )
     .requiredOption("--why <text>", "reason, recorded in the incident")
     .option("--allow-data-loss", "confirm that acknowledged writes may be lost")
     .option("--no-wait", "do not wait for the outcome")

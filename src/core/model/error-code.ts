@@ -403,7 +403,7 @@ export const errorCodes = {
     means: "The process that asks has no certificate that counts here.",
     retryable: false,
     advice:
-      'Run the command on a host that has the secrets folder, with --token-file in it, or log in as a person. "holdfast trust" shows the certificates.',
+      'Run the command on a host that has the secrets folder, with --token-file in it, or with the token of an account. Elsewhere, first copy trust/authority.pem of that folder to ~/.config/holdfast/trust/ (XDG_CONFIG_HOME moves it). "holdfast trust" shows the certificates.',
   },
   HOLDFAST_REQUEST_TOO_LARGE: {
     means: "The request body is too large for this API.",
