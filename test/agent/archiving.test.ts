@@ -15,7 +15,7 @@ function agentAt(position: number, meanwhile: () => void = () => undefined) {
   const records = new Map<string, { value: string; revision: number }>();
   const kept: (number | null)[] = [];
   const members = ["east", "west"].map((region) => ({ name: `pg-${region}`, region }));
-  const to = { kind: "s3" };
+  const to = { kind: "s3", endpoint: "https://s3.example", bucket: "acme", prefix: "shop" };
   const dataStore = { name: "orders-db", members, archive: { places: [{ name: "far", to }], backupHour: 2 } };
   const regions = members.map(({ region: name }) => ({ name, agent: {} }));
   const sight = { state: "standby", streaming: true, epoch: 1, timeline: 1, position, sealedBasis: 0 };
@@ -80,4 +80,27 @@ test("an agent that was overtaken does not set the record back", async () => {
     agent.archiving.hear({ key, ...next });
   });
   assert.deepEqual(await agent.end(), other);
+});
+
+test("a place that has another address under its old name begins anew", async (t) => {
+  const backup = { name: "20260101T000000Z", takenAt: 1, endedAt: 2, bytes: 3, end: 4 };
+  const backupsAfter = async (of: string) => {
+    t.mock.timers.enable({ apis: ["setTimeout"] });
+    const agent = agentAt(900);
+    await new Promise(setImmediate);
+    const known = { schema: 1, by: "west", beat: 9, upTo: null, completeAt: 2, problem: "", of };
+    const stored = {
+      value: JSON.stringify({ ...known, backups: { first: backup, last: backup } }),
+      revision: 5,
+    };
+    agent.records.set(key, stored);
+    agent.archiving.hear({ key, ...stored });
+    t.mock.timers.tick(5000);
+    t.mock.timers.reset();
+    const record = await agent.end();
+    assert.deepEqual([record.of, record.upTo?.position], ["https://s3.example/acme/shop", 900]);
+    return record.backups?.last.name;
+  };
+  assert.equal(await backupsAfter("https://s3.example/acme/shop"), backup.name);
+  assert.equal(await backupsAfter("https://s3.example/former/shop"), undefined);
 });

@@ -75,7 +75,10 @@ export async function decrypt(bytes: Buffer, { secret, recipient }: AgeKey): Pro
       return open(key, Buffer.alloc(12), Buffer.from(wrapped, "base64"));
     })
     .find((found) => found !== null);
-  if (!fileKey) throw new Error("it was encrypted for another key");
+  if (!fileKey)
+    throw new Error(
+      "it was encrypted for another key than the one in keyFile of the archive: the recovery kit of that time has it",
+    );
   if (bytes.toString("latin1", mark + 5, end) !== base64(headerMac(fileKey, head)))
     throw new Error("its head was altered");
   const key = expand(fileKey, bytes.subarray(end + 1, end + 17), "payload");

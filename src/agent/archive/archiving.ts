@@ -53,6 +53,7 @@ const proof = z.looseObject({
 const archiveRecord = z.looseObject({
   schema: z.literal(1),
   by: z.string(),
+  of: z.string().optional(),
   beat: z.number(),
   upTo: z
     .looseObject({
@@ -136,6 +137,7 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
 
   const startPlace = (dataStore: DataStore, place: ArchivePlace, objects: Objects) => {
     const key = recordKeys.archive(dataStore.name, place.name);
+    const address = addressOf(place);
     const others = place.to.kind === "folder" ? 0 : dataStore.members.length - 1;
     /** null: this agent has not looked yet. */
     let replaces: boolean | null = null;
@@ -235,10 +237,16 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
       if (!isOurs) return;
       // Another agent may have taken the turn meanwhile, and be further.
       const isStillOurs = () => (seen.get(key)?.record.by ?? region) === region;
-      const next = { schema: 1, by: region, beat: (record?.beat ?? 0) + 1 } as const;
-      const known = { upTo: null, completeAt: null, ...record };
+      const next = { schema: 1, by: region, of: address, beat: (record?.beat ?? 0) + 1 } as const;
+      // What was moved there is found again, as after the loss of the control store.
+      const isMoved = (record?.of ?? address) !== address;
+      const known = { upTo: null, completeAt: null, ...(!isMoved && record) };
       // Whoever takes a turn says so first, so that others need not try.
-      if (record?.by !== region && !(await write(key, before, { ...known, ...next, problem: "" }))) return;
+      if (
+        (isMoved || record?.by !== region) &&
+        !(await write(key, before, { ...known, ...next, problem: "" }))
+      )
+        return;
       try {
         const { writer, end, timeline } = source;
         const at = clock.wall();
@@ -361,6 +369,10 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
         }),
       ),
   };
+}
+
+function addressOf({ to }: ArchivePlace): string {
+  return to.kind === "s3" ? `${to.endpoint}/${to.bucket}/${to.prefix}` : `${to.region}:${to.path}`;
 }
 
 const replacesNote =

@@ -20,6 +20,8 @@ export interface ArchiveRecord {
   readonly schema: 1;
   /** Whose agent writes there. */
   readonly by: RegionName;
+  /** Address of the folder or bucket that all this is true of: a place may get another one. Absent: an older version wrote this. */
+  readonly of?: string | undefined;
   /** Rises with each writing. */
   readonly beat: number;
   /** null: nothing is there yet. */
