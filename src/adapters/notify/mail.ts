@@ -67,8 +67,12 @@ export function openMail(options: MailOptions): Messenger {
           by: new Set(recipients.map(addressIn).filter((one) => !missing.includes(one))),
         };
         if (missing.length === 0) return { kind: "sent" };
-        const reasons = rejectedErrors.map(({ message }) => message).join("; ");
-        return { kind: "failed", because: `${hostname}: ${reasons}`, isPartly: true };
+        const reasons = rejectedErrors.map(({ message }, at) => `${missing[at]}: ${message}`).join("; ");
+        return {
+          kind: "failed",
+          because: `${hostname}: ${reasons}; the other recipients have it`,
+          isPartly: true,
+        };
       } catch (error) {
         return {
           kind: "failed",

@@ -295,7 +295,10 @@ test("a recipient who is refused for now gets the mail later, and the others onl
   assert.ok(opened.kind === "messenger");
   const outcomes: SendOutcome[] = [];
   for (let tries = 0; tries < 3; tries++) outcomes.push(await opened.messenger.send(notice, never));
-  assert.match(outcomes[0]?.kind === "failed" ? outcomes[0].because : "", /b@example\.com: greylisted/);
+  assert.match(
+    outcomes[0]?.kind === "failed" ? outcomes[0].because : "",
+    /: b@example\.com: .*: greylisted.*; the other recipients have it$/,
+  );
   assert.deepEqual(
     outcomes.map((outcome) => (outcome.kind === "sent" ? "sent" : outcome.isPartly)),
     [true, true, "sent"],
