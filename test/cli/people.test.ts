@@ -94,6 +94,12 @@ test("somebody with an account acts in their own name, and their role decides", 
   assert.equal((JSON.parse(done.stdout) as { order: { by: string } }).order.by, "on-call");
   const slip = await run(null, "people", "add", "bo", "--role", "viewer", "--service", "ordrs");
   assert.match(slip.stderr, /warning: there is no service ordrs yet; known: orders\n/);
+  assert.doesNotMatch(slip.stderr, /earlier token/);
+  const again = await run(null, "people", "add", "bo", "--role", "viewer");
+  assert.match(
+    again.stderr,
+    /an earlier token of bo stays valid; if it is lost: holdfast people revoke \w+\n$/,
+  );
   const refused = await run("on-call", "people", "add", "newcomer", "--role", "admin");
   assert.equal(refused.code, exit.refused);
   assert.match(refused.stderr, /rule "change-trust" .*needs admin, and on-call is operator/);

@@ -31,6 +31,10 @@ const clockToleranceS = 30;
 /** Rejects with a sentence for people. */
 export async function claimsOf(provider: IdentityProvider, given: IdentityTokens): Promise<Claims> {
   const { issuer, clientId, claim } = provider;
+  if (isSignedWithSecret(given.idToken))
+    throw new Error(
+      `${issuer} signs identity tokens with the client's secret (HS256), which proves nothing here: give the client a signing key there (RS256 or ES256)`,
+    );
   const { jwks_uri, userinfo_endpoint } = await describe(issuer);
   const keys = createRemoteJWKSet(new URL(jwks_uri), {
     timeoutDuration: answerMs,
@@ -120,4 +124,9 @@ async function getText(url: string, headers: Readonly<Record<string, string>> = 
       `the identity provider does not answer at ${url}: ${why}; in an emergency run "holdfast break-glass" on an agent's host`,
     );
   }
+}
+
+/** As authentik does for a client without a signing key. */
+function isSignedWithSecret(token: string): boolean {
+  return /"alg"\s*:\s*"HS/.test(Buffer.from(token.split(".")[0] ?? "", "base64url").toString());
 }

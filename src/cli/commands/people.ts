@@ -151,7 +151,18 @@ async function send(options: Options, change: PeopleChange): Promise<void> {
     if (answer.token === null) return void process.stdout.write("done\n");
     process.stderr.write('the token is shown once. Its owner saves it with "holdfast login --with-token":\n');
     process.stdout.write(`${answer.token}\n`);
+    if (change.act === "add") await warnOfFormerTokens(connection, change.name);
   });
+}
+
+/** People are added again when they have lost their token. */
+async function warnOfFormerTokens(connection: Connection, name: string): Promise<void> {
+  const view = await orNotYet(connection.ask((client) => client.people()));
+  const tokens = view?.accounts.find((account) => account.name === name)?.tokens ?? [];
+  for (const { id } of tokens.slice(0, -1))
+    process.stderr.write(
+      `warning: an earlier token of ${name} stays valid; if it is lost: holdfast people revoke ${id}\n`,
+    );
 }
 
 /** A limit to a name with a slip in it allows nothing. It may also be that of a service to come. */

@@ -8,6 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { beginLogin, findProvider, whyLoginFailed } from "../../../src/agent/people/browser-login.ts";
+import { claimsOf } from "../../../src/agent/people/identity-provider.ts";
 import { logInAtProvider } from "../../../src/cli/provider-login.ts";
 import type { LoginPlace } from "../../../src/core/model/people.ts";
 import { browse, startProvider } from "../../cli/identity-provider.ts";
@@ -162,4 +163,10 @@ test("a page that answers in the provider's place is told with its address and s
   const issuer = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const why = await findProvider({ issuer, clientId: "holdfast" }).then(() => "", whyLoginFailed);
   assert.match(why, /openid-configuration answered with status 403 and text\/html/);
+});
+
+test("a provider that signs with the client's secret is told to take a key", async () => {
+  const provider = { issuer: "http://127.0.0.1:9", clientId: "holdfast", claim: "email", groups: {} };
+  const idToken = `${Buffer.from('{"alg":"HS256"}').toString("base64url")}.e30.c2lnbmVk`;
+  await assert.rejects(claimsOf(provider, { idToken }), /give the client a signing key/);
 });
