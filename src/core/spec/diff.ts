@@ -153,6 +153,8 @@ function beware(kind: Change["kind"], steps: Steps, before: string | null, after
     return 'settings that need a restart of PostgreSQL wait for "holdfast restart"';
   if (room === "dataStores" && (part === "roles" || part === "databases") && onlyWhenMade.has(field ?? ""))
     return "this counts only when it is created: change one that exists in SQL too (ALTER, GRANT or REVOKE)";
+  if (room === "dataStores" && (part === "roles" || part === "databases") && kind === "removed" && below <= 4)
+    return "Holdfast drops nothing: what exists stays until you drop it in SQL";
   if (room === "dataStores" && part === "members" && member !== undefined) {
     if (below === 4 && kind === "removed")
       return 'the data has one copy less; if this member is the primary, run "holdfast switchover" first';

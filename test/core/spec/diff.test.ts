@@ -100,3 +100,12 @@ test("what agents set only when they create a role or a database is a warning wh
   assert.equal(changes.length, 3);
   for (const { beware } of changes) assert.match(beware, /counts only when it is created/);
 });
+
+test("a role or a database that leaves the file is said to stay", () => {
+  const declared = (more: string) =>
+    topologyOf(edit(three, "  engine: postgresql\n", `  databases: [{ name: shop }${more}\n`));
+  const before = declared(", { name: old }]\n  roles: [{ name: staff }]");
+  const changes = diffTopologies(before, declared("]"));
+  assert.equal(changes.length, 2);
+  for (const { beware } of changes) assert.match(beware, /drops nothing/);
+});
