@@ -11,18 +11,10 @@ import { connect, type SecureVersion, type TLSSocket } from "node:tls";
 import { promisify } from "node:util";
 import { EdgeRouter } from "../../src/adapters/edge/edge-router.ts";
 import { type MadeCertificate, makeCertificate } from "./parts/certificates.ts";
-import {
-  adminToken,
-  edgeConfig,
-  folder,
-  startHere,
-  startProcess,
-  type TestEdge,
-  until,
-} from "./parts/edges.ts";
+import { edgeConfig, folder, startHere, startProcess, type TestEdge, until } from "./parts/edges.ts";
 import { startOrigin } from "./parts/origins.ts";
 import { openRaw } from "./parts/raw-client.ts";
-import { service, signed, table, target } from "./parts/tables.ts";
+import { adminToken, service, signed, table, target } from "./parts/tables.ts";
 
 const listenAnywhere = { host: "127.0.0.1", port: 0 };
 
