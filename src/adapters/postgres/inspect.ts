@@ -48,10 +48,10 @@ interface Row {
 
 /**
  * A receiver calls itself `streaming` before it has asked for WAL, so one that is refused again and again would seem to stream now and
- * then. Its two times are the same until the first message. Without new WAL that may be long in coming; a refusal is not.
+ * then. Its two times are the same until the first message, and later by chance. That may be long in coming; a refusal is not.
  */
-const receiverStatus = `(select status from pg_stat_wal_receiver
-  where last_msg_send_time <> last_msg_receipt_time or last_msg_receipt_time < clock_timestamp() - interval '2 s')`;
+const receiverStatus = `(select status from pg_stat_wal_receiver w where last_msg_send_time <> last_msg_receipt_time
+  or (select backend_start from pg_stat_get_activity(w.pid)) < clock_timestamp() - interval '2 s')`;
 
 // CASE is evaluated lazily: half of these functions fail in the other role. `pg_stat_file` is there to fail (`isShutOut`).
 const look: Prepared = {
