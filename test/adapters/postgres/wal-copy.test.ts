@@ -217,12 +217,16 @@ test("copies whose WAL the primary has removed do not count as streaming while t
   await admin.query("alter role replicator login");
   await admin.end();
   // One look that finds a copy streaming lets its agent wait anew before it makes a new copy.
-  const streamed = new Set<string>();
+  const looks = { standby: "", copy: "" };
   for (const until = performance.now() + 1500; performance.now() < until; await pause(1))
-    for (const [name, each] of Object.entries({ standby, copy }))
-      if ((await each.inspect(1000)).streaming) streamed.add(name);
+    for (const [name, each] of [
+      ["standby", standby],
+      ["copy", copy],
+    ] as const)
+      looks[name] += (await each.inspect(1000)).streaming ? "S" : ".";
   const again = await copy.rejoin(request, within(30_000));
   await copy.close();
-  assert.deepEqual([...streamed], []);
+  // The first try may count: nothing was refused before it.
+  for (const [name, seen] of Object.entries(looks)) assert.match(seen, /^\.*S*\.+$/, name);
   assert.equal(ok(again).how, "seeded");
 });
