@@ -100,6 +100,11 @@ export function toFailure(error: unknown, url = ""): Failure {
       ...unreachable("check that the endpoint runs and is reachable", false),
       problem: "an endpoint is silent",
     };
+  if (text.includes("before secure TLS connection was established"))
+    return {
+      ...unreachable("check that it runs, and write http:// if it speaks no TLS", false),
+      problem: text,
+    };
   // So does a member that waits for a handshake.
   const hasHungUp = url.startsWith("http:") && /error code CANCEL|ECONNRESET|EPIPE|Protocol error/.test(text);
   const advice = `check that its members run and are reachable${hasHungUp ? ", and write https:// if they speak TLS" : ""}`;

@@ -76,6 +76,8 @@ test("a cluster with authentication serves the user whose role has the prefix, a
   ])
     await cluster.control(command);
   const options = { endpoints: cluster.endpoints, topology: "t", openTimeoutMs: 20_000 };
+  const secure = cluster.endpoints.map((url) => url.replace("http:", "https:"));
+  await assert.rejects(openEtcdStore({ ...options, endpoints: secure, openTimeoutMs: 500 }), /write http:/);
   const agent = { user: "agent", password: "hold fast" };
   await worksWith({ ...options, ...shown({ credentials: [agent] }) });
   await logsInFromAfar({ ...options, ...shown({ credentials: [agent] }) });
