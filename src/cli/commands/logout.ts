@@ -10,6 +10,9 @@ export function register(program: Command): void {
       if (!connection) return;
       removeLogin(connection.login);
       process.stdout.write("logged out\n");
+      process.stderr.write(
+        'a copy of the token stays valid until its end, or until "holdfast people revoke" (a session: "people sign-out")\n',
+      );
     },
   );
 }
