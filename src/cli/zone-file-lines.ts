@@ -33,6 +33,10 @@ export function zoneFileLine(domain: string, survey: ZoneFileSurvey): DoctorLine
       const advice = `write a dot at the end of whole names: ${domain}. and not ${domain}`;
       return lineOf(what, measured, { fit: "warning", fits, advice });
     }
+    case "not-ascii": {
+      const advice = "clients ask for its punycode: write that (xn--...), as idn2 prints it";
+      return lineOf(what, `${survey.name} has letters beyond ASCII`, { fit: "warning", fits, advice });
+    }
     case "alias-to-url": {
       const measured = `the CNAME record of ${survey.name} leads to a URL, which no resolver finds`;
       const advice = "write the name of the host alone, with a dot at its end: a redirect needs a web server";

@@ -101,6 +101,7 @@ const cases: readonly (readonly [what: string, line: DoctorLine, fit: string, te
     "problem",
     /no answer\n.* other names/,
   ],
+  ["a name with an umlaut", file("k\\195\\182ln A 192.0.2.1\n"), "warning", /beyond ASCII/],
   ["a CNAME to a URL", file("blog CNAME https://example.net\n"), "warning", /blog.* leads to a URL/],
   ["a good zone file", file("www CNAME old\nmail A 192.0.2.1\n"), "ok", /2 records/],
   [

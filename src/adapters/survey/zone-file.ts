@@ -19,6 +19,8 @@ export type ZoneFileSurvey =
   | { readonly kind: "dot-missing"; readonly name: string; readonly type: string | null }
   /** A CNAME that leads to a URL, as for the redirect of a registrar. */
   | { readonly kind: "alias-to-url"; readonly name: string }
+  /** A name with letters beyond ASCII, which clients never ask for in this form. */
+  | { readonly kind: "not-ascii"; readonly name: string }
   /** An NS record of the domain for a server that has no copy of the zone, as far as the topology knows. */
   | { readonly kind: "other-server"; readonly name: string }
   /** Several DNAME records for one name, with which other name servers refuse the whole zone. */
@@ -67,6 +69,8 @@ export function judgeZoneFile(zone: Zone, { records, problems }: ZoneFile): Zone
     const type = undotted.name.endsWith(twice) ? null : typeName(undotted.type);
     return { kind: "dot-missing", name: shown(undotted.name), type };
   }
+  const foreign = records.find(({ name }) => /[\x80-\xff]/.test(name));
+  if (foreign) return { kind: "not-ascii", name: shown(foreign.name) };
   const aliases = records.filter(({ type }) => type === types.CNAME);
   if (aliases.some(({ name }) => name === origin)) return { kind: "alias-of-domain" };
   const toUrl = aliases.find(({ data }) => data.includes("://"));
