@@ -40,6 +40,7 @@ interface Row {
   loaded: string;
   checksum_failures: string | null;
   receiver_status: string | null;
+  is_heard: boolean | null;
   replayed: string | null;
   paused: boolean | null;
   replayed_ms_ago: number | null;
@@ -50,8 +51,8 @@ interface Row {
  * A receiver calls itself `streaming` before it has asked for WAL, so one that is refused again and again would seem to stream now and
  * then. Its two times are the same until the first message, and later by chance. That may be long in coming; a refusal is not.
  */
-const receiverStatus = `(select status from pg_stat_wal_receiver w where last_msg_send_time <> last_msg_receipt_time
-  or (select backend_start from pg_stat_get_activity(w.pid)) < clock_timestamp() - interval '2 s')`;
+const isHeard = `(select last_msg_send_time <> last_msg_receipt_time or last_msg_receipt_time < clock_timestamp() - interval '2 s'
+  from pg_stat_wal_receiver)`;
 
 // CASE is evaluated lazily: half of these functions fail in the other role. `pg_stat_file` is there to fail (`isShutOut`).
 const look: Prepared = {
@@ -65,7 +66,7 @@ const look: Prepared = {
     case when not r.standby then pg_current_wal_insert_lsn() end::text as inserted,
     current_setting('synchronous_standby_names') as names, pg_conf_load_time()::text as loaded,
     (select sum(checksum_failures) from pg_stat_database)::text as checksum_failures,
-    ${receiverStatus} as receiver_status,
+    (select status from pg_stat_wal_receiver) as receiver_status, ${isHeard} as is_heard,
     case when r.standby then coalesce(pg_last_wal_replay_lsn(), '0/0')::text end as replayed,
     case when r.standby then pg_get_wal_replay_pause_state() <> 'not paused' end as paused,
     case when r.standby
@@ -106,6 +107,8 @@ export class Inspector {
   readonly tails: KeptTails;
   readonly #ends = new RecordEnds();
   #lastPosition: Lsn = 0;
+  /** In which state the last look found it without a stream; empty: it had one. Its next receiver counts only once it has heard something. */
+  #lostStream = "";
   #lastTimeline = 0;
   #looks = 0;
   #askSettingsAt: number;
@@ -220,12 +223,18 @@ export class Inspector {
     const isFrozen = !row.standby && row.names === frozenNames;
     const replicas = (row.replicas ?? []).flatMap((each) => this.#replica(each));
     const ends = replicas.map(({ flushed }) => flushed).filter((end) => 0 < end);
+    const following = `${memory.incarnation} ${memory.epoch} ${memory.sealedBasis}`;
+    const streaming =
+      row.standby &&
+      row.receiver_status === "streaming" &&
+      (row.is_heard === true || this.#lostStream !== following);
+    this.#lostStream = streaming || activity !== "" ? "" : following;
     if (!row.standby) this.keptWal.look(inserted - Math.min(inserted, ...ends));
     return {
       ...this.#blank(),
       state: activity !== "" && row.standby ? "rejoining" : row.standby ? "standby" : "primary",
       epoch: memory.role === (row.standby ? "standby" : "primary") ? memory.epoch : 0,
-      streaming: row.standby && row.receiver_status === "streaming",
+      streaming,
       frozen: isFrozen,
       sealedBasis: row.standby ? memory.sealedBasis : 0,
       sealedPosition: row.standby ? memory.sealedPosition : 0,

@@ -214,6 +214,7 @@ test("copies whose WAL the primary has removed do not count as streaming while t
   await admin.query("create table missed ()");
   const { rows } = await admin.query("select pg_walfile_name(pg_switch_wal()) as name");
   rmSync(join(lab.member("pg-a").dataDir, "pg_wal", rows[0].name));
+  assert.equal((await standby.inspect(1000)).streaming, false);
   await admin.query("alter role replicator login");
   await admin.end();
   // One look that finds a copy streaming lets its agent wait anew before it makes a new copy.
