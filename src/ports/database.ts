@@ -34,7 +34,7 @@ export interface LostTransaction {
   readonly lsn: string;
   /** ISO 8601, as PostgreSQL wrote it into the commit record. */
   readonly committedAt: string;
-  /** It is Holdfast's, and has no data of users. */
+  /** It is Holdfast's, or of ANALYZE: it has no data of users. */
   readonly isOwn?: true;
 }
 

@@ -4,7 +4,12 @@ import { join } from "node:path";
 import type { Lsn } from "../../../core/model/lsn.ts";
 import type { LostTransaction } from "../../../ports/database.ts";
 import { type Stretch, walAlong } from "../replication/local-timeline.ts";
-import { type ChangedPage, isOwnMessage, readChangedPage } from "../replication/wal-reader.ts";
+import {
+  type ChangedPage,
+  isOwnMessage,
+  readChangedPage,
+  type WalRecord,
+} from "../replication/wal-reader.ts";
 import { makePrivateFolder } from "../server/durable-file.ts";
 import { lookAtEarly } from "../server/early-commits.ts";
 import type { Server } from "../server/server.ts";
@@ -41,8 +46,9 @@ export async function readLostWrites(
   const changed = new Map<number, Set<string>>();
   const source = walAlong(join(server.dataDir, "pg_wal"), history);
   const transactions = await listCommits(source, from, to, (record) => {
-    const found = readChangedPage(record);
-    if (found === null && !isOwnMessage(record)) return;
+    const page = readChangedPage(record);
+    if (page === null && !isOwnMessage(record)) return;
+    const found = page === null || isStatistics(record, page) ? null : page;
     const key = found === null ? "" : `${found.database}/${found.file}`;
     if (found !== null) {
       const { page, ...file } = found;
@@ -68,6 +74,15 @@ export async function readLostWrites(
     rows: found?.rows ?? [],
     early: early.length > 0,
   };
+}
+
+/** Of `pg_statistic` and `pg_statistic_ext_data`, each with its TOAST table. */
+const statisticsFiles = [2619, 2840, 3429, 3430];
+const inPlace = 0x70;
+
+/** What ANALYZE writes, which autovacuum runs at any time. It changes the counts of `pg_class` in place. */
+function isStatistics({ resourceManager, info }: WalRecord, { file }: ChangedPage): boolean {
+  return statisticsFiles.includes(file) || (resourceManager === 10 && (info & inPlace) === inPlace);
 }
 
 interface Found {

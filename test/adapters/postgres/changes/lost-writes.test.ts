@@ -29,6 +29,8 @@ for (const { name, binDir } of await installations())
     await client.query('create table "Lone" as select 1 as n');
     await client.query(`insert into bill overriding system value values (100, 9, '{"it''s": 1}')`);
     await client.query("update bill set note = null where id = 1");
+    // No write of a user.
+    await client.query("analyze paid");
     await client.end();
     ok(await a.end(within(5000)));
     ok(await b.promote({ epoch: 2, acknowledgements: 0, standbys: [] }, within(5000)));
