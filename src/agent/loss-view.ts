@@ -54,7 +54,7 @@ function lossText(dataStore: StoreName, member: MemberName, aside: WritesAside):
   const { transactions, from, to, tables, folder } = aside;
   const many = transactions === 1 ? "1 transaction" : `${transactions} transactions`;
   const where = tables.length === 0 ? "" : ` in ${describeNames(tables)}`;
-  return `${many}${where} lost by a failover: ${dataStore} does not have what ${member} committed from ${from} to ${to}; it is kept in ${folder} on the host of ${member}`;
+  return `${many}${where} lost by a failover: ${dataStore} went on without what ${member} committed from ${from} to ${to}; it is kept in ${folder} on the host of ${member}`;
 }
 
 export function earlyText({ early = [] }: Pick<MemberReport, "early"> = {}): Pick<DataStoreView, "early"> {

@@ -181,7 +181,9 @@ function replayText(heir: MemberView): string {
   const left = hasMuchLeft(heir)
     ? ` after it has replayed ${describeSize(heir.replayLagBytes ?? 0)} of WAL`
     : "";
-  return heir.replayHeldBy === undefined ? left : `${left}; Holdfast ends what blocks its replay`;
+  return heir.replayHeldBy === undefined
+    ? left
+    : `${left}; only then does Holdfast end what blocks its replay`;
 }
 
 /** Heartbeats of a busy machine are late by less. */

@@ -97,8 +97,7 @@ const plotHeight = 110;
 type Copy = Samples[number]["stores"][string]["behind"][string];
 /** One way in which copies are behind their primary. */
 interface Lag {
-  /** What they have done, as a title. */
-  readonly done: string;
+  readonly title: string;
   /** null: not known. */
   readonly of: (copy: Copy) => number | null;
   /** Less than this is under way at any time. */
@@ -106,13 +105,13 @@ interface Lag {
   readonly describe: (value: number) => string;
 }
 export const receipt: Lag = {
-  done: "Received",
+  title: "Not yet received from the primary",
   of: ({ bytes }) => bytes,
   little: 1024 * 1024,
   describe: describeSize,
 };
 export const replay: Lag = {
-  done: "Replayed",
+  title: "Received, and not yet replayed",
   of: ({ bytes, replayMs }) => (bytes === null && replayMs === 0 ? null : replayMs),
   little: 1_000,
   describe: (ms) => describeSpan(Math.round(ms)),
@@ -136,7 +135,7 @@ export const LagChart = memo(function LagChart(props: Props & { readonly lag: La
     ...recent.samples.flatMap((sample) => members.map((member) => lagOf(sample, member) ?? 0)),
   );
   if (most === lag.little)
-    return html`<figure><figcaption>${lag.done}: no copy was more than ${lag.describe(most)} behind whenever this agent heard of it.</figcaption></figure>`;
+    return html`<figure><figcaption>${lag.title}: at most ${lag.describe(most)} at each copy, whenever this agent looked.</figcaption></figure>`;
   const y = (value: number) => Math.round(8 + (1 - value / most) * (plotHeight - 8));
   // The line is broken where nothing is known.
   const path = (member: string) => {
@@ -146,7 +145,7 @@ export const LagChart = memo(function LagChart(props: Props & { readonly lag: La
       .map((value, at) => (value === null ? "" : `${pen(at)}${x(recent.samples[at]?.at ?? 0)} ${y(value)}`))
       .join("");
   };
-  return html`<figure><figcaption>${lag.done} behind the primary: ${members.map((member) => html`<span class="key"><i class=${colourOf(member)}></i>${member}</span>`)}</figcaption>
+  return html`<figure><figcaption>${lag.title}: ${members.map((member) => html`<span class="key"><i class=${colourOf(member)}></i>${member}</span>`)}</figcaption>
     <svg viewBox="0 0 ${width} ${plotHeight + 24}" role="img" aria-label=${`At most ${lag.describe(most)} behind`}>
       <line class="grid" x1=${left} x2=${width - right} y1="8" y2="8" /><text x=${left - 8} y="12" text-anchor="end">${lag.describe(most)}</text>
       <line class="axis" x1=${left} x2=${width - right} y1=${plotHeight} y2=${plotHeight} /><text x=${left - 8} y=${plotHeight} text-anchor="end">0</text>

@@ -78,7 +78,7 @@ function Freshness({ feed }: { readonly feed: Feed }): VNode | null {
   if (view === null) return null;
   const isOld = isLate(feed);
   const age = describeSpan(Math.round((performance.now() - at) / 1_000) * 1_000);
-  const old = isSlow && problem === "" ? `slow line: ${age} old` : `${view.region} silent for ${age}`;
+  const old = isSlow && problem === "" ? `slow line: ${age} old` : `nothing from ${view.region} for ${age}`;
   const text = isOld ? old : `live from ${view.region}`;
   return html`<span class="fresh ${isOld ? "late" : ""}" role="status" title=${problem}>
     <${Mark} tone=${isOld ? "bad" : "good"} />

@@ -2,7 +2,7 @@
 import type { VNode } from "preact";
 import { describeNames, describeSpan, withoutCommand } from "../core/model/describe.ts";
 import { lifeOf } from "../core/model/life.ts";
-import type { RegionView, StatusView } from "../core/model/status.ts";
+import type { MemberView, RegionView, StatusView } from "../core/model/status.ts";
 import { ActButton, begin } from "./act.ts";
 import { drain, undrain } from "./acts.ts";
 import { type Feed, isLate } from "./feed.ts";
@@ -24,7 +24,7 @@ export function Regions({ feed, view }: { readonly feed: Feed; readonly view: St
       const isLost = next?.severity === "gone" && !region.agentAlive;
       const orders = (region.drains ?? []).filter(({ maintenance }) => maintenance === undefined);
       return html`<tr key=${region.name}>
-        <th><${Mark} tone=${tone} /> ${region.name}</th>
+        <th><${Mark} tone=${tone === "good" && isAiling(view, region) ? "warn" : tone} /> ${region.name}</th>
         <td>${part && html`${part}<br />`}${region.state !== "active" && region.state !== "unknown" && html`<b>${region.state}</b>, `}${text}
           ${orders.map(({ service, percent, version, isPaused, by, why }) => html`<br /><span class="warn-text">${percent} % of ${service ?? "all requests"} led ${version === undefined ? "elsewhere" : `to version ${version}`}${isPaused && " (paused until all regions serve)"} by ${by}: ${why}</span>`)}
           <${Maintenance} region=${region} /></td>
@@ -87,6 +87,11 @@ function partOf({ dataStores }: StatusView, region: RegionView): string {
   const copies = dataStores.flatMap(({ members }) => members.filter((member) => member.region === name));
   if (!isHeard || copies.length === 0) return "";
   return copies.some(({ streaming }) => streaming) ? "standby" : "its copy does not stream";
+}
+
+function isAiling({ dataStores }: StatusView, { name }: RegionView): boolean {
+  const isWell = (one: MemberView) => (one.role === "primary" || one.streaming) && one.disk === undefined;
+  return dataStores.some(({ members }) => members.some((one) => one.region === name && !isWell(one)));
 }
 
 function agentText(region: RegionView, oldMs: number): { readonly tone: Tone; readonly text: string } {

@@ -82,7 +82,7 @@ test("replay that was held up is a chart of its own, beside a copy that received
   const { port } = await api.listen({ host: "127.0.0.1", port: 0 });
   const page = await browser.newPage();
   await page.goto(`http://127.0.0.1:${port}/console/#/data&token=a-test`);
-  await page.getByText("Received: no copy was more than 1 MiB behind").waitFor();
+  await page.getByText("Not yet received from the primary: at most 1 MiB").waitFor();
   const chart = page.getByRole("img", { name: "At most 10 min behind" });
   await chart.waitFor();
   const lineOf = async (copy: number) => (await chart.locator("path").nth(copy).getAttribute("d")) ?? "";

@@ -102,7 +102,7 @@ export function prove(
   if (own.position < lease.durable.position)
     return {
       kind: "unproven",
-      because: `${candidate} lacks ${lease.durable.position - own.position} bytes of published writes`,
+      because: `${candidate} lacks at least ${lease.durable.position - own.position} bytes of published writes`,
     };
   if (lease.primary?.member === candidate && !own.isBorrowed)
     return {
