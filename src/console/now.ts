@@ -68,7 +68,7 @@ function Alarm(props: { readonly view: StatusView; readonly isFirst: boolean }):
       ? `acknowledged by ${acknowledgedBy}`
       : isPast
         ? "it is past; the alarm closes after two calm minutes"
-        : "nobody has acknowledged it";
+        : `nobody has acknowledged it${alarm.lapsedBy === undefined ? "" : ` since it got worse (${alarm.lapsedBy} had before)`}`;
   return html`<section class="card alarm" aria-label="Alarm">
     <p><${Mark} tone=${isPast ? "good" : acknowledgedBy === null ? "bad" : "warn"} /> ${isPast ? "Over" : "Alarm"}: ${withoutCommand(text)}, ${!isPast && "first sign seen "}<${Ago} at=${since} />: ${state}. <a href=${`#/incidents/${encodeURIComponent(id)}`}>Who does what</a></p>
     ${acknowledgedBy === null && !isPast && html`<${ActButton} class=${props.isFirst ? "main" : ""} act=${acknowledgement}>Acknowledge\u2026<//>`}

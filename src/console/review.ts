@@ -36,7 +36,7 @@ function Figures({ review }: { readonly review: ReviewView }): VNode {
   return html`<p class="lead"><b>${withoutCommand(title)}</b>, ${timeOf(beganAt)}. ${endedAt === null ? html`It is not over: <a href="#/now">see what is wrong now</a>.` : `It lasted ${span(endedAt - beganAt, "")}.`}</p>
       ${summary.length > 0 && html`<p>${summary.join(" ")}</p>`}
       <dl class="figures">
-        <div><dt>Without writes</dt><dd>${span(withoutWritesMs, "never")}</dd></div>
+        <div><dt>Without writes at a time, at most</dt><dd>${span(withoutWritesMs, "never")}</dd></div>
         <div><dt>Failed requests</dt><dd>${requests ? `${requests.failed} of ${requests.answered}` : "not counted"}</dd></div>
         <div><dt>Requests that waited</dt><dd>${requests ? requests.held : "not counted"}</dd></div>
         <div><dt>Acknowledged</dt><dd>${review.acknowledgedBy ? `after ${span(review.acknowledgedAfterMs, "")}, by ${review.acknowledgedBy}` : "never"}</dd></div>

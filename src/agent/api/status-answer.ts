@@ -215,6 +215,7 @@ export const statusAnswer = z.looseObject({
   alarm: z
     .looseObject({
       ...{ id: text, openedAt: millis, acknowledgedBy: text.nullable() },
+      lapsedBy: text.optional().describe("who had acknowledged it before it got worse"),
       text: text.optional().describe("what it is about"),
       since: millis.optional().describe("when that began or, once it is past, when it ended"),
       isPast: z.boolean().optional().describe("nothing of it stands"),

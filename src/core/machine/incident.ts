@@ -42,7 +42,8 @@ export function openIncident(
     impactAt: turn.wall - (turn.at - startedAt),
     chronicle: {
       ...emptyChronicle,
-      t1Detected: since(draft.overSince ?? turn.at),
+      // The agent of a stuck primary knew of it all that time.
+      t1Detected: since((draft.overSince ?? turn.at) - stuckMs),
       t2Acknowledged: decided,
       t3Decided: decided,
       // A claim is only possible after the old holder is fenced: it wrote `vacant`, or the lease has expired by every clock.

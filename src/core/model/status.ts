@@ -116,6 +116,8 @@ export interface AlarmView {
   readonly openedAt: WallMs;
   /** Null: nobody has acknowledged it. */
   readonly acknowledgedBy: string | null;
+  /** Who had acknowledged it before it got worse. Absent: nobody, or the agent is of an earlier version. */
+  readonly lapsedBy?: string;
   /** What it is about. Absent, as the next two: the agent is of an earlier version. */
   readonly text?: string;
   /** When that began or, once it is past, when it ended. */

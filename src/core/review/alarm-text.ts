@@ -128,7 +128,7 @@ export function headOf({ conditions }: Pick<AlarmRecord, "conditions">): AlarmCo
 }
 
 /** For the status. When all is past, it is what ended last: the calm is counted from then. */
-export function headView(alarm: AlarmRecord): Pick<AlarmView, "text" | "since" | "isPast"> {
+export function headView(alarm: AlarmRecord): Pick<AlarmView, "text" | "since" | "isPast" | "lapsedBy"> {
   const head = headOf(alarm);
   const [last] = Object.values(alarm.conditions).toSorted((a, b) => (b.until ?? 0) - (a.until ?? 0));
   const isLater = head?.until != null && head.until < (last?.until ?? 0);
@@ -138,7 +138,12 @@ export function headView(alarm: AlarmRecord): Pick<AlarmView, "text" | "since" |
     since = alarm.openedAt,
     until = null,
   } = (isLater ? last : head) ?? {};
-  return { text: latest, since: until ?? since, isPast: until !== null };
+  return {
+    text: latest,
+    since: until ?? since,
+    isPast: until !== null,
+    ...(alarm.lapsed && { lapsedBy: alarm.lapsed.by }),
+  };
 }
 
 /** What one fault brings with it has begun by then. */

@@ -18,8 +18,7 @@ import { headlineOf } from "./alarm-text.ts";
 import { gatheredChanges } from "./causes.ts";
 import { type IncidentRecord, stepText, tellingSteps, titleOf } from "./incident.ts";
 import { summaryOf } from "./summary.ts";
-import { budgetUsed } from "./trends.ts";
-import { isHurting } from "./verdict.ts";
+import { budgetUsed, hurtMsOf } from "./trends.ts";
 
 /** Clocks of hosts differ a little, and agents look once a second. */
 const sameWithinMs = 5_000;
@@ -62,12 +61,10 @@ export function reviewOf(facts: ReviewFacts): ReviewView | null {
   const ends = incidents.map(({ impactAt, chronicle }) => impactAt + (chronicle.t8Mitigated ?? 0));
   const gaps = incidents.flatMap(({ chronicle }) => chronicle.t5Writable ?? []);
   // Writes may come back without a change of primary, or not yet.
-  const spansOf = (isMeant: (key: string) => boolean) =>
-    Object.entries(alarm?.conditions ?? {}).flatMap(([key, { since, until }]) =>
-      isMeant(key) ? [(until ?? now) - since] : [],
-    );
-  const stops = spansOf((key) => /^writes-(stopped|held)\//.test(key));
-  const hurtMs = Math.max(0, ...gaps, ...spansOf(isHurting));
+  const stops = Object.entries(alarm?.conditions ?? {}).flatMap(([key, { since, until }]) =>
+    /^writes-(stopped|held)\//.test(key) ? [(until ?? now) - since] : [],
+  );
+  const hurtMs = hurtMsOf(alarm, incidents, now);
   const withoutWrites = gaps.length > 0 ? gaps : stops;
   const counted = evidence.flatMap(({ requests }) => requests ?? []);
   const heard = new Set(evidence.map(({ region }) => region));
@@ -259,7 +256,7 @@ export function reviewMarkdown(review: ReviewView, iso: (at: WallMs) => string):
         : "never",
     ],
     ...roles.map(({ role, person }) => [`Role: ${role}`, person]),
-    ["Without writes", withoutWritesMs === null ? "never" : span(withoutWritesMs)],
+    ["Without writes", withoutWritesMs === null ? "never" : `up to ${span(withoutWritesMs)} at a time`],
     [
       "Requests",
       requests ? `${requests.failed} of ${requests.answered} failed, ${requests.held} waited` : "not counted",

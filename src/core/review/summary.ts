@@ -37,7 +37,7 @@ export function summaryOf(facts: Facts): readonly string[] {
     ...(budget === null || hurtMs === 0
       ? []
       : [
-          `Customers were hurt for ${upTo}${span(hurtMs)}${incidents.length > 1 ? " at the longest" : ""}: ${describeBudget(budget)} of a month's error budget.`,
+          `Customers were hurt for ${upTo}${span(hurtMs)}: ${describeBudget(budget)} of a month's error budget.`,
         ]),
     ...(incidents.length === 0 ? [] : [`What changed: ${describeNames([...titles].map(timesText))}.`]),
     ...incidents.flatMap((incident) => approvalText(incident, asked)),

@@ -35,6 +35,7 @@ interface Incident {
   readonly detectedMs: SpanMs | null;
   readonly acknowledgedMs: SpanMs | null;
   readonly recoveredMs: SpanMs | null;
+  readonly hurtMs: SpanMs;
   readonly failedRequests: number;
 }
 
@@ -48,7 +49,7 @@ export function trendsOf(facts: TrendFacts): TrendsView {
     months: months.map((month): TrendMonth => {
       const ours = incidents.filter(({ at }) => monthOf(at) === month);
       const played = drills.filter(({ at, outcome }) => monthOf(at) === month && outcome !== "unproven");
-      const hurtMs = ours.reduce((sum, { recoveredMs }) => sum + (recoveredMs ?? 0), 0);
+      const hurtMs = ours.reduce((sum, incident) => sum + incident.hurtMs, 0);
       return {
         month,
         incidents: {
@@ -77,6 +78,26 @@ export function budgetUsed(hurtMs: SpanMs, availabilities: readonly number[]): n
   return availabilities.length === 0 || strictest >= 1 ? null : hurtMs / ((1 - strictest) * monthMs);
 }
 
+/** All times in which customers were hurt, each moment once: one alarm may have several outages. */
+export function hurtMsOf(
+  alarm: EvidenceRecord["alarm"] | undefined,
+  changes: readonly IncidentRecord[],
+  now: WallMs,
+): SpanMs {
+  const times = [
+    ...changes.map(({ impactAt, chronicle }) => [impactAt, impactAt + (chronicle.t5Writable ?? 0)] as const),
+    ...Object.entries(alarm?.conditions ?? {}).flatMap(([key, { since, until }]) =>
+      isHurting(key) ? [[since, until ?? now] as const] : [],
+    ),
+  ];
+  let [sum, counted] = [0, Number.NEGATIVE_INFINITY];
+  for (const [from, to] of times.toSorted(([a], [b]) => a - b)) {
+    sum += Math.max(0, to - Math.max(from, counted));
+    counted = Math.max(counted, to);
+  }
+  return sum;
+}
+
 function incidentsOf({ incidents, evidence, now }: TrendFacts): readonly Incident[] {
   const failovers = incidents.filter(({ kind }) => kind === "failover");
   const alarms = new Map(evidence.map(({ alarm }) => [alarm.id, alarm]));
@@ -95,6 +116,7 @@ function incidentsOf({ incidents, evidence, now }: TrendFacts): readonly Inciden
       detectedMs: most(times.map(({ ttdMs }) => ttdMs)),
       acknowledgedMs: acknowledged ? acknowledged.at - at : null,
       recoveredMs: most([...times.map(({ writableMs }) => writableMs), ...ends]),
+      hurtMs: hurtMsOf(alarm, changes, now),
       failedRequests: failed.reduce((sum, { requests }) => sum + (requests?.failed ?? 0), 0),
     };
   });
@@ -103,7 +125,7 @@ function incidentsOf({ incidents, evidence, now }: TrendFacts): readonly Inciden
     .filter(({ id }) => !known.has(id))
     .map(({ impactAt, chronicle }): Incident => {
       const { ttdMs, writableMs } = measured(chronicle);
-      const rest = { acknowledgedMs: null, failedRequests: 0 };
+      const rest = { acknowledgedMs: null, hurtMs: writableMs ?? 0, failedRequests: 0 };
       return { at: impactAt, detectedMs: ttdMs, recoveredMs: writableMs, ...rest };
     });
   return [...told, ...untold];

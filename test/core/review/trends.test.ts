@@ -95,3 +95,16 @@ test("one value is shown as itself, two as both, and more as a median with the w
   );
   assert.deepEqual([0, 0.0001, 0.0123, 1.5].map(describeBudget), ["0 %", "< 0.1 %", "1.2 %", "150 %"]);
 });
+
+test("each outage of one alarm uses the budget, and what overlaps counts once", () => {
+  const at = now - 3_600_000;
+  const stopped = { urgency: "page", text: "", since: at + 3000, until: at + 11_000 } as const;
+  const { conditions, ...rest } = alarm(at);
+  const told = { ...rest, conditions: { ...conditions, "writes-stopped/orders": stopped } };
+  const { months } = trendsOf({
+    ...nothing,
+    incidents: [failover(at, 10_000), failover(at + 60_000, 5000)],
+    evidence: [{ schema: 1, region: "east", alarm: told, changes: [], requests: null }],
+  });
+  assert.equal(months.at(-1)?.incidents.hurtMs, 16_000);
+});
