@@ -86,7 +86,7 @@ test("a level is ordered, told to services and clients, shown, and ends by itsel
     assert.match(off.stdout, /orders is at level 0: everything is on/);
 
     const incidents = await run("incidents");
-    assert.match(incidents.stdout, /orders-level-1 +orders degraded to level 1 by \S+ \(ended\)/);
+    assert.match(incidents.stdout, /orders-level-1 +orders degraded to level 1 by \S+ \(over\)/);
     const one = await run("incidents", "orders-level-2");
     assert.match(one.stdout, /ordered .* by \S+, for 3 s\n.*none given\n.*its time was over/);
     const status = JSON.parse((await run("status", "--json")).stdout) as StatusView;

@@ -30,7 +30,8 @@ test("what is encrypted can be opened, is the same each time, and shows each alt
   }
   const sealed = await encrypt("a", Buffer.from("a"), key);
   await assert.rejects(decrypt(sealed, readAgeKey(ageKeyText(randomBytes(32)))), /for another key/);
-  assert.throws(() => readAgeKey(ageKeyText(secret).replace(/.\n$/, "Q\n")), /damaged/);
+  const damaged = ageKeyText(secret).replace(/.(?=\n$)/, (last) => (last === "Q" ? "P" : "Q"));
+  assert.throws(() => readAgeKey(damaged), /damaged/);
 });
 
 test("the program age opens an object with the same key, and we open what it makes", {
