@@ -178,7 +178,13 @@ function follow(
 /** ALARM-5. */
 function stillAcknowledged(alarm: AlarmRecord): AlarmRecord {
   const { acknowledged, lapsed = acknowledged } = alarm;
-  if (!acknowledged || !lapsed || !hasGrown(alarm, acknowledged.at)) return alarm;
+  if (!acknowledged || !lapsed) return alarm;
+  // Who approves a failover has seen that writes have stopped, some seconds before that joins the alarm.
+  const unseen = Object.entries(alarm.conditions).filter(
+    ([key, { since, joinedAt = since }]) =>
+      !(isHurting(key) && since <= acknowledged.at && acknowledged.at < joinedAt),
+  );
+  if (!hasGrown({ ...alarm, conditions: Object.fromEntries(unseen) }, acknowledged.at)) return alarm;
   return { ...alarm, acknowledged: null, lapsed };
 }
 

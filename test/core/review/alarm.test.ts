@@ -538,3 +538,13 @@ test("the headline of an alarm does not claim its beginning for a later trouble"
   world.tick({ "region-silent/west": "page" }, 5);
   assert.match(headlineOf(world.record as AlarmRecord), /^after other troubles: region-silent/);
 });
+
+test("ALARM-5: an acknowledgement covers writes that had stopped before it, and join the alarm later", () => {
+  const world = new World();
+  const silent = { "region-silent/west": "page" } as const;
+  world.tick(silent, 5);
+  world.record = withAcknowledgement(world.record as AlarmRecord, "ana", world.now);
+  world.stoodMs = 3000;
+  world.tick({ ...silent, "writes-stopped/orders": "page" }, 2);
+  assert.equal(world.record?.acknowledged?.by, "ana");
+});
