@@ -191,7 +191,7 @@ function isFull({
 
 /** By then it is no pause of a network or a store. */
 const archiveLateMs: SpanMs = 60_000;
-/** Whoever declares an archive wants to lose no more. */
+/** The most that users of an archive would accept to lose. */
 const archivePageMs: SpanMs = 900_000;
 
 export function ofArchives({ archives = [] }: StatusView): readonly Condition[] {
