@@ -17,6 +17,9 @@ const alarmRecord = z.looseObject({
       latest: z.string().optional(),
       since: z.number(),
       until: z.number().nullable(),
+      returned: z
+        .looseObject({ at: z.number(), after: z.array(z.tuple([z.number(), z.number()])) })
+        .optional(),
     }),
   ),
   acknowledged: acknowledgement.nullable(),

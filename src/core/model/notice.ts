@@ -66,6 +66,10 @@ export interface AlarmCondition {
   readonly until: WallMs | null;
   /** When it became worth a message. Absent: an agent of an earlier version wrote this. */
   readonly joinedAt?: WallMs;
+  /** It hurts customers, and was over in between: the times before, and when it came back last. */
+  readonly returned?:
+    | { readonly at: WallMs; readonly after: readonly (readonly [WallMs, WallMs])[] }
+    | undefined;
 }
 
 export interface ToldNotice {

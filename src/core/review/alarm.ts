@@ -41,6 +41,9 @@ const remindAfterMs: SpanMs = 4 * 3_600_000;
 /** A message that is not marked as sent after this time is sent by the agent that speaks then. */
 export const sendWithinMs: SpanMs = 20_000;
 
+/** Of one condition: a record is written whole. */
+const timesMax = 100;
+
 /** How long a condition stands before it is worth a message. Others pass by themselves, as in every change of primary. */
 const tellAfterMs: Readonly<Record<string, SpanMs>> = {
   // An agent counts as silent only after a while. One that was restarted is back a moment later.
@@ -164,7 +167,12 @@ function follow(
     const knownAt = cause?.until === null && !isRelapse ? cause.joinedAt : undefined;
     // Its beginning is that of the first text.
     const isFuller = same !== null && condition.key.startsWith("disk/") && same.text !== condition.text;
+    const returned =
+      known?.until != null && isHurting(condition.key)
+        ? { at: since, after: timesOf(known, now).slice(-timesMax) }
+        : known?.returned;
     conditions[condition.key] = {
+      ...(returned && { returned }),
       urgency: condition.urgency,
       ...(isFuller ? { text: same.text, latest: condition.text } : { text: condition.text }),
       since: same?.since ?? since,
@@ -173,6 +181,14 @@ function follow(
     };
   }
   return { ...alarm, conditions };
+}
+
+/** From when until when a condition has stood, the oldest first. */
+export function timesOf(
+  { since, until, returned }: AlarmCondition,
+  now: WallMs,
+): readonly (readonly [WallMs, WallMs])[] {
+  return [...(returned?.after ?? []), [returned?.at ?? since, until ?? now]];
 }
 
 /** ALARM-5. */

@@ -12,8 +12,8 @@ import type {
   ReviewView,
 } from "../model/review.ts";
 import type { Run } from "../model/run.ts";
-import type { WallMs } from "../model/time.ts";
-import { acknowledgementsOf } from "./alarm.ts";
+import type { SpanMs, WallMs } from "../model/time.ts";
+import { acknowledgementsOf, timesOf } from "./alarm.ts";
 import { headlineOf } from "./alarm-text.ts";
 import { gatheredChanges } from "./causes.ts";
 import { type IncidentRecord, stepText, tellingSteps, titleOf } from "./incident.ts";
@@ -59,13 +59,8 @@ export function reviewOf(facts: ReviewFacts): ReviewView | null {
     alarm?.openedAt ?? Number.POSITIVE_INFINITY,
   );
   const ends = incidents.map(({ impactAt, chronicle }) => impactAt + (chronicle.t8Mitigated ?? 0));
-  const gaps = incidents.flatMap(({ chronicle }) => chronicle.t5Writable ?? []);
-  // Writes may come back without a change of primary, or not yet.
-  const stops = Object.entries(alarm?.conditions ?? {}).flatMap(([key, { since, until }]) =>
-    /^writes-(stopped|held)\//.test(key) ? [(until ?? now) - since] : [],
-  );
   const hurtMs = hurtMsOf(alarm, incidents, now);
-  const withoutWrites = gaps.length > 0 ? gaps : stops;
+  const withoutWrites = stopsOf(alarm, incidents, now);
   const counted = evidence.flatMap(({ requests }) => requests ?? []);
   const heard = new Set(evidence.map(({ region }) => region));
   const isFiled = typeof alarm?.closedAt === "number" && now - alarm.closedAt >= filedWithinMs;
@@ -89,7 +84,7 @@ export function reviewOf(facts: ReviewFacts): ReviewView | null {
     title: alarm ? headlineOf(alarm) : first ? titleOf(first) : id,
     summary: summaryOf({
       ...felt,
-      ...{ incidents, asked, runs },
+      ...{ incidents, asked, runs, stops: withoutWrites.length },
       alarm: alarm ?? null,
       hurtMs,
       budget: budgetUsed(hurtMs, facts.availabilities ?? []),
@@ -109,6 +104,24 @@ export function reviewOf(facts: ReviewFacts): ReviewView | null {
     actions: record?.actions ?? [],
     roles: rolesNow(record?.roles ?? []),
   };
+}
+
+/** How long writes stopped, each time. They may come back without a change of primary, or not yet; a change is measured more exactly. */
+function stopsOf(
+  alarm: AlarmRecord | undefined,
+  incidents: readonly IncidentRecord[],
+  now: WallMs,
+): readonly SpanMs[] {
+  const times = incidents.flatMap(({ impactAt, chronicle: { t5Writable } }) =>
+    t5Writable === null ? [] : [[impactAt, impactAt + t5Writable] as const],
+  );
+  const seen = Object.entries(alarm?.conditions ?? {})
+    .flatMap(([key, one]) => (/^writes-(stopped|held)\//.test(key) ? timesOf(one, now) : []))
+    .toSorted((a, b) => b[1] - b[0] - (a[1] - a[0]));
+  for (const [from, to] of seen)
+    if (!times.some(([began, ended]) => from < ended + sameWithinMs && began < to + sameWithinMs))
+      times.push([from, to]);
+  return times.map(([from, to]) => to - from);
 }
 
 /** A role has one person: the last one who got it. */

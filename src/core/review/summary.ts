@@ -18,6 +18,8 @@ interface Facts extends Pick<ReviewView, "withoutWritesMs" | "requests" | "ackno
   /** Plans that were carried out meanwhile. */
   readonly runs: readonly Run[];
   readonly alarm: AlarmRecord | null;
+  /** How often writes stopped. */
+  readonly stops: number;
   /** How long customers were hurt. */
   readonly hurtMs: SpanMs;
   /** Share of a month's error budget that it used; null: nobody has one. */
@@ -32,7 +34,7 @@ export function summaryOf(facts: Facts): readonly string[] {
   // A full disk takes writes for as long as they fit into its files.
   const upTo = incidents.some(({ stuckMs }) => stuckMs) ? "up to " : "";
   return [
-    writesText(incidents, withoutWritesMs, upTo),
+    writesText(facts.stops, withoutWritesMs, upTo),
     ...(requests === null || requests.answered === 0 ? [] : [requestsText(requests)]),
     ...(budget === null || hurtMs === 0
       ? []
@@ -65,9 +67,8 @@ function planText({ plan, by, ended }: Run): string {
   return `${by} started the plan ${plan}: ${ended === null ? "it is under way" : ended.because}.`;
 }
 
-function writesText(incidents: readonly IncidentRecord[], longestMs: SpanMs | null, upTo: string): string {
+function writesText(stops: number, longestMs: SpanMs | null, upTo: string): string {
   if (longestMs === null) return "Writes were accepted all the time.";
-  const stops = incidents.filter(({ chronicle }) => chronicle.t5Writable !== null).length;
   return stops > 1
     ? `Writes stopped ${stops} times, for ${upTo}${span(longestMs)} at the longest.`
     : `Writes were not accepted for ${upTo}${span(longestMs)}.`;

@@ -9,7 +9,7 @@ import { percentile } from "../model/percentile.ts";
 import type { EvidenceRecord } from "../model/review.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
 import type { Spread, TrendMonth, TrendsView } from "../model/trends.ts";
-import { acknowledgementsOf } from "./alarm.ts";
+import { acknowledgementsOf, timesOf } from "./alarm.ts";
 import { type IncidentRecord, measured } from "./incident.ts";
 import { isHurting } from "./verdict.ts";
 
@@ -86,8 +86,8 @@ export function hurtMsOf(
 ): SpanMs {
   const times = [
     ...changes.map(({ impactAt, chronicle }) => [impactAt, impactAt + (chronicle.t5Writable ?? 0)] as const),
-    ...Object.entries(alarm?.conditions ?? {}).flatMap(([key, { since, until }]) =>
-      isHurting(key) ? [[since, until ?? now] as const] : [],
+    ...Object.entries(alarm?.conditions ?? {}).flatMap(([key, one]) =>
+      isHurting(key) ? timesOf(one, now) : [],
     ),
   ];
   let [sum, counted] = [0, Number.NEGATIVE_INFINITY];
@@ -107,7 +107,7 @@ function incidentsOf({ incidents, evidence, now }: TrendFacts): readonly Inciden
     const changes = during(alarm);
     const hurt = Object.entries(alarm.conditions).filter(([key]) => isHurting(key));
     const at = Math.min(alarm.openedAt, ...changes.map(({ impactAt }) => impactAt));
-    const ends = hurt.map(([, { since, until }]) => (until ?? now) - since);
+    const ends = hurt.flatMap(([, one]) => timesOf(one, now)).map(([from, to]) => to - from);
     const times = changes.map(({ chronicle }) => measured(chronicle));
     const failed = evidence.filter((one) => one.alarm.id === alarm.id);
     const [acknowledged] = acknowledgementsOf(alarm);

@@ -6,6 +6,8 @@ import type { DataStoreView, StatusView } from "../../../src/core/model/status.t
 import { markedSent, nextAlarm, sendWithinMs, withAcknowledgement } from "../../../src/core/review/alarm.ts";
 import { headlineOf, headOf, headView } from "../../../src/core/review/alarm-text.ts";
 import type { Condition } from "../../../src/core/review/conditions/condition.ts";
+import { reviewOf } from "../../../src/core/review/review.ts";
+import { hurtMsOf } from "../../../src/core/review/trends.ts";
 import { statusView } from "../../agent/api/fake-handlers.ts";
 import { led, lost, regions, shop, whole } from "./worlds.ts";
 
@@ -547,4 +549,20 @@ test("ALARM-5: an acknowledgement covers writes that had stopped before it, and 
   world.stoodMs = 3000;
   world.tick({ ...silent, "writes-stopped/orders": "page" }, 2);
   assert.equal(world.record?.acknowledged?.by, "ana");
+});
+
+test("the time in which customers were served between two outages of one alarm is no outage, and none is forgotten", () => {
+  for (const calmS of [60, 300]) {
+    const world = new World();
+    const silent = { "region-silent/west": "page" } as const;
+    for (const seconds of [20, 10]) {
+      world.tick({ ...silent, "writes-stopped/orders": "page" }, seconds);
+      world.tick(silent, calmS);
+    }
+    const alarm = world.record as AlarmRecord;
+    assert.equal(hurtMsOf(alarm, [], world.now), 30_000);
+    const evidence = [{ schema: 1, region: "west", alarm, changes: [], requests: null }] as const;
+    const review = reviewOf({ id: "a", evidence, incidents: [], record: null, regions: [], now: world.now });
+    assert.equal(review?.summary?.[0], "Writes stopped 2 times, for 20 s at the longest.");
+  }
 });
