@@ -114,12 +114,12 @@ function One(props: {
   const losses = view.dataStores.flatMap((store) => store.losses ?? []);
   const loss = losses.find(({ id, rows = [] }) => key === lost + id && rows.length > 0);
   const isLoss = key.startsWith(lost);
-  // It ends with the command that the button is for.
-  const told = isLoss ? advice.replace(/ holdfast settle .*/, "") : advice;
+  // It may end with a command: the one that the button is for, or one to copy.
+  const [told, line] = advice.split(isLoss ? / holdfast settle .*/ : /(?<= run:) (?=.* -c '.*'$)/);
   // What is told of a region may have no beginning of its own.
   const at = began.get(key) ?? Math.min(...effects.flatMap((effect) => began.get(effect.key) ?? []));
   return html`<li><${Mark} tone=${tones[urgency]} title=${urgency} />
-    <div class="cause">${key.startsWith("unprotected/") ? text.split(": ")[0] : text}${loss ? html`<${Rows} view=${view} loss=${loss} />` : told && html`<br /><span class="quiet">${told}</span>`}<${Effects} effects=${effects} />
+    <div class="cause">${key.startsWith("unprotected/") ? text.split(": ")[0] : text}${loss ? html`<${Rows} view=${view} loss=${loss} />` : told && html`<br /><span class="quiet">${told}</span>`}${line && html`<${Command} line=${line} />`}<${Effects} effects=${effects} />
       ${isLoss && html`<p class="buttons"><${ActButton} act=${() => settlement(key.slice(lost.length), text)}>Settle\u2026<//></p>`}</div>
     ${Number.isFinite(at) && html`<span class="quiet age"><${Ago} at=${at} /></span>`}</li>`;
 }
