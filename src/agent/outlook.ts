@@ -1,5 +1,6 @@
 /** What would happen if a region died now: for each region, from the status and the topology. */
 
+import { hostIn } from "../core/model/address.ts";
 import { shortage } from "../core/model/capacity.ts";
 import { describeNames } from "../core/model/describe.ts";
 import type { RegionName } from "../core/model/id.ts";
@@ -130,6 +131,7 @@ function ofStore(
   if (!had || left.length >= wanted.acknowledgements) return [];
   // It does not go on without the control store.
   const atBest = ofVotes(topology, view, lost).some(({ severity }) => severity === "down") ? "at best " : "";
+  if (atBest && losesStore(topology, view, lost)) return [];
   return wanted.strict
     ? [{ severity: "down", text: `writes to ${name} wait until another standby streams` }]
     : [
@@ -197,9 +199,19 @@ function ofVotes(topology: Topology, view: StatusView, lost: readonly RegionName
   );
   if (!voters.some((name) => lost.includes(name)) || alive.length >= majorityOf(voters)) return [];
   const left = `${alive.length} of ${voters.length} agents are left, too few to decide on a takeover`;
-  return [
-    topology.store.kind === "etcd"
-      ? { severity: "down", text: `${left}, and writes stop if the control store runs beside them` }
-      : { severity: "worse", text: left },
-  ];
+  if (topology.store.kind !== "etcd") return [{ severity: "worse", text: left }];
+  const text = losesStore(topology, view, lost)
+    ? `${left}, and writes stop with the control store`
+    : `${left}, and writes stop if the control store runs beside them`;
+  return [{ severity: "down", text }];
+}
+
+/** Whether the members of the control store that are left, by the addresses of their hosts, are too few. */
+function losesStore({ store }: Topology, view: StatusView, lost: readonly RegionName[]): boolean {
+  if (store.kind !== "etcd") return false;
+  const isLeft = (url: string) => {
+    const beside = view.regions.filter(({ agent }) => hostIn(agent) === hostIn(url));
+    return beside.length === 0 || beside.some(({ name }) => !lost.includes(name) && !isLost(view, name));
+  };
+  return store.endpoints.filter(isLeft).length < majorityOf(store.endpoints);
 }

@@ -60,10 +60,11 @@ function damageText({ dataStore, member: { name, region }, report, lease }: Memb
   return `${what}; ${isPublished ? "commits still wait for it, because there are too few undamaged copies" : "commits do not wait for it"}, and it cannot take over: check its disk, then run "holdfast reseed ${dataStore.name} --region ${region}"`;
 }
 
-function diskText({ member: { dataDir, region }, report }: MemberFacts): string {
+function diskText({ member: { name, dataDir, region }, report, lease }: MemberFacts): string {
   const left = report?.freePercent ?? 100;
   const place = `on the disk of ${report?.leastFree ?? dataDir}, on the host of ${region}`;
-  if (report?.full) return `disk full: writes fail as soon as they need room; make room ${place}`;
+  const effect = lease?.holder === name ? "writes fail as soon as they need room" : "it cannot take over";
+  if (report?.full) return `disk full: ${effect}; make room ${place}`;
   return left < lowFreePercent ? `disk nearly full: ${left} % free; make room ${place}` : "";
 }
 

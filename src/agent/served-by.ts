@@ -9,7 +9,7 @@ import { unloggedKey } from "../core/model/remark.ts";
 import { writersOf } from "../core/model/shared.ts";
 import type { DataStoreView, MemberView, TakeoverView } from "../core/model/status.ts";
 import type { InstantMs, SpanMs } from "../core/model/time.ts";
-import { whyNotPermitted } from "../core/model/topology.ts";
+import { regionOf, whyNotPermitted } from "../core/model/topology.ts";
 import { majorityOf, votersOn } from "../core/model/voters.ts";
 import { reportOf } from "./streaming.ts";
 
@@ -27,12 +27,14 @@ export function storeLostFor({ storeSeenAt, timing }: AgentState, now: InstantMs
   return timing.storeLostMs < unseenMs ? unseenMs : null;
 }
 
+const askAnother = "ask another agent (holdfast status --agent REGION)";
+
 function unserved(state: AgentState, store: DataStoreView, now: InstantMs): string {
   const { lease, dataStore } = state.dataStores[store.name] as DataStoreState;
   if (dataStore.shared && state.storeLoaded && store.phase !== "none")
     return `${store.members[0]?.region} takes no writes to ${dataStore.shared.of}, and its clients write in another region${store.holding && `: ${store.holding}`}`;
   if (!state.storeLoaded)
-    return `this agent does not know whether writes to ${store.name} are served: it has just started and has not read the control store yet; ask another agent (--agent)`;
+    return `this agent does not know whether writes to ${store.name} are served: it has just started and has not read the control store yet; ${askAnother}`;
   // ADOPT-5
   const copies = store.members.flatMap(({ name, region }) => {
     const report = state.agents[region]?.record.members[name];
@@ -58,8 +60,9 @@ function unserved(state: AgentState, store: DataStoreView, now: InstantMs): stri
   }
   const unheardMs = storeLostFor(state, now);
   if (unheardMs !== null)
-    return `this agent does not know whether writes to ${store.name} are served: it has lost the control store for ${describeSpan(unheardMs)}; ask another agent (--agent)`;
-  const silent = `${store.holder} (epoch ${store.epoch}) has been silent for ${describeSpan(now - lease.seenAt)}`;
+    return `this agent does not know whether writes to ${store.name} are served: it has lost the control store for ${describeSpan(unheardMs)}; ${askAnother}`;
+  const leader = state.agents[regionOf(dataStore, lease.record.holder) ?? ""];
+  const silent = `${store.holder} (epoch ${store.epoch}) has been silent for ${atLeast(leader)}${describeSpan(now - lease.seenAt)}`;
   return `writes to ${store.name} are NOT served: ${silent}; ${store.holding || "its lease has expired, and another member may take over"}`;
 }
 
@@ -130,7 +133,7 @@ function standbyTakeoverOf(
     return none(`${nobody}: no standby provably holds every acknowledged write`);
   if (streaming.length < needed)
     return none(
-      `${nobody}: ${streaming.length} of ${standbys.length} standbys that commits may wait for are streaming, ${needed} ${needed === 1 ? "is" : "are"} needed`,
+      `${nobody}: ${streaming.length} of ${standbys.length} standbys that commits may wait for are streaming, and it takes ${needed} to show that no write is lost`,
     );
   if (tended.length < needed) {
     const silent = streaming.filter((one) => !tended.includes(one)).map(({ region }) => region);
@@ -202,7 +205,12 @@ export function lastHeard(
   const unheardMs = region === self ? 0 : now - (agents[region]?.seenAt ?? now);
   if (unheardMs <= (isFollowed ? Math.max(lateMinMs, 2 * beatMs) : 1.5 * beatMs)) return "";
   // Whole seconds: the status is sent again whenever a sentence changes.
-  return `last heard ${describeSpan(Math.ceil(unheardMs / 1000) * 1000)} ago`;
+  return `last heard ${atLeast(agents[region])}${describeSpan(Math.ceil(unheardMs / 1000) * 1000)} ago`;
+}
+
+/** Whoever has just started does not know how old the last word of another agent is. */
+function atLeast(seen: SeenAgent | undefined): string {
+  return seen && !isKnownAlive(seen) ? "at least " : "";
 }
 
 /** Whether the region's agent was alive when the control store last answered. */

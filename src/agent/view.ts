@@ -378,6 +378,9 @@ function versionOf(said: { readonly version?: string | undefined } | undefined):
   return said ? (said.version ?? firstVersion) : null;
 }
 
+/** A takeover that waited for this agent has begun by then. */
+const justBackMs = 30_000;
+
 function viewRegion(state: AgentState, region: Region, now: InstantMs): RegionView {
   const { name } = region;
   const seen = state.agents[name];
@@ -393,6 +396,8 @@ function viewRegion(state: AgentState, region: Region, now: InstantMs): RegionVi
     ...(hasAgent(region) ? { agent: urlOf(region.agent) } : { hasAgent: false }),
     ...(agentAlive && lastHeard(state, name, now) && { isLate: true }),
     ...(!agentAlive && storeLostFor(state, now) !== null && wasHeard(state, name) && { isHidden: true }),
+    ...(agentAlive && seen && now - seen.aliveSince < justBackMs && { isJustBack: true }),
+    ...(!agentAlive && seen && !isKnownAlive(seen) && { isAgeUnknown: true }),
     version: versionOf(name === state.self ? state.speaks : seen?.record),
     beside: name === state.self ? besideOf(state) : (seen?.record.beside ?? {}),
     ...(Object.keys(awaits).length > 0 && { awaits }),

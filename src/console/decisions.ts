@@ -67,11 +67,11 @@ function Away({
     store.members.some(({ region, state }) => region === name && state === "absent");
   const now = agentNow();
   return html`<ul>${regions.map(
-    ({ name, agent, beatMsAgo }) =>
+    ({ name, agent, beatMsAgo, isAgeUnknown }) =>
       html`<li key=${name}>${name}: ${
         livingOf(regions).includes(name)
           ? `its agent is heard, and ${isEmpty(name) ? "finds no data: see whether its disk is mounted" : "its copy does not run: look at the log of its agent"}`
-          : html`${beatMsAgo !== null && html`last heard <${Ago} at=${now - beatMsAgo} />; `}${adviceOnSilent(agent)}`
+          : html`${beatMsAgo !== null && html`last heard ${isAgeUnknown && "at least "}<${Ago} at=${now - beatMsAgo} />; `}${adviceOnSilent(agent)}`
       }</li>`,
   )}</ul>`;
 }

@@ -95,9 +95,9 @@ function isAiling({ dataStores }: StatusView, { name }: RegionView): boolean {
 }
 
 function agentText(region: RegionView, oldMs: number): { readonly tone: Tone; readonly text: string } {
-  const { name, beatMsAgo, sees } = region;
+  const { name, beatMsAgo, sees, isAgeUnknown } = region;
   const life = lifeOf(region);
-  const age = ageOf((beatMsAgo ?? 0) + oldMs);
+  const age = `${isAgeUnknown ? "at least " : ""}${ageOf((beatMsAgo ?? 0) + oldMs)}`;
   if (life === "none") return { tone: "quiet", text: "serves without an agent" };
   if (life === "hidden") return { tone: "quiet", text: "not known while the control store is silent" };
   if (life === "new") return { tone: "quiet", text: "its agent has never started" };

@@ -96,6 +96,16 @@ test("beside etcd the loss of the second region of three stops writes, also just
       ?.effects;
   assert.match(effectsOf(topology)?.[0] ?? "", /^orders-db goes on in west alone/);
   assert.match(effectsOf(etcd)?.[1] ?? "", /^at best orders-db goes on in west alone/);
+  // Where the addresses say that it runs beside them, there is no doubt.
+  const endpoints = view.regions.map(({ name }) => `https://${name}.example:2379`);
+  const placed = view.regions.map((one) => ({ ...one, agent: `https://${one.name}.example:7400` }));
+  const { regions: known } = outlookOf(
+    { ...topology, store: { kind: "etcd", endpoints } },
+    { ...view, dataStores: [alone], regions: placed },
+  );
+  const effects = known.find(({ region }) => region === "central")?.effects.join("\n") ?? "";
+  assert.match(effects, /and writes stop with the control store/);
+  assert.doesNotMatch(effects, /goes on/);
 });
 
 test("a region that is silent already takes nothing more with it", () => {

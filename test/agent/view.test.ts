@@ -281,7 +281,7 @@ test("a disk that is full or nearly is told, with what is left, and measured", (
   assert.match(west?.disk ?? "", /^disk nearly full: 9 % free; make room on the disk of \/.+west/);
   assert.match(
     central?.disk ?? "",
-    /^disk full: writes fail as soon as they need room; make room on the disk of \/srv\/wal, on the host of central$/,
+    /^disk full: it cannot take over; make room on the disk of \/srv\/wal, on the host of central$/,
   );
   assert.deepEqual([east?.disk, east?.freePercent], [undefined, null]);
   const text = agentMetrics(state, 1010, { transitions: 0, commands: 0 });
@@ -528,7 +528,7 @@ const acts: readonly (readonly [
     "a standby's PostgreSQL is stopped",
     { central: { state: "stopped", streaming: false } },
     committedLease,
-    /no member can take over without a person: 1 of 2 standbys .* are streaming, 2 are needed$/,
+    /no member can take over without a person: 1 of 2 standbys .* are streaming, and it takes 2 to show that no write is lost$/,
   ],
   [
     "a standby's agent is stopped, and its PostgreSQL streams on",

@@ -118,6 +118,11 @@ const region = z.looseObject({
     .boolean()
     .optional()
     .describe("its next word is overdue, so that what it said last may be over; known before isGone"),
+  isJustBack: z.boolean().optional().describe("its agent has come back within the last half minute"),
+  isAgeUnknown: z
+    .boolean()
+    .optional()
+    .describe("only its last word was read, which may be older than beatMsAgo"),
   version: text.nullable().optional().describe("of its agent; null: never heard of"),
   beside: z.record(text, text).optional().describe("edges and fencers beside it -> version"),
   awaits: z

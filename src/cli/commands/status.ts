@@ -103,8 +103,8 @@ function render(view: StatusView, paint: Paint): string {
       const streaming = view.isStoreLost ? ", streaming as far as it knows" : ", streaming";
       const how =
         member.role === "primary" ? "" : member.streaming ? streaming : member.sealed ? ", sealed" : "";
-      // A sealed copy follows no epoch.
-      const epoch = member.sealed && member.epoch === 0 ? "" : `, epoch ${member.epoch}`;
+      // A copy that is sealed, or rejoins, follows no epoch.
+      const epoch = member.epoch === 0 ? "" : `, epoch ${member.epoch}`;
       const isHeard = heard.includes(member.region);
       const mark = !isHeard
         ? paint("dim", "?")
@@ -311,8 +311,8 @@ function tellAgent(region: RegionView): string {
   if (life === "none") return "no agent, no vote";
   if (life === "hidden") return "agent unknown, because the control store does not answer";
   if (life === "new") return "agent never started";
-  const { beatMsAgo, sees } = region;
-  const seconds = describeSpan(beatMsAgo ?? 0);
+  const { beatMsAgo, sees, isAgeUnknown } = region;
+  const seconds = `${isAgeUnknown ? "at least " : ""}${describeSpan(beatMsAgo ?? 0)}`;
   if (life === "silent") return `agent silent for ${seconds}`;
   if (life === "late") return `agent last heard ${seconds} ago`;
   const bad = Object.entries(sees)

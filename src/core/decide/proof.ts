@@ -98,7 +98,8 @@ export function prove(
   asynchronous = false,
 ): Proof {
   const own = copies.find((copy) => copy.member === candidate);
-  if (!own) return { kind: "unproven", because: `${candidate} has no copy that counts as a proof` };
+  if (!own)
+    return { kind: "unproven", because: `${candidate} cannot show that it has every acknowledged write` };
   if (own.position < lease.durable.position)
     return {
       kind: "unproven",

@@ -262,6 +262,10 @@ export interface RegionView {
   readonly isGone?: boolean;
   /** True: its next word is overdue, so that what it said last may be over. Absent: it is not, or an older agent says this. */
   readonly isLate?: boolean;
+  /** True: its agent has come back within the last half minute. */
+  readonly isJustBack?: boolean;
+  /** True: only its last word was read, which may be older than `beatMsAgo`. */
+  readonly isAgeUnknown?: boolean;
   /** Since its agent was last heard; null: never. */
   readonly beatMsAgo: SpanMs | null;
   /** Target (`service/region`) -> what it sees. */

@@ -114,13 +114,22 @@ function handingOver({ dataStores }: StatusView): readonly DataStoreView[] {
 function isOnItsWay({ unledMs = 0, members }: DataStoreView, view: StatusView): boolean {
   const heard = livingOf(view.regions);
   const hasCopy = members.length === 0 || members.some(({ region }) => heard.includes(region));
-  return hearsMajority(view) && hasCopy && unledMs < takeoverMaxMs;
+  // The time without a majority says nothing about how long a takeover takes.
+  const isBegun = !hearsMajority({
+    ...view,
+    regions: view.regions.map((one) => ({ ...one, agentAlive: one.agentAlive && !one.isJustBack })),
+  });
+  return hearsMajority(view) && hasCopy && (unledMs < takeoverMaxMs || isBegun);
 }
 
 /** Regions without which, if they are silent, a data store takes no writes, or only at the price of others. */
 function missedRegions(view: StatusView): readonly RegionName[] {
   const unled = view.dataStores.filter(isUnled);
   const stuck = view.dataStores.filter(({ stalled, isStrict }) => stalled && isStrict);
+  // When its lease has ended, nobody will be able to show that it has every write.
+  const lone = ledInSilence(view).filter(
+    ({ durable, takeover }) => takeover?.needs === "repair" && durable.acknowledgements === 0,
+  );
   const copiesOf = ({ members, durable }: DataStoreView) =>
     members.filter(({ name }) => durable.standbys.includes(name)).map(({ region }) => region);
   return view.regions
@@ -128,7 +137,8 @@ function missedRegions(view: StatusView): readonly RegionName[] {
     .filter(
       (name) =>
         unled.some((store) => (store.asks ? store.asks.awaits.includes(name) : !isOnItsWay(store, view))) ||
-        stuck.some((store) => copiesOf(store).includes(name)),
+        stuck.some((store) => copiesOf(store).includes(name)) ||
+        lone.some(({ primary }) => primary?.region === name),
     );
 }
 
@@ -195,10 +205,11 @@ function byItself(view: StatusView): readonly string[] {
     ...regions
       .filter((region) => lifeOf(region) === "silent")
       .map(({ name }) => `${name} takes part again once its host runs and is reached`),
-    ...dataStores.flatMap(({ members }) =>
+    ...dataStores.flatMap(({ members, primary }) =>
       members
         .filter(
           (member) =>
+            primary !== null &&
             member.state === "rejoining" &&
             heard.has(member.region) &&
             !member.isFailing &&

@@ -103,7 +103,7 @@ test("where a person accepts the loss, the least is lost: copies have time to be
   check({ ...unpublished, member: "pg-east", now: later + 2000 }, "claim");
   check(
     { ...unpublished, approval: null, now: later },
-    /only pg-west may become primary again.*--allow-data-loss|no copy that counts/,
+    /only pg-west may become primary again.*--allow-data-loss|cannot show that it has/,
   );
 });
 

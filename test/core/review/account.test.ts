@@ -1,7 +1,7 @@
 /** What a person who was woken has to do: nothing that waits until morning is told as urgent, and nobody is sent to bed for nothing. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { DataStoreView, MemberView, StatusView } from "../../../src/core/model/status.ts";
+import type { DataStoreView, MemberView, RegionView, StatusView } from "../../../src/core/model/status.ts";
 import { accountOf, restText } from "../../../src/core/review/account.ts";
 import { about, led, lost, member, region, regions, store, unprotected, whole } from "./worlds.ts";
 
@@ -293,4 +293,26 @@ test("nobody is sent to bed while clients get a certificate that has ended, or e
     ["yes", "rest", 1],
     ["yes", "rest", 0],
   ]);
+});
+
+test("when the majority has just come back, the takeover gets its time before somebody is asked to act", () => {
+  const rejoining = led.members.map((one) => ({ ...one, state: "rejoining" as const }));
+  const dataStores = [{ ...led, primary: null, unledMs: 100_000, members: rejoining }];
+  const [west, east, north] = lost.regions as [RegionView, RegionView, RegionView];
+  assert.equal(about({ ...lost, dataStores }).you, "act");
+  const { you, byItself } = about({
+    ...lost,
+    dataStores,
+    regions: [west, east, { ...north, isJustBack: true }],
+  });
+  assert.equal(you, "wait");
+  assert.doesNotMatch(byItself.join(), /becomes a standby/);
+});
+
+test("a primary that wrote alone falls silent: nobody is told to wait for a takeover that cannot come", () => {
+  const silent = regions.map((one) => (one.name === "east" ? { ...one, isGone: true } : one));
+  const alone = { ...led, durable: { acknowledgements: 0, standbys: [] }, takeover: unprotected };
+  assert.equal(about({ ...whole, regions: silent }).you, "wait");
+  const { you, now } = about({ ...whole, regions: silent, dataStores: [alone] });
+  assert.deepEqual([you, now.map(({ key }) => key)], ["act", ["region-silent/east"]]);
 });
