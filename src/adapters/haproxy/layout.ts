@@ -105,16 +105,17 @@ ${layout.services.map((service) => backendText(layout, service)).join("\n")}`;
  * At most 400 checks a second for all targets together. Otherwise, a thousand services with two targets each would need 4,000.
  */
 function checkEveryMs(layout: HaproxyLayout): number {
-  return Math.max(500, Math.ceil((slotsOf(layout).length / 400) * 1000));
+  return Math.max(everyMinMs, Math.ceil((slotsOf(layout).length / 400) * 1000));
 }
 
 /** Checks that fail in a row until a server is down, and the pause between them. */
 const fall = 3;
 const fastEveryMs = 50;
+const everyMinMs = 500;
 
-/** So that a silent server is down after `tryTimeoutMs`, if checks are not rarer than that. */
-function checkWithinMs(layout: HaproxyLayout, { tryTimeoutMs }: ServiceLayout): number {
-  const leftMs = tryTimeoutMs - checkEveryMs(layout) - (fall - 1) * fastEveryMs;
+/** So that a silent server is down after `tryTimeoutMs`. Where checks are rarer it takes longer: a healthy one gets no less time. */
+function checkWithinMs({ tryTimeoutMs }: ServiceLayout): number {
+  const leftMs = tryTimeoutMs - everyMinMs - (fall - 1) * fastEveryMs;
   return Math.max(250, Math.floor(leftMs / fall));
 }
 
@@ -124,7 +125,7 @@ function backendText(layout: HaproxyLayout, service: ServiceLayout): string {
   const first = `str(first/${service.name}),map(${mapPathOf(layout)},none)`;
   return `backend ${backendOf(service.name)}
   timeout server ${Math.ceil(answerWithinMs(service))}ms
-  timeout check ${checkWithinMs(layout, service)}ms
+  timeout check ${checkWithinMs(service)}ms
   http-request set-timeout server 1h if { req.hdr(accept) -m sub -i text/event-stream }
   balance roundrobin
   option httpchk GET ${health}

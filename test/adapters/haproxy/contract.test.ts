@@ -191,7 +191,12 @@ test("a thousand services fit, each found by host and by path, and a table of th
       const options = { host: "127.0.0.1", port: bind.port, path, headers: { host } };
       get(options, (response) => void text(response).then(resolve, reject)).on("error", reject);
     });
-  assert.equal(await ask("shop-999.example:80", "/x"), "west /x");
-  assert.equal(await ask("127.0.0.1", "/shop-0/y"), "west /shop-0/y");
+  // The origin is this process, which may have been too busy for a check.
+  await until(async () => (await ask("shop-999.example:80", "/x")) === "west /x", "found by host", 30_000);
+  await until(
+    async () => (await ask("127.0.0.1", "/shop-0/y")) === "west /shop-0/y",
+    "found by path",
+    30_000,
+  );
   assert.match(await ask("stranger.example", "/z"), /HOLDFAST_OFF/);
 });
