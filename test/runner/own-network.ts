@@ -1,5 +1,6 @@
 /**
- * A network of its own for each test file, so that no port of one is in the way of another.
+ * A network of its own for each test file, so that no port of one is in the way of another. And System V memory of its own: every
+ * PostgreSQL that is killed leaves a segment, of which a host has 4,096.
  *
  * Node's runner starts files with `process.execPath` and has no option for a command before it: that becomes a script.
  */
@@ -11,10 +12,10 @@ const machineNetwork = "HOLDFAST_TEST_NETWORK";
 
 const up = 'ip link set lo up && exec "$@"';
 const ways: Readonly<Record<"root" | "user", readonly string[]>> = {
-  root: ["unshare", "--net", "sh", "-c", up, "sh"],
+  root: ["unshare", "--net", "--ipc", "sh", "-c", up, "sh"],
   // The same user without any power: PostgreSQL refuses to be run by a root, also by one of a namespace.
   user: [
-    ...["unshare", "--user", "--map-current-user", "--keep-caps", "--net", "sh", "-c", up, "sh"],
+    ...["unshare", "--user", "--map-current-user", "--keep-caps", "--net", "--ipc", "sh", "-c", up, "sh"],
     ...["setpriv", "--inh-caps=-all", "--ambient-caps=-all"],
   ],
 };

@@ -11,7 +11,6 @@ import { installations, Lab } from "./lab.ts";
 
 const [first] = await installations();
 const binDir = (first as { binDir: string }).binDir;
-const mmap = { dynamic_shared_memory_type: "mmap" };
 const silent = { onProgress: () => undefined };
 
 function becauseOf(outcome: Outcome<object>): string {
@@ -29,7 +28,7 @@ test("a server that cannot start for want of memory keeps its data, and goes on 
   const { dataDir } = lab.member("pg-b");
   // As version 0.1.0 leaves a member: there are no settings of before that it could go back to.
   rmSync(join(`${dataDir}.holdfast`, "settings.json"));
-  const settings = { ...mmap, shared_buffers: "4TB" };
+  const settings = { shared_buffers: "4TB" };
   const poorer = await lab.open("pg-b", { settings });
   const upstream = lab.upstream("pg-a", 1);
   const because = becauseOf(await poorer.rejoin({ upstream, ...silent }, within(30_000)));
@@ -44,7 +43,7 @@ test("a copy is made though its primary writes on, more than it would keep for a
   timeout: 180_000,
 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
-  const settings = { ...mmap, wal_keep_size: "0", max_wal_size: "32MB", min_wal_size: "32MB" };
+  const settings = { wal_keep_size: "0", max_wal_size: "32MB", min_wal_size: "32MB" };
   const a = await lab.open("pg-a", { settings });
   ok(await a.initialize({ epoch: 1 }, within(30_000)));
   ok(await a.promote({ epoch: 1, acknowledgements: 0, standbys: [] }, within(5000)));

@@ -98,9 +98,9 @@ export class Lab implements AsyncDisposable {
       secrets,
       clock,
       binDir: this.#binDir,
-      // What is killed by design would leave its segments in /dev/shm.
-      settings: { dynamic_shared_memory_type: "mmap" },
       ...change,
+      // What is killed by design would leave its segments in /dev/shm.
+      settings: { dynamic_shared_memory_type: "mmap", ...change.settings },
     });
     this.#open.push(database);
     return database;

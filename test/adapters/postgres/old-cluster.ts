@@ -38,7 +38,9 @@ export class OldCluster implements AsyncDisposable {
   }
 
   /** `binDir`: of other programs than the distribution's. */
-  static async make(conf = "", binDir?: string): Promise<OldCluster> {
+  static async make(given = "", binDir?: string): Promise<OldCluster> {
+    // It is killed in the end, and would leave its segments in /dev/shm.
+    const conf = `dynamic_shared_memory_type = mmap\n${given}`;
     const account = findOsUser(undefined);
     const binaries = await findBinaries({ account, ...(binDir !== undefined && { binDir }) });
     const root = realpathSync(mkdtempSync(join(tmpdir(), "holdfast-old-")));

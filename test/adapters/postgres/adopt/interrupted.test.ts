@@ -112,7 +112,7 @@ test("a cluster that does not start under Holdfast runs again as before, and wai
   await using lab = await Lab.make(old.binaries.binDir, ["pg-a"]);
   const member = { ...lab.member("pg-a"), dataDir: old.dataDir };
   await markForAdoption(member, await lookAtCluster({ member, dataDir: old.dataDir }));
-  const huge = { shared_buffers: "4TB", dynamic_shared_memory_type: "mmap" };
+  const huge = { shared_buffers: "4TB" };
   const a = await lab.open("pg-a", { member, settings: huge });
   assert.equal((await a.initialize({ epoch: 1 }, within(30_000))).kind, "failed");
   assert.equal(await rowsIn(old), 100);

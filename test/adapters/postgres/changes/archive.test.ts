@@ -23,7 +23,6 @@ for (const { name, binDir } of await installations())
         chmodSync(script, 0o755);
         chmodSync(lab.root, 0o777);
         const settings = {
-          dynamic_shared_memory_type: "mmap",
           restore_command: `${script} ${at("asked")} %f "%p" # as the guide of a backup tool says`,
           archive_cleanup_command: `${script} ${at("cleaned")} %r`,
           recovery_end_command: `sleep 4; touch ${at("ended")}`,
@@ -71,7 +70,6 @@ for (const { name, binDir } of await installations())
     test("a planned change waits a second for an archive that hangs, and loses nothing", async () => {
       await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
       const settings = {
-        dynamic_shared_memory_type: "mmap",
         archive_mode: "on",
         archive_command: "sleep 600",
       };

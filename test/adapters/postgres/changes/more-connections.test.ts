@@ -15,7 +15,6 @@ import { installations, Lab } from "../lab.ts";
 
 const names = ["pg-a", "pg-b", "pg-c"] as const;
 type Name = (typeof names)[number];
-const plain = { dynamic_shared_memory_type: "mmap" };
 const onProgress = () => undefined;
 
 const [first] = await installations();
@@ -31,7 +30,7 @@ test("a rolling restart with more connections, before every agent has the new fi
   // The file reaches the agent of the primary, and that of one standby.
   for (const name of ["pg-a", "pg-b"] as const) {
     await at(name).close();
-    open[members.get(name) ?? 0] = await lab.open(name, { settings: { ...plain, max_connections: "130" } });
+    open[members.get(name) ?? 0] = await lab.open(name, { settings: { max_connections: "130" } });
   }
 
   const reportsOf = async () => {

@@ -6,8 +6,6 @@ import type { Database } from "../../../../src/ports/database.ts";
 import { ok, within } from "../../../contract/database.ts";
 import { installations, Lab } from "../lab.ts";
 
-const plain = { dynamic_shared_memory_type: "mmap" };
-
 for (const { name, binDir } of await installations())
   void test(`${name}: fewer connections, on the primary in its place and then on its standby`, {
     timeout: 180_000,
@@ -15,9 +13,10 @@ for (const { name, binDir } of await installations())
     await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
     for (const database of await lab.cluster(1)) await database.close();
     const open = async (settings: Readonly<Record<string, string>>) =>
-      (await Promise.all(
-        ["pg-a", "pg-b"].map((member) => lab.open(member, { settings: { ...plain, ...settings } })),
-      )) as [Database, Database];
+      (await Promise.all(["pg-a", "pg-b"].map((member) => lab.open(member, { settings })))) as [
+        Database,
+        Database,
+      ];
     const show = async (member: string, setting: string) => {
       const admin = await lab.admin(member);
       const { rows } = await admin.query(`select current_setting('${setting}') as value`);

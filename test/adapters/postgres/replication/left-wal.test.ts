@@ -37,7 +37,6 @@ for (const [where, shm] of [
     mkdirSync(archive);
     chmodSync(archive, 0o777);
     const settings = {
-      dynamic_shared_memory_type: "mmap",
       archive_mode: "on",
       wal_keep_size: "0",
       // As PostgreSQL's manual says: it takes no file twice.

@@ -11,7 +11,6 @@ import { eventually, ok, within } from "../../../contract/database.ts";
 import { installations, Lab } from "../lab.ts";
 
 const onProgress = () => undefined;
-const plain = { dynamic_shared_memory_type: "mmap" };
 
 test("of a statement that is told no value is left", () => {
   assert.equal(
@@ -36,10 +35,10 @@ for (const { name, binDir } of await installations()) {
     const [a, b, c] = await Promise.all([
       lab.open("pg-a"),
       lab.open("pg-b", {
-        settings: { ...plain, max_standby_streaming_delay: "-1" },
+        settings: { max_standby_streaming_delay: "-1" },
         note: (text) => notes.push(text),
       }),
-      lab.open("pg-c", { settings: { ...plain, recovery_min_apply_delay: "1h" } }),
+      lab.open("pg-c", { settings: { recovery_min_apply_delay: "1h" } }),
     ]);
     ok(await a.initialize({ epoch: 1 }, within(30_000)));
     ok(await a.promote({ epoch: 1, acknowledgements: 0, standbys: [] }, within(5000)));
@@ -116,7 +115,7 @@ for (const { name, binDir } of await installations()) {
   }, async () => {
     await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
     const notes: string[] = [];
-    const settings = { ...plain, max_connections: "130", max_prepared_transactions: "5" };
+    const settings = { max_connections: "130", max_prepared_transactions: "5" };
     const a = await lab.open("pg-a", { settings });
     const b = await lab.open("pg-b", { note: (text) => notes.push(text) });
     ok(await a.initialize({ epoch: 1 }, within(30_000)));

@@ -31,7 +31,7 @@ for (const { name, binDir } of await installations())
   }, async () => {
     await using lab = await Lab.make(binDir, ["pg-a"]);
     const database = await lab.open("pg-a", {
-      settings: { max_prepared_transactions: "5", dynamic_shared_memory_type: "mmap" },
+      settings: { max_prepared_transactions: "5" },
     });
     ok(await database.initialize({ epoch: 1 }, within(30_000)));
     ok(await database.promote({ epoch: 1, acknowledgements: 0, standbys: [] }, within(5000)));

@@ -102,12 +102,11 @@ void test("a member that does not start with new settings starts with those of b
   const [installation] = await installations();
   assert.ok(installation);
   await using lab = await Lab.make(installation.binDir, ["pg-a"]);
-  const plain = { dynamic_shared_memory_type: "mmap" };
-  const first = await lab.open("pg-a", { settings: { ...plain, work_mem: "5MB" } });
+  const first = await lab.open("pg-a", { settings: { work_mem: "5MB" } });
   ok(await first.initialize({ epoch: 1 }, within(30_000)));
   await first.end(within(5000));
   await first.close();
-  const settings = { ...plain, work_mem: "6MB", ssl: "on", ssl_cert_file: "/nowhere.crt" };
+  const settings = { work_mem: "6MB", ssl: "on", ssl_cert_file: "/nowhere.crt" };
   const second = await lab.open("pg-a", { settings });
   ok(await second.startSealed({ basis: 1 }, within(20_000)));
   const { state, refused } = await second.inspect(1000);

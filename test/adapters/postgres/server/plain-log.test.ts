@@ -28,8 +28,7 @@ for (const [where, log] of Object.entries(logs))
     assert.ok(first);
     ok(await first.end(within(5000)));
     await first.close();
-    const settings = { dynamic_shared_memory_type: "mmap", ...log };
-    const standby = await lab.open("pg-b", { settings });
+    const standby = await lab.open("pg-b", { settings: log });
     const { address } = lab.member("pg-b");
     const stranger = createServer();
     await new Promise<void>((done) => stranger.listen(address.port, address.host, done));
@@ -49,9 +48,8 @@ test("with its log elsewhere a standby asks a new primary for WAL of the new tim
   const [a, ...others] = await lab.cluster(1);
   assert.ok(a);
   await Promise.all(others.map((each) => each.close()));
-  const own = { dynamic_shared_memory_type: "mmap" };
-  const b = await lab.open("pg-b", { settings: { ...own, log_replication_commands: "on" } });
-  const c = await lab.open("pg-c", { settings: { ...own, log_destination: "syslog" } });
+  const b = await lab.open("pg-b", { settings: { log_replication_commands: "on" } });
+  const c = await lab.open("pg-c", { settings: { log_destination: "syslog" } });
   // Settings come into force without a restart.
   const { dataDir } = lab.member("pg-c");
   const inForce = () =>

@@ -114,7 +114,6 @@ test("a server without a free connection is not taken for a hung one, and one wi
   assert.ok(installation);
   await using lab = await Lab.make(installation.binDir, ["pg-a"]);
   const settings = {
-    dynamic_shared_memory_type: "mmap",
     max_connections: "8",
     superuser_reserved_connections: "2",
   };
@@ -148,7 +147,7 @@ test("a commit waits for no question of its primary, whatever the standby's inte
   const [installation] = await installations();
   assert.ok(installation);
   await using lab = await Lab.make(installation.binDir, ["pg-a", "pg-b"]);
-  const settings = { dynamic_shared_memory_type: "mmap", wal_receiver_status_interval: "0" };
+  const settings = { wal_receiver_status_interval: "0" };
   const [a, b] = [await lab.open("pg-a", { settings }), await lab.open("pg-b", { settings })];
   ok(await a.initialize({ epoch: 1 }, within(30_000)));
   ok(await a.promote({ epoch: 1, acknowledgements: 0, standbys: [] }, within(5000)));
