@@ -80,7 +80,8 @@ const compileCache = makeCompileCache();
 await runAll(jobs, whyNoNetworks === null ? capacity : 1);
 const failed = jobs.filter(({ name }) => hasFailed(outcomeOf(name)));
 // More of them are no accident of a busy machine.
-if (whyNoNetworks === null && jobs.length > 1 && failed.length <= 4 && !stopping.signal.aborted) {
+const accidentsMax = Math.max(4, jobs.length / 40);
+if (whyNoNetworks === null && jobs.length > 1 && failed.length <= accidentsMax && !stopping.signal.aborted) {
   const before = new Map(failed.map(({ name }) => [name, outcomeOf(name)]));
   for (const { name } of failed) outcomes.delete(name);
   await runAll(failed, 1);
