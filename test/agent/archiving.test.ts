@@ -95,7 +95,8 @@ test("a place that has another address under its old name begins anew", async (t
     };
     agent.records.set(key, stored);
     agent.archiving.hear({ key, ...stored });
-    t.mock.timers.tick(5000);
+    // A round may be put off by some milliseconds, to end together with others.
+    t.mock.timers.tick(5100);
     t.mock.timers.reset();
     const record = await agent.end();
     assert.deepEqual([record.of, record.upTo?.position], ["https://s3.example/acme/shop", 900]);

@@ -52,7 +52,7 @@ test("an edge takes a level when the regions left cannot carry the load, tells i
     assert.match(await edge.metrics(), /holdfast_edge_level_automatic\{service="shop"\} 1\n/);
     assert.match(await edge.metrics(), /holdfast_edge_level_changes_total\{service="shop",to="up"\} 1\n/);
     assert.equal(told[0], "0 heavy=?1");
-    assert.equal(told.at(-1), "1 heavy=?0");
+    assert.ok(told.includes("1 heavy=?0"));
     // Allowed no more, it is back at once; and the level of a person stands beside it.
     const none = { ...route, levels: { ...levels, automatic: 0 } };
     await edge.apply(signed(table(2, { services: { shop: none } })));

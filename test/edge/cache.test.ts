@@ -153,7 +153,9 @@ test("a cache answers while it is fresh, asks whether it still holds after that,
   const first = await run.ask("/fresh", english);
   const again = await run.ask("/fresh", english);
   assert.equal(asked, 1);
-  assert.deepEqual([again.status, again.text, again.field("age")], [200, first.text, "0"]);
+  assert.deepEqual([again.status, again.text], [200, first.text]);
+  // `Date` names whole seconds.
+  assert.match(again.field("age"), /^[01]$/);
   assert.match(again.field("cache-status"), /^edge-west; hit; ttl=(60|59)$/);
   assert.equal(again.field("x-holdfast-tries"), "0");
   assert.equal((await run.ask("/fresh", { "accept-language": "de" })).text, `${etag}de`);

@@ -190,7 +190,11 @@ test("an agent that is killed in the middle of each step leaves no gap, and the 
     const url = demo.world.databaseUrl(ports.edgeTcp, host);
     const written = write(url, rows, writing.signal);
     while (!(await sight())?.from) await sleep(500, undefined, { signal });
-    await demo.rehearse({ fault: "switchover", region: null, durationMs: null });
+    // For a second timeline. A kill may change the primary in the middle of the drill, which then ends early.
+    while (left.has(steps[1]) && !signal.aborted)
+      await demo
+        .rehearse({ fault: "switchover", region: null, durationMs: null })
+        .catch((error) => t.diagnostic(String(error)));
     while (left.size > 0 || !(await sight())?.proof) await sleep(500, undefined, { signal });
     assert.equal((await sight())?.proof?.problem, "");
     const place = openPlace({ name: "far", to: s3.place }, "orders-db");

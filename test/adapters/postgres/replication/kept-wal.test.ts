@@ -26,7 +26,7 @@ test("a standby behind a slow link goes on streaming while more than wal_keep_si
   const [installation] = await installations();
   assert.ok(installation);
   await using lab = await Lab.make(installation.binDir, ["pg-a", "pg-b"]);
-  const settings = { dynamic_shared_memory_type: "mmap", wal_keep_size: "16MB", max_wal_size: "32MB" };
+  const settings = { wal_keep_size: "64MB", max_wal_size: "32MB" };
   const a = await lab.open("pg-a", { settings });
   const b = await lab.open("pg-b", { settings });
   ok(await a.initialize({ epoch: 1 }, within(30_000)));
@@ -71,14 +71,22 @@ test("a standby behind a slow link goes on streaming while more than wal_keep_si
     };
     const begun = await behind();
     await admin.query("create table big (n int, t text)");
-    for (let part = 0; part < 12; part++) {
+    // The limit is small here, and the load fast: each part waits for the look that it is worth.
+    const isKept = async () => {
+      const { rows } = await admin.query(
+        "select pg_size_bytes(current_setting('wal_keep_size'))::float8 as n",
+      );
+      return ((await behind())?.bytes ?? 0) + 16 * MB < rows[0].n || undefined;
+    };
+    for (let part = 0; part < 30 && ((await behind())?.bytes ?? 0) <= 128 * MB; part++) {
       await admin.query(
         "insert into big select n, repeat(md5(n::text), 30) from generate_series(1, 12000) n",
       );
+      await until(isKept, 50, within(10_000));
       await admin.query("checkpoint");
     }
     const farthest = await behind();
-    assert.ok(farthest && 48 * MB < farthest.bytes, `it is only ${farthest?.bytes} bytes behind`);
+    assert.ok(farthest && 112 * MB < farthest.bytes, `it is only ${farthest?.bytes} bytes behind`);
     // Its connection is lost: what it misses must still be there.
     isFree = true;
     for (const socket of sockets) socket.destroy();
