@@ -72,6 +72,25 @@ function error(severity: "FATAL" | "ERROR", message: string, hint: string, sqlSt
   return Buffer.concat([head, Buffer.from(`${text}\0`)]);
 }
 
+/**
+ * PostgreSQL reads `pg_hba.conf` before it looks for the database or the role, so a misspelt name gets an answer about a file that nobody here
+ * may edit. The advice goes into the message, since most drivers show no hint. Any other chunk stays as it is.
+ */
+export function withAdvice(chunk: Buffer): Buffer {
+  if (chunk[0] !== errorType || chunk.length < 5 || chunk.length !== 1 + chunk.readUInt32BE(1)) return chunk;
+  const at = chunk.indexOf("\0C28000\0Mno pg_hba.conf entry for host");
+  const end = at < 0 ? -1 : chunk.indexOf(0, at + "\0C28000\0".length);
+  if (end < 0) return chunk;
+  const longer = Buffer.concat([chunk.subarray(0, end), advice, chunk.subarray(end)]);
+  longer.writeUInt32BE(longer.length - 1, 1);
+  return longer;
+}
+
+const errorType = "E".charCodeAt(0);
+const advice = Buffer.from(
+  ": database or role is misspelt, or the topology does not admit them (databases, roles and hba of the DataStore)",
+);
+
 /** Of a gate whose PostgreSQL has gone, or of a PostgreSQL that ends all sessions since one has crashed. The latter is only a warning. */
 export function isLastWord(chunk: Buffer): boolean {
   if (chunk.equals(notExecuted)) return true;

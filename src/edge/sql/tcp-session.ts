@@ -29,7 +29,15 @@ import type { Copy } from "./copies.ts";
 import { EarlyLogin } from "./early-login.ts";
 import { Login } from "./login.ts";
 import { offerIn } from "./move-offer.ts";
-import { cancelled, closeInOrder, isAnswer, isLastWord, noPrimary, notExecuted } from "./session-end.ts";
+import {
+  cancelled,
+  closeInOrder,
+  isAnswer,
+  isLastWord,
+  noPrimary,
+  notExecuted,
+  withAdvice,
+} from "./session-end.ts";
 import { type ExpectedWriter, isIt, type SessionHost } from "./session-host.ts";
 import { SessionMemory } from "./session-memory.ts";
 import type { SessionMove } from "./session-move.ts";
@@ -370,7 +378,7 @@ export class TcpSession implements SqlClientOwner {
     if (offer !== null) return this.#hearOffer(phase, Buffer.concat([offer, chunk]));
     if (this.#memory.hasTold && isLastWord(chunk) && this.#outlives(at)) return this.#tellLost(at);
     const own = this.#memory.fromServer(chunk);
-    if (own.length > 0 && !this.#client.write(own)) at.upstream.pause();
+    if (own.length > 0 && !this.#client.write(withAdvice(own))) at.upstream.pause();
     if (own !== chunk) this.#hearOffer(phase, kept(chunk.subarray(own.length)));
   }
 

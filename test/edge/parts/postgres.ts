@@ -22,9 +22,12 @@ export const password = "secret";
 export async function startPostgres({
   asksPassword = false,
   major,
+  hba,
 }: {
   readonly asksPassword?: boolean;
   readonly major?: number;
+  /** All of its `pg_hba.conf`. */
+  readonly hba?: string;
 } = {}): Promise<Postgres> {
   const account = findOsUser(undefined);
   const { initdb, postgres } = await findBinaries({ account, major });
@@ -38,6 +41,7 @@ export async function startPostgres({
   // The same order of letters for each version, whatever libraries it was built with.
   const options = ["-D", data, "-U", "test", ...method, "--no-sync", "--locale=C", "-E", "UTF8"];
   execFileSync(initdb, options, { ...identity, stdio: "ignore" });
+  if (hba !== undefined) writeFileSync(join(data, "pg_hba.conf"), hba);
   const port = await freePort();
   const settings = [`port=${port}`, "listen_addresses=127.0.0.1", `unix_socket_directories=${folder}`];
   const child = spawn(postgres, ["-D", data, ...settings.flatMap((setting) => ["-c", setting])], {

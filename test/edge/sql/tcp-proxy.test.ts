@@ -50,6 +50,18 @@ test("sessions go to the writer of the table, and end at once when another takes
   assert.equal(one.sockets.size, 0);
 });
 
+test("a client that no rule of PostgreSQL admits hears what to check", async () => {
+  using state = folder();
+  await using postgres = await startPostgres({ hba: "host postgres test samehost trust" });
+  await using edge = await startHere(tcpConfig(state.path));
+  await point(edge, 1, storeAt(1, postgres.port));
+  await assert.rejects(clientOf(tcpPort(edge), { database: "pöstgres" }).connect(), {
+    code: "28000",
+    routine: "ClientAuthentication",
+    message: /^no pg_hba.conf entry .* database "pöstgres".*: database or role is misspelt, or /,
+  });
+});
+
 test("an edge for SQL clients alone needs no service and no address for people", async () => {
   using state = folder();
   await using writer = await startWireServer("one");
