@@ -3,7 +3,7 @@ import { basename, dirname, join, resolve } from "node:path";
 import type { BackupPolicy, DataStore, Topology } from "../core/model/topology.ts";
 import { complain } from "./connect.ts";
 import { exit } from "./exit.ts";
-import { runningOrComplain } from "./topology-in-force.ts";
+import { runningToActBy } from "./topology-in-force.ts";
 
 export interface PlaceOptions {
   readonly topology: string;
@@ -22,7 +22,7 @@ export interface BackupsPlace {
 
 /** The backup folders of every data store that has a policy, or of the named one; null after printing the problem. */
 export function backupsOf(options: PlaceOptions): readonly BackupsPlace[] | null {
-  const topology = runningOrComplain(options.topology)?.topology;
+  const topology = runningToActBy(options.topology)?.topology;
   if (!topology) return null;
   const names = topology.dataStores.map(({ name }) => name).join(", ") || "none";
   const { dataStore, folder } = options;

@@ -11,6 +11,7 @@ import { secretsDir, stateDir } from "../../src/cli/place.ts";
 import { writeRegion } from "../../src/cli/setup/host.ts";
 import { inForceOrComplain, runningOrComplain } from "../../src/cli/topology-in-force.ts";
 import { composed } from "../agent/three-regions.ts";
+import { holdfast } from "./run.ts";
 
 const [file1, applied, file2] = (["fast", "balanced", "cautious"] as const).map((profile) =>
   composed(profile),
@@ -73,6 +74,27 @@ test("commands on a host work on the topology that was applied, and on another f
   keepApplied(stateDir, host.file, { topology, text: applied, number: 3, overrides: null });
   const found = [host.file, other].map((file) => runningOrComplain(file)?.topology.profile.name);
   assert.deepEqual(found, ["balanced", "fast"]);
+});
+
+test("a command that acts by a file says so if the host runs something else", async (context) => {
+  const stateDir = mkdtempSync(join(tmpdir(), "holdfast-outdated-"));
+  context.after(() => rmSync(stateDir, { recursive: true, force: true }));
+  const file = join(stateDir, "holdfast.yaml");
+  writeRegion({ configDir: stateDir, stateDir }, "eu-west");
+  writeFileSync(file, file1);
+  const topology = compileFor(file, applied);
+  assert.ok(typeof topology !== "string", "the topology is not valid");
+  keepApplied(stateDir, file, { topology, text: applied, number: 3, overrides: null });
+  const warns = async (...command: readonly string[]) =>
+    /warning: .*holdfast\.yaml differs from the topology that this host runs/.test(
+      (await holdfast([...command, "--topology", file])).stderr,
+    );
+  assert.equal(await warns("restore", "--verify"), false);
+  writeFileSync(file, `${applied}\n# the same in other words\n`);
+  assert.equal(await warns("restore", "--verify"), false);
+  writeFileSync(file, file2);
+  assert.equal(await warns("restore", "--verify"), true);
+  assert.equal(await warns("backup", "list"), true);
 });
 
 test("a command finds the folders that its host was set up with, unless it is given others", (context) => {

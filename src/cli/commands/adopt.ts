@@ -20,7 +20,7 @@ import { fromHere } from "../place.ts";
 import { parseSpan } from "../span.ts";
 import { statusOf } from "../status-of.ts";
 import { defaultFile } from "../topology-file.ts";
-import { runningOrComplain } from "../topology-in-force.ts";
+import { runningToActBy } from "../topology-in-force.ts";
 
 interface Options extends FromOptions {
   readonly topology: string;
@@ -98,7 +98,7 @@ export function register(program: Command): void {
 }
 
 async function run(name: string, options: Options): Promise<void> {
-  const topology = runningOrComplain(options.topology)?.topology;
+  const topology = runningToActBy(options.topology)?.topology;
   const place = topology && findPlace(topology, name, options);
   if (!place) return;
   const { store, member } = place;

@@ -5,7 +5,7 @@ import { orComplain } from "../connect.ts";
 import { fromHere, secretsDir } from "../place.ts";
 import { makeKit } from "../setup/kit.ts";
 import { defaultFile } from "../topology-file.ts";
-import { runningOrComplain } from "../topology-in-force.ts";
+import { runningToActBy } from "../topology-in-force.ts";
 
 interface Options {
   readonly topology: string;
@@ -23,7 +23,7 @@ export function register(program: Command): void {
 }
 
 function write(file: string, { topology: named, secretsDir }: Options): void {
-  const loaded = runningOrComplain(named);
+  const loaded = runningToActBy(named);
   if (!loaded) return;
   const { topology, text } = loaded;
   replaceFile(file, `${JSON.stringify(makeKit(topology, text, secretsDir), null, 2)}\n`, 0o600);

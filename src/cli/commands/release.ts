@@ -17,7 +17,7 @@ import { complain, orComplain } from "../connect.ts";
 import { exit } from "../exit.ts";
 import { secretsDir, stateDir } from "../place.ts";
 import { defaultFile } from "../topology-file.ts";
-import { runningOrComplain } from "../topology-in-force.ts";
+import { runningToActBy } from "../topology-in-force.ts";
 
 interface Options {
   readonly topology: string;
@@ -46,7 +46,7 @@ export function register(program: Command): void {
 }
 
 async function run(name: string, options: Options): Promise<void> {
-  const topology = runningOrComplain(options.topology)?.topology;
+  const topology = runningToActBy(options.topology)?.topology;
   if (!topology) return;
   const store = topology.dataStores.find((one) => one.name === name);
   if (!store) {

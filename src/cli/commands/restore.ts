@@ -14,7 +14,7 @@ import { copyBack } from "../restore/table.ts";
 import { verify } from "../restore/verify.ts";
 import { parseSpan } from "../span.ts";
 import { defaultFile } from "../topology-file.ts";
-import { runningOrComplain } from "../topology-in-force.ts";
+import { runningToActBy } from "../topology-in-force.ts";
 
 const ways = {
   ...{ beside: "--beside", inPlace: "--in-place", asFirst: "--as-first", back: "--back" },
@@ -92,7 +92,7 @@ async function run(named: string | undefined, options: Options): Promise<void> {
   // They would be carried out.
   if (options.plan && one && ["--table", "--end", "--back"].includes(one[1]))
     return complain(`--plan goes with --to, and not with ${one[1]}: nothing was done`, exit.usage);
-  const topology = runningOrComplain(options.topology)?.topology;
+  const topology = runningToActBy(options.topology)?.topology;
   if (!topology) return;
   const store = storeOrComplain(topology, named);
   if (!store) return;
