@@ -35,6 +35,8 @@ export interface MemberWal {
    * copied stays, and the next call goes on.
    */
   ship(request: ShipRequest, signal: AbortSignal): Promise<Shipped>;
+  /** What the place lacks of the base backup `name`, or of the WAL from there to `upTo`; empty: nothing, or it cannot be read. */
+  findLoss(place: Objects, name: string, upTo: ArchivedUpTo, signal: AbortSignal): Promise<string>;
   /** Commits an empty transaction on the primary, and resolves with its id. */
   mark(primary: MemberName, signal: AbortSignal): Promise<string>;
   /**

@@ -5,13 +5,14 @@ import { setTimeout as pause } from "node:timers/promises";
 import { startArchiving } from "../../src/agent/archive/archiving.ts";
 import type { ArchiveRecord } from "../../src/core/model/archive.ts";
 import { speaks } from "../../src/core/model/formats.ts";
+import type { BackUpOrder } from "../../src/ports/archive-tasks.ts";
 import type { Shipped, ShipRequest } from "../../src/ports/member-wal.ts";
 
 const key = "archive/orders-db/far";
 const startedAt = 1_000_000;
 
 /** An agent of `west` beside a standby at `position`, whose primary in `east` is at 900. */
-function agentAt(position: number, meanwhile: () => void = () => undefined) {
+function agentAt(position: number, meanwhile: () => void = () => undefined, more: object = {}) {
   const records = new Map<string, { value: string; revision: number }>();
   const kept: (number | null)[] = [];
   const members = ["east", "west"].map((region) => ({ name: `pg-${region}`, region }));
@@ -29,12 +30,14 @@ function agentAt(position: number, meanwhile: () => void = () => undefined) {
     agents: { east: { record, seenAt: startedAt }, west: { record, seenAt: startedAt } },
   };
   const wal = {
-    ship: async ({ end }: ShipRequest): Promise<Shipped> => {
+    ship: async ({ end, upTo }: ShipRequest): Promise<Shipped> => {
       meanwhile();
-      return { upTo: { timeline: "7-00000001-i", position: end }, isComplete: true, gap: null, begins: 0 };
+      const begins = upTo ? null : 0;
+      return { upTo: { timeline: "7-00000001-i", position: end }, isComplete: true, gap: null, begins };
     },
     keepFrom: async (from: number | null) => kept.push(from),
     mark: async () => "1",
+    findLoss: async () => "a segment is gone",
   };
   const store = {
     async compareAndSwap(name: string, expected: number, value: string) {
@@ -48,6 +51,7 @@ function agentAt(position: number, meanwhile: () => void = () => undefined) {
   const parts = {
     ...{ store, clock: { now: () => startedAt, wall: () => 5_000_000 }, log: () => undefined },
     ...{ members: new Map([["pg-west", { database: { wal } }]]), openPlace: () => ({ title: "bucket" }) },
+    ...more,
   };
   const ending = new AbortController();
   const options = { region: "west", parts, state: () => state, signal: ending.signal };
@@ -104,4 +108,22 @@ test("a place that has another address under its old name begins anew", async (t
   };
   assert.equal(await backupsAfter("https://s3.example/acme/shop"), backup.name);
   assert.equal(await backupsAfter("https://s3.example/former/shop"), undefined);
+});
+
+test("a place that has lost what a restore needs is not called restorable, and gets a base backup", async (t) => {
+  t.mock.timers.enable({ apis: ["setTimeout"] });
+  const backup = { name: "20260101T000000Z", takenAt: 8e7, endedAt: 8e7, bytes: 3, end: 4 };
+  const backups = { first: backup, last: backup };
+  const orders: BackUpOrder[] = [];
+  const runArchiveTask = async (order: BackUpOrder) => orders.push(order) && { backups };
+  const clock = { now: () => startedAt, wall: () => 9e7 };
+  const agent = agentAt(900, undefined, { runArchiveTask, clock });
+  for (let round = 0; round < 4; round++) {
+    await new Promise(setImmediate);
+    t.mock.timers.tick(5000);
+  }
+  t.mock.timers.reset();
+  await agent.end();
+  assert.equal(agent.archiving.view()[0]?.from, null);
+  assert.deepEqual([orders.at(-1)?.dueAfter, orders.at(-1)?.walFrom], [9e7, 900]);
 });

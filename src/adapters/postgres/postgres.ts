@@ -10,6 +10,7 @@ import { OldPrimaryWatch } from "./adopt/old-watch.ts";
 import { takeOver } from "./adopt/take-over.ts";
 import { takeWrites } from "./adopt/take-writes.ts";
 import { findArchivedCopy, placesNear } from "./archive/copy-archived.ts";
+import { findLoss } from "./archive/find-loss.ts";
 import { beginWithRestoredBeside, returnKept } from "./archive/restored.ts";
 import { WalShipper } from "./archive/ship.ts";
 import { keepFrom } from "./archive/slot.ts";
@@ -85,6 +86,7 @@ export class PostgresMember implements Database {
     const shipper = new WalShipper(server, () => request.clock.wall());
     this.wal = {
       ship: (wanted, signal) => shipper.ship(wanted, signal),
+      findLoss,
       mark: (primary, signal) => markPrimary(server, primary, signal),
       keepFrom: (position) => keepFrom(server, position),
     };

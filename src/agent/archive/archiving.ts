@@ -33,6 +33,8 @@ const keepEveryMs: SpanMs = 5000;
 /** Where a region with an agent has been silent for so long, another one goes on. */
 const aliveMs: SpanMs = 10_000;
 const taskAgainMs: SpanMs = 300_000;
+/** It lists the objects of up to a day: some requests to a bucket. */
+const findLossEveryMs: SpanMs = 300_000;
 const markWithinMs: SpanMs = 5000;
 const shipWithinMs: SpanMs = 120_000;
 const writeWithinMs: SpanMs = 2000;
@@ -148,6 +150,7 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
     /** Of the primary `of`, and not archived yet. */
     let awaited: (Source["known"] & { readonly of: string }) | null = null;
     let againAt: InstantMs = 0;
+    let findLossAt: InstantMs = 0;
     /** Adds to the record, whoever has written it meanwhile. */
     const add = async (change: (record: ArchiveRecord) => Partial<ArchiveRecord>) => {
       for (let left = 5; left > 0; left--) {
@@ -188,6 +191,17 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
           const { backups } = await runArchiveTask(order, signal);
           log("info", `${objects.title} has the base backup ${backups?.last.name} of ${dataStore.name}`);
           await add(() => ({ backups, undone: undefined }));
+        } else if (record.backups && record.upTo && findLossAt <= clock.now()) {
+          findLossAt = clock.now() + findLossEveryMs;
+          const { position } = record.upTo;
+          const within = AbortSignal.any([signal, AbortSignal.timeout(shipWithinMs)]);
+          // A place that does not answer is told by the WAL that it does not take.
+          const loss = await wal
+            .findLoss(objects, record.backups.last.name, record.upTo, within)
+            .catch(() => "");
+          if (loss === "") return;
+          log("alarm", `the archive of ${dataStore.name} has a gap, and gets a new base backup: ${loss}`);
+          await add(() => ({ gap: { at: now, from: position, to: position }, walFrom: position }));
         } else if (isMarkDue(record, now)) {
           const xid = await wal.mark(
             source.writer.member,

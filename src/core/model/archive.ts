@@ -36,7 +36,7 @@ export interface ArchiveRecord {
   readonly undone?: Undone | undefined;
   /** The place replaces what is there, although it is told not to. Absent: it does not, or nobody has looked. */
   readonly replaces?: true | undefined;
-  /** WAL that was removed before it was archived: nothing before `completeAt` of that time can be restored beyond it. */
+  /** WAL that was removed before it was archived, or from the place: nothing before `completeAt` of that time can be restored beyond it. */
   readonly gap?: { readonly at: WallMs; readonly from: Lsn; readonly to: Lsn } | undefined;
   /** The oldest base backup and the newest. Absent: none is known. */
   readonly backups?: { readonly first: BackupSight; readonly last: BackupSight } | undefined;

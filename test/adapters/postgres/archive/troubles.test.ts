@@ -136,3 +136,25 @@ test("a full disk stops an archive with its reason, keeps no half of a base back
     spawnSync("umount", ["--lazy", path]);
   }
 });
+
+test("what others remove of the last base backup, or of the WAL after it, is found", async ({ signal }) => {
+  await using lab = await Lab.make(binDir, ["pg-a"]);
+  const [a] = (await lab.cluster(0)) as [Database];
+  const path = join(lab.root, "archive");
+  mkdirSync(path);
+  const place = open({ kind: "folder", region: "region-0", path });
+  const begun = await shipAll(a, place, null, signal);
+  const { name } = await backUp(lab, place, signal);
+  await fill(lab, "pg-a", 5000);
+  const upTo = await shipAll(a, place, begun, signal);
+  const loss = () => a.wal?.findLoss(place, name, upTo, signal);
+  assert.equal(await loss(), "");
+  for (const [folder, told] of [
+    ["wal/", /lacks the WAL from/],
+    ["base/", /lacks pieces of the base backup/],
+    ["backups/", /lacks the base backup/],
+  ] as const) {
+    await place.remove((await place.list(folder, signal)).at(-1)?.name ?? "", signal);
+    assert.match((await loss()) ?? "", told);
+  }
+});
