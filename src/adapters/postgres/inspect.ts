@@ -354,7 +354,8 @@ export class Inspector {
   }
 
   get #remarks(): readonly Remark[] {
-    return this.tails.beforeRestore === null ? [] : [this.tails.beforeRestore];
+    const unread = this.#file.memory.role === "primary" ? this.slots.unread : null;
+    return [this.tails.beforeRestore, unread].filter((remark) => remark !== null);
   }
 
   #blank(): MemberInspection {

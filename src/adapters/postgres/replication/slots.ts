@@ -14,6 +14,7 @@
  */
 
 import type { Epoch } from "../../../core/model/id.ts";
+import type { Remark } from "../../../core/model/remark.ts";
 import type { InstantMs } from "../../../core/model/time.ts";
 import type { Upstream } from "../../../ports/database.ts";
 import { Beside } from "../beside.ts";
@@ -34,6 +35,7 @@ import {
   slotsOfStandby,
 } from "./slot-plan.ts";
 import { leaderOf, readTold, readToldHere, tell } from "./told-slots.ts";
+import { unreadRemark } from "./unread-slots.ts";
 
 interface Row {
   readonly version: number;
@@ -123,6 +125,8 @@ export class Slots {
   #ofPrimary: readonly string[] = [];
   /** Names of slots that were dropped here because a failover had made them useless. */
   lost: readonly string[] = [];
+  /** On a primary: that a slot keeps much WAL for nobody. */
+  unread: Remark | null = null;
   /** On a standby: slots of its primary with a complete copy here. null: it keeps no copies. */
   copies: readonly string[] | null = null;
   /** The slot that the role file should name, and the database through which a standby copies slots; null: the file is right. */
@@ -185,6 +189,7 @@ export class Slots {
     const own = slots.filter(({ isLogical, synced }) => isLogical && (!row.standby || synced !== true));
     this.#found = own.map(({ name }) => name).slice(0, namesMax);
     if (!row.standby) this.lost = this.#ofPrimary = [];
+    this.unread = row.standby ? null : unreadRemark(this.#server, slots);
     const role = slotRoleOf(tenure.epoch, row.standby, row.follows);
     switch (role) {
       case "leads":

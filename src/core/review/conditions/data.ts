@@ -128,7 +128,7 @@ const resumeMayFail = 'a "conflict with recovery" in answer to the next command 
 
 /** What is wrong, which is the title of an alarm, and what to do about it. */
 function apart(name: string, { key, text }: Pick<Remark, "key" | "text">): readonly [string, string] {
-  const [wrong = text, ...remedy] = text.split(/; (?=to end it, |make room )/);
+  const [wrong = text, ...remedy] = text.split(/; (?=to end it, |make room |start its consumer)/);
   // Whether a service reads from a standby on its own is not known here.
   return key === "replay-held"
     ? [

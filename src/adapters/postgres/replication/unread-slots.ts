@@ -1,0 +1,20 @@
+/** Names a replication slot of people that keeps much WAL and has no reader: a consumer that is down, or one that was forgotten. */
+import type { Remark } from "../../../core/model/remark.ts";
+import { byHand } from "../server/by-hand.ts";
+import type { Server } from "../server/server.ts";
+import { isOurSlot } from "../server/slot-settings.ts";
+import type { Slot } from "./slot-plan.ts";
+
+/** PostgreSQL's words for a slot that needs more WAL than `max_wal_size`, and still has it. */
+const keepingMuch = ["extended", "unreserved"];
+
+/** Of the first one; null: there is none. */
+export function unreadRemark(server: Server, slots: readonly Slot[]): Remark | null {
+  const slot = slots.find(
+    ({ name, isActive, status }) => !isActive && !isOurSlot(name) && keepingMuch.includes(status ?? ""),
+  );
+  if (slot === undefined) return null;
+  const drop = byHand(server, `select pg_drop_replication_slot('${slot.name}')`);
+  const text = `nobody reads the replication slot ${slot.name}, for which PostgreSQL keeps more WAL than max_wal_size; start its consumer, or if it has none, ${drop}`;
+  return { key: "unread-slot", urgency: "look", text };
+}
