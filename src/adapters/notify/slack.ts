@@ -36,7 +36,7 @@ export function openSlack(options: { readonly urlFile: string }): Messenger {
   };
 }
 
-export function messageOf({ about, title, lines, link, acknowledge = [] }: Notice): {
+export function messageOf({ about, isServed, title, lines, link, acknowledge = [] }: Notice): {
   readonly text: string;
   readonly blocks: readonly object[];
 } {
@@ -49,7 +49,7 @@ export function messageOf({ about, title, lines, link, acknowledge = [] }: Notic
     ...(link === "" ? [] : [`<${link}|Open the console>`]),
   ];
   // Good news of an open alarm.
-  const head = `${about === "worse" && !title.includes(" is worse: ") ? "\u{1F7E1}" : signs[about]} ${title}`;
+  const head = `${isServed ? "\u{1F7E1}" : signs[about]} ${title}`;
   const room = Math.max(0, shownMax - [head, ...links].join("\n").length);
   const body = lines
     .map((line) => `\u2022 ${line}`)

@@ -110,6 +110,8 @@ export interface Notice {
   readonly acknowledge?: readonly AlarmLink[];
   /** A trouble that grows is another alert for a pager. This is the newest, counted from 1. Absent: it is the first. */
   readonly alert?: number;
+  /** With `worse`, the one form for news of an open alarm: customers are served, so it may be good news. */
+  readonly isServed?: true;
 }
 
 export interface AlarmLink {

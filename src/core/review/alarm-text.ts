@@ -102,6 +102,7 @@ export function noticeOf(
     link,
     ...(acknowledge.length > 0 && { acknowledge }),
     ...(alert > 1 && { alert }),
+    ...(about === "worse" && verdictOf(view, conditionsOf(view)).served === "yes" && { isServed: true }),
   };
 }
 
