@@ -6,6 +6,7 @@ import type { ReadinessView } from "../core/model/readiness.ts";
 import type { StatusView } from "../core/model/status.ts";
 import { planNames } from "../core/plan/expand.ts";
 import { viewRun } from "../core/plan/run-view.ts";
+import { beginningOf } from "../core/review/alarm.ts";
 import { headlineOf } from "../core/review/alarm-text.ts";
 import { type IncidentRecord, titleOf } from "../core/review/incident.ts";
 import { type ReadinessFacts, readinessOf } from "../core/review/readiness.ts";
@@ -133,7 +134,7 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
         ...(await agent.reviews.alarms()).map(({ id, openedAt, closedAt, conditions }) => ({
           id,
           title: headlineOf({ conditions, openedAt }),
-          beganAt: new Date(openedAt).toISOString(),
+          beganAt: new Date(beginningOf({ conditions, openedAt })).toISOString(),
           status: closedAt === null ? "stands" : "ended",
         })),
         ...runs().map(({ id, plan, by, at, ended }) => ({

@@ -14,8 +14,10 @@ import type {
 import type { Run } from "../core/model/run.ts";
 import type { Topology } from "../core/model/topology.ts";
 import { votersOf } from "../core/model/voters.ts";
+import { beginningOf } from "../core/review/alarm.ts";
 import type { IncidentRecord } from "../core/review/incident.ts";
 import { changedReview, reviewOf } from "../core/review/review.ts";
+import { isDuring } from "../core/review/trends.ts";
 import { readAs } from "../host/read-as.ts";
 import type { AgentParts } from "./parts.ts";
 import type { Trail } from "./trail.ts";
@@ -136,11 +138,7 @@ export function createReviews({ topology, region, parts, trail, alarm }: Options
         requests,
         runs,
         availabilities: topology.services.map(({ objectives }) => objectives.availability),
-        incidents: incidents.filter((one) =>
-          during
-            ? during.openedAt - beforeMs <= one.impactAt && one.impactAt <= (during.closedAt ?? clock.wall())
-            : one.id === id,
-        ),
+        incidents: incidents.filter((one) => (during ? isDuring(during, one, clock.wall()) : one.id === id)),
         record: readAs<ReviewRecord>(reviewRecord, found?.value ?? ""),
         regions: votersOf(topology),
         now: clock.wall(),
@@ -207,9 +205,10 @@ export function createReviews({ topology, region, parts, trail, alarm }: Options
   };
 }
 
-function changesOf(trail: Trail, { openedAt, closedAt }: AlarmRecord): EvidenceRecord["changes"] {
-  const until = closedAt ?? Number.POSITIVE_INFINITY;
-  return trail.recent().changes.filter(({ at }) => openedAt - beforeMs <= at && at <= until);
+function changesOf(trail: Trail, alarm: AlarmRecord): EvidenceRecord["changes"] {
+  const from = Math.min(alarm.openedAt - beforeMs, beginningOf(alarm));
+  const until = alarm.closedAt ?? Number.POSITIVE_INFINITY;
+  return trail.recent().changes.filter(({ at }) => from <= at && at <= until);
 }
 
 export async function countsOf(planes: AgentParts["planes"]): Promise<RequestCounts> {

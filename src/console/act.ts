@@ -151,7 +151,7 @@ function Form(props: { readonly act: Act; readonly id: string; readonly name?: s
     ${!news && outcome && html`<p class="outcome ${outcome.tone}" role=${outcome.isRefused ? "alert" : "status"}>${outcome.tone && html`<${Mark} tone=${outcome.tone} /> `}${outcome.text}</p>`}
     <details><summary>The same as a command</summary><${Command} line=${act.command(why || "...")} /></details>
     <p class="buttons">
-      <button type="button" onClick=${() => form.current?.closest("dialog")?.close()}>${outcome ? "Close" : "Cancel"}</button>
+      <button type="button" onClick=${() => form.current?.closest("dialog")?.close()}>${outcome || news ? "Close" : "Cancel"}</button>
       ${mayStart && !news && html`<button class="main" disabled=${!isReady}>${act.verb}</button>`}
     </p>
   </form>`;

@@ -22,7 +22,7 @@ export function Review(props: { readonly review: ReviewView; readonly isBrief: b
       <ol class="changes">${timeline.map(
         ({ at, text, kind, seenBy }) => html`<li><span class="age n">${timeOf(at).slice(11, 19)}</span>
           <${Mark} tone=${kind === "ended" ? "good" : kind === "began" ? "bad" : "quiet"} title=${kind} />
-          <span>${kind === "ended" ? html`over: <s>${text}</s>` : text} <span class="quiet">${seenBy.join(", ")}</span></span></li>`,
+          <span>${kind === "ended" ? html`over: <s>${text}</s>` : text} <span class="quiet">${seenBy.length > 0 && `(${seenBy.join(", ")})`}</span></span></li>`,
       )}</ol>
       ${silent.length > 0 && html`<p class="quiet">Nothing is known from ${silent.join(", ")}.</p>`}
     <//>
@@ -36,9 +36,9 @@ function Figures({ review }: { readonly review: ReviewView }): VNode {
   return html`<p class="lead"><b>${withoutCommand(title)}</b>, ${timeOf(beganAt)}. ${endedAt === null ? html`It is not over: <a href="#/now">see what is wrong now</a>.` : `It lasted ${span(endedAt - beganAt, "")}.`}</p>
       ${summary.length > 0 && html`<p>${summary.join(" ")}</p>`}
       <dl class="figures">
-        <div><dt>Without writes at a time, at most</dt><dd>${span(withoutWritesMs, "never")}</dd></div>
-        <div><dt>Failed requests</dt><dd>${requests ? `${requests.failed} of ${requests.answered}` : "not counted"}</dd></div>
-        <div><dt>Requests that waited</dt><dd>${requests ? requests.held : "not counted"}</dd></div>
+        <div><dt>Longest time without writes</dt><dd>${span(withoutWritesMs, "none")}</dd></div>
+        <div><dt>Errors among answers, after the alarm opened</dt><dd>${requests ? `${requests.failed} of ${requests.answered}` : "not counted"}</dd></div>
+        <div><dt>Held by edges, after the alarm opened</dt><dd>${requests ? requests.held : "not counted"}</dd></div>
         <div><dt>Acknowledged</dt><dd>${review.acknowledgedBy ? `after ${span(review.acknowledgedAfterMs, "")}, by ${review.acknowledgedBy}` : "never"}</dd></div>
       </dl>`;
 }

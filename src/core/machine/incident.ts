@@ -29,6 +29,9 @@ export function openIncident(
           : "failover";
   const since = (at: number | null) => (at === null ? null : Math.max(0, at - startedAt));
   const decided = since(turn.at);
+  const overAt = (draft.overSince ?? turn.at) - stuckMs;
+  // An agent that was dead or cut off does not know when the others noticed.
+  const wasAway = kind === "failover" && 3 * turn.state.topology.profile.leaseMs < overAt - startedAt;
   const record: IncidentRecord = {
     schema: 1,
     id: `${draft.dataStore.name}-${claimed.epoch}`,
@@ -43,7 +46,7 @@ export function openIncident(
     chronicle: {
       ...emptyChronicle,
       // The agent of a stuck primary knew of it all that time.
-      t1Detected: since((draft.overSince ?? turn.at) - stuckMs),
+      t1Detected: wasAway ? null : since(overAt),
       t2Acknowledged: decided,
       t3Decided: decided,
       // A claim is only possible after the old holder is fenced: it wrote `vacant`, or the lease has expired by every clock.

@@ -183,6 +183,14 @@ function follow(
   return { ...alarm, conditions };
 }
 
+/** The first sign of its trouble: it opens only when that has lasted. */
+export function beginningOf({ openedAt, conditions }: Pick<AlarmRecord, "openedAt" | "conditions">): WallMs {
+  return Math.min(
+    openedAt,
+    ...Object.values(conditions).map((one) => one.returned?.after[0]?.[0] ?? one.since),
+  );
+}
+
 /** From when until when a condition has stood, the oldest first. */
 export function timesOf(
   { since, until, returned }: AlarmCondition,

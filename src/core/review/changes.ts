@@ -79,11 +79,12 @@ function isFullDisk({ key, text }: Condition): boolean {
 }
 
 export function isUnmeasured({ dataStores, isStoreLost }: StatusView, key: string): boolean {
-  return dataStores.some(
-    ({ name, primary, members }) =>
-      (primary === null || isStoreLost) &&
-      (key === `unprotected/${name}` || members.some((member) => key === `not-streaming/${member.name}`)),
-  );
+  return dataStores.some(({ name, primary, members }) => {
+    const copy = members.find((member) => key === `not-streaming/${member.name}`);
+    if (primary === null || isStoreLost) return key === `unprotected/${name}` || copy !== undefined;
+    // It is stopped, or rejoins.
+    return copy !== undefined && !copy.streaming && copy.name !== primary.member;
+  });
 }
 
 function changeOf(kind: Change["kind"], { key, urgency, text }: Condition, at: WallMs): Change {

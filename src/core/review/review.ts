@@ -13,7 +13,7 @@ import type {
 } from "../model/review.ts";
 import type { Run } from "../model/run.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
-import { acknowledgementsOf, timesOf } from "./alarm.ts";
+import { acknowledgementsOf, beginningOf, timesOf } from "./alarm.ts";
 import { headlineOf } from "./alarm-text.ts";
 import { gatheredChanges } from "./causes.ts";
 import { type IncidentRecord, stepText, tellingSteps, titleOf } from "./incident.ts";
@@ -56,7 +56,7 @@ export function reviewOf(facts: ReviewFacts): ReviewView | null {
   if (!alarm && !first) return null;
   const beganAt = Math.min(
     ...incidents.map(({ impactAt }) => impactAt),
-    alarm?.openedAt ?? Number.POSITIVE_INFINITY,
+    alarm ? beginningOf(alarm) : Number.POSITIVE_INFINITY,
   );
   const ends = incidents.map(({ impactAt, chronicle }) => impactAt + (chronicle.t8Mitigated ?? 0));
   const hurtMs = hurtMsOf(alarm, incidents, now);
@@ -271,8 +271,8 @@ export function reviewMarkdown(review: ReviewView, iso: (at: WallMs) => string):
     ...roles.map(({ role, person }) => [`Role: ${role}`, person]),
     ["Without writes", withoutWritesMs === null ? "never" : `up to ${span(withoutWritesMs)} at a time`],
     [
-      "Requests",
-      requests ? `${requests.failed} of ${requests.answered} failed, ${requests.held} waited` : "not counted",
+      "Answers of edges during the alarm",
+      requests ? `${requests.answered}: ${requests.failed} errors, ${requests.held} held` : "not counted",
     ],
   ];
   const section = (name: string, lines: readonly string[], none: string) => [

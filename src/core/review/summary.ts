@@ -7,8 +7,8 @@ import type { RequestCounts, ReviewView } from "../model/review.ts";
 import type { Run } from "../model/run.ts";
 import type { SpanMs } from "../model/time.ts";
 import { acknowledgementsOf } from "./alarm.ts";
-import { type IncidentRecord, measured, titleOf } from "./incident.ts";
-import { describeBudget } from "./trends.ts";
+import { type IncidentRecord, titleOf } from "./incident.ts";
+import { describeBudget, noticedMsOf } from "./trends.ts";
 
 interface Facts extends Pick<ReviewView, "withoutWritesMs" | "requests" | "acknowledgedAfterMs"> {
   /** Changes of primary, the oldest first. */
@@ -29,7 +29,7 @@ interface Facts extends Pick<ReviewView, "withoutWritesMs" | "requests" | "ackno
 /** A sentence each. */
 export function summaryOf(facts: Facts): readonly string[] {
   const { incidents, asked, runs, alarm, hurtMs, budget, withoutWritesMs, requests } = facts;
-  const noticed = incidents.flatMap(({ chronicle }) => measured(chronicle).ttdMs ?? []);
+  const noticedMs = noticedMsOf(alarm ?? undefined, incidents);
   const titles = groupBy(incidents, titleOf);
   // A full disk takes writes for as long as they fit into its files.
   const upTo = incidents.some(({ stuckMs }) => stuckMs) ? "up to " : "";
@@ -39,12 +39,12 @@ export function summaryOf(facts: Facts): readonly string[] {
     ...(budget === null || hurtMs === 0
       ? []
       : [
-          `Customers were hurt for ${upTo}${span(hurtMs)}: ${describeBudget(budget)} of a month's error budget.`,
+          `The outage, ${upTo}${span(hurtMs)}, took ${describeBudget(budget)} of a month's error budget; commits that only waited for a standby are not counted.`,
         ]),
     ...(incidents.length === 0 ? [] : [`What changed: ${describeNames([...titles].map(timesText))}.`]),
     ...incidents.flatMap((incident) => approvalText(incident, asked)),
     ...runs.map(planText),
-    ...(noticed.length === 0 ? [] : [`Holdfast noticed the fault after ${span(Math.max(...noticed))}.`]),
+    ...(noticedMs === null ? [] : [`Holdfast noticed the fault after ${span(noticedMs)}.`]),
     ...(alarm === null ? [] : [acknowledgedText(alarm, facts.acknowledgedAfterMs)]),
   ];
 }
@@ -71,7 +71,7 @@ function writesText(stops: number, longestMs: SpanMs | null, upTo: string): stri
   if (longestMs === null) return "Writes were accepted all the time.";
   return stops > 1
     ? `Writes stopped ${stops} times, for ${upTo}${span(longestMs)} at the longest.`
-    : `Writes were not accepted for ${upTo}${span(longestMs)}.`;
+    : `Writes were not accepted for ${upTo}${span(longestMs)} on end.`;
 }
 
 function timesText([title, { length }]: readonly [string, readonly unknown[]]): string {
@@ -80,10 +80,11 @@ function timesText([title, { length }]: readonly [string, readonly unknown[]]): 
 
 function requestsText({ answered, failed, held, late = 0 }: RequestCounts): string {
   const others = [
-    ...(held === 0 ? [] : [`${held} waited until they could be answered`]),
+    ...(held === 0 ? [] : [`${held} were held`]),
     ...(late === 0 ? [] : [`${late} were answered late`]),
   ];
-  return `${[`${failed === 0 ? "None" : failed} of ${answered} requests failed`, ...others].join(", ")}.`;
+  const all = `After the alarm had opened, edges answered ${answered} requests, ${failed === 0 ? "none" : failed} with an error`;
+  return `${[all, ...others].join("; ")}. Those that clients gave up, or that reached no edge, are not counted.`;
 }
 
 function acknowledgedText(alarm: AlarmRecord, afterMs: SpanMs | null): string {

@@ -1,7 +1,7 @@
 /**
  * Incidents and drills in, figures for each month out.
  *
- * An alarm and the changes of primary during it are one incident. A planned change of primary is none.
+ * An alarm and the changes of primary during it are one incident. A planned change of primary outside of one is none.
  */
 import { describeSpan } from "../model/describe.ts";
 import type { DrillRecord } from "../model/drill.ts";
@@ -9,7 +9,7 @@ import { percentile } from "../model/percentile.ts";
 import type { EvidenceRecord } from "../model/review.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
 import type { Spread, TrendMonth, TrendsView } from "../model/trends.ts";
-import { acknowledgementsOf, timesOf } from "./alarm.ts";
+import { acknowledgementsOf, beginningOf, timesOf } from "./alarm.ts";
 import { type IncidentRecord, measured } from "./incident.ts";
 import { isHurting } from "./verdict.ts";
 
@@ -98,22 +98,52 @@ export function hurtMsOf(
   return sum;
 }
 
+/** Whether a change of primary belongs to an alarm. */
+export function isDuring(
+  alarm: EvidenceRecord["alarm"],
+  { impactAt, chronicle }: IncidentRecord,
+  now: WallMs,
+): boolean {
+  const endedAt = impactAt + (chronicle.t5Writable ?? 0);
+  return alarm.openedAt - beforeAlarmMs <= endedAt && impactAt <= (alarm.closedAt ?? now);
+}
+
+/** The longest time until the fault behind a failover was noticed. Where the agent that took over does not know it, the alarm does. */
+export function noticedMsOf(
+  alarm: EvidenceRecord["alarm"] | undefined,
+  changes: readonly IncidentRecord[],
+): SpanMs | null {
+  const signs = Object.values(alarm?.conditions ?? {}).flatMap((one) =>
+    timesOf(one, 0).map(([from]) => from),
+  );
+  return most(
+    changes
+      .filter(({ kind }) => kind === "failover")
+      .map(({ impactAt, chronicle }) => {
+        const after = signs
+          .map((at) => at - impactAt)
+          .filter((ms) => 0 <= ms && ms <= (chronicle.t3Decided ?? 0));
+        return measured(chronicle).ttdMs ?? (after.length === 0 ? null : Math.min(...after));
+      }),
+  );
+}
+
 function incidentsOf({ incidents, evidence, now }: TrendFacts): readonly Incident[] {
   const failovers = incidents.filter(({ kind }) => kind === "failover");
   const alarms = new Map(evidence.map(({ alarm }) => [alarm.id, alarm]));
-  const during = ({ openedAt, closedAt }: EvidenceRecord["alarm"]) =>
-    failovers.filter(({ impactAt }) => openedAt - beforeAlarmMs <= impactAt && impactAt <= (closedAt ?? now));
+  const during = (alarm: EvidenceRecord["alarm"]) =>
+    incidents.filter((one) => one.kind !== "bootstrap" && isDuring(alarm, one, now));
   const told = [...alarms.values()].map((alarm): Incident => {
     const changes = during(alarm);
     const hurt = Object.entries(alarm.conditions).filter(([key]) => isHurting(key));
-    const at = Math.min(alarm.openedAt, ...changes.map(({ impactAt }) => impactAt));
+    const at = Math.min(beginningOf(alarm), ...changes.map(({ impactAt }) => impactAt));
     const ends = hurt.flatMap(([, one]) => timesOf(one, now)).map(([from, to]) => to - from);
     const times = changes.map(({ chronicle }) => measured(chronicle));
     const failed = evidence.filter((one) => one.alarm.id === alarm.id);
     const [acknowledged] = acknowledgementsOf(alarm);
     return {
       at,
-      detectedMs: most(times.map(({ ttdMs }) => ttdMs)),
+      detectedMs: noticedMsOf(alarm, changes),
       acknowledgedMs: acknowledged ? acknowledged.at - at : null,
       recoveredMs: most([...times.map(({ writableMs }) => writableMs), ...ends]),
       hurtMs: hurtMsOf(alarm, changes, now),

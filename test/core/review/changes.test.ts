@@ -1,11 +1,11 @@
 /** Conditions and the lines of the last hour: what lasts is told once, and what passes is not told at all. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { DataStoreView, StatusView } from "../../../src/core/model/status.ts";
-import { type Change, type Watched, watch } from "../../../src/core/review/changes.ts";
+import type { DataStoreView, MemberView, StatusView } from "../../../src/core/model/status.ts";
+import { type Change, isUnmeasured, type Watched, watch } from "../../../src/core/review/changes.ts";
 import { conditionsOf } from "../../../src/core/review/conditions.ts";
 import { statusView } from "../../agent/api/fake-handlers.ts";
-import { member, region, regions, shop } from "./worlds.ts";
+import { led, member, region, regions, shop, whole } from "./worlds.ts";
 
 const store: DataStoreView = {
   name: "orders",
@@ -198,4 +198,13 @@ test("a disk that was nearly full has been full only since it is", () => {
       ["began", 6000],
     ],
   );
+});
+
+test("that a copy does not stream is not over while it is stopped, or rejoins", () => {
+  const seen = (more: Partial<MemberView>) => {
+    const members = led.members.map((one) => (one.name === "pg-north" ? { ...one, ...more } : one));
+    return isUnmeasured({ ...whole, dataStores: [{ ...led, members }] }, "not-streaming/pg-north");
+  };
+  assert.equal(seen({ state: "stopped", role: "none", streaming: false }), true);
+  assert.equal(seen({ streaming: true }), false);
 });

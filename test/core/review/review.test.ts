@@ -43,11 +43,11 @@ test("what two regions saw is one line, their requests are added, and the dead r
     { at: 70_000, text: "lead acknowledged the alarm", kind: "happened", seenBy: [] },
   ]);
   assert.deepEqual(review?.requests, { answered: 200, failed: 4, held: 10, late: 6 });
-  assert.deepEqual([review?.silent, review?.acknowledgedAfterMs], [["west"], 60_000]);
+  assert.deepEqual([review?.silent, review?.acknowledgedAfterMs], [["west"], 61_000]);
   assert.equal(review?.endedAt, 50_000, "the alarm stays open while it waits for calm");
   assert.equal(
     review?.summary?.join(" "),
-    "Writes were accepted all the time. 4 of 200 requests failed, 10 waited until they could be answered, 6 were answered late. lead acknowledged the alarm after 60 s.",
+    "Writes were accepted all the time. After the alarm had opened, edges answered 200 requests, 4 with an error; 10 were held; 6 were answered late. Those that clients gave up, or that reached no edge, are not counted. lead acknowledged the alarm after 61 s.",
   );
   assert.equal(reviewOf({ ...facts, evidence: [] }), null);
 });
@@ -79,7 +79,7 @@ test("a failover that waited for a person says for whom, and how long", () => {
   });
   assert.equal(review?.beganAt, 9000);
   assert.deepEqual(review?.summary?.slice(2, 6), [
-    "Customers were hurt for 24.7 s: 9.5 % of a month's error budget.",
+    "The outage, 24.7 s, took 9.5 % of a month's error budget; commits that only waited for a standby are not counted.",
     "What changed: failover of orders from pg-west to pg-east.",
     "The failover waited until lead approved it after 23 s.",
     "Holdfast noticed the fault after 900 ms.",

@@ -108,3 +108,19 @@ test("each outage of one alarm uses the budget, and what overlaps counts once", 
   });
   assert.equal(months.at(-1)?.incidents.hurtMs, 16_000);
 });
+
+test("an outage whose alarm opened late is one incident, noticed at its first sign by whichever agent", () => {
+  const at = now - 3_600_000;
+  const since = at + 3000;
+  const stopped = { urgency: "page", text: "", since, until: at + 105_000 } as const;
+  const late = { ...alarm(at + 62_000), conditions: { "writes-stopped/orders": stopped } };
+  const change = failover(at, 105_000);
+  const chronicle = { ...change.chronicle, t1Detected: null, t3Decided: 104_000 };
+  const { months } = trendsOf({
+    ...nothing,
+    incidents: [{ ...change, chronicle }],
+    evidence: [{ region: "east", alarm: late, requests: null } as never],
+  });
+  const { count, hurtMs, detected } = months[0]?.incidents ?? {};
+  assert.deepEqual([count, hurtMs, detected?.worstMs], [1, 105_000, 3000]);
+});
