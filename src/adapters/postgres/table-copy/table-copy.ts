@@ -176,7 +176,8 @@ async function countOn(work: Work, made: readonly Need[]): Promise<void> {
       text: `select last_value, is_called from ${name}`,
       rowMode: "array",
     });
-    await target.query(`select setval(${sequence}, $1::bigint, $2)`, rows[0]);
+    // A recovery may leave an unlogged one without its row (PostgreSQL 15.18). It would begin at its start anyway.
+    if (rows[0]) await target.query(`select setval(${sequence}, $1::bigint, $2)`, rows[0]);
   };
   for (const { sequence } of made) if (sequence !== null) await moveOn(sequence, quoteText(sequence));
   for (const { name, column, isIdentity } of shape.sequences)

@@ -25,6 +25,9 @@ const place = openPlace({ name: "disk", to: { kind: "folder", region: "region-0"
 const upTo = await shipAll(a, place, null, signal);
 await backUp(lab, place, signal);
 await fill(lab, "pg-a", 1);
+const writer = await lab.client("pg-a");
+await writer.query("create unlogged table hits (id serial, n int generated always as identity)");
+await writer.end();
 await shipAll(a, place, upTo, signal);
 const plan = await planRestore(place, null, signal);
 const request = { place, plan, binDir, runAs: undefined, clock, onProgress: () => undefined };
@@ -98,6 +101,12 @@ test("an unlogged table is not said to have been empty", async () => {
   await ask(from, "create unlogged table carts (n int)");
   assert.match((await copy("public.carts")).remark, /no archive has its rows/);
   assert.deepEqual(await ask(to, "select relpersistence from pg_class where relname = 'carts'"), ["u"]);
+});
+
+test("an unlogged table that was made after the base backup counts from the start", async () => {
+  await ask(to, "drop table hits");
+  await copy("public.hits");
+  assert.deepEqual(await ask(to, "insert into hits default values returning id, n"), [1, 1]);
 });
 
 test("a name with capitals is found without the quotes, which a shell takes away", async () => {
