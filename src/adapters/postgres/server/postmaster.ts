@@ -55,6 +55,8 @@ export function treePlace(dataDir: string): TreePlace {
 export function cleanEnvironment(binaries: Binaries): NodeJS.ProcessEnv {
   return {
     ...{ PATH: `${binaries.binDir}:/usr/bin:/bin`, LC_ALL: "C", LANG: "C", TZ: process.env.TZ ?? "UTC" },
+    // For a PostgreSQL or an extension that was built by hand.
+    ...(process.env.LD_LIBRARY_PATH && { LD_LIBRARY_PATH: process.env.LD_LIBRARY_PATH }),
     // The agent's protection is for the postmaster: a query that eats the memory is ended before others.
     ...{ PG_OOM_ADJUST_FILE: "/proc/self/oom_score_adj", PG_OOM_ADJUST_VALUE: "0" },
   };

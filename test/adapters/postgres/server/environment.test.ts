@@ -1,0 +1,11 @@
+/** What PostgreSQL's programs get of the agent's environment. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Binaries } from "../../../../src/adapters/postgres/server/binaries.ts";
+import { cleanEnvironment } from "../../../../src/adapters/postgres/server/postmaster.ts";
+
+test("PostgreSQL finds its libraries where the agent was told that they are, and gets no secret", () => {
+  Object.assign(process.env, { LD_LIBRARY_PATH: "/opt/postgres/lib", PGPASSWORD: "secret" });
+  const { LD_LIBRARY_PATH, PGPASSWORD } = cleanEnvironment({ binDir: "/opt/postgres/bin" } as Binaries);
+  assert.deepEqual([LD_LIBRARY_PATH, PGPASSWORD], ["/opt/postgres/lib", undefined]);
+});
