@@ -1,5 +1,5 @@
 /** Objects as files below a folder. A file appears whole and synced, or not at all. */
-import { access, constants, link, mkdir, open, readdir, readFile, rm, stat } from "node:fs/promises";
+import { access, constants, link, mkdir, open, readdir, readFile, rm, rmdir, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { RegionName } from "../../core/model/id.ts";
@@ -44,11 +44,15 @@ export class FolderObjects implements Objects {
 
   remove(name: string, signal?: AbortSignal): Promise<boolean> {
     const path = join(this.#root, name);
-    const removed = () =>
-      rm(path, { force: true }).then(
+    const removed = async () => {
+      const isGone = await rm(path, { force: true }).then(
         () => true,
         () => false,
       );
+      // The folder of a base backup or a timeline goes with its last file: empty, it would look like one that is there.
+      if (name.split("/").length > 2) await rmdir(dirname(path)).catch(() => undefined);
+      return isGone;
+    };
     return this.#inTurn(removed, signal);
   }
 

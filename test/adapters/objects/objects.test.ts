@@ -37,8 +37,7 @@ async function keepsItsPromises(place: Objects): Promise<void> {
 test("a folder keeps each object under one name with one content, and leaves nothing half written", async () => {
   const place = new PackedObjects(new FolderObjects(root, "orders-db"));
   await keepsItsPromises(place);
-  assert.deepEqual(readdirSync(join(root, "orders-db", "a")).sort(), ["timeline.json", "wal"]);
-  assert.deepEqual(readdirSync(join(root, "orders-db", "a", "wal")), []);
+  assert.deepEqual(readdirSync(join(root, "orders-db", "a")), ["timeline.json"], "nor an empty folder");
   const unfinished = join(root, "orders-db", ".unfinished");
   for (const name of ["abandoned", "being-written"]) writeFileSync(join(unfinished, name), "half");
   utimesSync(join(unfinished, "abandoned"), 0, 0);
