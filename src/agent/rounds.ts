@@ -6,7 +6,7 @@ import type { MemberInspection } from "../core/model/inspection.ts";
 import { type LeaseRecord, recordKeys } from "../core/model/record.ts";
 import type { Topology } from "../core/model/topology.ts";
 import { type Speaks, version } from "../core/model/version.ts";
-import { withEarlySessions } from "./early-sessions.ts";
+import { withGateSight } from "./gate-sight.ts";
 import type { AgentParts, MemberParts } from "./parts.ts";
 
 /** Repeats a round at regular intervals, or at once on request, but never two at a time. Ends when the signal aborts. */
@@ -80,7 +80,7 @@ export function inspectRound(
   tell: (event: AgentEventBody) => void,
   signal: AbortSignal,
 ): Round {
-  const complete = withEarlySessions(name, unit.gate);
+  const complete = withGateSight(name, unit.gate);
   let firedSeen = 0;
   let lastShape = "";
   let stirredAt = parts.clock.now();

@@ -5,7 +5,7 @@ import type { Timing } from "../core/machine/timing.ts";
 import { describeNames, describeSize, describeSpan } from "../core/model/describe.ts";
 import type { RegionName } from "../core/model/id.ts";
 import { replayLeftMaxBytes } from "../core/model/record.ts";
-import { unloggedKey } from "../core/model/remark.ts";
+import { lacksGate, lacksGateText, unloggedKey } from "../core/model/remark.ts";
 import { writersOf } from "../core/model/shared.ts";
 import type { DataStoreView, MemberView, TakeoverView } from "../core/model/status.ts";
 import type { InstantMs, SpanMs } from "../core/model/time.ts";
@@ -124,7 +124,7 @@ function standbyTakeoverOf(
   const tended = streaming.filter(({ region }) => isHeard(region));
   const needed = isAsynchronous ? 1 : standbys.length - acknowledgements + 1;
   const isFull = ({ name, region }: MemberView) => state.agents[region]?.record.members[name]?.full === true;
-  const whole = tended.filter((one) => !one.damaged && !isFull(one));
+  const whole = tended.filter((one) => !one.damaged && !isFull(one) && !lacksGate(one));
   // No person can order a failover for which votes are missing.
   const nobody = votes < quorum ? "no member can take over" : "no member can take over without a person";
   if (standbys.length === 0 && isAsynchronous)
@@ -146,6 +146,8 @@ function standbyTakeoverOf(
   const [heir, ...rivals] = whole
     .filter((_, at) => refused[at] === "")
     .toSorted((a, b) => Number(hasMuchLeft(a)) - Number(hasMuchLeft(b)));
+  const shutOff = tended.find(lacksGate);
+  if (!heir && shutOff) return none(`no member can serve clients: ${lacksGateText(shutOff.name)}`);
   const away = store.members.filter(({ name }) => name !== store.primary?.member && !standbys.includes(name));
   if (!heir && away.length > 0 && whole.some(({ name }) => name === walCopy?.name))
     return none(

@@ -9,7 +9,7 @@ import type { MemberName, RegionName } from "../core/model/id.ts";
 import type { Lsn } from "../core/model/lsn.ts";
 import { needsFor } from "../core/model/needed.ts";
 import type { LeaseRecord, MemberReport } from "../core/model/record.ts";
-import { fieldsOf, type Remark } from "../core/model/remark.ts";
+import { fieldsOf, lacksGate, lacksGateText, type Remark } from "../core/model/remark.ts";
 import {
   type DataStoreView,
   isFullText,
@@ -296,6 +296,7 @@ function stalledText(
   const { replication, members } = dataStore;
   const leader = members.find(({ name }) => name === holder);
   if (reportOf(state, dataStore, holder)?.full) return { stalled: isFullText(holder) };
+  if (lacksGate(reportOf(state, dataStore, holder))) return { stalled: lacksGateText(holder) };
   const seen = state.agents[leader?.region ?? state.self];
   if (seen && seen.record.region !== state.self && !isKnownAlive(seen))
     return { stalled: `the agent of ${state.self} has just started, and has not heard ${holder} yet` };

@@ -434,6 +434,19 @@ test("a copy whose disk is full is not named as the one that takes over", () => 
   assert.match(view({ central: { full: true } }).servedBy, /; if it fails now, east takes over/);
 });
 
+test("a member without its gate is not said to serve, nor to take over", () => {
+  const remarks = [{ key: "gate", urgency: "page", text: "its gate does not answer" }] as const;
+  assert.match(view({ central: { remarks } }).servedBy, /; if it fails now, east takes over/);
+  assert.match(
+    view({ central: { remarks }, east: { remarks } }).servedBy,
+    /if it fails now, no member can serve clients: the gate of pg-central does not answer$/,
+  );
+  assert.match(
+    view({ west: { remarks } }).servedBy,
+    /^writes to orders-db may wait in west .*: the gate of pg-west does not answer; /,
+  );
+});
+
 test("settings that wait for a start are named, with what brings them in", () => {
   const pending = [
     { name: "shared_buffers", is: "32MB", will: "8GB" },

@@ -1,4 +1,5 @@
 /** A wish for a planned change in, a decision out: may the primary hand over to that region, now? */
+
 import { describeSize } from "../model/describe.ts";
 import type { MemberName, RegionName } from "../model/id.ts";
 import {
@@ -7,6 +8,7 @@ import {
   type RequestRecord,
   replayLeftMaxBytes,
 } from "../model/record.ts";
+import { lacksGate, lacksGateText } from "../model/remark.ts";
 import type { DataStore, Region } from "../model/topology.ts";
 
 export interface SwitchoverFacts {
@@ -66,6 +68,8 @@ export function decideSwitchover(facts: SwitchoverFacts): SwitchoverDecision {
       whyNot.push(`${member.name} is in jurisdiction ${region.jurisdiction}, allowed: ${allowed.join(", ")}`);
     else if (report?.damaged)
       whyNot.push(`the copy of ${member.name} is damaged; replace it first with "holdfast reseed"`);
+    else if (lacksGate(report))
+      whyNot.push(`${lacksGateText(member.name)}; start the edge of its host first`);
     else if (facts.inMaintenance.has(member.region))
       whyNot.push(
         `${member.region} is in maintenance; end that first with "holdfast maintenance ${member.region} --end"`,

@@ -3,10 +3,12 @@
  *
  * HOLDER-7. A primary with a full disk can renew its lease, but cannot write. It gives the lease up if every copy that a proof may need
  *     is undamaged and has free space. If one is damaged, full or silent, a failover might fail, and reads would be lost too.
+ *     In mode `auto` so does a primary without its gate, which no client reaches. Either way the copies need their gates.
  */
 
 import type { MemberInspection } from "../model/inspection.ts";
 import { type LeaseRecord, lowFreePercent } from "../model/record.ts";
+import { lacksGate } from "../model/remark.ts";
 import { regionOf } from "../model/topology.ts";
 import { reportsOf } from "./reports.ts";
 import { type DataStoreDraft, isAlive, note, patchTenure, type Transition, wakeBy } from "./turn.ts";
@@ -31,7 +33,8 @@ export function tellRoom(turn: Transition, draft: DataStoreDraft, seen: MemberIn
 export function watchRoom(turn: Transition, draft: DataStoreDraft, { durable }: LeaseRecord): void {
   const { tenure, local } = draft;
   if (!tenure) return;
-  if (!local.sight?.full) {
+  const isShutOff = lacksGate(local.sight) && turn.state.topology.mode === "auto";
+  if (!local.sight?.full && !isShutOff) {
     if (tenure.fullSince !== null) patchTenure(draft, { fullSince: null });
     return;
   }
@@ -44,12 +47,15 @@ export function watchRoom(turn: Transition, draft: DataStoreDraft, { durable }: 
     const region = regionOf(draft.dataStore, copy.member);
     const report = reports.get(copy.member);
     const isSame = report?.incarnation === copy.incarnation && report.streaming;
-    return region !== undefined && isAlive(turn, region) && isSame && !report.full && !report.damaged;
+    const isFit = isSame && !report.full && !report.damaged && !lacksGate(report);
+    return region !== undefined && isAlive(turn, region) && isFit;
   });
   // The copy of the WAL cannot lead.
   const isLed = durable.standbys.some(({ member }) => member !== draft.dataStore.walCopy?.name);
   if (haveRoom && isLed && durable.acknowledgements > 0)
     patchTenure(draft, {
-      over: `the disk of ${draft.member} has been full for ${Math.round(turn.at - since)} ms`,
+      over: local.sight?.full
+        ? `the disk of ${draft.member} has been full for ${Math.round(turn.at - since)} ms`
+        : `the gate of ${draft.member} does not answer`,
     });
 }

@@ -8,9 +8,11 @@
  * FAILBACK-3. At most `perDayMax` failbacks of a data store begin in 24 hours of this agent's clock. Those that an agent finds in the
  *     store when it starts count from that moment.
  */
+
 import { orderedLevel } from "../model/degradation.ts";
 import { everyAgentReads } from "../model/formats.ts";
 import type { LeaseRecord, RequestRecord } from "../model/record.ts";
+import { lacksGate, lacksGateText } from "../model/remark.ts";
 import { returnsAlone } from "../model/status.ts";
 import type { Member } from "../model/topology.ts";
 import { votersOf } from "../model/voters.ts";
@@ -95,6 +97,7 @@ function whyDegraded(turn: Transition, draft: DataStoreDraft, record: LeaseRecor
     const report = reports.get(name);
     if (!report?.streaming || report.epoch !== record.epoch) return `${name} does not stream`;
     if (report.damaged || report.full) return `the disk of ${name} is ${report.full ? "full" : "damaged"}`;
+    if (lacksGate(report)) return lacksGateText(name);
     if (!record.durable.standbys.some(({ member }) => member === name)) return `${name} is not published`;
   }
   const unled = Object.values(dataStores).find(

@@ -226,7 +226,7 @@ export interface Tenure {
   /** Final position, set by an orderly end. */
   readonly finalPosition: Lsn | null;
   readonly hungSince: InstantMs | null;
-  /** Since when its disk has been full. */
+  /** Since when its disk has been full, or its gate missed. */
   readonly fullSince: InstantMs | null;
   /** ADOPT-3. */
   readonly adopted?: true;

@@ -37,6 +37,19 @@ const known = Object.keys(withField) as readonly KnownRemark[];
 /** Key of the remark on unlogged tables: the promise of a takeover leaves their rows out. */
 export const unloggedKey = "unlogged";
 
+/** Key of the remark on a gate that does not answer: no client reaches its member. */
+export const gateKey = "gate";
+
+export function lacksGate(
+  member: { readonly remarks?: readonly Remark[] | undefined } | null | undefined,
+): boolean {
+  return member?.remarks?.some(({ key }) => key === gateKey) ?? false;
+}
+
+export function lacksGateText(member: string): string {
+  return `the gate of ${member} does not answer`;
+}
+
 /** `texts`: of those that stand. */
 export function remarksFrom(texts: Readonly<Partial<Record<KnownRemark, string>>>): readonly Remark[] {
   return known.flatMap((key) => {

@@ -113,6 +113,12 @@ test("a target that is gone, damaged, in maintenance or may not lead is refused,
   );
 });
 
+test("a target without its gate is refused", () => {
+  const remarks = [{ key: "gate", urgency: "look", text: "its gate does not answer" }] as const;
+  const reports = new Map([["pg-east", following("e#1", { remarks })]]);
+  refuses(decide({ reports }), /the gate of pg-east does not answer/);
+});
+
 test("what has happened already is said so, also to a request for the epoch before", () => {
   refuses(decide({}, { toRegion: "west", ifEpoch: 2 }), /is already pg-west in west/);
 });

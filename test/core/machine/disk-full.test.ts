@@ -19,7 +19,11 @@ const primary = inspectionOf("w#1", {
 });
 
 /** How long the primary's agent leaves it alone, in ms; null: for longer than it waits. */
-function endedAfter(full: (afterMs: number) => boolean, east: Partial<MemberReport>): number | null {
+function endedAfter(
+  full: (afterMs: number) => boolean,
+  east: Partial<MemberReport>,
+  own: Partial<MemberReport> = {},
+): number | null {
   const agent = startAgent("west");
   let revision = 9;
   let ended = false;
@@ -41,7 +45,7 @@ function endedAfter(full: (afterMs: number) => boolean, east: Partial<MemberRepo
       const record = agentRecord(region, { beat, members: { [`pg-${region}`]: report } });
       tell({ kind: "record-changed", key: recordKeys.agent(region), revision: ++revision, record });
     }
-    const seen = { ...primary, full: full(agent.at - begunAt) };
+    const seen = { ...primary, remarks: own.remarks, full: full(agent.at - begunAt) };
     tell({ kind: "member-inspected", member: "pg-west", startedAt: agent.at, seen });
   }
   return ended ? agent.at - begunAt : null;
@@ -71,6 +75,22 @@ test("one is left alone, too, when a copy that is needed has no room, does not s
       null,
       JSON.stringify(east),
     );
+});
+
+test("a primary without its gate is given up too, unless a copy has none either", () => {
+  const remarks = [{ key: "gate", urgency: "page", text: "its gate does not answer" }] as const;
+  assert.notEqual(
+    endedAfter(() => false, {}, { remarks }),
+    null,
+  );
+  assert.equal(
+    endedAfter(() => false, { remarks }, { remarks }),
+    null,
+  );
+  assert.equal(
+    endedAfter(() => true, { remarks }),
+    null,
+  );
 });
 
 test("a person is told once when little is left, and again when nothing is", () => {
