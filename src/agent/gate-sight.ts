@@ -7,8 +7,10 @@ import type { Gate } from "../ports/router.ts";
 
 const everyMs = 5000;
 const answerWithinMs = 2000;
-/** Questions in a row, so 15 s at least: an edge that is restarted is back by then. */
-const missedAfter = 4;
+/** Questions in a row that were not answered in time, so a minute: an edge that is only busy has answered one by then. */
+const missedAfter = 12;
+/** Where nobody listens, each counts so often, so 15 s: an edge that is restarted is back by then. */
+const refusedCounts = 3;
 
 export function withGateSight(
   member: MemberName,
@@ -24,8 +26,14 @@ export function withGateSight(
       count = (sessions ?? []).filter(({ isEarly }) => isEarly).length;
       unanswered = 0;
     } catch (error) {
-      // An edge of an older version refuses the question, and serves.
-      unanswered = (error as { code?: string }).code === "HOLDFAST_EDGE_UNREACHABLE" ? unanswered + 1 : 0;
+      const { code, name } = ((error as Error | undefined)?.cause ?? {}) as {
+        code?: unknown;
+        name?: unknown;
+      };
+      if (code === "ECONNREFUSED") unanswered += refusedCounts;
+      else if (name === "TimeoutError" || code === "UND_ERR_CONNECT_TIMEOUT") unanswered++;
+      // It serves: an edge of an older version refuses the question, or the agent its certificate.
+      else unanswered = 0;
     }
   };
   return (seen) => {

@@ -5,17 +5,30 @@ import { EdgeError } from "../../src/adapters/edge/admin-client.ts";
 import { withGateSight } from "../../src/agent/gate-sight.ts";
 import { inspectionOf } from "../core/parts/member.ts";
 
-test("a gate is missed after 15 s without an answer, and no longer once it gives any", async () => {
-  let code: EdgeError["code"] = "HOLDFAST_EDGE_UNREACHABLE";
-  let now = 0;
-  const sessions = () => Promise.reject(new EdgeError(code, "no sessions"));
-  const complete = withGateSight("pg-west", { sessions }, () => now);
+const unreachable = (cause: unknown) => new EdgeError("HOLDFAST_EDGE_UNREACHABLE", "no sessions", cause);
+const refused = unreachable({ code: "ECONNREFUSED" });
+
+/** The urgency of the remark at each look, 5 s apart, of which each gets the next of these. */
+async function urgenciesAfter(errors: readonly Error[], state: "primary" | "standby" = "primary") {
+  let at = 0;
+  const complete = withGateSight("pg-west", { sessions: () => Promise.reject(errors[at]) }, () => 5000 * at);
   const urgencies = [];
-  for (; now <= 30_000; now += 5000) {
-    if (now === 25_000) code = "HOLDFAST_EDGE_ANSWER";
-    const state = now < 25_000 ? "standby" : "primary";
+  for (; at <= errors.length; at++) {
     urgencies.push(complete(inspectionOf("w#1", { state })).remarks?.[0]?.urgency ?? "");
     await new Promise(setImmediate);
   }
-  assert.deepEqual(urgencies, ["", "", "", "", "look", "page", ""]);
+  return urgencies;
+}
+
+test("a gate is missed after 15 s in which nobody listens, and no longer once it gives any answer", async () => {
+  const errors = [...Array(4).fill(refused), new EdgeError("HOLDFAST_EDGE_ANSWER", "unknown route")];
+  assert.deepEqual(await urgenciesAfter(errors), ["", "", "", "", "page", ""]);
+  assert.equal((await urgenciesAfter(errors, "standby"))[4], "look");
+});
+
+test("an edge that is only late has a minute, and one whose certificate the agent refuses serves its clients", async () => {
+  const late = unreachable(new DOMException("too late", "TimeoutError"));
+  assert.equal((await urgenciesAfter(Array(13).fill(late))).indexOf("page"), 12);
+  const distrusted = unreachable({ code: "CERT_HAS_EXPIRED" });
+  assert.equal((await urgenciesAfter(Array(13).fill(distrusted))).indexOf("page"), -1);
 });

@@ -11,7 +11,7 @@ import { describeNames } from "../model/describe.ts";
 import type { RegionName } from "../model/id.ts";
 import { lifeOf, livingOf } from "../model/life.ts";
 import type { OutlookView, RegionOutlook } from "../model/recent.ts";
-import { remarksOf } from "../model/remark.ts";
+import { lacksGateText, remarksOf } from "../model/remark.ts";
 import { type DataStoreView, isFullText, isUnled, returnsAlone, type StatusView } from "../model/status.ts";
 import type { SpanMs } from "../model/time.ts";
 import { type Cause, causesOf } from "./causes.ts";
@@ -36,7 +36,7 @@ export function restText(view: StatusView, you: AccountView["you"]): string {
 /** Urgent as news, and no worse in the morning. */
 const canWait = /^(region-silent|unprotected)\//;
 /** The same of a copy, without which others go on. */
-const canWaitOfCopy = /^(?:disk|damaged)\/(.+)$/;
+const canWaitOfCopy = /^(?:disk|damaged|gate)\/(.+)$/;
 /** What an agent that has lost the control store cannot know, or not yet. */
 const unknowable = /^(writes-stopped|service-down|region-hurt|link)\//;
 const unknowableYet = /^(writes-stopped|service-down|region-hurt|link|control-store-silent)\//;
@@ -97,11 +97,11 @@ export function accountOf(view: StatusView, outlook: () => OutlookView): Account
   };
 }
 
-/** Data stores whose primary gives its role away because its disk is full (HOLDER-7). */
+/** Data stores whose primary gives its role away because its disk is full, or its gate gone (HOLDER-7). */
 function handingOver({ dataStores }: StatusView): readonly DataStoreView[] {
   return dataStores.filter(
     ({ primary, takeover, durable, members, stalled }) =>
-      stalled === isFullText(primary?.member ?? "") &&
+      [isFullText, lacksGateText].some((text) => stalled === text(primary?.member ?? "")) &&
       takeover?.needs === "nothing" &&
       durable.acknowledgements > 0 &&
       members

@@ -316,3 +316,11 @@ test("a primary that wrote alone falls silent: nobody is told to wait for a take
   const { you, now } = about({ ...whole, regions: silent, dataStores: [alone] });
   assert.deepEqual([you, now.map(({ key }) => key)], ["act", ["region-silent/east"]]);
 });
+
+test("a primary that hands over because its gate is gone wakes nobody to do what happens by itself", () => {
+  const remarks = [{ key: "gate", urgency: "page", text: "its gate does not answer" }] as const;
+  const members = led.members.map((one) => (one.name === "pg-east" ? { ...one, remarks } : one));
+  const shut = { ...led, members, stalled: "the gate of pg-east does not answer" };
+  assert.equal(about({ ...whole, dataStores: [shut] }).you, "wait");
+  assert.equal(about({ ...whole, dataStores: [{ ...shut, takeover: unprotected }] }).you, "act");
+});
