@@ -44,7 +44,7 @@ export function summaryOf(facts: Facts): readonly string[] {
     ...(incidents.length === 0 ? [] : [`What changed: ${describeNames([...titles].map(timesText))}.`]),
     ...incidents.flatMap((incident) => approvalText(incident, asked)),
     ...runs.map(planText),
-    ...(noticedMs === null ? [] : [`Holdfast noticed the fault after ${span(noticedMs)}.`]),
+    ...(noticedMs === null ? [] : [`Holdfast noticed the fault within ${span(noticedMs)}.`]),
     ...(alarm === null ? [] : [acknowledgedText(alarm, facts.acknowledgedAfterMs)]),
   ];
 }

@@ -82,7 +82,7 @@ test("a failover that waited for a person says for whom, and how long", () => {
     "The outage, 24.7 s, took 9.5 % of a month's error budget; commits that only waited for a standby are not counted.",
     "What changed: failover of orders from pg-west to pg-east.",
     "The failover waited until lead approved it after 23 s.",
-    "Holdfast noticed the fault after 900 ms.",
+    "Holdfast noticed the fault within 900 ms.",
   ]);
   assert.deepEqual(
     review?.timeline.flatMap(({ text, seenBy }) => (seenBy.length === 0 ? [text] : [])),
