@@ -113,7 +113,7 @@ test("it loads in three files, offers a loss of writes only where the agent advi
   primary = { member: "pg-north", region: "eu-north" };
   await dialog.getByText("Nothing was sent: eu-north leads orders by now").waitFor();
   assert.equal(await dialog.getByRole("button", { name: "Approve" }).count(), 0);
-  await dialog.getByRole("button", { name: "Cancel" }).click();
+  await dialog.getByRole("button", { name: "Close" }).click();
   primary = null;
   asks = { kind: "loss", awaits: ["eu-north"] };
   await lose.waitFor();
@@ -129,7 +129,7 @@ test("it loads in three files, offers a loss of writes only where the agent advi
   await acknowledge.click();
   acknowledgedBy = "ana";
   await dialog.getByText("Nothing was sent: ana has acknowledged it by now").waitFor({ timeout: 10_000 });
-  await dialog.getByRole("button", { name: "Cancel" }).click();
+  await dialog.getByRole("button", { name: "Close" }).click();
   acknowledgedBy = null;
   isPast = true;
   // Not while writes are not served again.
@@ -181,7 +181,7 @@ test("it loads in three files, offers a loss of writes only where the agent advi
   await settle.click();
   losses = [];
   await dialog.getByText("Nothing was sent: this loss was settled").waitFor();
-  await dialog.getByRole("button", { name: "Cancel" }).click();
+  await dialog.getByRole("button", { name: "Close" }).click();
 
   const lastHour = await page.locator(".changes li > span:last-child").allTextContents();
   assert.deepEqual(lastHour, ["over: eu-north was silent", lasting.text, "eu-north was silent"]);
