@@ -37,7 +37,6 @@ interface Flag extends Word {
 /** A kind of document whose names are values. */
 const named: Readonly<Record<string, string>> = {
   region: "Region",
-  to: "Region",
   here: "Region",
   store: "DataStore",
   "data-store": "DataStore",
@@ -71,13 +70,14 @@ function levelsOf(command: Command, path: readonly string[]): readonly Level[] {
 
 /** `@Region`: names of that kind in the topology. */
 function valuesOf(one: Argument | Option): readonly string[] {
-  const kind = named[one.name()];
+  // `--to` takes a region, a moment or a version.
+  const kind = named[one.name()] ?? named[/<(.+)>/.exec("flags" in one ? one.flags : "")?.[1] ?? ""];
   return one.argChoices ?? (kind === undefined ? [] : [`@${kind}`]);
 }
 
-/** Prints the names of a kind of document: of `kind: Region` and the `name:` that follows it. */
+/** Prints the names of a kind of document: of `kind: Region` and the `name:` that follows it. Debian's awk ends at a file that is missing. */
 const namesOf = (kind: string) =>
-  `awk '/^---/ {k=""} /^kind:/ {k=$2} k=="${kind}" && match($0, /name: *[^ ,}]+/) {print substr($0, RSTART+6, RLENGTH-6); k=""}' holdfast.yaml /etc/holdfast/holdfast.yaml 2>/dev/null | tr -d "\\"' "`;
+  `cat holdfast.yaml /etc/holdfast/holdfast.yaml 2>/dev/null | awk '/^---/ {k=""} /^kind:/ {k=$2} k=="${kind}" && match($0, /name: *[^ ,}]+/) {print substr($0, RSTART+6, RLENGTH-6); k=""}' | tr -d "\\"' " | awk 'seen[$0]++==0'`;
 
 const head = 'holdfast: made of its commands by "holdfast completion"';
 
