@@ -36,15 +36,21 @@ export function runningOrComplain(named: string, options: LoadOptions = {}) {
 /** The same for commands that act by the file itself, and not through an agent: an old copy names other places and folders. */
 export function runningToActBy(named: string) {
   const loaded = runningOrComplain(named);
+  if (loaded) tellIfOtherRuns(named, loaded.topology);
+  return loaded;
+}
+
+export function tellIfOtherRuns(
+  named: string,
+  { name, digest }: { readonly name: string; readonly digest: string },
+): void {
   const file = resolve(fileFor(named));
   const kept = readKept(hostOf(file).stateDir);
-  const runs = loaded && kept && compileInPlace(file, kept.changed ?? kept.text);
-  if (!loaded || runs?.kind !== "valid") return loaded;
-  if (runs.topology.name === loaded.topology.name && runs.topology.digest !== loaded.topology.digest)
+  const runs = kept && compileInPlace(file, kept.changed ?? kept.text);
+  if (runs?.kind === "valid" && runs.topology.name === name && runs.topology.digest !== digest)
     process.stderr.write(
       `warning: ${file} differs from the topology that this host runs, and is used as it is; "holdfast apply --print" prints the one that runs\n`,
     );
-  return loaded;
 }
 
 /** The topology that a process of this host starts with; null after printing the problems and setting the exit code. */

@@ -11,6 +11,7 @@ import { frame } from "../frame.ts";
 import { type Paint, paintFor } from "../paint.ts";
 import { gathered } from "../rows.ts";
 import { defaultFile, type LoadedTopology, tellDoubts, topologyOrComplain } from "../topology-file.ts";
+import { tellIfOtherRuns } from "../topology-in-force.ts";
 
 interface Options {
   readonly json?: boolean;
@@ -34,6 +35,8 @@ export function register(program: Command): void {
       const loaded = topologyOrComplain(file, { ...options, isStrict: true });
       if (loaded === null) return;
       if (!options.json) tellDoubts(loaded);
+      // A file that is named may be the next topology.
+      if (!options.json && file === defaultFile) tellIfOtherRuns(file, loaded.topology);
       const given = options.roundTrip === undefined ? {} : { roundTripMs: options.roundTrip };
       const assumptions = { ...assumptionsFor(loaded.topology.store), ...given };
       const findings = lint(loaded.topology, assumptions);
