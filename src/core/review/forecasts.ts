@@ -76,7 +76,7 @@ export function lossOf(facts: ForecastFacts, key: string, name: string, lost: re
       isStop ? effects[0] : led.length === 0 ? "writes go on" : pauseText(pauseMs, count),
       ...(isStop || led.length === 0 ? [] : [lossText(facts.topology, led)]),
       ...(load === null ? [] : [`the others at ${percent}`]),
-      provenText(facts, provenAt),
+      provenText(facts, provenAt) + (provenAt > 0 && led.length === 0 ? " (by the loss of any region)" : ""),
     ].join(", ")}`,
     findings: found,
   };

@@ -101,11 +101,12 @@ export function hurtMsOf(
 /** Whether a change of primary belongs to an alarm. */
 export function isDuring(
   alarm: EvidenceRecord["alarm"],
-  { impactAt, chronicle }: IncidentRecord,
+  { kind, impactAt, chronicle }: IncidentRecord,
   now: WallMs,
 ): boolean {
   const endedAt = impactAt + (chronicle.t5Writable ?? 0);
-  return alarm.openedAt - beforeAlarmMs <= endedAt && impactAt <= (alarm.closedAt ?? now);
+  const from = kind === "failover" ? alarm.openedAt - beforeAlarmMs : beginningOf(alarm);
+  return from <= endedAt && impactAt <= (alarm.closedAt ?? now);
 }
 
 /** The longest time until the fault behind a failover was noticed. Where the agent that took over does not know it, the alarm does. */
