@@ -76,6 +76,7 @@ test("a purge keeps databases, backups and files of others, also in folders that
   assert.match(stdout, /kept .*audit: a database/);
   assert.match(stdout, /kept .*backups.*: backups/);
   assert.match(stdout, /kept .*past: an archive/);
+  assert.match(stdout, /kept .*invitations: it holds data or backups/);
   assert.match(stdout, /If other hosts of shop still run, they wait for west/);
 });
 
@@ -102,6 +103,9 @@ test("a host that leads what no other region can take over ends only by force", 
   }).listen(7400, "127.0.25.4");
   t.after(() => agent.close());
   await once(agent, "listening");
+  const plan = await runHere(["uninstall", "--dry-run", ...folders], { HOME: home });
+  assert.match(plan.stdout, /^without --force nothing would end, since this host is needed: 0 agents/);
+  assert.match(plan.stdout, /^move {4}last-db: .*\nend {5}PostgreSQL in .*pg-west/m);
   const list = join(home, "purge-list");
   const refused = await runHere(["uninstall", "--purge-list", list, ...folders], { HOME: home });
   assert.equal(refused.code, exit.refused, refused.stdout);

@@ -62,7 +62,7 @@ export function belongingsOf(host: HostFolders, topology: Topology | null, regio
   const copies = topology === null ? [] : walCopiesIn(topology, region);
   const known: readonly Kept[] = [
     ...[...databases].flatMap((dataDir) => [
-      { path: dataDir, what: "a database" },
+      { path: dataDir, what: 'a database; "Take it off all hosts" in the guide starts it without Holdfast' },
       { path: `${dataDir}.holdfast`, what: "its epoch, and writes that were kept when it diverged" },
     ]),
     ...backups.map((path) => ({ path, what: "backups" })),
@@ -97,7 +97,13 @@ export function belongingsOf(host: HostFolders, topology: Topology | null, regio
   return {
     made,
     folders: [files.secrets, configDir, ...stateDirs.filter((path) => `${path}/`.startsWith(`${stateDir}/`))],
-    kept: [...known, ...strange.map((path) => ({ path, what: "not made by Holdfast" }))],
+    kept: [
+      ...known,
+      ...strange.map((path) => ({
+        path,
+        what: holdsData(path) ? "it holds data or backups" : "not made by Holdfast",
+      })),
+    ],
   };
 }
 

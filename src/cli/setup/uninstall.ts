@@ -7,6 +7,7 @@ import { membersIn } from "../../agent/units.ts";
 import { isAlive, ledIn, needsFor } from "../../core/model/needed.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import type { Topology } from "../../core/model/topology.ts";
+import { majorityOf } from "../../core/model/voters.ts";
 import { askPerson } from "../ask-person.ts";
 import { complain, connect } from "../connect.ts";
 import { exit } from "../exit.ts";
@@ -56,8 +57,8 @@ export async function uninstall(given: GivenUninstall): Promise<void> {
   process.exitCode = exit.ok;
   const units = inOrder(unitsOf(host));
   const belongings = belongingsOf(host, topology, region);
-  if (dryRun) return tellPlan(units, belongings, purge === true);
-  if (topology !== null && canAsk()) {
+  const dataDirs = topology === null ? [] : membersIn(topology, region).map(({ dataDir }) => dataDir);
+  if (topology !== null && !dryRun && canAsk()) {
     const what = `${region} of ${topology.name} ends on this host${purge ? ", and its secrets and state are removed" : ""}`;
     const answer = await askPerson(`${what}. Go on? [y/N] `);
     if (!/^y(es)?$/i.test(answer ?? "")) return complain("Nothing was changed.", exit.interrupted);
@@ -67,6 +68,10 @@ export async function uninstall(given: GivenUninstall): Promise<void> {
   // A host on which all has ended already is needed by nobody.
   const hasProcesses = runningIn(host.stateDir) !== null || units.some((unit) => is("is-active", unit));
   const runsHere = view !== null && (hasProcesses || isAlive(view, region));
+  if (dryRun) {
+    const ends = [...dataDirs.map((dataDir) => `PostgreSQL in ${dataDir}`), ...units];
+    return tellPlan(runsHere ? firstSteps(view, region, isForced) : [], ends, belongings, purge === true);
+  }
   const needs = runsHere ? await handOver(view, region, host, file, isForced) : [];
   if (needs.length > 0 && !given.force)
     return complain(
@@ -75,11 +80,7 @@ export async function uninstall(given: GivenUninstall): Promise<void> {
     );
   // What fails later must not keep it from the package manager.
   if (purgeList !== undefined) writeFileSync(purgeList, listFor(belongings), { mode: 0o600 });
-  await endAll(
-    units,
-    topology === null ? [] : membersIn(topology, region).map(({ dataDir }) => dataDir),
-    host,
-  );
+  await endAll(units, dataDirs, host);
   if (purge && process.exitCode !== exit.ok)
     return complain("Nothing was removed, since not all has ended.", exit.failed);
   if (purge) removeAll(belongings);
@@ -91,6 +92,9 @@ export async function uninstall(given: GivenUninstall): Promise<void> {
 function whatIsLeft({ name }: Topology, region: string, view: StatusView | null): string {
   const others = view?.regions.filter((one) => one.name !== region && one.agentAlive) ?? [];
   if (view !== null && others.length === 0) return `This was the last host of ${name} that ran.`;
+  const voters = view?.regions.filter(({ hasAgent }) => hasAgent !== false) ?? [];
+  if (view !== null && others.length < majorityOf(voters))
+    return `Too few hosts of ${name} are left to agree on a primary, or on a change: ${others.map((one) => one.name).join(" and ")}.`;
   const who =
     view === null
       ? `If other hosts of ${name} still run, they wait`
@@ -98,9 +102,30 @@ function whatIsLeft({ name }: Topology, region: string, view: StatusView | null)
   return `${who} for ${region}. For good: "holdfast apply" there, with a topology without it. For another host in its place: "holdfast invite ${region}".`;
 }
 
-function tellPlan(units: readonly string[], { made, kept }: Belongings, purge: boolean): void {
+/** What `handOver` would do. */
+function firstSteps(view: StatusView, region: string, force: boolean): readonly string[] {
+  const needs = force ? [] : votesNeeded(view, region);
+  return [
+    ...needs.map((because) => `without --force nothing would end, since this host is needed: ${because}`),
+    ...ledIn(view, region).map(({ name }) => `move    ${name}: to another region, if one can take over`),
+  ];
+}
+
+/** Without a majority of the agents a primary ends elsewhere, too. */
+function votesNeeded(view: StatusView, region: string): readonly string[] {
+  if (!view.dataStores.some(({ primary }) => primary !== null)) return [];
+  return needsFor({ ...view, dataStores: [] }, region).map(({ because }) => because);
+}
+
+function tellPlan(
+  first: readonly string[],
+  ends: readonly string[],
+  { made, kept }: Belongings,
+  purge: boolean,
+): void {
   const all = [
-    ...units.map((unit) => `end     ${unit}`),
+    ...first,
+    ...ends.map((what) => `end     ${what}`),
     ...(purge ? made.map((path) => `remove  ${path}`) : []),
     ...kept.map(({ path, what }) => `keep    ${path}: ${what}`),
   ];
@@ -119,9 +144,7 @@ async function handOver(
   force: boolean,
 ): Promise<readonly string[]> {
   const { token } = filesIn(configDir);
-  if (!view.dataStores.some(({ primary }) => primary !== null)) return [];
-  // Without a majority of the agents a primary ends elsewhere, too.
-  const needs = needsFor({ ...view, dataStores: [] }, region).map(({ because }) => because);
+  const needs = [...votesNeeded(view, region)];
   if (needs.length > 0 && !force) return needs;
   const led = ledIn(view, region);
   const connection = led.length === 0 ? null : connect({ topology: file, tokenFile: token });
