@@ -26,7 +26,7 @@ export function reviewPage(review: ReviewView): string {
 <p>${summary.join(" ")}</p>
 <dl class="figures">
 ${figure("Lasted", endedAt === null ? "not over" : span(endedAt - beganAt, ""), endedAt === null ? "" : `until ${iso(endedAt)}`)}
-${figure("Without writes", span(withoutWritesMs, "never"), "at most, at a time")}
+${figure("Without writes", span(withoutWritesMs, "never"), "the longest time")}
 ${figure("Errors", failed, requests ? `of ${requests.answered} answers after the alarm opened; ${requests.held} held` : "")}
 ${figure("Acknowledged", span(review.acknowledgedAfterMs, "never"), review.acknowledgedBy && `by ${review.acknowledgedBy}`)}
 </dl>

@@ -65,7 +65,7 @@ export function dataLoss(store: DataStoreView, price: string): Act {
   return {
     title: `Promote a standby of ${name} although writes may be lost`,
     effect: html`<p><b>Acknowledged writes may be lost for good.</b> The best copy that is left takes over, without ${price}.</p>
-      <p>Only if the copies that hold them do not come back.</p>`,
+      <p>Do this only if you cannot wait for the copies that hold them. If one comes back later, its rows are set aside for you.</p>`,
     verb: "Promote, and accept the loss",
     typed: name,
     ...requested(store, "allow-data-loss", `holdfast failover ${name} --allow-data-loss`),

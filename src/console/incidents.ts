@@ -99,7 +99,7 @@ function Change(props: { readonly incident: IncidentRecord; readonly review: Rev
     <p class="lead">${timeOf(impactAt)}. ${writable === null ? "Writes have not come back yet." : `Writes were accepted again after ${describeSpan(Math.round(writable))}.`}
       ${review?.summary?.slice(1).map((text) => ` ${text}`)}</p>
     <dl class="figures">
-      <div><dt>Without writes, at most</dt><dd>${writable === null ? "not yet over" : describeSpan(Math.round(writable))}</dd></div>
+      <div><dt>Without a primary that took writes</dt><dd>${writable === null ? "not yet over" : describeSpan(Math.round(writable))}</dd></div>
       <div><dt>Primary</dt><dd>${from ? `${from} \u2192 ${to}` : to}</dd></div>
       <div><dt>Epoch</dt><dd>${epochBefore} \u2192 ${epoch}</dd></div>
       <div><dt>Standbys that commits then waited for</dt><dd>${redundancy}</dd></div>
