@@ -8,6 +8,7 @@ import type { OsUser } from "../server/os-user.ts";
 import { findPostmaster, launch, readLogTail, treePlace } from "../server/postmaster.ts";
 import { endTree, isLeft } from "../server/process-tree.ts";
 import { Session } from "../server/session.ts";
+import { dropSharedMemory } from "../server/shared-memory.ts";
 import { until } from "../until.ts";
 
 export interface ScratchPlace {
@@ -61,6 +62,8 @@ export class ScratchServer implements AsyncDisposable {
       // of preloaded libraries would run, so none are loaded.
       max_logical_replication_workers: "0",
       autovacuum: "off",
+      // It is killed in the end: segments in /dev/shm would stay until the host boots, and files go with its folder.
+      dynamic_shared_memory_type: "mmap",
       // A backup has its tablespaces in place of their links, which a server accepts only with this setting.
       allow_in_place_tablespaces: "on",
       ...(process.platform === "linux" ? { recovery_init_sync_method: "syncfs" } : {}),
@@ -139,6 +142,7 @@ export class ScratchServer implements AsyncDisposable {
   /** Removes everything except the data. */
   async [Symbol.asyncDispose](): Promise<void> {
     await endTree(treePlace(this.#place.dataDir), AbortSignal.timeout(10_000));
+    await dropSharedMemory(this.#place.dataDir);
     await rm(this.socketDir, { recursive: true, force: true });
   }
 }

@@ -9,9 +9,8 @@ import { openPlace } from "../../../../src/adapters/objects/open.ts";
 import { planRestore } from "../../../../src/adapters/postgres/archive/plan-restore.ts";
 import { restoreFromArchive } from "../../../../src/adapters/postgres/archive/restore.ts";
 import { verifyArchive } from "../../../../src/adapters/postgres/archive/verify.ts";
+import { endForGood } from "../../../../src/adapters/postgres/server/end-for-good.ts";
 import { findOsUser } from "../../../../src/adapters/postgres/server/os-user.ts";
-import { treePlace } from "../../../../src/adapters/postgres/server/postmaster.ts";
-import { endTree } from "../../../../src/adapters/postgres/server/process-tree.ts";
 import { until } from "../../../../src/adapters/postgres/until.ts";
 import { findProgram } from "../../../../src/cli/systemd-units.ts";
 import type { RestoreProgress } from "../../../../src/core/archive/estimate.ts";
@@ -159,6 +158,6 @@ test("the commands of the guide restore it without Holdfast", {
     );
     assert.equal(await countRows(data), rows);
   } finally {
-    await endTree(treePlace(data), within(10_000));
+    await endForGood(data);
   }
 });
