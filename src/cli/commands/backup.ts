@@ -147,7 +147,7 @@ async function take(options: TakeOptions): Promise<void> {
       const { record } = taken;
       if (!record) return;
       process.stdout.write(
-        `${taken.name}: ${describeSize(record.bytes)} of ${store.name} from ${record.member} (${record.role}, epoch ${record.epoch}) in ${describeSpan(record.tookMs)}, in ${taken.folder}\n${removed.map((name) => `${name} was removed\n`).join("")}next: holdfast backup test\n`,
+        `${taken.name}: ${describeSize(record.bytes)} of ${store.name} from ${record.member} (${record.role}, epoch ${record.epoch}) in ${describeSpan(record.tookMs)}, in ${taken.folder}\n${removed.map((name) => `${name} was removed\n`).join("")}next: holdfast backup test${options.folder === undefined ? "" : ` --folder ${options.folder}`}\n`,
       );
     },
   );

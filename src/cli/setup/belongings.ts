@@ -62,7 +62,10 @@ export function belongingsOf(host: HostFolders, topology: Topology | null, regio
   const copies = topology === null ? [] : walCopiesIn(topology, region);
   const known: readonly Kept[] = [
     ...[...databases].flatMap((dataDir) => [
-      { path: dataDir, what: 'a database; "Take it off all hosts" in the guide starts it without Holdfast' },
+      {
+        path: dataDir,
+        what: 'a database; to start that of the last primary without Holdfast, see "Take it off all hosts" in the guide',
+      },
       { path: `${dataDir}.holdfast`, what: "its epoch, and writes that were kept when it diverged" },
     ]),
     ...backups.map((path) => ({ path, what: "backups" })),

@@ -69,7 +69,8 @@ export async function uninstall(given: GivenUninstall): Promise<void> {
   const hasProcesses = runningIn(host.stateDir) !== null || units.some((unit) => is("is-active", unit));
   const runsHere = view !== null && (hasProcesses || isAlive(view, region));
   if (dryRun) {
-    const ends = [...dataDirs.map((dataDir) => `PostgreSQL in ${dataDir}`), ...units];
+    const servers = dataDirs.map((dataDir) => `PostgreSQL in ${dataDir}`);
+    const ends = [...units.filter((unit) => !isGuard(unit)), ...servers, ...units.filter(isGuard)];
     return tellPlan(runsHere ? firstSteps(view, region, isForced) : [], ends, belongings, purge === true);
   }
   const needs = runsHere ? await handOver(view, region, host, file, isForced) : [];
@@ -167,6 +168,8 @@ function inOrder(units: readonly string[]): readonly string[] {
   return [...units].sort((a, b) => rank(a) - rank(b));
 }
 
+const isGuard = (unit: string) => !/-(backup|agent)\./.test(unit);
+
 async function endAll(
   units: readonly string[],
   dataDirs: readonly string[],
@@ -175,7 +178,6 @@ async function endAll(
   const pid = runningIn(stateDir);
   const because = pid === null ? "" : await endRunning(pid);
   if (because !== "") complain(because, exit.failed);
-  const isGuard = (unit: string) => !/-(backup|agent)\./.test(unit);
   end(units.filter((unit) => !isGuard(unit)));
   await Promise.all(dataDirs.map(endForGood));
   end(units.filter(isGuard));
