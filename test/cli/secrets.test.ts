@@ -54,7 +54,7 @@ test("holdfast secrets gives a role of the topology a second login until the fir
   try {
     begin("fencer");
     begin("edge", "run", "--secrets-dir", folder);
-    begin("agent", "--secrets-dir", folder);
+    begin("agent", "--secrets-dir", folder, "--pg-setting", "dynamic_shared_memory_type=mmap");
     await eventually("a primary", 60_000, async () => {
       const { stdout } = await holdfast(["status", "--json", "--token-file", join(folder, "token")], { cwd });
       return /"primary": \{/.test(stdout);

@@ -63,7 +63,9 @@ function start(region: Region): void {
   const secrets = ["--secrets-dir", join(root, "secrets")];
   mkdirSync(stateOf(region), { recursive: true });
   const own = ["--topology", "holdfast.yaml", "--region", region, "--state-dir", stateOf(region)];
-  const all = [...(isOfData(region) ? [["fencer"], ["edge", "run", ...secrets]] : []), ["agent", ...secrets]];
+  // What is killed would leave its segments in /dev/shm.
+  const agent = ["agent", ...secrets, "--pg-setting", "dynamic_shared_memory_type=mmap"];
+  const all = [...(isOfData(region) ? [["fencer"], ["edge", "run", ...secrets]] : []), agent];
   running.set(
     region,
     all.map((args) => spawn(process.execPath, [cli, ...args, ...own], { cwd: root, stdio: "ignore" })),
