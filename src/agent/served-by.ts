@@ -125,8 +125,15 @@ function standbyTakeoverOf(
   const needed = isAsynchronous ? 1 : standbys.length - acknowledgements + 1;
   const isFull = ({ name, region }: MemberView) => state.agents[region]?.record.members[name]?.full === true;
   const whole = tended.filter((one) => !one.damaged && !isFull(one) && !lacksGate(one));
-  // No person can order a failover for which votes are missing.
-  const nobody = votes < quorum ? "no member can take over" : "no member can take over without a person";
+  // No person can order a failover for which votes are missing, nor one to the copy of the WAL.
+  const isAlone =
+    walCopy !== undefined &&
+    store.members.every(
+      ({ name, region, state: its }) =>
+        name === store.primary?.member || !isHeard(region) || its === "stopped",
+    );
+  const nobody =
+    votes < quorum || isAlone ? "no member can take over" : "no member can take over without a person";
   if (standbys.length === 0 && isAsynchronous)
     return none(`${nobody}: no standby of the new primary streams yet`);
   if (acknowledgements === 0 && !isAsynchronous)

@@ -66,7 +66,10 @@ export function belongingsOf(host: HostFolders, topology: Topology | null, regio
         path: dataDir,
         what: 'a database; to start that of the last primary without Holdfast, see "Take it off all hosts" in the guide',
       },
-      { path: `${dataDir}.holdfast`, what: "its epoch, and writes that were kept when it diverged" },
+      {
+        path: `${dataDir}.holdfast`,
+        what: `its epoch${hasTails(dataDir) ? ", and writes that were kept when it diverged" : ""}`,
+      },
     ]),
     ...backups.map((path) => ({ path, what: "backups" })),
     ...places.flatMap(({ to }) => (to.kind === "folder" ? [{ path: to.path, what: "an archive" }] : [])),
@@ -121,6 +124,8 @@ function holdsData(path: string): boolean {
     readdirSync(path, { recursive: true, encoding: "utf8" }).some((name) => ofData.test(basename(name)))
   );
 }
+
+const hasTails = (dataDir: string) => listed(join(`${dataDir}.holdfast`, "diverged")).length > 0;
 
 function listed(folder: string): readonly string[] {
   return existsSync(folder) ? readdirSync(folder).map((name) => join(folder, name)) : [];

@@ -183,8 +183,11 @@ async function endAll(
   end(units.filter(isGuard));
 }
 
-const is = (what: "is-active" | "is-enabled", unit: string) =>
-  spawnSync("systemctl", [what, unit]).status === 0;
+/** By its word: `is-enabled` succeeds for a unit that only a timer starts, too. */
+function is(what: "is-active" | "is-enabled", unit: string): boolean {
+  const { status, stdout } = spawnSync("systemctl", [what, unit], { encoding: "utf8" });
+  return status === 0 && stdout.trim() !== "static";
+}
 
 /** Also without systemd, as in an image: then the links go that would start them. */
 function end(units: readonly string[]): void {
