@@ -217,7 +217,7 @@ export function lastHeard(
   return `last heard ${atLeast(agents[region])}${describeSpan(Math.ceil(unheardMs / 1000) * 1000)} ago`;
 }
 
-/** Whoever has just started does not know how old the last word of another agent is. */
+/** An agent that has just started does not know how old the last word of another one is. */
 function atLeast(seen: SeenAgent | undefined): string {
   return seen && !isKnownAlive(seen) ? "at least " : "";
 }

@@ -195,7 +195,7 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
           findLossAt = clock.now() + findLossEveryMs;
           const { position } = record.upTo;
           const within = AbortSignal.any([signal, AbortSignal.timeout(shipWithinMs)]);
-          // A place that does not answer is told by the WAL that it does not take.
+          // If the place does not answer, shipping WAL reports that.
           const loss = await wal
             .findLoss(objects, record.backups.last.name, record.upTo, within)
             .catch(() => "");

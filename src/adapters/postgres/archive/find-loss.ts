@@ -16,7 +16,7 @@ export async function findLoss(
 ): Promise<string> {
   const look = async () => {
     const catalogue = await readCatalogue(place, signal);
-    // Without the record of its timeline nothing more is shipped, which is told.
+    // Without the record of its timeline nothing more is shipped, and the status says so.
     const { segmentBytes } = catalogue.timelines.get(upTo.timeline) ?? {};
     if (segmentBytes === undefined) return "";
     const backup = catalogue.backups.find((one) => one.name === name);
