@@ -33,7 +33,8 @@ export async function holdfast(
     child.once("error", reject);
     child.once("close", resolve);
   });
-  child.stdin.end(options.input ?? "");
+  // One that reads nothing may have ended already.
+  child.stdin.on("error", () => undefined).end(options.input ?? "");
   const { interruptAt } = options;
   if (interruptAt !== undefined)
     child.stderr.on("data", (said: Buffer) => said.includes(interruptAt) && child.kill("SIGINT"));

@@ -82,7 +82,8 @@ export async function startCluster(options: ClusterOptions): Promise<EtcdCluster
       env: { ...process.env, ETCDCTL_API: "3" },
       timeout: 15_000,
     });
-    running.child.stdin?.end(input);
+    // One that reads nothing may have ended already.
+    running.child.stdin?.on("error", () => undefined).end(input);
     const { stdout } = await running;
     return stdout;
   };

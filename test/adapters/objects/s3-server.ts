@@ -129,6 +129,10 @@ export async function startS3(): Promise<S3Server> {
       server.exitCode === null ? server.once("close", resolve) : resolve(null),
     );
     rmSync(root, { recursive: true, force: true });
+    // It has a socket for each port, in a folder that cannot be chosen.
+    const sockets = ["master", "volume", "filer", "s3"].map((part, at) => `${part}-grpc-${grpc[at]}`);
+    for (const name of [...sockets, `filer-${filer}`, `s3-${s3}`])
+      rmSync(`/tmp/seaweedfs-${name}.sock`, { force: true });
   };
   for (let left = 600; ; left--) {
     if (await makeBucket(place)) break;
