@@ -45,7 +45,7 @@ export function withGateSight(
     }
     if (isMissed) {
       const text =
-        "its gate does not answer, so no client reaches it: start the edge of its host (systemctl status holdfast-edge), whose log says why it has ended";
+        "its gate does not answer, so no client reaches it: restart the edge of its host (systemctl restart holdfast-edge); if it ends, its log says why";
       const urgency = seen.state === "primary" ? "page" : "look";
       return { ...seen, remarks: [{ key: gateKey, urgency, text }, ...(seen.remarks ?? [])] };
     }

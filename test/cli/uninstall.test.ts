@@ -1,7 +1,15 @@
 /** What a purge removes, and what it never touches. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -58,6 +66,8 @@ test("a purge keeps databases, backups and files of others, also in folders that
     mkdirSync(join(path, ".."), { recursive: true });
     writeFileSync(path, "");
   }
+  // A link leads to a database, and in a circle.
+  symlinkSync(state, join(state, "evacuate", "up"));
   const env = { HOME: home };
   const plan = await runHere(["uninstall", "--purge", "--dry-run", ...place], env);
   assert.ok(gone.every((path) => existsSync(path) && plan.stdout.includes(`remove  ${path}`)));
@@ -78,7 +88,8 @@ test("a purge keeps databases, backups and files of others, also in folders that
   assert.match(stdout, /kept .*audit\.holdfast: its epoch, and writes that were kept/);
   assert.match(stdout, /kept .*past: an archive/);
   assert.match(stdout, /kept .*invitations: it holds data or backups/);
-  assert.match(stdout, /If other hosts of shop still run, they wait for west/);
+  assert.match(stdout, /kept .*evacuate: not made by Holdfast/);
+  assert.match(stdout, /No host of shop answers here/);
 });
 
 test("a host that leads what no other region can take over ends only by force", async (t) => {
@@ -106,7 +117,7 @@ test("a host that leads what no other region can take over ends only by force", 
   await once(agent, "listening");
   const plan = await runHere(["uninstall", "--dry-run", ...folders], { HOME: home });
   assert.match(plan.stdout, /^without --force nothing would end, since this host is needed: 0 agents/);
-  assert.match(plan.stdout, /^move {4}last-db: .*\nend {5}PostgreSQL in .*pg-west/m);
+  assert.match(plan.stdout, /^with --force:\nmove {4}last-db: .*\nend {5}PostgreSQL in .*pg-west/m);
   const list = join(home, "purge-list");
   const refused = await runHere(["uninstall", "--purge-list", list, ...folders], { HOME: home });
   assert.equal(refused.code, exit.refused, refused.stdout);

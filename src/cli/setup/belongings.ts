@@ -38,6 +38,12 @@ const unfinished = /\.[\da-z]{12}\.tmp$/;
 /** Of a data folder, a tablespace, a backup and WAL: a folder with one of them stays, whatever its name. */
 const ofData = /^(PG_VERSION|PG_\d+_\d+|backup_manifest|backup\.json|transactions\.json|[\dA-F]{24}(\..*)?)$/;
 
+/** So deep lies the mark of a backup in a folder of backups. A folder that stays in any case is searched no further: it may be huge. */
+const levelsOfBackups = 3;
+
+/** It is there while the Debian package is installed, which then owns the file for needrestart. */
+const filesOfPackage = "/var/lib/dpkg/info/holdfast.conffiles";
+
 /** Beside a data folder: passwords and keys, which its next agent writes again. */
 const secretsOfMember = ["pgpass", "tls.pem", "socket"];
 
@@ -79,7 +85,8 @@ export function belongingsOf(host: HostFolders, topology: Topology | null, regio
     listed(folder).filter((path) => names[kind].test(basename(path).replace(unfinished, "")));
   const made = [
     ...unitsOf(host).map((file) => join(unitFolder, file)),
-    ...(configDir === usualConfigDir ? [needrestartFile] : []),
+    ...unitsOf(host).map((file) => `/var/lib/systemd/timers/stamp-${file}`),
+    ...(configDir === usualConfigDir && !existsSync(filesOfPackage) ? [needrestartFile] : []),
     files.topology,
     files.region,
     files.etcd,
@@ -107,7 +114,7 @@ export function belongingsOf(host: HostFolders, topology: Topology | null, regio
       ...known,
       ...strange.map((path) => ({
         path,
-        what: holdsData(path) ? "it holds data or backups" : "not made by Holdfast",
+        what: holdsData(path, levelsOfBackups) ? "it holds data or backups" : "not made by Holdfast",
       })),
     ],
   };
@@ -118,11 +125,14 @@ export const unitsOf = ({ configDir }: HostFolders) =>
   configDir === usualConfigDir ? installedUnits(unitFolder) : [];
 
 /** People may give a database any name, also one of ours, or keep a tablespace or backups below it. Links are not followed, as by `rm`. */
-function holdsData(path: string): boolean {
-  return (
-    lstatSync(path).isDirectory() &&
-    readdirSync(path, { recursive: true, encoding: "utf8" }).some((name) => ofData.test(basename(name)))
-  );
+function holdsData(path: string, levels = Number.POSITIVE_INFINITY): boolean {
+  try {
+    if (levels === 0 || !lstatSync(path).isDirectory()) return false;
+    return listed(path).some((below) => ofData.test(basename(below)) || holdsData(below, levels - 1));
+  } catch {
+    // What cannot be listed cannot be removed either.
+    return false;
+  }
 }
 
 const hasTails = (dataDir: string) => listed(join(`${dataDir}.holdfast`, "diverged")).length > 0;

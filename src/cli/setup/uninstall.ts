@@ -91,16 +91,13 @@ export async function uninstall(given: GivenUninstall): Promise<void> {
 
 /** `view`: from before; null: no agent had answered here. */
 function whatIsLeft({ name }: Topology, region: string, view: StatusView | null): string {
-  const others = view?.regions.filter((one) => one.name !== region && one.agentAlive) ?? [];
-  if (view !== null && others.length === 0) return `This was the last host of ${name} that ran.`;
-  const voters = view?.regions.filter(({ hasAgent }) => hasAgent !== false) ?? [];
-  if (view !== null && others.length < majorityOf(voters))
-    return `Too few hosts of ${name} are left to agree on a primary, or on a change: ${others.map((one) => one.name).join(" and ")}.`;
-  const who =
-    view === null
-      ? `If other hosts of ${name} still run, they wait`
-      : `${others.map((one) => one.name).join(" and ")} of ${name} ${others.length === 1 ? "waits" : "wait"}`;
-  return `${who} for ${region}. For good: "holdfast apply" there, with a topology without it. For another host in its place: "holdfast invite ${region}".`;
+  if (view === null) return `No host of ${name} answers here.`;
+  const others = view.regions.filter((one) => one.name !== region && one.agentAlive);
+  if (others.length === 0) return `This was the last host of ${name} that ran.`;
+  const who = others.map((one) => one.name).join(" and ");
+  if (others.length < majorityOf(view.regions.filter(({ hasAgent }) => hasAgent !== false)))
+    return `Too few hosts of ${name} are left to agree on a primary, or on a change: ${who}.`;
+  return `${who} of ${name} ${others.length === 1 ? "waits" : "wait"} for ${region}. For good: "holdfast apply" there, with a topology without it. For another host in its place: "holdfast invite ${region}".`;
 }
 
 /** What `handOver` would do. */
@@ -108,6 +105,7 @@ function firstSteps(view: StatusView, region: string, force: boolean): readonly 
   const needs = force ? [] : votesNeeded(view, region);
   return [
     ...needs.map((because) => `without --force nothing would end, since this host is needed: ${because}`),
+    ...(needs.length > 0 ? ["with --force:"] : []),
     ...ledIn(view, region).map(({ name }) => `move    ${name}: to another region, if one can take over`),
   ];
 }
@@ -178,8 +176,9 @@ async function endAll(
   const pid = runningIn(stateDir);
   const because = pid === null ? "" : await endRunning(pid);
   if (because !== "") complain(because, exit.failed);
+  else if (pid !== null) say("ended", "all that ran in the background");
   end(units.filter((unit) => !isGuard(unit)));
-  await Promise.all(dataDirs.map(endForGood));
+  for (const dataDir of dataDirs) if (await endForGood(dataDir)) say("ended", `PostgreSQL in ${dataDir}`);
   end(units.filter(isGuard));
 }
 

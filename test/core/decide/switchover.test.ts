@@ -92,6 +92,8 @@ test("for a target that is about to be ready, the change waits", () => {
   };
   waits(east({ streaming: false }), /does not stream from the primary of epoch 3/);
   waits(east({ streaming: false, state: "rejoining" }), /its state is rejoining/);
+  // Also one that is just being restarted.
+  waits(east({ streaming: false, state: "hung" }), /^the PostgreSQL of pg-east does not answer/);
   waits(east({ epoch: 2 }), /does not stream from the primary of epoch 3/);
   waits(east({ position: 499 }), /501 bytes behind, but can catch up only 500/);
   assert.equal(east({ position: 500 }).kind, "hand-over");

@@ -1,4 +1,4 @@
-/** Ends a PostgreSQL for good: with a shutdown if possible, and by force otherwise. Leaves nothing in shared memory. */
+/** Ends a PostgreSQL for good: with a shutdown if possible, and by force otherwise. One that was killed leaves files in /dev/shm. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { endTree, findTree, type TreePlace } from "./process-tree.ts";
 import { dropSharedMemory } from "./shared-memory.ts";
@@ -6,9 +6,11 @@ import { dropSharedMemory } from "./shared-memory.ts";
 /** Time for a shutdown, which takes some 50 ms without clients. */
 const orderlyMs = 3000;
 
-export async function endForGood(dataDir: string): Promise<void> {
+/** Whether it ran. */
+export async function endForGood(dataDir: string): Promise<boolean> {
   const place = placeOf(dataDir);
-  for (const { pid, isPostmaster } of findTree(place)) {
+  const tree = findTree(place);
+  for (const { pid, isPostmaster } of tree) {
     signalTo(pid, "SIGCONT");
     if (isPostmaster) signalTo(pid, "SIGINT");
   }
@@ -16,6 +18,7 @@ export async function endForGood(dataDir: string): Promise<void> {
   while (findTree(place).length > 0 && performance.now() < until) await sleep(20);
   await endTree(place, AbortSignal.timeout(10_000));
   await dropSharedMemory(dataDir);
+  return tree.length > 0;
 }
 
 export function placeOf(dataDir: string): TreePlace {
