@@ -165,6 +165,7 @@ const agentRecord = z.object({
   reads: z.array(z.string().max(100)).max(1000).optional(),
   beside: z.record(z.string(), z.string()).optional(),
   awaits: z.record(z.string(), z.array(z.string())).optional(),
+  silentPlanes: z.array(z.string()).optional(),
   topology: z.string().default(""),
   holding: z.record(z.string(), z.string()).default({}),
   // One of another kind is for a later version.

@@ -13,6 +13,7 @@ import type { PlaneKind, PlaneSight, PlaneView, RoutersView, TableMark } from ".
 import type { SignedTable } from "../core/model/routing.ts";
 import type { SignedTrust } from "../core/model/secrets.ts";
 import type { MoveTerms } from "../core/model/session.ts";
+import type { InstantMs, SpanMs } from "../core/model/time.ts";
 import type { Speaks } from "../core/model/version.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { ApplyOutcome, Router } from "../ports/router.ts";
@@ -48,12 +49,16 @@ export interface Planes {
   trust(notice: SignedTrust, signal: AbortSignal): Promise<readonly string[]>;
   /** Latest reports of our edges about themselves, by name. */
   spoken(): Neighbours;
+  /** Names of the planes of this region that have answered no check for a while. */
+  silent(): readonly string[];
   close(): Promise<void>;
 }
 
 /** A plane in the same region answers within milliseconds. */
 const lookTimeoutMs = 1000;
 const mendTimeoutMs = 2000;
+/** Longer than a restart, and than it takes to miss the gate of an edge, which says more. */
+const silentAfterMs: SpanMs = 90_000;
 
 export function createPlanes({ region, planes, clock, log }: PlanesOptions): Planes {
   let wanted: SignedTable | null = null;
@@ -67,6 +72,7 @@ export function createPlanes({ region, planes, clock, log }: PlanesOptions): Pla
       offering: null,
       ahead: 0,
       speaks: null,
+      heardAt: clock.now(),
     }),
   );
 
@@ -133,6 +139,7 @@ export function createPlanes({ region, planes, clock, log }: PlanesOptions): Pla
 
   const check = async (plane: Watched, signal: AbortSignal): Promise<void> => {
     const { sight } = await look(plane.router, signal);
+    if (sight !== null) plane.heardAt = clock.now();
     if (sight?.speaks) plane.speaks = sight.speaks;
     const table = wanted;
     if (table === null) return;
@@ -199,6 +206,8 @@ export function createPlanes({ region, planes, clock, log }: PlanesOptions): Pla
       Object.fromEntries(
         watched.flatMap(({ kind, name, speaks }) => (speaks ? [[`${kind} ${name}`, speaks]] : [])),
       ),
+    silent: () =>
+      beside.filter(({ heardAt }) => silentAfterMs < clock.now() - heardAt).map(({ name }) => name),
     async close() {
       await Promise.all(watched.map(({ router }) => router.close()));
     },
@@ -215,6 +224,8 @@ interface Watched extends Plane {
   mended: number;
   mendedLast: string;
   speaks: Speaks | null;
+  /** Before its first answer: when it began to be watched. */
+  heardAt: InstantMs;
   offering: { readonly digest: string; readonly took: Promise<boolean> } | null;
 }
 

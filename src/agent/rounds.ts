@@ -171,7 +171,7 @@ export function neighboursRound(
   signal: AbortSignal,
 ): Round {
   const fencers: Record<string, Speaks> = {};
-  let told = "{}";
+  let told = JSON.stringify([{}, []]);
   let awaits: Readonly<Record<string, readonly string[]>> = {};
   let isReading = false;
   /** Nobody waits for it: the disk of the host may hang, or have lost the file. */
@@ -201,10 +201,11 @@ export function neighboursRound(
         ...fencers,
         ...(certificates?.sights().length && { [ownCertificates]: { version, reads: ["encrypted"] } }),
       };
-      const text = JSON.stringify(neighbours);
+      const silent = planes.silent();
+      const text = JSON.stringify([neighbours, silent]);
       if (text === told || signal.aborted) return;
       told = text;
-      tell({ kind: "neighbours-heard", neighbours });
+      tell({ kind: "neighbours-heard", neighbours, ...(silent.length > 0 && { silent }) });
     },
     signal,
   );

@@ -386,6 +386,7 @@ function viewRegion(state: AgentState, region: Region, now: InstantMs): RegionVi
   const { name } = region;
   const seen = state.agents[name];
   const awaits = name === state.self ? awaitsOf(state.neighbours ?? {}) : (seen?.record.awaits ?? {});
+  const { silentPlanes } = name === state.self ? state : (seen?.record ?? {});
   const beatMsAgo = name === state.self ? 0 : seen ? Math.max(0, now - seen.seenAt) : null;
   const agentAlive =
     beatMsAgo === 0 || (seen !== undefined && now - seen.seenAt <= silentAfterMs(seen, state.timing));
@@ -402,6 +403,7 @@ function viewRegion(state: AgentState, region: Region, now: InstantMs): RegionVi
     version: versionOf(name === state.self ? state.speaks : seen?.record),
     beside: name === state.self ? besideOf(state) : (seen?.record.beside ?? {}),
     ...(Object.keys(awaits).length > 0 && { awaits }),
+    ...(agentAlive && silentPlanes && { silentPlanes }),
     beatMsAgo,
     sees: shownSights(state, name),
     ...viewDrains(state, name),

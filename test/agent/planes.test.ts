@@ -204,6 +204,30 @@ test("an edge that lost its disk is given the table again, with no new one publi
   }
 });
 
+test("an edge is silent after 90 s without an answer, also one that never gave any, until it answers", async () => {
+  using state = folder();
+  const admin = { host: "127.0.0.1", port: await freePort() };
+  let now = 0;
+  const plane = edgePlane(`http://127.0.0.1:${admin.port}`);
+  const all = [plane, { ...edgePlane(`http://127.0.0.1:${admin.port}`), name: "far", isAway: true }];
+  const planes = createPlanes({
+    region: "west",
+    planes: all,
+    clock: { now: () => now },
+    log: () => undefined,
+  });
+  const silentAt = async (at: number) => {
+    now = at;
+    await planes.check(soon());
+    return planes.silent();
+  };
+  assert.deepEqual(await silentAt(89_000), []);
+  assert.deepEqual(await silentAt(91_000), ["edge-west"]);
+  await using _edge = await startProcess(edgeConfig(state.path, { admin }));
+  assert.deepEqual(await silentAt(92_000), []);
+  await planes.close();
+});
+
 test("a table counts as applied only when every plane has it, or a later one", async () => {
   const table1 = signed(table(5, { services: { orders: service([target("west", 1)]) } }));
   const applied = { kind: "applied", generation: 5 } as const;

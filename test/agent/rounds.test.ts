@@ -74,6 +74,7 @@ test("an edge's changed fields are told, and a disk that is damaged or hangs kee
         if (++checks === 5) stopping.abort();
       },
       ahead: () => 0,
+      silent: () => [],
       spoken: () => ({ "edge a": { version: "1", reads: [] } }),
     };
     const parts = { planes, members: new Map(), awaiting } as unknown as AgentParts;

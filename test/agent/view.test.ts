@@ -718,3 +718,15 @@ test("an agent whose copy does not run says what another one asks of a person", 
   // It may be about to take over without any loss.
   assert.deepEqual(shown("standby"), ["its own reason", undefined]);
 });
+
+test("an edge that does not answer its agent is named, unless its gate is already", () => {
+  const view = viewStatus({ ...stateWith({}, committedLease), silentPlanes: ["edge-b"] }, 1010);
+  const keysOf = (shown: typeof view) => conditionsOf(shown).map(({ key }) => key);
+  assert.ok(keysOf(view).includes("plane-silent/edge-b"));
+  const remarks = [{ key: "gate", urgency: "look" as const, text: "its gate does not answer" }];
+  const dataStores = view.dataStores.map((store) => ({
+    ...store,
+    members: store.members.map((member) => ({ ...member, remarks })),
+  }));
+  assert.ok(!keysOf({ ...view, dataStores }).includes("plane-silent/edge-b"));
+});

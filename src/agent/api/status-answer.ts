@@ -129,6 +129,7 @@ const region = z.looseObject({
     .record(text, z.array(text))
     .optional()
     .describe("edges beside it -> changed fields of the topology that they read at their next start"),
+  silentPlanes: z.array(text).optional().describe("edges and routers that do not answer its agent"),
   beatMsAgo: millis.nullable(),
   sees: sights.describe("service/region -> what its agent sees"),
   drains: z

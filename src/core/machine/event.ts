@@ -79,8 +79,12 @@ export type AgentEventBody =
     }
   /** All data planes of this region have the table of this generation, or a later one. */
   | { readonly kind: "table-applied"; readonly generation: number }
-  /** Reports of the edges and fencers beside this agent about themselves, sent only after a change. */
-  | { readonly kind: "neighbours-heard"; readonly neighbours: Neighbours }
+  /** Reports of the edges and fencers beside this agent about themselves, and the data planes that are silent; sent only after a change. */
+  | {
+      readonly kind: "neighbours-heard";
+      readonly neighbours: Neighbours;
+      readonly silent?: readonly string[];
+    }
   /** Result of the journeys of all services that write to `dataStore`, run through this region's edge. */
   | { readonly kind: "validated"; readonly id: number; readonly ok: boolean; readonly because: string };
 

@@ -134,7 +134,7 @@ const tookKept = 8;
 const storeStepMs = 40;
 
 function describe(turn: Transition, beat: number): AgentRecord {
-  const { speaks, neighbours = {}, self, topology } = turn.state;
+  const { speaks, neighbours = {}, silentPlanes, self, topology } = turn.state;
   const edges = edgesTendedIn(topology, self).map(({ name }) => name);
   const expired: Record<string, number> = {};
   const unledMs: Record<string, number> = {};
@@ -165,6 +165,7 @@ function describe(turn: Transition, beat: number): AgentRecord {
     applied: turn.state.routing.applied,
     storeMs: Math.round(Math.min(...turn.state.own.took, 10_000) / storeStepMs) * storeStepMs,
     ...(speaks && toldOfVersions(speaks, neighbours, edges)),
+    ...(silentPlanes && { silentPlanes }),
     topology: turn.state.topology.digest,
     holding,
     ...(Object.keys(asks).length > 0 && { asks }),

@@ -130,6 +130,7 @@ function absorb(turn: Transition, event: AgentEvent): void {
       return forAll(turn, () => {});
     case "neighbours-heard":
       turn.state.neighbours = event.neighbours;
+      turn.state.silentPlanes = event.silent;
       return;
     case "validated": {
       const current = Object.values(turn.state.dataStores).find(

@@ -46,6 +46,8 @@ export interface AgentState {
   readonly speaks?: Speaks;
   /** Last reports of the edges and fencers beside it. Absent: none has answered yet. */
   readonly neighbours?: Neighbours;
+  /** Edges and routers beside it that do not answer. Absent: none. */
+  readonly silentPlanes?: readonly string[] | undefined;
   readonly topology: Topology;
   readonly timing: Timing;
   /** With fitted leases: by how much this agent was late. Absent: the profile is fixed. */

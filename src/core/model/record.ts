@@ -150,6 +150,8 @@ export interface AgentRecord {
   readonly beside?: Readonly<Record<string, string>> | undefined;
   /** Processes beside it -> changed fields of the topology that they read at their next start. Absent: none, or an older version wrote this. */
   readonly awaits?: Readonly<Record<string, readonly string[]>> | undefined;
+  /** Edges and routers beside it that do not answer. Absent: none, or an older version wrote this. */
+  readonly silentPlanes?: readonly string[] | undefined;
   /** Digest of the topology that it runs with. */
   readonly topology: string;
   /** Why it holds still where one would expect it to act; empty when it does not. */

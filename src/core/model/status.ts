@@ -258,6 +258,8 @@ export interface RegionView {
   readonly beside?: Readonly<Record<string, string>>;
   /** Edges beside it -> changed fields of the topology that they read at their next start. Absent: none. */
   readonly awaits?: Readonly<Record<string, readonly string[]>>;
+  /** Edges and routers that do not answer its living agent. Absent: none. */
+  readonly silentPlanes?: readonly string[];
   /** True: neither its record nor its beacons come any more. Known before `agentAlive` is false; nothing is decided by it. */
   readonly isGone?: boolean;
   /** True: its next word is overdue, so that what it said last may be over. Absent: it is not, or an older agent says this. */

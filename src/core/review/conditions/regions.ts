@@ -3,7 +3,8 @@ import { hostIn } from "../../model/address.ts";
 import { describeNames } from "../../model/describe.ts";
 import type { RegionName } from "../../model/id.ts";
 import { lifeOf } from "../../model/life.ts";
-import type { StatusView } from "../../model/status.ts";
+import { lacksGate } from "../../model/remark.ts";
+import type { RegionView, StatusView } from "../../model/status.ts";
 import { type Condition, condition, unlessPlanned } from "./condition.ts";
 
 export function ofRegions(view: StatusView): readonly Condition[] {
@@ -23,6 +24,7 @@ export function ofRegions(view: StatusView): readonly Condition[] {
         condition(`awaits-restart/${process}`, "note", tellAwaits(name, process, fields)),
       ),
     ),
+    ...regions.flatMap((region) => ofPlanes(region, view)),
     ...links
       .filter(({ isBad }) => isBad)
       .map(({ from, to, lostPercent }) =>
@@ -48,6 +50,19 @@ export function ofRegions(view: StatusView): readonly Condition[] {
         ),
       ),
   ];
+}
+
+/** An edge with a gate is missed sooner, as a remark on its member. */
+function ofPlanes({ name: region, silentPlanes = [] }: RegionView, view: StatusView): readonly Condition[] {
+  const members = view.dataStores.flatMap((store) => store.members.filter((one) => one.region === region));
+  return (members.some(lacksGate) ? [] : silentPlanes).map((name) =>
+    condition(
+      `plane-silent/${name}`,
+      unlessPlanned(view, region, "look"),
+      `${name} does not answer the agent of ${region}, so clients that connect to it may fail`,
+      'restart it; "holdfast routers" says why it is not reached',
+    ),
+  );
 }
 
 const adviceOnLink = "look at the network between their hosts";
