@@ -25,4 +25,13 @@ test("a plan carries nothing out, two ways are refused, and a place that does no
     assert.match(stderr, said);
     assert.equal(code, 2);
   }
+  // The archive is a folder on another host.
+  writeFileSync(join(root, "region"), "REGION=eu-west\n");
+  for (const args of [["--to", "latest", "--plan"], ["--verify"]]) {
+    const { stderr } = await holdfast(["restore", ...args, "--topology", topologyFile]);
+    assert.match(
+      stderr,
+      /near is the folder .* on the host of eu-north, and this is eu-west: run the command there/,
+    );
+  }
 });

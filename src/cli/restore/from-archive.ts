@@ -1,5 +1,6 @@
 /** What all restores share: the place that has a moment, the plan in words, and its progress. */
-import { join } from "node:path";
+import { existsSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import {
   openPlace,
@@ -13,8 +14,10 @@ import type { RestoreRates } from "../../core/model/archive.ts";
 import { describeSize } from "../../core/model/describe.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { WallMs } from "../../core/model/time.ts";
-import type { DataStore, Topology } from "../../core/model/topology.ts";
+import type { ArchivePlace, DataStore, Topology } from "../../core/model/topology.ts";
+import { regionOf } from "../setup/host.ts";
 import { statusOf } from "../status-of.ts";
+import { fileFor } from "../topology-file.ts";
 import type { Options } from "./options.ts";
 
 interface Chosen {
@@ -29,15 +32,16 @@ export async function choose(
   topology: Topology,
   store: DataStore,
   to: WallMs | null,
-  { from, secretsDir }: Options,
+  options: Options,
   signal: AbortSignal,
 ) {
-  const { places = [], keyFile } = store.archive ?? {};
+  const { from, secretsDir } = options;
+  const { places = [] } = store.archive ?? {};
   const wanted = places.filter(({ name }) => from === undefined || name === from);
   const failures: string[] = [];
   for (const one of wanted) {
-    const place = openPlace(one, store.name, keyFile);
     try {
+      const place = openHere(one, store, options);
       return await provenPlan(topology, store, one.name, place, to, secretsDir, signal);
     } catch (error) {
       signal.throwIfAborted();
@@ -45,6 +49,18 @@ export async function choose(
     }
   }
   throw new HoldfastError("HOLDFAST_RESTORE_IMPOSSIBLE", failures.join("; "));
+}
+
+/** A folder of another region may be mounted on this host too, or have been copied to it. */
+export function openHere(one: ArchivePlace, store: DataStore, { topology }: Options) {
+  const { name, to } = one;
+  const here = regionOf(dirname(fileFor(topology)));
+  if (to.kind === "folder" && here !== null && here !== to.region && !existsSync(join(to.path, store.name)))
+    throw new HoldfastError(
+      "HOLDFAST_RESTORE_IMPOSSIBLE",
+      `the place ${name} is the folder ${to.path} on the host of ${to.region}, and this is ${here}: run the command there`,
+    );
+  return openPlace(one, store.name, store.archive?.keyFile);
 }
 
 /** The newest writes are archived within this time. */

@@ -1,15 +1,16 @@
 /** `holdfast restore --verify`: reads all that an archive has. */
-import { openPlace, verifyArchive } from "../../adapters/adapters.ts";
+import { verifyArchive } from "../../adapters/adapters.ts";
 import { describeSize } from "../../core/model/describe.ts";
 import type { DataStore } from "../../core/model/topology.ts";
 import { exit, exitWith } from "../exit.ts";
-import { say } from "./from-archive.ts";
+import { openHere, say } from "./from-archive.ts";
 import type { Options } from "./options.ts";
 
-export async function verify(store: DataStore, { from }: Options, signal: AbortSignal): Promise<void> {
-  const { places = [], keyFile } = store.archive ?? {};
+export async function verify(store: DataStore, options: Options, signal: AbortSignal): Promise<void> {
+  const { from } = options;
+  const { places = [] } = store.archive ?? {};
   for (const one of places.filter(({ name }) => from === undefined || name === from)) {
-    const place = openPlace(one, store.name, keyFile);
+    const place = openHere(one, store, options);
     const { backups, bytes, segments, damages } = await verifyArchive(place, say, signal);
     const what = `${one.name}: ${backups} base backups (${describeSize(bytes)}) and ${segments} segments of WAL`;
     process.stdout.write(
