@@ -45,6 +45,7 @@ test("a purge keeps databases, backups and files of others, also in folders that
     join(state, "audit", "PG_VERSION"),
     join(state, "audit.holdfast", "diverged", "epoch-3"),
     join(state, "dump.sql"),
+    join(state, "restored", "shop-db", "data", "PG_VERSION"),
     join(state, "past", "shop-db", "timelines"),
     join(home, "backups", "shop-db", "journal.jsonl"),
     join(shared, "photos"),
@@ -68,9 +69,13 @@ test("a purge keeps databases, backups and files of others, also in folders that
   }
   // A link leads to a database, and in a circle.
   symlinkSync(state, join(state, "evacuate", "up"));
+  // What "restore --end" leaves.
+  const emptied = join(state, "restored", "other-db");
+  mkdirSync(emptied);
   const env = { HOME: home };
   const plan = await runHere(["uninstall", "--purge", "--dry-run", ...place], env);
   assert.ok(gone.every((path) => existsSync(path) && plan.stdout.includes(`remove  ${path}`)));
+  assert.match(plan.stdout, /end {5}PostgreSQL in .*restored.shop-db.data\n.*keep .*shop-db: a copy by/s);
   const { code, stdout, stderr } = await runHere(["uninstall", "--purge", ...place], env);
   assert.equal(code, exit.ok, stderr);
   assert.deepEqual(
@@ -78,8 +83,8 @@ test("a purge keeps databases, backups and files of others, also in folders that
     [],
   );
   assert.deepEqual(
-    [...gone, file, join(config, "secrets", "token"), join(config, "secrets", "trust")].filter((path) =>
-      existsSync(path),
+    [...gone, emptied, file, join(config, "secrets", "token"), join(config, "secrets", "trust")].filter(
+      (path) => existsSync(path),
     ),
     [],
   );

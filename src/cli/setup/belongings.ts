@@ -4,7 +4,7 @@
  * Only names that it gives itself are removed. Never a database, a diverged tail or a backup, nor a file that somebody else put there.
  */
 import { existsSync, lstatSync, readdirSync } from "node:fs";
-import { basename, join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { hasOwnEtcd } from "../../agent/process/own-member.ts";
 import { membersIn, walCopiesIn } from "../../agent/units.ts";
 import type { Topology } from "../../core/model/topology.ts";
@@ -21,6 +21,8 @@ export interface Belongings {
   /** Removed if nothing is left in them. */
   readonly folders: readonly string[];
   readonly kept: readonly Kept[];
+  /** Data folders in which a PostgreSQL may run. */
+  readonly servers: readonly string[];
 }
 
 /** Names in the state folders of each kind, and in the secrets folder. Each folder may hold more: the topology can name any. */
@@ -66,7 +68,11 @@ export function belongingsOf(host: HostFolders, topology: Topology | null, regio
   const backups = topology?.dataStores.flatMap(({ backups }) => backups?.folder ?? []) ?? [];
   const places = topology?.dataStores.flatMap(({ archive }) => archive?.places ?? []) ?? [];
   const copies = topology === null ? [] : walCopiesIn(topology, region);
+  const restored = join(stateDir, "restored");
+  const restoredStores = listed(restored);
+  const restoredData = restoredStores.map((path) => join(path, "data")).filter((path) => existsSync(path));
   const known: readonly Kept[] = [
+    ...restoredData.map((path) => ({ path: dirname(path), what: 'a copy by "holdfast restore"' })),
     ...[...databases].flatMap((dataDir) => [
       {
         path: dataDir,
@@ -103,13 +109,20 @@ export function belongingsOf(host: HostFolders, topology: Topology | null, regio
     ...(HOME ? [join(HOME, ".cache", "holdfast")] : []),
   ].filter((path) => existsSync(path) && !known.some((one) => one.path === path) && !holdsData(path));
   const isKnown = (path: string) =>
-    [...made, ...stateDirs, files.secrets].includes(path) || known.some((one) => one.path === path);
+    [...made, ...stateDirs, files.secrets, restored].includes(path) || known.some((one) => one.path === path);
   const strange = [...inState, ...[configDir, files.secrets].flatMap(listed)].filter(
     (path) => !isKnown(path),
   );
   return {
     made,
-    folders: [files.secrets, configDir, ...stateDirs.filter((path) => `${path}/`.startsWith(`${stateDir}/`))],
+    servers: [...members.map(({ dataDir }) => dataDir), ...restoredData],
+    folders: [
+      files.secrets,
+      configDir,
+      ...restoredStores,
+      restored,
+      ...stateDirs.filter((path) => `${path}/`.startsWith(`${stateDir}/`)),
+    ],
     kept: [
       ...known,
       ...strange.map((path) => ({

@@ -3,7 +3,6 @@ import { spawnSync } from "node:child_process";
 import { existsSync, rmdirSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { endForGood } from "../../adapters/adapters.ts";
-import { membersIn } from "../../agent/units.ts";
 import { isAlive, ledIn, needsFor } from "../../core/model/needed.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import type { Topology } from "../../core/model/topology.ts";
@@ -57,7 +56,7 @@ export async function uninstall(given: GivenUninstall): Promise<void> {
   process.exitCode = exit.ok;
   const units = inOrder(unitsOf(host));
   const belongings = belongingsOf(host, topology, region);
-  const dataDirs = topology === null ? [] : membersIn(topology, region).map(({ dataDir }) => dataDir);
+  const dataDirs = belongings.servers;
   if (topology !== null && !dryRun && canAsk()) {
     const what = `${region} of ${topology.name} ends on this host${purge ? ", and its secrets and state are removed" : ""}`;
     const answer = await askPerson(`${what}. Go on? [y/N] `);
