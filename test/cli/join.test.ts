@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { findProgram } from "../../src/cli/systemd-units.ts";
 import { Hosts, tokensIn } from "./hosts.ts";
+import { holdfast } from "./run.ts";
 
 const addresses = { west: "127.0.21.1", east: "127.0.21.2", north: "127.0.21.3" } as const;
 type Host = keyof typeof addresses;
@@ -97,6 +98,11 @@ test("init on one host and join on two others protect a database", { skip }, asy
   );
   assert.equal(alive.code, 5);
   assert.match(alive.stderr, /east has a host whose agent runs/);
+  // A browser has no certificate, without which the shared token counts nothing.
+  const reach = ["--topology", files[0] as string, "--token-file", files[3] as string];
+  const page = await holdfast(["console", ...reach]);
+  assert.equal(page.stdout, `https://${addresses.west}:7400/console/\n`);
+  assert.match(page.stderr, /make an account/);
   // Whatever the processes of a host have written by now, a purge knows it.
   const purge = await on("west", "uninstall", "--purge", "--dry-run");
   assert.match(purge.stdout, /remove .*journal\.jsonl/);

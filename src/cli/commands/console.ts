@@ -3,6 +3,9 @@ import type { Command } from "commander";
 import { askAgents, type ConnectOptions, complain, withConnection } from "../connect.ts";
 import { exit } from "../exit.ts";
 
+const withoutAccount = `The shared token opens nothing in a browser. Unless you log in there with an identity provider, make an account, and run this command again:
+  holdfast people add NAME --role admin | holdfast login --with-token`;
+
 export function register(program: Command): void {
   withConnection(
     program
@@ -10,11 +13,16 @@ export function register(program: Command): void {
       .description("print the address of the console, which shows the status in a browser"),
   ).action((options: ConnectOptions) =>
     askAgents(options, async (connection) => {
-      const { region, regions } = await connection.ask((client) => client.status());
+      const { region, regions, certificates = [] } = await connection.ask((client) => client.status());
       const agent = regions.find(({ name }) => name === region)?.agent;
       if (agent === undefined)
         return complain(`the agent of ${region} is older than its console: update it`, exit.failed);
-      process.stdout.write(`${agent}/console/#/now&token=${encodeURIComponent(connection.token)}\n`);
+      const isSecure = certificates.length > 0;
+      const page = `${isSecure ? agent.replace(/^http:/, "https:") : agent}/console/`;
+      if (!isSecure || (await connection.ask((client) => client.me())).how !== "shared-token")
+        return void process.stdout.write(`${page}#/now&token=${encodeURIComponent(connection.token)}\n`);
+      process.stdout.write(`${page}\n`);
+      process.stderr.write(`${withoutAccount}\n`);
     }),
   );
 }
