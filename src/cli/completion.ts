@@ -43,6 +43,9 @@ const named: Readonly<Record<string, string>> = {
   service: "Service",
 };
 
+/** Stands for the regions that are no witness. */
+const leading = "Leading";
+
 function levelsOf(command: Command, path: readonly string[]): readonly Level[] {
   const commands = command.commands.map((one) => ({ word: one.name(), about: one.description() }));
   const options = command.options.flatMap((option) =>
@@ -70,14 +73,18 @@ function levelsOf(command: Command, path: readonly string[]): readonly Level[] {
 
 /** `@Region`: names of that kind in the topology. */
 function valuesOf(one: Argument | Option): readonly string[] {
-  // `--to` takes a region, a moment or a version.
+  // `--to` takes a region that can lead, a moment or a version.
+  if ("flags" in one && one.flags === "--to <region>") return [`@${leading}`];
   const kind = named[one.name()] ?? named[/<(.+)>/.exec("flags" in one ? one.flags : "")?.[1] ?? ""];
   return one.argChoices ?? (kind === undefined ? [] : [`@${kind}`]);
 }
 
 /** Prints the names of a kind of document: of `kind: Region` and the `name:` that follows it. Debian's awk ends at a file that is missing. */
-const namesOf = (kind: string) =>
-  `cat holdfast.yaml /etc/holdfast/holdfast.yaml 2>/dev/null | awk '/^---/ {k=""} /^kind:/ {k=$2} k=="${kind}" && match($0, /name: *[^ ,}]+/) {print substr($0, RSTART+6, RLENGTH-6); k=""}' | tr -d "\\"' " | awk 'seen[$0]++==0'`;
+function namesOf(wanted: string): string {
+  const [kind, filter] =
+    wanted === leading ? ["Region", " | awk -v RS=--- '/role: *witness/ {next} 1'"] : [wanted, ""];
+  return `cat holdfast.yaml /etc/holdfast/holdfast.yaml 2>/dev/null${filter} | awk '/^---/ {k=""} /^kind:/ {k=$2} k=="${kind}" && match($0, /name: *[^ ,}]+/) {print substr($0, RSTART+6, RLENGTH-6); k=""}' | tr -d "\\"' " | awk 'seen[$0]++==0'`;
+}
 
 const head = 'holdfast: made of its commands by "holdfast completion"';
 

@@ -66,7 +66,7 @@ export function table(lines: readonly DoctorLine[], paint: Paint): string {
     const name = paint("bold", what.padEnd(width));
     return [
       `${paint(marks[fit], fit.padEnd(9))}${name}${what.length <= width ? "  " : `\n${indent}`}${measured}`,
-      ...(fit === "ok" ? [] : [`${indent}${paint("dim", `fits: ${fits}`)}`]),
+      ...(fit === "ok" ? [] : [`${indent}${paint("dim", `wanted: ${fits}`)}`]),
       ...(advice === "" ? [] : [`${indent}${paint("dim", `do: ${advice}`)}`]),
     ];
   });

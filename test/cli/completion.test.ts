@@ -35,7 +35,8 @@ test("bash offers commands, their options, choices, and regions of the topology"
   assert.equal(offers("drill", "h"), "history");
   assert.equal(offers("backup", "take", "--ke"), "--keep");
   assert.equal(offers("completion", ""), "bash zsh fish");
-  assert.equal(offers("switchover", "--to", "eu-"), "eu-west eu-central eu-witness");
+  assert.equal(offers("switchover", "--to", "eu-"), "eu-west eu-central");
+  assert.equal(offers("maintenance", "eu-"), "eu-west eu-central eu-witness");
 });
 
 test("fish offers the same, with descriptions", {
@@ -44,7 +45,7 @@ test("fish offers the same, with descriptions", {
   const offers = (line: string) => run("fish", "-c", `source fish; complete -C '${line}'`);
   assert.match(offers("holdfast swi"), /^switchover\t\w.*$/);
   assert.match(offers("holdfast drill h"), /^history\t/);
-  assert.match(offers("holdfast switchover --to eu-w"), /^eu-west\t.*\neu-witness\t/);
+  assert.match(offers("holdfast switchover --to eu-w"), /^eu-west\t.*$/);
 });
 
 test("zsh completes a command at its prompt", { skip: findProgram("zsh") === null && "needs zsh" }, () => {

@@ -170,7 +170,7 @@ test("the worst is told first, and a long name moves nothing to the side", () =>
   assert.deepEqual(
     table(lines, (_, text) => text)
       .split("\n")
-      .filter((each) => !each.includes("fits:"))
+      .filter((each) => !each.includes("wanted:"))
       .slice(0, 4),
     [
       "problem  agent: eu-west  10 ms",

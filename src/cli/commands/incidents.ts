@@ -53,11 +53,11 @@ export function register(program: Command): void {
 
 function list(incidents: readonly Summary[]): string {
   if (incidents.length === 0) return "no incidents\n";
-  return incidents
-    .map(
-      ({ id, title, beganAt, status }) => `${beganAt}  ${id.padEnd(20)} ${title} (${statusText(status)})\n`,
-    )
-    .join("");
+  const lines = incidents.map(({ id, title, beganAt, status }) => {
+    const until = id.startsWith("alarm-") && status === "stands" ? " until all is well for two minutes" : "";
+    return `${beganAt}  ${id.padEnd(20)} ${title} (${statusText(status)}${until})\n`;
+  });
+  return lines.join("");
 }
 
 function tell(incident: IncidentRecord | Degradation | RunView): string {
@@ -71,7 +71,7 @@ function tell(incident: IncidentRecord | Degradation | RunView): string {
       "bold",
       `${titleOf(incident)}, epoch ${incident.epochBefore} -> ${incident.epoch} (${statusText(incident.status)})`,
     ),
-    `  began     ${new Date(incident.impactAt).toISOString()} or earlier; recorded by ${incident.writtenBy}`,
+    `  began     around ${new Date(incident.impactAt).toISOString()}; recorded by ${incident.writtenBy}`,
     `  cause     ${incident.because}`,
     `  detected  ${ms(spans.ttdMs)}; writable ${ms(spans.writableMs)}; validated ${ms(spans.recoveryMs)}; from then on commits waited for ${incident.redundancy} standby(s)`,
     ...incident.steps.map(

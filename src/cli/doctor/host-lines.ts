@@ -51,7 +51,7 @@ export async function agentLines(
         fit: "warning",
         measured: `no answer at ${agent.host}:${agent.port}: ${first.because}`,
         fits: "every agent can reach every other: otherwise they cannot extend leases while the control store is down (LEASE-6)",
-        advice: "start the agent, or check the link and the firewall",
+        advice: "if its host has joined, start the agent, or check the link and the firewall",
         numbers: {},
       },
     ];

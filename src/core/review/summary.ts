@@ -34,7 +34,8 @@ export function summaryOf(facts: Facts): readonly string[] {
   // A full disk takes writes for as long as they fit into its files.
   const upTo = incidents.some(({ stuckMs }) => stuckMs) ? "up to " : "";
   return [
-    writesText(facts.stops, withoutWritesMs, upTo),
+    // The last word of a lost primary is all that is known of its end.
+    writesText(facts.stops, withoutWritesMs, upTo || "about "),
     ...(requests === null || requests.answered === 0 ? [] : [requestsText(requests)]),
     ...(budget === null || hurtMs === 0
       ? []

@@ -563,6 +563,6 @@ test("the time in which customers were served between two outages of one alarm i
     assert.equal(hurtMsOf(alarm, [], world.now), 30_000);
     const evidence = [{ schema: 1, region: "west", alarm, changes: [], requests: null }] as const;
     const review = reviewOf({ id: "a", evidence, incidents: [], record: null, regions: [], now: world.now });
-    assert.equal(review?.summary?.[0], "Writes stopped 2 times, for 20 s at the longest.");
+    assert.equal(review?.summary?.[0], "Writes stopped 2 times, for about 20 s at the longest.");
   }
 });

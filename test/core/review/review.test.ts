@@ -137,7 +137,7 @@ test("changes that repeat are counted, and steps that say nothing to a reader ar
   });
   const review = reviewOf({ ...facts, evidence: [], id: "a", incidents: [restart("a"), restart("b")] });
   assert.deepEqual(review?.summary, [
-    "Writes stopped 2 times, for 700 ms at the longest.",
+    "Writes stopped 2 times, for about 700 ms at the longest.",
     "What changed: restart of orders: pg-a leads again (2 times).",
   ]);
   assert.equal(review?.timeline.length, 2);

@@ -65,7 +65,7 @@ export function ofStore(store: DataStoreView, view: StatusView): readonly Condit
       `unprotected/${name}`,
       isPlannedAlone(store, view) ? "note" : "page",
       `${name} is not protected: ${takeover.text}`,
-      "bring back the agents and standbys that are missing",
+      "bring back the agents and standbys that are missing, unless they are on their way",
     );
     const away = missingWith(store, view);
     found.push(away === undefined ? unprotected : within(away, name, unprotected));
