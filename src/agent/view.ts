@@ -61,14 +61,16 @@ export function shownStatus(
   const seen = links?.() ?? [];
   const now = clock.now();
   const goneMs = goneAfterMs(state);
-  const isGone = (name: RegionName) =>
+  const isUnheard = (name: RegionName) =>
     name !== state.self &&
     storeLostFor(state, now) === null &&
     goneMs < now - (state.agents[name]?.seenAt ?? now) &&
-    goneMs < (silence?.(name) ?? 0);
-  const gone = state.topology.regions.map(({ name }) => name).filter(isGone);
+    goneMs < (silence?.(name) ?? Number.POSITIVE_INFINITY);
+  const unheard = state.topology.regions.map(({ name }) => name).filter(isUnheard);
+  // An agent that stops in order may be back soon, so it wakes nobody yet. But no promise counts on it.
+  const gone = unheard.filter((name) => typeof silence?.(name) === "number");
   const silentStoreMembers = store.silentMembers?.() ?? [];
-  const view = viewStatus(state, now, gone, silentStoreMembers, isSettled);
+  const view = viewStatus(state, now, unheard, silentStoreMembers, isSettled);
   const clientCertificates = Object.entries(state.neighbours ?? {}).flatMap(([name, { certificates = {} }]) =>
     Object.entries(certificates).map(([file, endsAt]) => ({
       edge: name.replace(/^edge /, ""),
@@ -94,7 +96,7 @@ function goneAfterMs({ timing: { beatMs } }: AgentState): SpanMs {
   return Math.max(2500, 2.5 * beatMs);
 }
 
-/** `gone`: regions that the status shows as lost, although the lease still waits for them. */
+/** `gone`: regions on which no takeover counts, although the lease still waits for them. */
 export function viewStatus(
   state: AgentState,
   now: InstantMs,

@@ -730,3 +730,16 @@ test("an edge that does not answer its agent is named, unless its gate is alread
   }));
   assert.ok(!keysOf({ ...view, dataStores }).includes("plane-silent/edge-b"));
 });
+
+test("no takeover counts on an agent that has stopped in order, although nobody is woken for it yet", () => {
+  const state = stateWith({}, committedLease);
+  const now = 1010 + Math.max(2600, 2.6 * state.timing.beatMs);
+  const shown = (silence: (region: string) => number | null) =>
+    shownStatus({ ...state, storeSeenAt: now }, {
+      ...{ clock: { now: () => now }, store: {}, silence },
+    } as unknown as Parameters<typeof shownStatus>[1]);
+  assert.match(shown(() => 0).servedBy, /central takes over/);
+  const stopped = shown((region) => (region === "central" ? null : 0));
+  assert.match(stopped.servedBy, /no member can take over/);
+  assert.ok(stopped.regions.every(({ isGone }) => !isGone));
+});

@@ -95,8 +95,17 @@ export class Endpoints {
     const ask = async (url: string) => {
       const isThere = url === this.#choice.url || (await this.#roundTripMs(url, ROLL_WITHIN_MS)) !== null;
       this.#missed.set(url, isThere ? 0 : (this.#missed.get(url) ?? 0) + 1);
+      if (this.#missed.get(url) === ABSENT_AFTER) void this.#awaitReturn(url);
     };
     await Promise.all(this.#options.endpoints.map(ask));
+  }
+
+  /** Whoever has started it looks at the status before the next roll. */
+  async #awaitReturn(url: string): Promise<void> {
+    while (this.absent.includes(url) && !this.closing.aborted) {
+      await pause(ASK_SILENT_MS, undefined, { signal: this.closing, ref: false }).catch(() => {});
+      if ((await this.#roundTripMs(url, ROLL_WITHIN_MS)) !== null) this.#missed.set(url, 0);
+    }
   }
 
   get absent(): readonly string[] {

@@ -61,8 +61,7 @@ inCluster(
       assert.deepEqual(found, [[], [], [other.url]]);
     } finally {
       other.start();
-      for (const signal = deadline(); 0 < endpoints.absent.length && !signal.aborted; )
-        await endpoints.callTheRoll();
+      for (const signal = deadline(); 0 < endpoints.absent.length && !signal.aborted; ) await setTimeout(50);
       endpoints.close();
     }
     assert.deepEqual(endpoints.absent, []);

@@ -128,8 +128,10 @@ export function ofControl(view: StatusView): readonly Condition[] {
         `ask the agent of another region whether it is cut off too; if all are, start the members of the store${hosts}`,
       ),
     );
-  // A member that is silent with its region is no trouble of its own.
-  const lostHosts = view.regions.filter((one) => lifeOf(one) === "silent").map(({ agent }) => hostIn(agent));
+  // A member that is silent with its region, or whose host has not joined yet, is no trouble of its own.
+  const lostHosts = view.regions
+    .filter((one) => ["silent", "new"].includes(lifeOf(one)))
+    .map(({ agent }) => hostIn(agent));
   for (const url of isStoreLost ? [] : (view.silentStoreMembers ?? []))
     if (!lostHosts.includes(hostIn(url)))
       found.push(
