@@ -17,6 +17,10 @@ export function loginFile(topology: string): string {
   return join(folder, "holdfast", `${topology}.token`);
 }
 
+export function loginFiles(topology: string): readonly string[] {
+  return [loginFile(topology), emergencyOf(loginFile(topology))];
+}
+
 /** An emergency access goes first until it ends. null: nobody has logged in. */
 export function savedLogin(file: string): string | null {
   const text = readFileIfAny(emergencyOf(file));

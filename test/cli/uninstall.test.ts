@@ -61,6 +61,7 @@ test("a purge keeps databases, backups and files of others, also in folders that
     join(state, "delays.json"),
     join(state, "delays.json.qq3s4ff84kcz.tmp"),
     join(shared, "trust.json"),
+    join(home, ".config", "holdfast", "shop.token"),
     join(state, "audit.holdfast", "pgpass"),
   ];
   for (const path of [...kept, ...gone]) {
@@ -72,7 +73,7 @@ test("a purge keeps databases, backups and files of others, also in folders that
   // What "restore --end" leaves.
   const emptied = join(state, "restored", "other-db");
   mkdirSync(emptied);
-  const env = { HOME: home };
+  const env = { HOME: home, XDG_CONFIG_HOME: join(home, ".config") };
   const plan = await runHere(["uninstall", "--purge", "--dry-run", ...place], env);
   assert.ok(gone.every((path) => existsSync(path) && plan.stdout.includes(`remove  ${path}`)));
   assert.match(plan.stdout, /end {5}PostgreSQL in .*restored.shop-db.data\n.*keep .*shop-db: a copy by/s);

@@ -8,6 +8,7 @@ import { basename, dirname, join } from "node:path";
 import { hasOwnEtcd } from "../../agent/process/own-member.ts";
 import { membersIn, walCopiesIn } from "../../agent/units.ts";
 import type { Topology } from "../../core/model/topology.ts";
+import { loginFiles } from "../login-file.ts";
 import { installedUnits, needrestartFile, unitFolder } from "../systemd-units.ts";
 import { filesIn, type HostFolders, usualConfigDir } from "./host.ts";
 
@@ -106,6 +107,8 @@ export function belongingsOf(host: HostFolders, topology: Topology | null, regio
     ...routers.flatMap((router) => ours(router.stateDir, "router")),
     ...edges.map((edge) => join(stateDir, `${edge.name}.json`)),
     ...[...databases].flatMap((dataDir) => secretsOfMember.map((name) => join(`${dataDir}.holdfast`, name))),
+    // Another installation of the same name would refuse it.
+    ...(topology === null ? [] : loginFiles(topology.name)),
     ...(HOME ? [join(HOME, ".cache", "holdfast")] : []),
   ].filter((path) => existsSync(path) && !known.some((one) => one.path === path) && !holdsData(path));
   const isKnown = (path: string) =>
