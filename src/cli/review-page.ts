@@ -1,6 +1,7 @@
 /** A review as one HTML page without scripts or external requests, in the style of the drill report. */
 import { describeSpan } from "../core/model/describe.ts";
 import type { ReviewView } from "../core/model/review.ts";
+import { unacknowledgedText } from "../core/review/review.ts";
 import { html, Markup } from "../host/html.ts";
 import { style } from "../host/page-style.ts";
 
@@ -28,7 +29,7 @@ export function reviewPage(review: ReviewView): string {
 ${figure("Lasted", endedAt === null ? "not over" : span(endedAt - beganAt, ""), endedAt === null ? "" : `until ${iso(endedAt)}`)}
 ${figure("Without writes", span(withoutWritesMs, "never"), "the longest time")}
 ${figure("Errors", failed, requests ? `of ${requests.answered} answers after the alarm opened; ${requests.held} held` : "")}
-${figure("Acknowledged", span(review.acknowledgedAfterMs, "never"), review.acknowledgedBy && `by ${review.acknowledgedBy}`)}
+${figure("Acknowledged", span(review.acknowledgedAfterMs, unacknowledgedText(review)), review.acknowledgedBy && `by ${review.acknowledgedBy}`)}
 </dl>
 ${roles.length > 0 && html`<dl class="figures">${roles.map(({ role, person }) => figure(role, person, ""))}</dl>`}
 <h2>What happened</h2>

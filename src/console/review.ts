@@ -3,7 +3,7 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { describeSpan, withoutCommand } from "../core/model/describe.ts";
 import type { ReviewBody, ReviewView } from "../core/model/review.ts";
-import { reviewMarkdown } from "../core/review/review.ts";
+import { reviewMarkdown, unacknowledgedText } from "../core/review/review.ts";
 import { nameKey } from "./act.ts";
 import { send } from "./ask.ts";
 import { html } from "./html.ts";
@@ -39,7 +39,7 @@ function Figures({ review }: { readonly review: ReviewView }): VNode {
         <div><dt>Longest time without writes</dt><dd>${span(withoutWritesMs, "none")}</dd></div>
         <div><dt>Errors among answers, after the alarm opened</dt><dd>${requests ? `${requests.failed} of ${requests.answered}` : "not counted"}</dd></div>
         <div><dt>Held by edges, after the alarm opened</dt><dd>${requests ? requests.held : "not counted"}</dd></div>
-        <div><dt>Acknowledged</dt><dd>${review.acknowledgedBy ? `after ${span(review.acknowledgedAfterMs, "")}, by ${review.acknowledgedBy}` : "never"}</dd></div>
+        <div><dt>Acknowledged</dt><dd>${review.acknowledgedBy ? `after ${span(review.acknowledgedAfterMs, "")}, by ${review.acknowledgedBy}` : unacknowledgedText(review)}</dd></div>
       </dl>`;
 }
 

@@ -124,6 +124,8 @@ async function take(options: TakeOptions): Promise<void> {
     `the backup of ${store.name}`,
     "HOLDFAST_BACKUP_NOT_TAKEN",
     async (signal) => {
+      if (policy && options.folder === undefined && !(await keepsBackups(topology, policy)))
+        say(`the topology wants this backup on the host of ${policy.region}: it does not count here`);
       const taken = await takeBackup(
         {
           folder,
@@ -138,8 +140,6 @@ async function take(options: TakeOptions): Promise<void> {
         },
         signal,
       );
-      if (policy && options.folder === undefined && !(await keepsBackups(topology, policy)))
-        say(`the topology wants this backup on the host of ${policy.region}: it does not count here`);
       const removed = options.keep === undefined ? [] : await pruneBackups(folder, options.keep);
       await note(folder, { kind: "backup-taken", ...taken.record, name: taken.name, unlisted: undefined });
       for (const name of removed) await note(folder, { kind: "backup-removed", name });

@@ -75,7 +75,7 @@ export function adoptAgain(turn: Transition, draft: DataStoreDraft, lease: SeenL
       reports,
     );
   else if (0 < silent.length)
-    draft.holding = `the adoption waits for the agents of all regions; no report yet from ${silent.map(({ region }) => region).join(", ")}`;
+    draft.holding = `the adoption waits for the agents of all members; no report yet from ${silent.map(({ region }) => region).join(", ")}`;
   else if (turn.state.topology.mode === "observe")
     draft.holding = `${dataStore.name} has no primary, and in mode observe no agent makes one`;
   else if (!draft.write && !local.op && !local.guard) {
@@ -144,9 +144,9 @@ function whyNotFirst(turn: Transition, draft: DataStoreDraft): string {
       return `the control store has no lease of ${dataStore.name}, but ${name} has data of epoch ${report.floor}: restore the control store. To begin without that data, stop the agent of ${region}, move ${dataDir} and ${dataDir}.holdfast away on its host, and start the agent again`;
   }
   if (silent.length > 0 && adoptable.length > 0)
-    return `the adoption waits for the agents of all regions; no report yet from ${silent.join(", ")}`;
+    return `the adoption waits for the agents of all members; no report yet from ${silent.join(", ")}`;
   if (silent.length > 0)
-    return `the first start waits for the agents of all regions to report an empty member; no report yet from ${silent.join(", ")}`;
+    return `the first start waits for the agents of all members to report that they are empty; no report yet from ${silent.join(", ")}`;
   const outside = whyOutside(turn, draft);
   if (outside !== "") return outside;
   if (1 < adoptable.length) return whyOnlyOne(dataStore.name, adoptable, reports);

@@ -414,7 +414,7 @@ export const errorCodes = {
     means: "The request has no valid token.",
     retryable: false,
     advice:
-      'Log in with "holdfast login", or name a valid token file with --token-file. On an agent\'s host, that is "token" in its secrets folder; if no admin is left, "holdfast break-glass" there.',
+      'Log in with "holdfast login", or name a valid token file with --token-file. On an agent\'s host, that is "token" in its secrets folder; if no admin is left, "holdfast break-glass" there. "holdfast logout" forgets a saved login that counts no more.',
   },
   HOLDFAST_REQUEST_UNAVAILABLE: {
     means: "The agent cannot do this now.",
@@ -434,7 +434,7 @@ export const errorCodes = {
   HOLDFAST_RESTORE_IMPOSSIBLE: {
     means: "The data cannot be restored to that moment, or not into that folder.",
     retryable: false,
-    advice: "Choose a moment that the message names, or correct what it names.",
+    advice: "Do what the message says: it names the moments that can be restored, or what is in the way.",
   },
   HOLDFAST_SECRET_INVALID: {
     means: "A file in the secrets folder has the wrong content, which messages never show.",

@@ -254,6 +254,11 @@ export function changedReview(
   }
 }
 
+/** Only alarms are acknowledged. A change of primary has a review of its own, beside that of the alarm around it. */
+export function unacknowledgedText({ id }: Pick<ReviewView, "id">): string {
+  return id.startsWith("alarm-") ? "never" : "not applicable";
+}
+
 /** `iso`: the text of an instant. */
 export function reviewMarkdown(review: ReviewView, iso: (at: WallMs) => string): string {
   const { title, summary = [], beganAt, endedAt, requests, withoutWritesMs } = review;
@@ -266,7 +271,7 @@ export function reviewMarkdown(review: ReviewView, iso: (at: WallMs) => string):
       "Acknowledged",
       review.acknowledgedBy
         ? `after ${span(review.acknowledgedAfterMs)} by ${review.acknowledgedBy}`
-        : "never",
+        : unacknowledgedText(review),
     ],
     ...roles.map(({ role, person }) => [`Role: ${role}`, person]),
     ["Without writes", withoutWritesMs === null ? "never" : `up to ${span(withoutWritesMs)} at a time`],
