@@ -17,7 +17,7 @@ import { votersOf } from "../core/model/voters.ts";
 import { beginningOf } from "../core/review/alarm.ts";
 import type { IncidentRecord } from "../core/review/incident.ts";
 import { changedReview, reviewOf } from "../core/review/review.ts";
-import { isDuring } from "../core/review/trends.ts";
+import { changesDuring } from "../core/review/trends.ts";
 import { readAs } from "../host/read-as.ts";
 import type { AgentParts } from "./parts.ts";
 import type { Trail } from "./trail.ts";
@@ -138,7 +138,9 @@ export function createReviews({ topology, region, parts, trail, alarm }: Options
         requests,
         runs,
         availabilities: topology.services.map(({ objectives }) => objectives.availability),
-        incidents: incidents.filter((one) => (during ? isDuring(during, one, clock.wall()) : one.id === id)),
+        incidents: during
+          ? changesDuring(during, incidents, clock.wall())
+          : incidents.filter((one) => one.id === id),
         record: readAs<ReviewRecord>(reviewRecord, found?.value ?? ""),
         regions: votersOf(topology),
         now: clock.wall(),

@@ -98,15 +98,22 @@ export function hurtMsOf(
   return sum;
 }
 
-/** Whether a change of primary belongs to an alarm. */
-export function isDuring(
+/** The changes of primary that belong to an alarm. A failover before it does not, if a planned change came between the two. */
+export function changesDuring(
   alarm: EvidenceRecord["alarm"],
-  { kind, impactAt, chronicle }: IncidentRecord,
+  incidents: readonly IncidentRecord[],
   now: WallMs,
-): boolean {
-  const endedAt = impactAt + (chronicle.t5Writable ?? 0);
-  const from = kind === "failover" ? alarm.openedAt - beforeAlarmMs : beginningOf(alarm);
-  return from <= endedAt && impactAt <= (alarm.closedAt ?? now);
+): readonly IncidentRecord[] {
+  const beganAt = beginningOf(alarm);
+  const endOf = ({ impactAt, chronicle }: IncidentRecord) => impactAt + (chronicle.t5Writable ?? 0);
+  const planned = incidents.filter((one) => one.kind !== "failover" && endOf(one) < beganAt);
+  return incidents.filter((one) => {
+    const isFollowed = planned.some(
+      ({ dataStore, impactAt }) => dataStore === one.dataStore && one.impactAt < impactAt,
+    );
+    const from = one.kind === "failover" && !isFollowed ? alarm.openedAt - beforeAlarmMs : beganAt;
+    return from <= endOf(one) && one.impactAt <= (alarm.closedAt ?? now);
+  });
 }
 
 /** The longest time until the fault behind a failover was noticed. Where the agent that took over does not know it, the alarm does. */
@@ -133,7 +140,7 @@ function incidentsOf({ incidents, evidence, now }: TrendFacts): readonly Inciden
   const failovers = incidents.filter(({ kind }) => kind === "failover");
   const alarms = new Map(evidence.map(({ alarm }) => [alarm.id, alarm]));
   const during = (alarm: EvidenceRecord["alarm"]) =>
-    incidents.filter((one) => one.kind !== "bootstrap" && isDuring(alarm, one, now));
+    changesDuring(alarm, incidents, now).filter(({ kind }) => kind !== "bootstrap");
   const told = [...alarms.values()].map((alarm): Incident => {
     const changes = during(alarm);
     const hurt = Object.entries(alarm.conditions).filter(([key]) => isHurting(key));

@@ -5,6 +5,7 @@ import type { DrillRecord } from "../../../src/core/model/drill.ts";
 import type { AlarmRecord } from "../../../src/core/model/notice.ts";
 import { emptyChronicle, type IncidentRecord } from "../../../src/core/review/incident.ts";
 import {
+  changesDuring,
   describeBudget,
   describeSpread,
   type TrendFacts,
@@ -53,6 +54,17 @@ test("an alarm, what two regions saw of it, and its failover are one incident", 
   assert.deepEqual(incidents?.acknowledged, { of: 1, medianMs: 63_000, worstMs: 63_000 });
   // 0.1 % of 30 days are 2592 s.
   assert.equal(incidents?.budget?.toFixed(6), (2 / 2592).toFixed(6));
+});
+
+test("a failover that people have taken back before an alarm is an incident of its own", () => {
+  const at = now - 3_600_000;
+  const incidents = [
+    failover(at - 40_000, 5000),
+    failover(at - 12_000, 500, "failback"),
+    failover(at - 3000, 5000),
+  ];
+  assert.deepEqual(changesDuring(alarm(at), incidents, now), incidents.slice(2));
+  assert.deepEqual(changesDuring(alarm(at), incidents.toSpliced(1, 1), now), incidents.toSpliced(1, 1));
 });
 
 test("months go back to the first that had something, and drills that prove nothing do not count", () => {
