@@ -67,20 +67,19 @@ async function prove(order: ProveOrder, { pgBin, pgUser }: TaskInput): Promise<A
   const place = openPlace(order.place, store.name, order.keyFile);
   if (await place.isWriteOnly?.(ending.signal))
     throw new Error('its key may only write: run "holdfast restore --verify" with one that reads');
-  const at = systemClock.wall();
-  const known = { at, to, copyRate: usualRates.copy, replayRate: usualRates.replay, tables: 0, rows: 0 };
+  const known = { to, copyRate: usualRates.copy, replayRate: usualRates.replay, tables: 0, rows: 0 };
   const request = { place, to, xids, folder, since, binDir: pgBin, runAs: pgUser, clock: systemClock };
   try {
     const { damages, tables, rows, ...took } = await proveArchive(request, ending.signal);
     const [first] = damages;
     const problem = first ? `${first.file && `${first.file}: `}${first.because}` : "";
     const { copy: copyRate, replay: replayRate } = ratesOf(took);
-    return { proof: { at, to, tables, rows, problem, copyRate, replayRate } };
+    return { proof: { at: systemClock.wall(), to, tables, rows, problem, copyRate, replayRate } };
   } catch (error) {
     const { code, message } = error as HoldfastError;
     // Its fault, and not that of this host.
     if (code !== "HOLDFAST_ARCHIVE_DAMAGED" && code !== "HOLDFAST_RESTORE_FAILED") throw error;
-    return { proof: { ...known, problem: message } };
+    return { proof: { ...known, at: systemClock.wall(), problem: message } };
   }
 }
 

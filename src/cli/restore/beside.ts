@@ -1,5 +1,6 @@
 /** A copy of a data store as it was at a moment, which runs beside the real one until it is removed. */
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { rmdir } from "node:fs/promises";
 import { join } from "node:path";
 import { endForGood } from "../../adapters/adapters.ts";
 import { describeSpan } from "../../core/model/describe.ts";
@@ -66,5 +67,7 @@ export async function endCopy(folder: string): Promise<void> {
   await endForGood(join(folder, "data"));
   for (const name of ["data", "wal", "socket", besideFile, "restore.json"])
     rmSync(join(folder, name), { recursive: true, force: true });
+  // It stays if it holds more, or is a mount.
+  await rmdir(folder).catch(() => undefined);
   process.stdout.write(`the copy in ${folder} is removed\n`);
 }

@@ -199,7 +199,8 @@ function byItself(view: StatusView): readonly string[] {
         return [`${takeover?.region} takes writes to ${name} over: ${store.stalled}`];
       // With a primary it is what a planned return waits for.
       if (primary !== null) return holding.includes(returnsAlone) ? [holding] : [];
-      if (!isOnItsWay(store, view)) return [];
+      const isFirst = phase === "claimed" && store.epoch === 1;
+      if (isFirst || !isOnItsWay(store, view)) return [];
       return [`another region takes writes to ${name} over if it can${holding && `: ${holding}`}`];
     }),
     ...regions

@@ -52,8 +52,11 @@ export function lossOf(facts: ForecastFacts, key: string, name: string, lost: re
   const found: ReadinessFinding[] = proofs.flatMap(({ lacks }) => lacks);
   const lacks = (kind: string, grade: ReadinessFinding["grade"], text: string, advice: string) =>
     found.push({ key: `${kind}/${key}`, grade, text: `without ${name}, ${text}`, advice });
+  const mend = led.some(({ takeover }) => takeover?.needs === "approval")
+    ? 'once you trust it, set "mode: auto" in the topology, and run "holdfast apply"'
+    : "holdfast check";
   if (severity === "down" || severity === "worse")
-    lacks("outlook", severity === "down" ? "down" : "weak", effects[0] ?? "", "holdfast check");
+    lacks("outlook", severity === "down" ? "down" : "weak", effects[0] ?? "", mend);
   for (const domain of unanswered(facts.topology, lost))
     lacks(
       "names",

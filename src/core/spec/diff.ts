@@ -150,7 +150,7 @@ function beware(kind: Change["kind"], steps: Steps, before: string | null, after
   if (room === "dataStores" && part === "archive" && kind !== "added")
     return "what a former place has stays there, and a new one begins with a base backup";
   if (room === "dataStores" && (part === "settings" || part === "preload"))
-    return 'settings that need a restart of PostgreSQL wait for "holdfast restart"';
+    return 'settings that need a restart of PostgreSQL wait for "holdfast restart"; for a raised limit such as max_connections, standbys restart by themselves';
   if (room === "dataStores" && (part === "roles" || part === "databases") && onlyWhenMade.has(field ?? ""))
     return "this counts only when it is created: change one that exists in SQL too (ALTER, GRANT or REVOKE)";
   if (room === "dataStores" && (part === "roles" || part === "databases") && kind === "removed" && below <= 4)
