@@ -39,7 +39,7 @@ export function backupsOf(options: PlaceOptions): readonly BackupsPlace[] | null
     });
   if (places.length > 0) return places;
   complain(
-    `${options.topology} names no backup folder for ${dataStore ?? names}; add spec.backups to the data store, or use --folder`,
+    `${options.topology} names no backup folder for ${dataStore ?? names}; add spec.backups to the data store, or use --folder. The agents take the backups of an archive by themselves: see "holdfast restore"`,
     exit.invalid,
   );
   return null;

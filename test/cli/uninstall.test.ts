@@ -95,7 +95,7 @@ test("a purge keeps databases, backups and files of others, also in folders that
   assert.match(stdout, /kept .*past: an archive/);
   assert.match(stdout, /kept .*invitations: it holds data or backups/);
   assert.match(stdout, /kept .*evacuate: not made by Holdfast/);
-  assert.match(stdout, /No host of shop answers here/);
+  assert.match(stdout, /No host of shop runs, as far as/);
 });
 
 test("a host that leads what no other region can take over ends only by force", async (t) => {

@@ -90,6 +90,7 @@ export function belongingsOf(host: HostFolders, topology: Topology | null, regio
   ].filter(({ path }) => existsSync(path));
   const ours = (folder: string, kind: keyof typeof names) =>
     listed(folder).filter((path) => names[kind].test(basename(path).replace(unfinished, "")));
+  const logins = topology === null ? [] : loginFiles(topology.name);
   const made = [
     ...unitsOf(host).map((file) => join(unitFolder, file)),
     ...unitsOf(host).map((file) => `/var/lib/systemd/timers/stamp-${file}`),
@@ -108,7 +109,7 @@ export function belongingsOf(host: HostFolders, topology: Topology | null, regio
     ...edges.map((edge) => join(stateDir, `${edge.name}.json`)),
     ...[...databases].flatMap((dataDir) => secretsOfMember.map((name) => join(`${dataDir}.holdfast`, name))),
     // Another installation of the same name would refuse it.
-    ...(topology === null ? [] : loginFiles(topology.name)),
+    ...logins,
     ...(HOME ? [join(HOME, ".cache", "holdfast")] : []),
   ].filter((path) => existsSync(path) && !known.some((one) => one.path === path) && !holdsData(path));
   const isKnown = (path: string) =>
@@ -122,6 +123,7 @@ export function belongingsOf(host: HostFolders, topology: Topology | null, regio
     folders: [
       files.secrets,
       configDir,
+      ...logins.slice(0, 1).map((file) => dirname(file)),
       ...restoredStores,
       restored,
       ...stateDirs.filter((path) => `${path}/`.startsWith(`${stateDir}/`)),

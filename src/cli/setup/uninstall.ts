@@ -90,7 +90,7 @@ export async function uninstall(given: GivenUninstall): Promise<void> {
 
 /** `view`: from before; null: no agent had answered here. */
 function whatIsLeft({ name }: Topology, region: string, view: StatusView | null): string {
-  if (view === null) return `No host of ${name} answers here.`;
+  if (view === null) return `No host of ${name} runs, as far as this one can tell.`;
   const others = view.regions.filter((one) => one.name !== region && one.agentAlive);
   if (others.length === 0) return `This was the last host of ${name} that ran.`;
   const who = others.map((one) => one.name).join(" and ");

@@ -29,7 +29,7 @@ export function describeArchive(
       : `proven ${describeSpan(Math.max(0, now - proof.at))} ago`;
   return [
     {
-      text: `archive ${place}: restorable from ${iso(from).slice(0, 16)}Z to ${ago} ago`,
+      text: `archive ${place}: restorable from ${iso(Math.ceil(from / 1000) * 1000).slice(0, 19)}Z to ${ago} ago`,
       isBad: false,
     },
     {

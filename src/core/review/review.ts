@@ -64,7 +64,9 @@ export function reviewOf(facts: ReviewFacts): ReviewView | null {
   const counted = evidence.flatMap(({ requests }) => requests ?? []);
   const heard = new Set(evidence.map(({ region }) => region));
   const isFiled = typeof alarm?.closedAt === "number" && now - alarm.closedAt >= filedWithinMs;
-  const endedAt = alarm ? endOf(alarm) : Math.max(...ends);
+  const calmAt = alarm ? endOf(alarm) : beganAt;
+  // An alarm takes in the changes of its two calm minutes too.
+  const endedAt = calmAt === null ? null : Math.max(calmAt, ...ends);
   const until = endedAt ?? now;
   const asked = (facts.requests ?? []).filter(({ at }) => beganAt <= at && at <= until);
   // Whoever leaves a region may begin before it fails, and ends when customers have been served for a while.

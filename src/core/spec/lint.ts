@@ -191,10 +191,15 @@ function redundancy(store: DataStore): readonly Finding[] {
     const sentence = `its ${store.members.length} members are in only ${regions.size} regions, so the loss of one region takes several`;
     add("members-together", "warning", sentence, "put each member into its own region");
   }
-  if (store.backups === undefined) {
+  if (store.backups === undefined && store.archive === undefined) {
     const sentence =
       "it has no backups, and standbys do not help against a DROP TABLE, because they replay it";
-    add("backup-none", "info", sentence, "add spec.backups, unless another tool takes backups");
+    add(
+      "backup-none",
+      "info",
+      sentence,
+      "add spec.archive or spec.backups, unless another tool takes backups",
+    );
   }
   return found;
 }

@@ -208,10 +208,12 @@ test("writes that stopped or were held without a change of primary are counted, 
 });
 
 test("it is over when its last trouble is, although the alarm waits for a time of calm", () => {
-  const endOf = (until: number | null) => {
+  const endOf = (until: number | null, incidents: readonly IncidentRecord[] = []) => {
     const conditions = { a: { urgency: "page", text: "west is silent", since: 9000, until } } as const;
     const evidence = [{ ...seenBy("east", 9500), alarm: { ...alarm, conditions, closedAt: null } }];
-    return reviewOf({ ...facts, evidence })?.endedAt;
+    return reviewOf({ ...facts, evidence, incidents })?.endedAt;
   };
   assert.deepEqual([endOf(50_000), endOf(null)], [50_000, null]);
+  const later = { kind: "failback", impactAt: 80_000, chronicle: { t8Mitigated: 2000 }, steps: [] };
+  assert.equal(endOf(50_000, [later as unknown as IncidentRecord]), 82_000);
 });

@@ -440,6 +440,9 @@ check("a data store without backups is told that standbys are none", three, {
 test("a data store whose backups are asked for is told nothing of them", () => {
   const asking = "  backups: { region: eu-north, folder: /srv/backups }\n  members: # the first";
   without(edit(three, "  members: # the first", asking), "backup-none");
+  const place = "{ name: near, to: { folder: { region: eu-north, path: /srv/archive } } }";
+  const archiving = `  archive: { places: [${place}] }\n  members: # the first`;
+  without(edit(three, "  members: # the first", archiving), "backup-none");
 });
 check(
   "the fast profile over a far store is a warning",

@@ -157,7 +157,7 @@ export function ofWalCopy({ name, walCopy, primary }: DataStoreView, view: Statu
   if (!walCopy.streaming)
     return tell(
       "not-streaming",
-      `${walCopy.name} gets no WAL: if a member is lost now, ${name} goes on with one copy`,
+      `${walCopy.name} gets no WAL, so it cannot stand in for a member of ${name} that is lost now`,
       walCopy.because,
     );
   const { freePercent } = walCopy;
