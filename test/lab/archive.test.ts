@@ -275,14 +275,17 @@ test("under load, a data store begins again as of a moment in all regions, and t
       for (const goal = acknowledged() + count; acknowledged() < goal; )
         await sleep(20, undefined, { signal });
     };
-    const restore = async (...args: readonly string[]) => {
-      const options = ["--topology", join(root, "holdfast.yaml"), "--secrets-dir", join(root, "secrets")];
+    const order = async (...args: readonly string[]) => {
       const token = ["--token-file", join(root, "secrets", "token"), "--why", "a test"];
       const { stdout, stderr } = await promisify(execFile)(process.execPath, [
-        ...["src/cli/cli.ts", "restore", ...args, ...options, ...token],
+        ...["src/cli/cli.ts", ...args, "--topology", join(root, "holdfast.yaml"), ...token],
       ]);
       t.diagnostic(`${stderr}${stdout}`);
     };
+    const restore = (...args: readonly string[]) =>
+      order("restore", ...args, "--secrets-dir", join(root, "secrets"));
+    const newest = async () =>
+      [...(await readCatalogue(place, signal)).timelines.values()].at(-1)?.timeline ?? 0;
     const found = async () => {
       const client = new pg.Client({ connectionString: url });
       await client.connect();
@@ -294,10 +297,17 @@ test("under load, a data store begins again as of a moment in all regions, and t
     const to = Date.now();
     await more(100);
     await untilRestorable(place, signal);
+    // The moment is two timelines back.
+    const first = await newest();
+    await order("switchover");
+    await order("failback");
+    while ((await newest()) < first + 2) await sleep(200, undefined, { signal });
     const askedAt = Date.now();
     await restore("--to", new Date(to).toISOString(), "--in-place");
     const restoredAt = Date.now();
     await more(50);
+    // The archive goes on with the restored data.
+    while ((await newest()) < first + 3) await sleep(200, undefined, { signal });
     const lookedAt = Date.now();
     const have = await found();
     assert.deepEqual(

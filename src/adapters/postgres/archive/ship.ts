@@ -106,10 +106,10 @@ export class WalShipper {
     const number = timelineOf(upTo.timeline);
     const index = history.findIndex((one) => one.timeline === number);
     const [old, next] = [history[index], history[index + 1]];
-    const { begin, parent } = await originOf(place, upTo, signal);
+    const { begin } = await originOf(place, upTo, signal);
     // Two primaries that do not know each other choose the same number.
     if (old === undefined || next === undefined || old.begin !== begin)
-      return this.#leave(request, upTo, history, parent, segmentBytes);
+      return leave(place, upTo, history, segmentBytes, signal);
     // The next timeline has the segment of the fork from its start on.
     const until = startOf(old.end);
     if (upTo.position < until)
@@ -138,34 +138,6 @@ export class WalShipper {
         "HOLDFAST_ARCHIVE_PLACE",
         `${place.title} has the archive of another cluster, which wrote there ${describeSpan(Math.max(0, agoMs))} ago (${other.member} of ${other.store}, system ${other.systemId}): give each installation a folder, a bucket or a prefix of its own. If that one is gone for good, empty the place`,
       );
-  }
-
-  /** The primary that the archive followed had no successor: it goes back to where the history of today has left that one's. */
-  #leave(
-    { place }: ShipRequest,
-    upTo: ArchivedUpTo,
-    history: readonly Stretch[],
-    parent: string | null,
-    segmentBytes: number,
-  ): Shipped {
-    const number = timelineOf(parent ?? "");
-    const shared = history.find((one) => one.timeline === number);
-    if (!parent || shared === undefined)
-      throw new HoldfastError(
-        "HOLDFAST_ARCHIVE_DAMAGED",
-        `${place.title} has WAL of a history that this data store does not share, up to ${formatLsn(upTo.position)} in ${upTo.timeline}: give the place another name in the topology, and it begins anew`,
-      );
-    const position = Math.min(upTo.position, shared.end);
-    return {
-      upTo: {
-        timeline: parent,
-        position: position - (position % segmentBytes),
-        ...(upTo.lineage && { lineage: upTo.lineage.slice(0, -1) }),
-      },
-      isComplete: false,
-      gap: null,
-      begins: null,
-    };
   }
 
   /** SHIP-1, SHIP-2. `parent`: undefined if the place should have the timeline already. */
@@ -325,6 +297,35 @@ export class WalShipper {
       if ((await readOwn(dataDir, timeline, at, Math.min(8192, end - at), segmentBytes)) !== null) return at;
     return end - (end % segmentBytes);
   }
+}
+
+/**
+ * The primary that the archive followed had no successor, or the data was restored to an earlier moment: it goes back to where the history of
+ * today has left that one's, over as many timelines as came since.
+ */
+async function leave(
+  place: Objects,
+  upTo: ArchivedUpTo,
+  history: readonly Stretch[],
+  segmentBytes: number,
+  signal: AbortSignal,
+): Promise<Shipped> {
+  for (let at = upTo; ; ) {
+    const { begin = at.position, parent } = await originOf(place, at, signal);
+    if (!parent || timelineOf(at.timeline) <= timelineOf(parent)) break;
+    const shared = history.find((one) => one.timeline === timelineOf(parent));
+    const position = Math.min(at.position, begin, shared?.end ?? begin);
+    at = {
+      timeline: parent,
+      position: position - (position % segmentBytes),
+      ...(at.lineage && { lineage: at.lineage.slice(0, -1) }),
+    };
+    if (shared) return { upTo: at, isComplete: false, gap: null, begins: null };
+  }
+  throw new HoldfastError(
+    "HOLDFAST_ARCHIVE_DAMAGED",
+    `${place.title} has WAL of a history that this data store does not share, up to ${formatLsn(upTo.position)} in ${upTo.timeline}: give the place another name in the topology, and it begins anew`,
+  );
 }
 
 /** Where the timeline of `upTo` begins, and after which one. */
