@@ -181,6 +181,32 @@ test("what a copy has of another cluster is set aside whole, and it begins with 
   await ahead.close();
 });
 
+test("a new copy begins in a segment with several forks, of which the primary has the newest file alone", {
+  timeout: 120_000,
+}, async () => {
+  const [installed] = await installations();
+  assert.ok(installed);
+  await using lab = await Lab.make(installed.binDir, ["pg-a", "pg-b", "pg-c"], walCopy);
+  const [a, b, c] = (await lab.cluster(1)) as [Database, Database, Database];
+  await a.end(within(5000));
+  for (const one of [b, c]) ok(await one.seal({ basis }, within(5000)));
+  ok(await b.promote({ epoch: 2, acknowledgements: 0, standbys: [] }, within(10_000)));
+  ok(await c.rejoin({ upstream: lab.upstream("pg-b", 2), onProgress: () => undefined }, within(30_000)));
+  await b.end(within(5000));
+  ok(await c.seal({ basis: basis + 1 }, within(5000)));
+  ok(await c.promote({ epoch: 3, acknowledgements: 0, standbys: [] }, within(10_000)));
+  const walDir = join(lab.store.members[2]?.dataDir ?? "", "pg_wal");
+  const former = readdirSync(walDir).filter((name) => /^0000000[12][\dA-F]{16}$/.test(name));
+  assert.ok(former.length > 0);
+  for (const name of former) rmSync(join(walDir, name));
+  const copy = await openCopy(lab, walCopy);
+  try {
+    ok(await copy.rejoin({ upstream: lab.upstream("pg-c", 3), onProgress: () => undefined }, within(30_000)));
+  } finally {
+    await copy.close();
+  }
+});
+
 test("a copy that follows nobody yet does not ask what members need: its agent may still be starting", async (t) => {
   await using lab = await Lab.make("", [], walCopy);
   // A start that has taken a minute.

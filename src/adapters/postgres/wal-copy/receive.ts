@@ -44,8 +44,10 @@ export class WalReceiver {
       } else this.#tell(true);
     }, askEveryMs);
     try {
+      const { segmentBytes } = this.#folder;
+      // The next timeline has the segment of a fork from its start on, and the primary may have removed that of this one.
       for (const { timeline, end } of history)
-        if (this.#received < end) {
+        if (Math.floor(this.#received / segmentBytes) < Math.floor(end / segmentBytes)) {
           await this.#connection.stream(timeline, this.#received, (message) => this.#take(message));
           await this.#writing;
         }
