@@ -28,7 +28,15 @@ import type { Prepared } from "./server/session.ts";
 import { frozenNames, standbyName } from "./server/settings.ts";
 import { SettingsWatch } from "./server/settings-watch.ts";
 import { statusOf } from "./server/starting.ts";
-import { hungUp, isGoneSoon, isShutOut, isStarting, isTurnedAway, messageOf } from "./server/unanswered.ts";
+import {
+  hungUp,
+  isGoneSoon,
+  isShutOut,
+  isStarting,
+  isTurnedAway,
+  isUnlistening,
+  messageOf,
+} from "./server/unanswered.ts";
 import { UnloggedTables, unloggedRemark } from "./server/unlogged-tables.ts";
 
 interface Row {
@@ -154,7 +162,7 @@ export class Inspector {
     }
   }
 
-  async #look(timeoutMs: number, activity: string): Promise<MemberInspection> {
+  async #look(timeoutMs: number, activity: string, isSecond = false): Promise<MemberInspection> {
     const { memory } = this.#file;
     // ADOPT-2: Holdfast sends no query to a cluster that is not its own.
     const adoption = readAdoption(this.#file.stateDir);
@@ -206,6 +214,8 @@ export class Inspector {
       if (isShutOut(error)) return this.#shutOut();
       if (isTurnedAway(error)) return this.#known(`PostgreSQL turns the agent away: ${messageOf(error)}`);
       if (hungUp(error) && (await isGoneSoon(postmaster))) return this.#look(timeoutMs, activity);
+      // It may have been starting then, and be ready now.
+      if (isUnlistening(error) && !isSecond) return this.#look(timeoutMs, activity, true);
       return this.#silent(error, timeoutMs, activity);
     }
   }

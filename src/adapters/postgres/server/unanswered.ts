@@ -31,10 +31,12 @@ export function hungUp(error: unknown): boolean {
 
 /** `status`: the postmaster's own. 57P03: cannot connect now. A server without a socket is still starting. */
 export function isStarting(error: unknown, status: string): boolean {
-  const code = codeOf(error);
-  return (
-    code === "57P03" || status === "starting" || (status === "" && ["ENOENT", "ECONNREFUSED"].includes(code))
-  );
+  return codeOf(error) === "57P03" || status === "starting" || (status === "" && isUnlistening(error));
+}
+
+/** Whether nobody listened at its socket. */
+export function isUnlistening(error: unknown): boolean {
+  return ["ENOENT", "ECONNREFUSED"].includes(codeOf(error));
 }
 
 /**
