@@ -386,7 +386,8 @@ test("a timeline with the number of another one is left", async () => {
     { place, upTo, end: wal.at, timeline: 3, writer },
     within(),
   );
-  assert.deepEqual(shipped.upTo, { timeline: id, position: 2 * segment });
+  // The place has the segment of the other one's fork from that one alone.
+  assert.deepEqual(shipped.upTo, { timeline: id, position: segment });
   const empty = { place: placeIn(), upTo: shipped.upTo, end: wal.at, timeline: 3, writer };
   await assert.rejects(
     new WalShipper(server, () => noon).ship(empty, within()),

@@ -20,7 +20,7 @@ test("WALCOPY-3: a copy whose disk hangs leaves the primary, so that commits sto
       throw new Error("closed");
     },
   };
-  const folder = { end: 0, append: () => new Promise<never>(() => undefined) };
+  const folder = { end: 0, segmentBytes: 2 ** 24, append: () => new Promise<never>(() => undefined) };
   const receiver = new WalReceiver(connection as never, folder as never);
   await assert.rejects(receiver.run([{ timeline: 1, begin: 0, end: Number.POSITIVE_INFINITY }]), /closed/);
   assert.equal(receiver.isLive, false);
