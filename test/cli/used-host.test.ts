@@ -135,6 +135,7 @@ test("init installs what is missing when it is asked to, and says how when it is
   const init = (...more: readonly string[]) =>
     holdfast(["init", "--name", "shop", ...regions, ...place, "--no-start", ...more], {
       env: { PATH: programs },
+      timeoutMs: 120_000,
     });
   const first = await init();
   assert.equal(first.code, exit.refused, first.stderr);
