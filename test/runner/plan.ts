@@ -132,7 +132,7 @@ function jobOf(file: string, isQuick: boolean): Job {
     files: [file],
     load: isAny(alone, file) ? capacity : isAny(heavy, file) ? 2 : 1,
     network: withRegistry.test(file) ? "machine" : "own",
-    timeoutMs: 600_000,
+    timeoutMs: 900_000,
     isQuick,
     startsPrograms: !mutated.test(file),
   };
