@@ -100,7 +100,7 @@ export class Endpoints {
     await Promise.all(this.#options.endpoints.map(ask));
   }
 
-  /** Whoever has started it looks at the status before the next roll. */
+  /** A person who has started it looks at the status before the next roll. */
   async #awaitReturn(url: string): Promise<void> {
     while (this.absent.includes(url) && !this.closing.aborted) {
       await pause(ASK_SILENT_MS, undefined, { signal: this.closing, ref: false }).catch(() => {});
