@@ -116,3 +116,18 @@ test("the incident counts the time in which a primary kept its lease with a full
   const toldS = (incident.chronicle.t5Writable ?? 0) / 1000;
   assert.ok(1 < longestS && Math.abs(toldS - longestS) < 1, `${toldS} s were told, of ${longestS} s`);
 });
+
+test("the cause of a failover begins with what became of the primary", () => {
+  const causeOf = (kind: FaultKind) => {
+    const world = new World({
+      ...{ seed: 7, store: "embedded", clients: 1, thinkMs: 500, tellStory: false, drift: 0 },
+      ...{ shape: plainShape, ablation: nothingAblated },
+    });
+    new Inflictor(world).plan([inRegion(kind, 0)]);
+    world.kernel.run(seconds(ends));
+    const { record } = world.store.records.get(recordKeys.incident(`${storeName}-2`)) ?? {};
+    return (record as IncidentRecord).because;
+  };
+  assert.match(causeOf("kill-region"), /^\S*west did not renew its lease; \S/);
+  assert.match(causeOf("disk-full"), /^[^;]*has been full for/);
+});

@@ -2,6 +2,7 @@
 import type { LeaseRecord } from "../model/record.ts";
 import { recordKeys } from "../model/record.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
+import { regionOf } from "../model/topology.ts";
 import { type Chronicle, emptyChronicle, type IncidentRecord, withStep } from "../review/incident.ts";
 import type { WriteOutcome } from "./event.ts";
 import { reportsOf } from "./reports.ts";
@@ -32,6 +33,8 @@ export function openIncident(
   const overAt = (draft.overSince ?? turn.at) - stuckMs;
   // An agent that was dead or cut off does not know when the others noticed.
   const wasAway = kind === "failover" && 3 * turn.state.topology.profile.leaseMs < overAt - startedAt;
+  const because =
+    kind === "failover" && before ? `${whyEnded(before, draft)}; ${claimed.because}` : claimed.because;
   const record: IncidentRecord = {
     schema: 1,
     id: `${draft.dataStore.name}-${claimed.epoch}`,
@@ -52,9 +55,9 @@ export function openIncident(
       // A claim is only possible after the old holder is fenced: it wrote `vacant`, or the lease has expired by every clock.
       t4Fenced: decided,
     },
-    because: claimed.because,
+    because,
     steps: [
-      { at: decided ?? 0, name: "claim", outcome: "succeeded", because: claimed.because },
+      { at: decided ?? 0, name: "claim", outcome: "succeeded", because },
       ...leftSlots(turn, draft, before, claimed).map((because) => ({
         at: decided ?? 0,
         name: "logical slots",
@@ -76,6 +79,11 @@ export function openIncident(
     validating: null,
     validateAt: turn.at,
   };
+}
+
+/** Who gives a lease up says why. Otherwise it is only known that it was not renewed. */
+function whyEnded({ phase, because, holder }: LeaseRecord, { dataStore }: DataStoreDraft): string {
+  return phase === "vacant" ? because : `${regionOf(dataStore, holder) ?? holder} did not renew its lease`;
 }
 
 /** A primary that hangs, or whose disk is full, renews its lease for a while. It says for how long when it gives the lease up. */

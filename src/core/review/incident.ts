@@ -21,7 +21,7 @@ export interface IncidentRecord {
   readonly writtenBy: RegionName;
   readonly impactAt: WallMs;
   readonly chronicle: Chronicle;
-  /** Why it was decided: evidence for P8. */
+  /** Why it was decided, after a failure also how the last lease ended: evidence for P8. */
   readonly because: string;
   readonly steps: readonly IncidentStep[];
   readonly status: "running" | "declared" | "paused";
