@@ -156,10 +156,14 @@ function standbyTakeoverOf(
   const shutOff = tended.find(lacksGate);
   if (!heir && shutOff) return none(`no member can serve clients: ${lacksGateText(shutOff.name)}`);
   const away = store.members.filter(({ name }) => name !== store.primary?.member && !standbys.includes(name));
-  if (!heir && away.length > 0 && whole.some(({ name }) => name === walCopy?.name))
-    return none(
-      `no member can take over until ${describeNames(away.map(({ region }) => region))} ${away.length === 1 ? "is" : "are"} back; ${walCopy?.name} in ${walCopy?.region} keeps every acknowledged write`,
+  if (!heir && away.length > 0 && whole.some(({ name }) => name === walCopy?.name)) {
+    const returns = away.map(({ name, region }) =>
+      isHeard(region) ? `${name} has caught up` : `${region} is back`,
     );
+    return none(
+      `no member can take over until ${returns.join(" or ")}; ${walCopy?.name} in ${walCopy?.region} keeps every acknowledged write`,
+    );
+  }
   if (!heir)
     return none(
       `${nobody}: ${refused[0] ?? "the copies with every acknowledged write are damaged, or their disks are full"}`,

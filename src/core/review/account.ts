@@ -22,7 +22,7 @@ import { isHurting, ledInSilence, verdictOf } from "./verdict.ts";
 
 export const restTexts: Readonly<Record<AccountView["you"], string>> = {
   act: "Somebody has to act now",
-  wait: "Nobody has to act yet: see whether customers are served in a minute",
+  wait: "Nobody has to act yet: look again in a minute",
   rest: "Nobody has to act before morning",
 };
 
@@ -85,10 +85,13 @@ export function accountOf(view: StatusView, outlook: () => OutlookView): Account
   const foreseen = ledInSilence(view).filter(({ asks, takeover }) => !asks && takeover?.needs === "approval");
   now.push(...foreseen.map((store) => decision(store, { kind: "approval", awaits: [] }, view)));
   const until = causes.length === 0 || isBlind ? "" : oneMore(view, outlook().regions);
+  // In a minute it works again, or calls for a person.
+  const retried = (view.archives ?? []).filter(({ problem }) => problem !== "");
+  const isOpen = customers.served !== "yes" || retried.length > 0;
   return {
     customers,
     writes: servedText(view, until !== ""),
-    you: now.length > 0 ? "act" : customers.served === "yes" ? "rest" : "wait",
+    you: now.length > 0 ? "act" : isOpen ? "wait" : "rest",
     now,
     byItself: byItself(view),
     byMorning: causes.filter((cause) => !isNow(cause)).map(todoOf),

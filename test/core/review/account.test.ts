@@ -134,6 +134,7 @@ test("nobody is sent to bed before what would hurt customers in the night", () =
     const { you, now } = about({ ...whole, ...world });
     assert.deepEqual([you, now.map((todo) => todo.key)], ["act", [key]]);
   }
+  assert.equal(about({ ...whole, archives: [{ ...archive, behindMs: 9000 }] as never }).you, "wait");
   assert.equal(about({ ...whole, ...list(90 * hour) }).you, "rest");
   assert.equal(about({ ...whole, unsent: ["messages to chat do not arrive: 404"] }).you, "rest");
 });

@@ -149,7 +149,7 @@ test("a message says what customers notice, and does not count a silent region a
   assert.deepEqual(noticeWith(true), [
     "shop: east is silent; writes to orders may wait",
     "writes to orders went to east, which is silent",
-    "Nobody has to act yet: see whether customers are served in a minute",
+    "Nobody has to act yet: look again in a minute",
     "east is silent: look",
   ]);
   assert.deepEqual(noticeWith(false), [
