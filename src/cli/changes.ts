@@ -60,8 +60,16 @@ function valuesOf({ path, before, after }: Change): string {
 }
 
 function written(value: unknown, path: string): string {
-  if (typeof value === "number" && path.endsWith("Ms")) return formatDuration(value);
-  return stringify(value, { collectionStyle: "flow", lineWidth: 0 }).trimEnd();
+  return stringify(inWords(value, path), { collectionStyle: "flow", lineWidth: 0 }).trimEnd();
+}
+
+/** `keepMs: 3600000` is `keep: 1h` at any depth, and what is not set is left out. */
+function inWords(value: unknown, name: string): unknown {
+  if (typeof value === "number" && name.endsWith("Ms")) return formatDuration(value);
+  if (Array.isArray(value)) return value.map((one) => inWords(one, ""));
+  if (value === null || typeof value !== "object") return value;
+  const set = Object.entries(value).filter(([, inside]) => inside !== null);
+  return Object.fromEntries(set.map(([key, inside]) => [asWritten(key), inWords(inside, key)]));
 }
 
 /** `Service/billing`, and none of its fields. */

@@ -246,6 +246,7 @@ test("diff shows a new service as it stands in the file, and of a removed one th
   const archived = write("archived.yaml", edit(three, "  members:", `  ${archive}\n  members:`));
   const field = await holdfast(["diff", before, archived], inFolder);
   assert.ok(field.stdout.startsWith(`+ DataStore/orders-db ${archive}\n`), field.stdout + field.stderr);
+  assert.match((await holdfast(["diff", archived, before], inFolder)).stdout, /archive: .* keep: \d+d,/);
   const slower = write(
     "slower.yaml",
     edit(edit(three, "rto: 15s", "rto: 20s"), "Second: 3000", "Second: 4000"),
