@@ -15,6 +15,7 @@ import type { SpanMs, WallMs } from "../model/time.ts";
 import { outcomeText } from "./failures.ts";
 import type { IncidentRecord } from "./incident.ts";
 import { reviewOf } from "./review.ts";
+import { changesDuring } from "./trends.ts";
 
 /** Of entries that keep a record. Their `why` is its key. */
 export const keepsEvidence = "keep evidence";
@@ -101,11 +102,9 @@ export function evidenceOf(
   const acts = entries.filter(({ how, outcome }) => how !== "rule" && outcome === "done");
   const incidents = of<IncidentRecord>("incident").filter(({ record }) => record.kind !== "bootstrap");
   const alarms = [...groupBy(of<EvidenceRecord>("evidence"), ({ record }) => record.alarm.id)];
+  const changes = incidents.map(({ record }) => record);
   const isDuring = (seen: readonly Kept<EvidenceRecord>[], { record }: Kept<IncidentRecord>) =>
-    seen.some(
-      ({ record: { alarm } }) =>
-        alarm.openedAt - beforeMs <= record.impactAt && record.impactAt <= (alarm.closedAt ?? until),
-    );
+    seen.some(({ record: { alarm } }) => changesDuring(alarm, changes, until).includes(record));
   const alone = incidents.filter((one) => alarms.every(([, seen]) => !isDuring(seen, one)));
   const runs = of<Run>("run");
   const review = (
@@ -136,7 +135,7 @@ export function evidenceOf(
     .toSorted((a, b) => a.at - b.at);
 }
 
-/** What came just before the first message belongs to its alarm. */
+/** What people did just before an outage belongs to it. */
 const beforeMs: SpanMs = 60_000;
 
 function reviewed(
