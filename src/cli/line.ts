@@ -67,7 +67,7 @@ export function table(lines: readonly DoctorLine[], paint: Paint): string {
     return [
       `${paint(marks[fit], fit.padEnd(9))}${name}${what.length <= width ? "  " : `\n${indent}`}${measured}`,
       ...(fit === "ok" ? [] : [`${indent}${paint("dim", `wanted: ${fits}`)}`]),
-      ...(advice === "" ? [] : [`${indent}${paint("dim", `do: ${advice}`)}`]),
+      ...(advice === "" ? [] : [`${indent}${paint("dim", `${fit === "ok" ? "hint" : "do"}: ${advice}`)}`]),
     ];
   });
   const count = (fit: DoctorLine["fit"]) => lines.filter((line) => line.fit === fit).length;

@@ -47,6 +47,7 @@ export function lossOf(facts: ForecastFacts, key: string, name: string, lost: re
     ...led.map((store) => departure(facts, store.name, lost)),
   ];
   const provenAt = Math.min(...proofs.map(({ at }) => at));
+  const byAny = provenAt > 0 && led.length === 0 ? " (by the loss of any region)" : "";
   const rtoMs = objectiveOf(facts.topology, led);
 
   const found: ReadinessFinding[] = proofs.flatMap(({ lacks }) => lacks);
@@ -79,7 +80,8 @@ export function lossOf(facts: ForecastFacts, key: string, name: string, lost: re
       isStop ? effects[0] : led.length === 0 ? "writes go on" : pauseText(pauseMs, count),
       ...(isStop || led.length === 0 ? [] : [lossText(facts.topology, led)]),
       ...(load === null ? [] : [`the others at ${percent}`]),
-      provenText(facts, provenAt) + (provenAt > 0 && led.length === 0 ? " (by the loss of any region)" : ""),
+      // What was survived earlier proves nothing of a loss that would stop writes now.
+      ...(isStop ? [] : [provenText(facts, provenAt) + byAny]),
     ].join(", ")}`,
     findings: found,
   };

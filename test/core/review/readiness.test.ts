@@ -273,7 +273,7 @@ test("regions that share a failure domain are lost together, and with them the v
   assert.match(both.findings[2]?.advice ?? "", /^holdfast switchover \S+ --to east /);
   assert.match(
     textOf("power/grid-1") ?? "",
-    /^power grid-1 with west and central lost now: writes to .* stop until one of these regions is back/,
+    /^power grid-1 with west and central lost now: writes to .* stop until one of these regions is back(?!.*proven)/,
   );
 });
 
