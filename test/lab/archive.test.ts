@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { execFile, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { chmodSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { chmodSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -302,6 +302,13 @@ test("under load, a data store begins again as of a moment in all regions, and t
     await order("switchover");
     await order("failback");
     while ((await newest()) < first + 2) await sleep(200, undefined, { signal });
+    // On the host of the folder nobody knows whether the primary has mounted it.
+    writeFileSync(join(root, "region"), "REGION=eu-north\n");
+    await assert.rejects(
+      restore("--to", new Date(to).toISOString(), "--in-place", "--plan"),
+      /is in eu-west: run "holdfast switchover orders-db --to eu-north" first/,
+    );
+    rmSync(join(root, "region"));
     const askedAt = Date.now();
     await restore("--to", new Date(to).toISOString(), "--in-place");
     const restoredAt = Date.now();

@@ -368,7 +368,10 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
           const standsMs = behindMs ?? clock.now() - startedAt;
           const because = !everyAgentReads(state(), "archives")
             ? "it begins when the agents of all regions have a version that knows archives"
-            : record?.problem || (standsMs < stillMs ? "" : "no agent with a streaming member writes there");
+            : record?.problem ||
+              (standsMs < stillMs
+                ? ""
+                : "no agent has written there lately: it takes one whose member streams");
           const problem = because === "" ? "" : tellStill(because, behindMs, kept.get(dataStore) ?? 0);
           const from = restorableFrom(record ?? null);
           return {

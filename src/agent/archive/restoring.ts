@@ -74,7 +74,9 @@ function startStore(
         return say(`${own?.name} begins with the restored data`);
       } catch (error) {
         if (ending.aborted) return;
-        failures.push(`${place.name}: ${error instanceof Error ? error.message : String(error)}`);
+        const home = to !== null && place.to.kind === "folder" ? place.to.region : region;
+        const where = home === region ? "" : `, which is in ${home}, as ${region} sees it`;
+        failures.push(`${place.name}${where}: ${error instanceof Error ? error.message : String(error)}`);
         if (to === null) break;
       }
     }

@@ -1,13 +1,15 @@
 /** A data store itself begins again with restored data: in place, or after the loss of every member. */
+import { join } from "node:path";
 import { beginWithRestored, prepareFolder, requireEmpty } from "../../adapters/adapters.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { WallMs } from "../../core/model/time.ts";
-import type { DataStore, Topology } from "../../core/model/topology.ts";
+import type { ArchivePlace, DataStore, Topology } from "../../core/model/topology.ts";
 import { complain } from "../connect.ts";
 import { exit } from "../exit.ts";
 import { regionsHere } from "../regions-here.ts";
 import { askAndFollow } from "../request.ts";
-import { carryOut, choose, say, tellPlan } from "./from-archive.ts";
+import { statusOf } from "../status-of.ts";
+import { carryOut, choose, isMounted, regionHere, say, tellPlan } from "./from-archive.ts";
 import type { Options } from "./options.ts";
 
 /** The agents carry it out, whether or not this command goes on. */
@@ -18,12 +20,28 @@ export async function restoreInPlace(
   options: Options,
   signal: AbortSignal,
 ): Promise<void> {
-  const chosen = await choose(topology, store, to, options, signal);
+  const chosen = await choose(topology, await asPrimaryHas(topology, store, options), to, options, signal);
   tellPlan(store, chosen, "the host of the primary");
   say(
     `${store.name} goes on meanwhile. Then writes pause for some seconds, and all regions go on from that moment. What was written after it is kept beside the data of the primary, until "holdfast restore ${store.name} --back" begins with it again or a person removes it`,
   );
   if (!options.plan) await askInPlace(store, to, options);
+}
+
+/** With the places that the host of the primary reaches. Whether it has mounted a folder of another region can be seen only there. */
+async function asPrimaryHas(topology: Topology, store: DataStore, options: Options): Promise<DataStore> {
+  const status = await statusOf(topology, join(options.secretsDir, "token"));
+  const leader = status?.dataStores.find(({ name }) => name === store.name)?.primary?.region;
+  const here = regionHere(options);
+  if (!store.archive || leader === undefined || here === null) return store;
+  const wanted = store.archive.places.filter(({ name }) => (options.from ?? name) === name);
+  const whyNot = ({ name, to }: ArchivePlace) =>
+    to.kind !== "folder" || to.region === leader || (here === leader && isMounted({ name, to }, store))
+      ? ""
+      : `the place ${name} is the folder ${to.path} on the host of ${to.region}, and the primary, which restores in place, is in ${leader}: run "holdfast switchover ${store.name} --to ${to.region}" first, and then this command there; or mount the folder in ${leader}, and run it there`;
+  const places = wanted.filter((one) => whyNot(one) === "");
+  if (places.length > 0) return { ...store, archive: { ...store.archive, places } };
+  throw new HoldfastError("HOLDFAST_RESTORE_IMPOSSIBLE", wanted.map(whyNot).join("; "));
 }
 
 export async function askInPlace({ name }: DataStore, to: WallMs | null, options: Options): Promise<void> {

@@ -52,10 +52,16 @@ export async function choose(
 }
 
 /** A folder of another region may be mounted on this host too, or have been copied to it. */
-export function openHere(one: ArchivePlace, store: DataStore, { topology }: Options) {
+export const isMounted = ({ to }: ArchivePlace, store: DataStore) =>
+  to.kind === "folder" && existsSync(join(to.path, store.name));
+
+/** null: this host was set up for no region. */
+export const regionHere = ({ topology }: Options) => regionOf(dirname(fileFor(topology)));
+
+export function openHere(one: ArchivePlace, store: DataStore, options: Options) {
   const { name, to } = one;
-  const here = regionOf(dirname(fileFor(topology)));
-  if (to.kind === "folder" && here !== null && here !== to.region && !existsSync(join(to.path, store.name)))
+  const here = regionHere(options);
+  if (to.kind === "folder" && here !== null && here !== to.region && !isMounted(one, store))
     throw new HoldfastError(
       "HOLDFAST_RESTORE_IMPOSSIBLE",
       `the place ${name} is the folder ${to.path} on the host of ${to.region}, and this is ${here}: run the command there`,
