@@ -125,11 +125,11 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
     request: (id) => agent.state().requests[id]?.record ?? null,
     incidents: async () =>
       [
-        ...(await incidents()).map(({ id, kind, dataStore, from, to, impactAt, status }) => ({
-          id,
-          title: titleOf({ kind, dataStore, from, to }),
-          beganAt: new Date(impactAt).toISOString(),
-          status,
+        ...(await incidents()).map((one) => ({
+          id: one.id,
+          title: titleOf(one),
+          beganAt: new Date(one.impactAt).toISOString(),
+          status: one.status,
         })),
         ...(await agent.reviews.alarms()).map(({ id, openedAt, closedAt, conditions }) => ({
           id,

@@ -6,6 +6,7 @@ import { regionOf } from "../model/topology.ts";
 import { type Chronicle, emptyChronicle, type IncidentRecord, withStep } from "../review/incident.ts";
 import type { WriteOutcome } from "./event.ts";
 import { reportsOf } from "./reports.ts";
+import { isRestoring } from "./restore.ts";
 import { isAppliedByAll } from "./routing.ts";
 import type { OpenIncident } from "./state.ts";
 import { endRequest } from "./switchover.ts";
@@ -68,6 +69,8 @@ export function openIncident(
     status: "running",
     redundancy: 0,
     ...(stuckMs > 0 && { stuckMs }),
+    ...(request && { request: request.id }),
+    ...(isRestoring(claimed) && { isRestore: true }),
   };
   draft.incident = {
     record,

@@ -150,10 +150,15 @@ export function headView(alarm: AlarmRecord): Pick<AlarmView, "text" | "since" |
 /** What one fault brings with it has begun by then. */
 const togetherMs = 30_000;
 
-/** It stands beside the time at which the alarm began. */
+/** It stands beside the time at which the alarm began. Of several silent regions none is the whole story. */
 export function headlineOf(alarm: Pick<AlarmRecord, "conditions" | "openedAt">): string {
-  const { text = "alarm", since = 0 } = headOf(alarm) ?? {};
-  return alarm.openedAt + togetherMs < since ? `after other troubles: ${text}` : text;
+  const head = headOf(alarm);
+  const silences = Object.entries(alarm.conditions)
+    .flatMap(([key, one]) => (key.startsWith("region-silent/") ? [one] : []))
+    .toSorted((a, b) => a.since - b.since);
+  const told = head === undefined ? [] : silences.includes(head) ? silences : [head];
+  const text = told.map((one) => one.text).join("; then ") || "alarm";
+  return alarm.openedAt + togetherMs < (told[0]?.since ?? 0) ? `after other troubles: ${text}` : text;
 }
 
 /**

@@ -90,7 +90,9 @@ export function lossOf(facts: ForecastFacts, key: string, name: string, lost: re
 /** What happens to the primary of a data store while its region lives. */
 export function changesOf(facts: ForecastFacts, { name, primary }: DataStoreView): readonly Judged[] {
   const crashes = crashesIn(facts.incidents, facts.topology);
-  const moves = facts.incidents.filter(({ kind }) => kind === "switchover" || kind === "failback");
+  const moves = facts.incidents.filter(
+    ({ kind, isRestore }) => !isRestore && (kind === "switchover" || kind === "failback"),
+  );
   const told = (key: string, what: string, { medianMs, of }: Pause, { at, lacks }: Proof) => ({
     ...{ ...unmeasured, key: `${key}/${name}`, pauseMs: medianMs, measured: of, provenAt: at || null },
     ...{ text: `${what}: ${pauseText(medianMs, of)}, ${provenText(facts, at)}`, findings: lacks },

@@ -29,6 +29,10 @@ export interface IncidentRecord {
   readonly redundancy: number;
   /** For so long after `impactAt` the old primary hung or had a full disk, and kept its lease. Absent: it did not. */
   readonly stuckMs?: SpanMs;
+  /** Of a planned change: who asked for it, and why, stands there. */
+  readonly request?: string;
+  /** It began with restored data. Its `kind` is `switchover`, which all versions know. */
+  readonly isRestore?: true;
 }
 
 /** Null: has not happened (yet). */
@@ -110,7 +114,9 @@ export function titleOf({
   dataStore,
   from,
   to,
-}: Pick<IncidentRecord, "kind" | "dataStore" | "from" | "to">): string {
+  isRestore,
+}: Pick<IncidentRecord, "kind" | "dataStore" | "from" | "to" | "isRestore">): string {
+  if (isRestore) return `restore of ${dataStore} in place, on ${to}`;
   if (kind === "failover" && from === to) return `restart of ${dataStore}: ${to} leads again`;
   return `${kind} of ${dataStore}${from ? ` from ${from}` : ""} to ${to}`;
 }

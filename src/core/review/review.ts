@@ -68,7 +68,9 @@ export function reviewOf(facts: ReviewFacts): ReviewView | null {
   // An alarm takes in the changes of its two calm minutes too.
   const endedAt = calmAt === null ? null : Math.max(calmAt, ...ends);
   const until = endedAt ?? now;
-  const asked = (facts.requests ?? []).filter(({ at }) => beganAt <= at && at <= until);
+  const asked = (facts.requests ?? []).filter(
+    ({ id, at }) => (beganAt <= at && at <= until) || incidents.some(({ request }) => request === id),
+  );
   // Whoever leaves a region may begin before it fails, and ends when customers have been served for a while.
   const runs = (facts.runs ?? []).filter(
     (run) =>
@@ -160,8 +162,9 @@ const orders: Readonly<Record<RequestRecord["kind"], string>> = {
   unknown: "ordered something for",
 };
 
-function askedLine({ at, by, kind, dataStore, why }: RequestRecord): Line {
-  const text = `${by} ${orders[kind]} ${dataStore ?? "all data stores"}${why && `: ${why}`}`;
+function askedLine({ at, by, kind, dataStore, why, status }: RequestRecord): Line {
+  const end = status === "refused" ? " (it was refused)" : status === "failed" ? " (it failed)" : "";
+  const text = `${by} ${orders[kind]} ${dataStore ?? "all data stores"}${why && `: ${why}`}${end}`;
   return { at, text, kind: "happened", seenBy: [] };
 }
 

@@ -43,6 +43,9 @@ export function summaryOf(facts: Facts): readonly string[] {
           `The outage, ${upTo}${span(hurtMs)}, took ${describeBudget(budget)} of a month's error budget; commits that only waited for a standby are not counted.`,
         ]),
     ...(incidents.length === 0 ? [] : [`What changed: ${describeNames([...titles].map(timesText))}.`]),
+    ...incidents.flatMap(({ isRestore, because }) =>
+      isRestore ? [`${because}; what it had before was set aside, with acknowledged writes.`] : [],
+    ),
     ...incidents.flatMap((incident) => approvalText(incident, asked)),
     ...runs.map(planText),
     ...(noticedMs === null ? [] : [`Holdfast noticed the fault within ${span(noticedMs)}.`]),

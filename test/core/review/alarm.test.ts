@@ -529,6 +529,17 @@ test("nothing is told as over that stands again, and has only not lasted yet", (
   assert.doesNotMatch(JSON.stringify(world.sent.at(-1)), /over: unprotected/);
 });
 
+test("the headline of an alarm names each region that was silent in it, in their order", () => {
+  const world = new World();
+  world.tick({ "region-silent/west": "page" }, 5);
+  world.tick({}, 10);
+  world.tick({ "region-silent/east": "page" }, 5);
+  const both = "region-silent/west is wrong; then region-silent/east is wrong";
+  assert.equal(headlineOf(world.record as AlarmRecord), both);
+  world.tick({}, 200);
+  assert.equal(headlineOf(world.record as AlarmRecord), both);
+});
+
 test("the headline of an alarm does not claim its beginning for a later trouble", () => {
   const world = new World();
   world.says = "nearly full";

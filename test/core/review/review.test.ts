@@ -52,6 +52,37 @@ test("what two regions saw is one line, their requests are added, and the dead r
   assert.equal(reviewOf({ ...facts, evidence: [] }), null);
 });
 
+test("a restore in place is told as one, with who ordered it before it began", () => {
+  const restore: IncidentRecord = {
+    ...{ schema: 1, id: "orders-2", kind: "switchover", dataStore: "orders", epochBefore: 1, epoch: 2 },
+    ...{ from: "pg-west", to: "pg-west", writtenBy: "west", impactAt: 9000, chronicle: emptyChronicle },
+    ...{ because: "orders begins again with old data", steps: [], status: "declared", redundancy: 0 },
+    ...{ request: "a", isRestore: true },
+  };
+  const order: RequestRecord = {
+    ...{ schema: 1, id: "a", kind: "restore", dataStore: "orders", toRegion: null, ifEpoch: 1 },
+    ...{ by: "lead", why: "wrong migration", at: 2000, status: "succeeded", detail: "" },
+  };
+  const refused: RequestRecord = {
+    ...order,
+    id: "b",
+    kind: "failback",
+    why: "",
+    at: 9000,
+    status: "refused",
+  };
+  const review = reviewOf({ ...facts, evidence: [], incidents: [restore], requests: [order, refused] });
+  assert.equal(review?.title, "restore of orders in place, on pg-west");
+  assert.match(review?.summary?.join(" ") ?? "", /with old data; what it had before was set aside/);
+  assert.deepEqual(
+    review?.timeline.map(({ text }) => text),
+    [
+      "lead ordered a restore of orders: wrong migration",
+      "lead ordered a failback of orders (it was refused)",
+    ],
+  );
+});
+
 test("a failover that waited for a person says for whom, and how long", () => {
   const chronicle = { ...emptyChronicle, t1Detected: 900, t3Decided: 24_000, t5Writable: 24_700 };
   const failover: IncidentRecord = {
