@@ -125,7 +125,7 @@ test("another lease profile, a setting, a weight, a service and a SQL port are a
   run = await command("apply", "--confirm");
   assert.match(
     run.stdout,
-    /is in force: every region is well with it, and \S+ confirmed it/,
+    /is in force: agents, members and endpoints of all regions work as before, and \S+ confirmed it/,
     `code ${run.code}: ${run.stderr}`,
   );
   assert.equal(new Set((await views()).map(({ digest }) => digest)).size, 1);
@@ -157,13 +157,14 @@ test("a topology is in force although a host lacks an extension of it, and a war
   assert.match(run.stderr, /^warning: the host of pg-\w+ lacks the extension no_such_extension/m);
 });
 
-test("the folder of a new archive that is not there is in the plan", async () => {
+test("folder and key of a new archive that are not there are in the plan", async () => {
   const archive =
-    "archive: { places: [{ name: near, to: { folder: { region: eu-north, path: /no/such/folder } } }] }";
+    "archive: { places: [{ name: near, to: { folder: { region: eu-north, path: /no/such/folder } } }], keyFile: /no/key }";
   const [now] = await views();
   writeFileSync(file, (now?.text ?? "").replace(dataStore, `${dataStore}  ${archive}\n`));
   const { stdout } = await command("apply", file, "--dry-run");
   assert.match(stdout, /eu-north cannot write the archive near: .*make the folder \/no\/such\/folder/);
+  assert.match(stdout, /eu-west cannot read \/no\/key, which an archive needs: put it there/);
 });
 
 test("a setting that PostgreSQL refuses is in the plan, and reaches no region", async () => {

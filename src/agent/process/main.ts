@@ -8,6 +8,7 @@ import {
   FileJournal,
   findLacks,
   lackingFolders,
+  lackingKeys,
   SecretsFolder,
   sealOf,
   systemClock,
@@ -87,7 +88,8 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
         runAs: options.pgUser,
         settings: options.pgSettings,
       });
-      return { refused, missing: [...missing, ...(await lackingFolders(next, region))] };
+      const ofArchives = [...(await lackingFolders(next, region)), ...lackingKeys(next, region)];
+      return { refused, missing: [...missing, ...ofArchives] };
     },
     healthProblems: () => life.agent.healthProblems,
     inHand: () => life.agent.planning.runs?.inHand() ?? "",

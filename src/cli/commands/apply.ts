@@ -256,7 +256,7 @@ const isYes = (answer: string | null) => /^y(es)?$/i.test(answer ?? "");
 async function asksToKeep(left: string): Promise<boolean | null> {
   for (;;) {
     const answer = await askPerson(
-      `Every region is well with it. Keep it? Without an answer it is taken back in ${left}. [y/n] `,
+      `Agents, members and endpoints of all regions work as before. Keep it? Without an answer it is taken back in ${left}. [y/n] `,
     );
     if (answer === null) return null;
     if (isYes(answer)) return true;
