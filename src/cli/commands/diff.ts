@@ -81,7 +81,7 @@ async function compareRunning(file: string, options: Options): Promise<void> {
   const paint = paintFor(process.stdout);
   const output = options.json
     ? JSON.stringify({ file: wanted.file, regions: drifts }, null, 2)
-    : drifts.map((drift) => describeDrift(drift, wanted, paint)).join("\n");
+    : drifts.map((drift) => describeDrift(drift, drifts, wanted, paint)).join("\n");
   process.stdout.write(`${output}\n`);
   if (drifts.some(({ source }) => source === null)) exitWith(exit.unreachable);
   else if (options.exitCode && drifts.some(({ changes }) => changes.length > 0)) exitWith(exit.failed);
@@ -89,6 +89,7 @@ async function compareRunning(file: string, options: Options): Promise<void> {
 
 function describeDrift(
   { region, source, number, because, changes }: Drift,
+  all: readonly Drift[],
   { file, text }: { readonly file: string; readonly text: string },
   paint: Paint,
 ): string {
@@ -97,6 +98,8 @@ function describeDrift(
   const from = source === "applied" ? `topology ${number}, which was applied` : "a topology from its file";
   if (because !== "") return `${name} runs ${from}, which this version cannot read: ${because}`;
   if (changes.length === 0) return `${name} runs ${from}: the same as ${file}`;
+  const first = all.find((one) => JSON.stringify(one.changes) === JSON.stringify(changes))?.region;
+  if (first !== region) return `${name} runs ${from}. ${file} would change it as in ${first}`;
   const lines = changeLines(changes, paint, text).map((line) => (line === "" ? line : `  ${line}`));
   return [`${name} runs ${from}. ${file} would change it:`, ...lines].join("\n");
 }

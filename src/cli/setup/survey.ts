@@ -61,7 +61,7 @@ export async function surveyHost(
     else found.push(`etcd in ${etcd}`);
   }
   const installer = missing.length > 0 ? installerOf(missing) : null;
-  const how = installer?.join(" ") ?? "install them from your distribution";
+  const how = installer ? `${installer.join(" ")}, or add --install` : "install them from your distribution";
   const lacks = missing.length > 0 ? `this host lacks ${missing.join(" and ")}: ${how}` : "";
   if (lacks !== "") obstacles.push(lacks);
   if (!canIssue())
