@@ -88,7 +88,7 @@ async function provenPlan(
     const sight = status?.archives?.find((one) => one.dataStore === store.name && one.place === name);
     const completeAt = sight?.completeAt ?? null;
     const plan = await planRestore(place, to, signal);
-    if (plan.isProven || to === null || (completeAt !== null && to <= completeAt))
+    if (plan.isProven || plan.isLeft || to === null || (completeAt !== null && to <= completeAt))
       return { place, plan, rates: sight?.rates ?? usualRates };
     if (giveUpAt < performance.now())
       throw new HoldfastError(
@@ -109,6 +109,10 @@ export function tellPlan(store: DataStore, { place, plan, rates }: Chosen, into:
   say(
     `${store.name} as it was at ${until}, from ${place.title}: the base backup ${backup.name} (${describeSize(backup.bytes)}) and ${describeSize(walBytes)} of WAL, into ${into}; about ${describeEstimate(estimateMs)}`,
   );
+  if (plan.isLeft) {
+    const end = `; the archive has it up to ${stop.lastCommitAt ?? "its base backup"}, and may lack its last seconds`;
+    say(`that moment is in a history which ${store.name} has left since${plan.isProven ? "" : end}`);
+  }
   return until;
 }
 

@@ -16,6 +16,7 @@ import { pruneArchive } from "../../../src/adapters/postgres/archive/prune.ts";
 import { restoreFromArchive } from "../../../src/adapters/postgres/archive/restore.ts";
 import { readArchived } from "../../../src/adapters/postgres/archive/segments.ts";
 import { WalShipper } from "../../../src/adapters/postgres/archive/ship.ts";
+import { verifyArchive } from "../../../src/adapters/postgres/archive/verify.ts";
 import { WalFeed } from "../../../src/adapters/postgres/archive/wal-feed.ts";
 import { crc32c } from "../../../src/adapters/postgres/replication/crc32c.ts";
 import { findOsUser } from "../../../src/adapters/postgres/server/os-user.ts";
@@ -128,11 +129,16 @@ async function addWal(
   id: string,
   wal: MadeWal,
   missing: readonly number[] = [],
+  timeline = 1,
 ): Promise<void> {
   for (let from = segment; from < wal.at; from += segment) {
     const to = Math.min(from + segment, wal.at);
     if (!missing.includes(from / segment))
-      await place.put(`wal/${id}/${walName(1, from, to, segment)}`, wal.bytes.subarray(from, to), within());
+      await place.put(
+        `wal/${id}/${walName(timeline, from, to, segment)}`,
+        wal.bytes.subarray(from, to),
+        within(),
+      );
   }
 }
 
@@ -303,6 +309,68 @@ test("a restore to a moment before a failover stays on the timeline of that mome
   assert.deepEqual([latest.timeline, latest.segments.length], [2, 4]);
 });
 
+test("a restore stays on the timeline of its moment also if a failover follows in the same segment", async () => {
+  const place = placeIn();
+  const wal = new MadeWal();
+  wal.fill(100);
+  wal.commit(noon + 2000);
+  wal.commit(noon + 3000);
+  await addTimeline(place, id);
+  await addBackup(place, "a", {});
+  const history = `1\t${formatLsn(wal.at)}\tno recovery target specified\n`;
+  await addTimeline(place, "7-00000002-b", { timeline: 2, parent: id, history });
+  wal.commit(noon + 4000);
+  await addWal(place, "7-00000002-b", wal, [], 2);
+  const { timeline, segments, histories } = await planRestore(place, noon + 2500, within());
+  assert.deepEqual([timeline, segments.map(({ name }) => name)], [1, ["000000010000000000000001"]]);
+  assert.deepEqual([...histories.keys()], ["00000002.history"], "the restored data gets number 3");
+});
+
+/** Commits at 2, 3 and 9 s. Data of 2.5 s is prepared at 10 s, and leads from 12 s on. */
+async function restoredInPlace(place: Objects): Promise<void> {
+  const [left, restored] = [new MadeWal(), new MadeWal()];
+  for (const wal of [left, restored]) {
+    wal.fill(100);
+    wal.commit(noon + 2000);
+  }
+  const history = `1\t${formatLsn(restored.at)}\tbefore LSN ${formatLsn(restored.at)}\n\n`;
+  for (const at of [3000, 9000]) left.commit(noon + at);
+  for (const at of [10_000, 12_000, 20_000]) restored.commit(noon + at);
+  await addTimeline(place, id);
+  await addTimeline(place, "7-00000002-b", { timeline: 2, parent: id, history, startedAt: noon + 15_000 });
+  await addBackup(place, "a", {});
+  await addWal(place, id, left);
+  await addWal(place, "7-00000002-b", restored, [], 2);
+}
+
+test("RESTORE-7: a moment is restored from the history that led then", async () => {
+  const place = placeIn();
+  await restoredInPlace(place);
+  const found = [];
+  for (const at of [2500, 5000, 11_000, 13_000, 16_000]) {
+    const { isLeft, stop } = await planRestore(place, noon + at, within());
+    found.push([at, isLeft, Date.parse(stop.lastCommitAt ?? "") - noon]);
+  }
+  assert.deepEqual(found, [
+    [2500, false, 2000],
+    [5000, true, 3000],
+    [11_000, true, 9000],
+    [13_000, false, 12_000],
+    [16_000, false, 12_000],
+  ]);
+});
+
+test("RESTORE-7: the WAL of a history that a restore has left is verified too", async () => {
+  const folder = mkdtempSync(join(root, "place-"));
+  const place = new PackedObjects(new FolderObjects(folder, "orders-db"));
+  await restoredInPlace(place);
+  await place.put("wal/7-00000002-b/00000002.history", Buffer.from("another"), within());
+  const [left] = await place.list(`wal/${id}/`, within());
+  writeFileSync(join(folder, "orders-db", left?.name ?? ""), "altered");
+  const { damages } = await verifyArchive(place, () => undefined, within());
+  assert.ok(damages.some(({ file }) => file === "000000010000000000000001"));
+});
+
 /** A member's folder, for what only reads its files. */
 function memberWith(wal: MadeWal, others: readonly object[] = []): Server {
   const dataDir = mkdtempSync(join(root, "member-"));
@@ -394,6 +462,38 @@ test("a timeline with the number of another one is left", async () => {
     /has lost what it had/,
     "also when the timeline changes meanwhile",
   );
+});
+
+test("SHIP-4: data that returns to a history goes on with the WAL that the place has of it, and no member", async () => {
+  const place = placeIn();
+  const wal = new MadeWal();
+  wal.fill(5 * segment);
+  const forks = (...at: readonly number[]) =>
+    at.map((lsn, index) => `${index + 1}\t${formatLsn(lsn)}\tno recovery target specified\n`).join("");
+  const [second, third] = [3 * segment + 80, wal.at - 80];
+  await addTimeline(place, id);
+  await addWal(place, id, wal, [4, 5, 6]);
+  await addTimeline(place, "7-00000002-b", { timeline: 2, parent: id, history: forks(second) });
+  await addWal(place, "7-00000002-b", wal, [1, 2], 2);
+  await addTimeline(place, "7-00000003-x", { timeline: 3, parent: id, history: forks(segment + 80) });
+  const server = memberWith(wal);
+  const folder = join(server.dataDir, "pg_wal");
+  const start = wal.at - (wal.at % segment);
+  for (const name of readdirSync(folder)) rmSync(join(folder, name));
+  writeFileSync(join(folder, "00000004.history"), forks(second, third));
+  writeFileSync(
+    join(folder, walName(4, start, start + segment, segment)),
+    wal.bytes.subarray(start, start + segment),
+  );
+  const shipper = new WalShipper(server, () => noon + hour);
+  let upTo: ArchivedUpTo = { timeline: "7-00000003-x", position: segment + 800 };
+  for (let isComplete = false; !isComplete; ) {
+    const shipped = await shipper.ship({ place, upTo, end: wal.at, timeline: 4, writer }, within());
+    assert.equal(shipped.gap, null);
+    ({ upTo, isComplete } = shipped);
+  }
+  const { timelines } = await readCatalogue(place, within());
+  assert.deepEqual([timelines.size, timelines.get(upTo.timeline)?.parent], [4, "7-00000002-b"]);
 });
 
 test("parts are removed once their segment is whole, whoever stored them, and nothing else is", async () => {

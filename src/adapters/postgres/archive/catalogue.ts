@@ -69,27 +69,49 @@ export function lineageOf({ timelines }: Catalogue, id: string): readonly Archiv
   return found;
 }
 
-/** The backups that lead to the newest timeline: none of another cluster, and none of a primary that had no successor. */
-export function backupsOnWay(catalogue: Catalogue): readonly ArchivedBackup[] {
-  const [id, newest] = [...catalogue.timelines].at(-1) ?? [];
-  const lineage = id === undefined ? [] : lineageOf(catalogue, id);
+/** The backups that lead to a timeline, else to the newest: none of another cluster, and none of a primary that had no successor. */
+export function backupsOnWay(
+  catalogue: Catalogue,
+  id = [...catalogue.timelines.keys()].at(-1) ?? "",
+): readonly ArchivedBackup[] {
+  const newest = catalogue.timelines.get(id);
+  const lineage = lineageOf(catalogue, id);
   return catalogue.backups.filter(
     ({ systemId, timeline, end }) =>
       systemId === newest?.systemId && lineage.some((one) => one.timeline === timeline && end <= one.end),
   );
 }
 
-/** Name of a history file -> its content, of every timeline that leads to `id`. */
+/** Ids of the timelines that may have led at `moment`, and whose end the data of today lacks: a restore has gone back, or none has followed. */
+export function leftAfter({ timelines }: Catalogue, moment: WallMs): readonly string[] {
+  const all = [...timelines];
+  const { systemId } = all.at(-1)?.[1] ?? {};
+  return all.slice(0, -1).flatMap(([id, one]) => {
+    const children = all.filter(([, { parent }]) => parent === id).map(([, child]) => child);
+    // PostgreSQL writes the target of a recovery into the last line of the history.
+    const isLeft = children.length === 0 || children.some(({ history }) => /LSN \S+\s*$/.test(history));
+    const next = all.flatMap(([, { startedAt }]) => (one.startedAt < startedAt ? [startedAt] : []));
+    return one.systemId === systemId && isLeft && moment <= Math.min(...next) ? [id] : [];
+  });
+}
+
+/**
+ * Name of a history file -> its content: of the timelines of `lineage` up to `last`, and of those with the next numbers. A recovery takes the
+ * first number that has no file, which must not be one that members and archive know already.
+ */
 export function historiesOf(
   { timelines }: Catalogue,
   lineage: readonly ArchivedStretch[],
+  last: number,
 ): ReadonlyMap<string, string> {
-  return new Map(
-    lineage.flatMap(({ id, timeline }) => {
-      const history = timelines.get(id)?.history ?? "";
-      return history === "" ? [] : [[historyFileName(timeline), history]];
-    }),
-  );
+  const own = lineage.flatMap(({ id }) => timelines.get(id) ?? []);
+  const known = [...timelines.values(), ...own].filter(({ systemId }) => systemId === own[0]?.systemId);
+  const found = own.filter(({ timeline, history }) => timeline <= last && history !== "");
+  for (let number = last + 1; ; number++) {
+    const next = known.findLast(({ timeline }) => timeline === number);
+    if (next === undefined) return new Map(found.map((one) => [historyFileName(one.timeline), one.history]));
+    found.push(next);
+  }
 }
 
 /** Rejects if a timeline has WAL and no record: a restore would end before it, and look complete. */

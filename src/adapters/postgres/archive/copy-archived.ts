@@ -69,7 +69,9 @@ async function copyArchived(
     const onPiece = async (doneBytes: number) => onProgress(doneBytes, backup.bytes);
     const done = { file: 0, bytes: 0 };
     await fetchBase({ place, backup, sink, done, withManifest: false, onPiece }, signal);
-    for (const [name, text] of histories) await writeUnsynced(join(folder, "pg_wal", name), text, account);
+    // A standby would follow a later number.
+    const own = [...histories].filter(([name]) => Number.parseInt(name, 16) <= plan.timeline);
+    for (const [name, text] of own) await writeUnsynced(join(folder, "pg_wal", name), text, account);
     for (const segment of segments) {
       const bytes = await readArchived(place, segment, segmentBytes, signal);
       await writeUnsynced(join(folder, "pg_wal", segment.name), bytes, account);

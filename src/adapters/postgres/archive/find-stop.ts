@@ -30,6 +30,8 @@ export interface Stop {
   readonly isIncluded: boolean;
   /** Of the last commit before it, ISO 8601; null: none is near. */
   readonly lastCommitAt: string | null;
+  /** The last two of them that are near, the later one first. */
+  readonly commits: readonly { readonly lsn: Lsn; readonly at: WallMs }[];
 }
 
 /** Clocks of hosts and of a store of objects may differ by so much. */
@@ -68,6 +70,7 @@ export async function findStop(
   let at: Lsn | null = null;
   let last: Lsn | null = null;
   let lastCommitAt: string | null = null;
+  let commits: Stop["commits"] = [];
   /** The first record that no transaction needs so far. */
   let spare: Pick<Stop, "lsn" | "end"> | null = null;
   for (const segment of segments.slice(first)) {
@@ -79,8 +82,11 @@ export async function findStop(
       const commit = readCommit(record);
       if (atLeast <= record.lsn) spare ??= { lsn: record.lsn, end: record.end };
       if (commit && spare && wanted < Date.parse(commit.committedAt))
-        return { ...spare, isIncluded: false, lastCommitAt };
-      if (commit) lastCommitAt = commit.committedAt;
+        return { ...spare, isIncluded: false, lastCommitAt, commits };
+      if (commit) {
+        lastCommitAt = commit.committedAt;
+        commits = [{ lsn: record.lsn, at: Date.parse(lastCommitAt) }, ...commits.slice(0, 1)];
+      }
       if (commit || isOfTwoPhases(record)) spare = null;
       at = record.end;
       last = record.lsn;
@@ -97,7 +103,7 @@ export async function findStop(
     );
   if (last === null)
     throw new HoldfastError("HOLDFAST_ARCHIVE_DAMAGED", `${place.title} has no WAL that can be read`);
-  return { lsn: last, end: at ?? last, isIncluded: true, lastCommitAt };
+  return { lsn: last, end: at ?? last, isIncluded: true, lastCommitAt, commits };
 }
 
 /** Whether the segment has commits, and none after that moment. Damage in it matters only if the recovery comes so far. */

@@ -1,10 +1,25 @@
-/** Chooses what a data store is restored from: the base backup, the timeline, and where its recovery stops. */
+/**
+ * Chooses what a data store is restored from: the base backup, the timeline, and where its recovery stops.
+ *
+ * RESTORE-7. A moment is restored from the history that led at that moment, also if a restore in place has left it since.
+ */
 import { setTimeout as pause } from "node:timers/promises";
+import { segmentName } from "../../../core/archive/layout.ts";
 import type { ArchivedBackup } from "../../../core/model/archive.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
+import type { Lsn } from "../../../core/model/lsn.ts";
 import type { WallMs } from "../../../core/model/time.ts";
 import type { Objects } from "../../../ports/objects.ts";
-import { backupsOnWay, historiesOf, lineageOf, readCatalogue, requireNewest } from "./catalogue.ts";
+import {
+  type ArchivedStretch,
+  backupsOnWay,
+  type Catalogue,
+  historiesOf,
+  leftAfter,
+  lineageOf,
+  readCatalogue,
+  requireNewest,
+} from "./catalogue.ts";
 import { findStop, type Stop } from "./find-stop.ts";
 import { type Segment, segmentsFrom, settlesWithinMs } from "./segments.ts";
 
@@ -21,6 +36,10 @@ export interface RestorePlan {
   readonly to: WallMs | null;
   /** The archive goes beyond that moment. False: nothing was written since, or it is not archived yet. */
   readonly isProven: boolean;
+  /** The last sign, up to that moment, that this history led. */
+  readonly ledAt: WallMs;
+  /** The data of today does not descend from it, and nothing more of it will be archived. */
+  readonly isLeft: boolean;
 }
 
 /** `to`: null: the end. Rejects with HOLDFAST_RESTORE_IMPOSSIBLE and what is possible. */
@@ -38,21 +57,39 @@ export async function planRestore(
   }
 }
 
+/** RESTORE-7 */
 async function planOnce(place: Objects, to: WallMs | null, signal: AbortSignal): Promise<RestorePlan> {
   const catalogue = await readCatalogue(place, signal);
-  const newest = [...catalogue.timelines.values()].at(-1);
-  const id = [...catalogue.timelines.keys()].at(-1);
-  const lineage = id === undefined ? [] : lineageOf(catalogue, id);
-  const usable = backupsOnWay(catalogue);
+  let plan = await planOnWay(place, catalogue, [...catalogue.timelines.keys()].at(-1) ?? "", to, signal);
+  if (to !== null)
+    for (const id of leftAfter(catalogue, to)) {
+      if (backupsOnWay(catalogue, id).every(({ endedAt }) => to < endedAt)) continue;
+      const other = await planOnWay(place, catalogue, id, to, signal);
+      if (plan.ledAt < other.ledAt) plan = { ...other, isLeft: true };
+    }
+  if (plan.stop.isIncluded && !plan.isLeft) await requireNewest(place, catalogue, signal);
+  return plan;
+}
+
+/** By the history that leads to the timeline `id`. */
+async function planOnWay(
+  place: Objects,
+  catalogue: Catalogue,
+  id: string,
+  to: WallMs | null,
+  signal: AbortSignal,
+): Promise<RestorePlan> {
+  const lineage = lineageOf(catalogue, id);
+  const usable = backupsOnWay(catalogue, id);
   const [first] = usable;
-  if (newest === undefined || first === undefined)
+  const { segmentBytes } = catalogue.timelines.get(id) ?? {};
+  if (segmentBytes === undefined || first === undefined)
     throw new HoldfastError(
       "HOLDFAST_RESTORE_IMPOSSIBLE",
       `${place.title} has no base backup yet, and nothing can be restored from it`,
     );
   const early = usable.filter(({ endedAt }) => to === null || endedAt <= to);
   for (const backup of early.toReversed()) {
-    const { segmentBytes } = newest;
     const { segments, gap } = await segmentsFrom(place, lineage, backup.begin, segmentBytes, signal);
     const isWhole = backup.end <= (segments.at(-1)?.end ?? 0);
     if (gap && !isWhole) throw gap;
@@ -60,14 +97,15 @@ async function planOnce(place: Objects, to: WallMs | null, signal: AbortSignal):
     const stop = await findStop(place, segments, to, backup.end, segmentBytes, signal);
     // What is missing later does not matter.
     if (stop.isIncluded && gap) throw withWayOut(gap, stop);
-    if (stop.isIncluded) await requireNewest(place, catalogue, signal);
-    const last = segments.findIndex(({ end }) => stop.end <= end);
     // The one on which it stops: the restored data would else descend from a timeline that it never reached.
-    const timeline = Number.parseInt((segments[last]?.name ?? "").slice(0, 8), 16);
+    const timeline = timelineAt(lineage, stop.lsn) ?? backup.timeline;
+    const replayed = segments.slice(0, segments.findIndex(({ end }) => stop.end <= end) + 1);
     return {
       ...{ backup, segmentBytes, timeline, stop, to, isProven: to === null || !stop.isIncluded },
-      segments: segments.slice(0, last + 1),
-      histories: historiesOf(catalogue, lineage),
+      segments: replayed.map((one) => askedOn(timeline, one, segmentBytes)),
+      histories: historiesOf(catalogue, lineage, timeline),
+      ledAt: Math.max(backup.endedAt, lastLedAt(stop, lineage, replayed, to)),
+      isLeft: false,
     };
   }
   if (early.length > 0)
@@ -79,6 +117,27 @@ async function planOnce(place: Objects, to: WallMs | null, signal: AbortSignal):
     "HOLDFAST_RESTORE_IMPOSSIBLE",
     `${place.title} can restore from ${new Date(first.endedAt).toISOString()} on, and not to ${new Date(to ?? 0).toISOString()}`,
   );
+}
+
+const timelineAt = (lineage: readonly ArchivedStretch[], lsn: Lsn) =>
+  lineage.findLast(({ begin }) => begin <= lsn)?.timeline;
+
+/** The archive has the segment of a fork from the later timeline, and a recovery that ends before the fork asks for that of its own. */
+function askedOn(timeline: number, segment: Segment, segmentBytes: number): Segment {
+  const own = segmentName(timeline, segment.begin, segmentBytes);
+  return own < segment.name ? { ...segment, name: own } : segment;
+}
+
+/** The first commit of a timeline does not count: restored data makes it while the former primary still leads. */
+function lastLedAt(
+  { commits }: Stop,
+  lineage: readonly ArchivedStretch[],
+  segments: readonly Segment[],
+  to: WallMs | null,
+): WallMs {
+  const [last, before] = commits;
+  if (last === undefined) return segments.findLast(({ storedAt }) => storedAt <= (to ?? 0))?.storedAt ?? 0;
+  return before && timelineAt(lineage, before.lsn) !== timelineAt(lineage, last.lsn) ? before.at : last.at;
 }
 
 /** A moment is known to be whole only if a commit follows it. */

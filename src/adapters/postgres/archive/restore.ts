@@ -20,6 +20,7 @@ import { FolderSink } from "../replication/base-backup.ts";
 import { type Binaries, findBinaries } from "../server/binaries.ts";
 import { readControlFile } from "../server/coupled-settings.ts";
 import { makePrivateFolder, writeDurable, writeUnsynced } from "../server/durable-file.ts";
+import { markerFile } from "../server/member-file.ts";
 import { findBarrier, findOsUser, type OsUser } from "../server/os-user.ts";
 import { treePlace } from "../server/postmaster.ts";
 import { endTree } from "../server/process-tree.ts";
@@ -131,6 +132,11 @@ export async function restoreFromArchive(request: RestoreRequest, signal: AbortS
     throw failure instanceof HoldfastError ? failure : refusal(because, binaries);
   }
   await rm(feed.folder, { recursive: true, force: true });
+  // It names the member that the backup was taken from, and no other could begin with it.
+  await rm(join(dataDir, markerFile), { force: true });
+  // A standby that has missed timelines asks for each number.
+  for (const [name, text] of plan.histories)
+    await writeUnsynced(join(dataDir, "pg_wal", name), text, account);
   return { server, copyMs: copied - begin, recoveryMs: clock.now() - copied, walBytes };
 }
 

@@ -114,7 +114,10 @@ async function lookAgain(
 ): Promise<Segment | null> {
   const known = segment.objects.map(({ stored }) => stored);
   const folder = (known[0] ?? "").replace(/[^/]*$/, "");
-  const all = (await place.list(folder + segment.name, signal)).flatMap(({ name: stored }) => {
+  // It may be stored under the name of a later timeline.
+  const all = (
+    await place.list((known[0] ?? "").slice(0, folder.length + segment.name.length), signal)
+  ).flatMap(({ name: stored }) => {
     const wal = readWalName(plainName(stored.slice(folder.length)), segmentBytes);
     return wal ? [{ ...wal, stored }] : [];
   });

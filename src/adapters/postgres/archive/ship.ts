@@ -3,10 +3,11 @@
  *
  * - `upTo` rises only when everything before it is safe there. Whoever goes on from there leaves no gap, and what two agents store
  *   twice is the same.
- * - With a key that may only write, nothing is looked at first: SHIP-2 and SHIP-3 do not hold there.
+ * - With a key that may only write, nothing is looked at first: SHIP-2 to SHIP-4 do not hold there.
  * SHIP-1. The record and the history of a timeline are there before its WAL.
  * SHIP-2. A place that has lost what it had is an error, and gets nothing: its disk may not be mounted.
  * SHIP-3. Nothing is written beside the archive of another cluster that lives: a restore would take the newer of the two.
+ * SHIP-4. Data that returns to a history which it had left goes on with what the place has of it: no member may have that WAL any more.
  */
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -19,7 +20,6 @@ import {
   timelineId,
   timelineOf,
   walName,
-  withoutGap,
 } from "../../../core/archive/layout.ts";
 import type { ArchivedTimeline, ArchivedUpTo } from "../../../core/model/archive.ts";
 import { describeSpan } from "../../../core/model/describe.ts";
@@ -28,16 +28,15 @@ import { formatLsn, type Lsn } from "../../../core/model/lsn.ts";
 import type { WallMs } from "../../../core/model/time.ts";
 import type { Shipped, ShipRequest } from "../../../ports/member-wal.ts";
 import type { Objects } from "../../../ports/objects.ts";
-import { parseHistory, readOwnHistory, type Stretch } from "../replication/local-timeline.ts";
+import { readOwnHistory, type Stretch } from "../replication/local-timeline.ts";
 import { segmentSize } from "../replication/wal-files.ts";
 import { readControlFile } from "../server/coupled-settings.ts";
 import type { Server } from "../server/server.ts";
 import { readCatalogue } from "./catalogue.ts";
+import { atATime, findChild, lastIn, leave, lossOf, originOf, wholeUpTo } from "./shipped.ts";
 import { readOwn, readWal } from "./wal-bytes.ts";
 import { unlessWriteOnly } from "./write-only.ts";
 
-/** Segments on their way at a time. Each is packed by one of the four threads that also do all that the agent does with files. */
-const atATime = 2;
 /** For a member that does not answer, and may have WAL that no other has. Meanwhile nothing newer is archived. */
 const patienceMs = 600_000;
 /** Also a cluster in which nobody writes archives a mark every hour. */
@@ -112,13 +111,22 @@ export class WalShipper {
       return leave(place, upTo, history, segmentBytes, signal);
     // The next timeline has the segment of the fork from its start on.
     const until = startOf(old.end);
-    if (upTo.position < until)
-      return this.#copy(request, upTo, until, { timeline: number, segmentBytes }, false, signal);
-    await this.#begin(request, next, upTo.timeline, segmentBytes, signal);
+    if (upTo.position < until) {
+      // SHIP-4
+      const had = await unlessWriteOnly(place, wholeUpTo(place, upTo, segmentBytes, signal), signal);
+      const from = { ...upTo, position: Math.min(until, Math.max(upTo.position, had ?? 0)) };
+      return this.#copy(request, from, until, { timeline: number, segmentBytes }, false, signal);
+    }
+    const known =
+      next === last
+        ? null
+        : await unlessWriteOnly(place, findChild(place, upTo.timeline, next, signal), signal);
+    if (known === null) await this.#begin(request, next, upTo.timeline, segmentBytes, signal);
+    const id = known ?? idOf(next);
     return {
       upTo: {
-        ...{ timeline: idOf(next), position: startOf(next.begin) },
-        lineage: [...(upTo.lineage ?? []), { id: idOf(next), begin: next.begin }].slice(-lineageMax),
+        ...{ timeline: id, position: startOf(next.begin) },
+        lineage: [...(upTo.lineage ?? []), { id, begin: next.begin }].slice(-lineageMax),
       },
       isComplete: false,
       gap: null,
@@ -297,83 +305,4 @@ export class WalShipper {
       if ((await readOwn(dataDir, timeline, at, Math.min(8192, end - at), segmentBytes)) !== null) return at;
     return end - (end % segmentBytes);
   }
-}
-
-/**
- * The primary that the archive followed had no successor, or the data was restored to an earlier moment: it goes back to where the history of
- * today has left that one's, over as many timelines as came since.
- */
-async function leave(
-  place: Objects,
-  upTo: ArchivedUpTo,
-  history: readonly Stretch[],
-  segmentBytes: number,
-  signal: AbortSignal,
-): Promise<Shipped> {
-  for (let at = upTo; ; ) {
-    const { begin = at.position, parent } = await originOf(place, at, signal);
-    if (!parent || timelineOf(at.timeline) <= timelineOf(parent)) break;
-    const shared = history.find((one) => one.timeline === timelineOf(parent));
-    const position = Math.min(at.position, begin, shared?.end ?? begin);
-    at = {
-      timeline: parent,
-      position: position - (position % segmentBytes),
-      ...(at.lineage && { lineage: at.lineage.slice(0, -1) }),
-    };
-    if (shared) return { upTo: at, isComplete: false, gap: null, begins: null };
-  }
-  throw new HoldfastError(
-    "HOLDFAST_ARCHIVE_DAMAGED",
-    `${place.title} has WAL of a history that this data store does not share, up to ${formatLsn(upTo.position)} in ${upTo.timeline}: give the place another name in the topology, and it begins anew`,
-  );
-}
-
-/** Where the timeline of `upTo` begins, and after which one. */
-async function originOf(
-  place: Objects,
-  { timeline, lineage = [] }: ArchivedUpTo,
-  signal: AbortSignal,
-): Promise<{ readonly begin: Lsn | undefined; readonly parent: string | null }> {
-  const read = async () => {
-    const record = await place.get(recordName("timelines", timeline), signal);
-    if (record === null) throw lossOf(place);
-    const { history = "", parent = null } = JSON.parse(record.toString("utf8")) as Partial<ArchivedTimeline>;
-    return { begin: parseHistory(timelineOf(timeline), history).at(-1)?.begin, parent };
-  };
-  const last = lineage.at(-1);
-  if (last?.id !== timeline) return read();
-  return (
-    (await unlessWriteOnly(place, read(), signal)) ?? {
-      begin: last.begin,
-      parent: lineage.at(-2)?.id ?? null,
-    }
-  );
-}
-
-/** SHIP-2 */
-function lossOf({ title }: Objects): HoldfastError {
-  return new HoldfastError(
-    "HOLDFAST_ARCHIVE_PLACE",
-    `${title} has lost what it had: mount its disk again, or, if it was emptied on purpose, give the place another name in the topology`,
-  );
-}
-
-/** Up to where a place has WAL that nobody remembers, as after the loss of the control store, and from where on without a gap; null: it has none. */
-async function lastIn(
-  place: Objects,
-  systemId: string,
-  segmentBytes: number,
-  signal: AbortSignal,
-): Promise<{ readonly upTo: ArchivedUpTo; readonly from: Lsn } | null> {
-  const { timelines } = await readCatalogue(place, signal);
-  const [timeline] = [...timelines.keys()].filter((id) => id.startsWith(`${systemId}-`)).slice(-1);
-  if (timeline === undefined) return null;
-  const folder = `wal/${timeline}/`;
-  const objects = (await place.list(folder, signal)).flatMap(
-    ({ name }) => readWalName(plainName(name.slice(folder.length)), segmentBytes) ?? [],
-  );
-  const starts = objects.map(({ from }) => from - (from % segmentBytes)).sort((a, b) => b - a);
-  // The last ones were on their way together, and need not all have arrived.
-  const from = Math.max(starts.at(-1) ?? 0, (starts[0] ?? 0) - atATime * segmentBytes);
-  return { upTo: { timeline, position: withoutGap(objects, from).at(-1)?.to ?? from }, from };
 }

@@ -1,11 +1,18 @@
-/** Reads everything that an archive has, and tells what is missing, cut, swapped or altered. */
+/** Reads everything that a restore could need of an archive, and tells what is missing, cut, swapped or altered. */
 import { createHash } from "node:crypto";
 import { setTimeout as pause } from "node:timers/promises";
 import { historyFileName, plainName, recordName } from "../../../core/archive/layout.ts";
 import type { Damage } from "../../../core/model/backup.ts";
 import type { WallMs } from "../../../core/model/time.ts";
 import type { Objects } from "../../../ports/objects.ts";
-import { backupsOnWay, findUnrecorded, lineageOf, readCatalogue, requireNewest } from "./catalogue.ts";
+import {
+  backupsOnWay,
+  findUnrecorded,
+  leftAfter,
+  lineageOf,
+  readCatalogue,
+  requireNewest,
+} from "./catalogue.ts";
 import { readArchived, segmentsFrom, settlesWithinMs } from "./segments.ts";
 import { pieceName } from "./take-base.ts";
 
@@ -55,7 +62,6 @@ export async function verifyArchive(
     );
     onProgress(`${backup.name}: ${pieces.length} pieces read`);
   }
-  const onWay = backupsOnWay(catalogue).filter((one) => backups.includes(one));
   const [id = "", newest] = [...catalogue.timelines].at(-1) ?? [];
   const lineage = lineageOf(catalogue, id);
   await check("timelines", () => requireNewest(place, catalogue, signal));
@@ -88,25 +94,35 @@ export async function verifyArchive(
     });
   }
   let count = 0;
-  // Behind a gap, the next backup begins again.
-  for (let [from] = onWay; from && newest; ) {
-    const { name, begin, end } = from;
-    const list = () => segmentsFrom(place, lineage, begin, newest.segmentBytes, signal);
-    const seen = await list();
-    const lacks = ({ segments, gap }: typeof seen) => gap !== null || (segments.at(-1)?.end ?? 0) < end;
-    const found = lacks(seen) ? await pause(settlesWithinMs, undefined, { signal }).then(list) : seen;
-    const { segments, gap } = found;
-    if (lacks(found))
-      damages.push({ file: "wal", because: gap?.message ?? `the WAL that ${name} needs is missing` });
-    await eachOf(segments, (segment) =>
-      check(segment.name, async () => {
-        await readArchived(place, segment, newest.segmentBytes, signal);
-        count += 1;
-      }),
-    );
-    const reached = Math.max(begin, segments.at(-1)?.end ?? 0);
-    from = gap ? onWay.find((one) => reached < one.begin) : undefined;
-    onProgress(`${count} segments of WAL read`);
+  const read = new Set<string | undefined>();
+  // RESTORE-7. What was left may end before the WAL of its last backup had come.
+  for (const last of [id, ...leftAfter(catalogue, since)]) {
+    const onWay = backupsOnWay(catalogue, last).filter((one) => backups.includes(one));
+    const way = lineageOf(catalogue, last);
+    // Behind a gap, the next backup begins again.
+    for (let [from] = onWay; from && newest; ) {
+      const { name, begin, end } = from;
+      const list = () => segmentsFrom(place, way, begin, newest.segmentBytes, signal);
+      const seen = await list();
+      const lacks = ({ segments, gap }: typeof seen) =>
+        gap !== null || (last === id && (segments.at(-1)?.end ?? 0) < end);
+      const found = lacks(seen) ? await pause(settlesWithinMs, undefined, { signal }).then(list) : seen;
+      const { segments, gap } = found;
+      const because = gap?.message ?? `the WAL that ${name} needs is missing`;
+      if (lacks(found) && !damages.some((one) => one.because === because))
+        damages.push({ file: "wal", because });
+      const unread = segments.filter(({ objects }) => !read.has(objects[0]?.stored));
+      for (const { objects } of unread) read.add(objects[0]?.stored);
+      await eachOf(unread, (segment) =>
+        check(segment.name, async () => {
+          await readArchived(place, segment, newest.segmentBytes, signal);
+          count += 1;
+        }),
+      );
+      const reached = Math.max(begin, segments.at(-1)?.end ?? 0);
+      from = gap ? onWay.find((one) => reached < one.begin) : undefined;
+      onProgress(`${count} segments of WAL read`);
+    }
   }
   return { backups: backups.length, bytes, segments: count, damages };
 }

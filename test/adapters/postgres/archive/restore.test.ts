@@ -1,7 +1,7 @@
 /** Restores from one archive, whose base backup was taken while the primary wrote and made a checkpoint, and which has a failover in it. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { Client } from "pg";
@@ -55,6 +55,10 @@ const backup = await backUp(
   watched("put", () => (checkpoint ??= makeCheckpoint())),
   signal,
 );
+await fill(lab, "pg-a", 10);
+const beforeFailover = Date.now() + 1;
+await admin.query("select pg_sleep(0.01)");
+await fill(lab, "pg-a", 10);
 await admin.end();
 upTo = await shipAll(a, place, upTo, signal);
 await a.end(signal);
@@ -86,6 +90,14 @@ test("a database that was dropped just after the moment is there, although Postg
   const client = new Client({ host: server.socketDir, port: 5432, user: "holdfast", database: "dropped" });
   await client.connect();
   await client.end();
+});
+
+test("data of a moment just before a failover descends from the first timeline, has a new number, and names no member", async () => {
+  const plan = await planRestore(place, beforeFailover, signal);
+  const folder = join(lab.root, "early");
+  assert.equal(await restoredRows(lab, place, plan, signal, folder), 5020);
+  assert.match(readFileSync(join(folder, "data", "pg_wal", "00000003.history"), "utf8"), /^1\t[^\n]+\s*$/);
+  assert.ok(!existsSync(join(folder, "data", "holdfast.member.json")));
 });
 
 test("an interrupted restore goes on where it was, and says how much is left (RESTORE-3)", async () => {

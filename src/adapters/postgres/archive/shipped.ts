@@ -1,0 +1,131 @@
+/** What a place has already, for a shipper that comes to it from another history, or remembers nothing. */
+import {
+  plainName,
+  readWalName,
+  recordName,
+  segmentName,
+  timelineOf,
+  withoutGap,
+} from "../../../core/archive/layout.ts";
+import type { ArchivedTimeline, ArchivedUpTo } from "../../../core/model/archive.ts";
+import { HoldfastError } from "../../../core/model/error-code.ts";
+import { formatLsn, type Lsn } from "../../../core/model/lsn.ts";
+import type { Shipped } from "../../../ports/member-wal.ts";
+import type { Objects } from "../../../ports/objects.ts";
+import { parseHistory, type Stretch } from "../replication/local-timeline.ts";
+import { readCatalogue } from "./catalogue.ts";
+import { unlessWriteOnly } from "./write-only.ts";
+
+/** Segments on their way at a time. Each is packed by one of the four threads that also do all that the agent does with files. */
+export const atATime = 2;
+
+/**
+ * The primary that the archive followed had no successor, or the data was restored to an earlier moment: it goes back to where the history of
+ * today has left that one's, over as many timelines as came since.
+ */
+export async function leave(
+  place: Objects,
+  upTo: ArchivedUpTo,
+  history: readonly Stretch[],
+  segmentBytes: number,
+  signal: AbortSignal,
+): Promise<Shipped> {
+  for (let at = upTo; ; ) {
+    const { begin = at.position, parent } = await originOf(place, at, signal);
+    if (!parent || timelineOf(at.timeline) <= timelineOf(parent)) break;
+    const shared = history.find((one) => one.timeline === timelineOf(parent));
+    const position = Math.min(at.position, begin, shared?.end ?? begin);
+    at = {
+      timeline: parent,
+      position: position - (position % segmentBytes),
+      ...(at.lineage && { lineage: at.lineage.slice(0, -1) }),
+    };
+    if (shared) return { upTo: at, isComplete: false, gap: null, begins: null };
+  }
+  throw new HoldfastError(
+    "HOLDFAST_ARCHIVE_DAMAGED",
+    `${place.title} has WAL of a history that this data store does not share, up to ${formatLsn(upTo.position)} in ${upTo.timeline}: give the place another name in the topology, and it begins anew`,
+  );
+}
+
+/** Where the timeline of `upTo` begins, and after which one. */
+export async function originOf(
+  place: Objects,
+  { timeline, lineage = [] }: ArchivedUpTo,
+  signal: AbortSignal,
+): Promise<{ readonly begin: Lsn | undefined; readonly parent: string | null }> {
+  const read = async () => {
+    const record = await place.get(recordName("timelines", timeline), signal);
+    if (record === null) throw lossOf(place);
+    const { history = "", parent = null } = JSON.parse(record.toString("utf8")) as Partial<ArchivedTimeline>;
+    return { begin: parseHistory(timelineOf(timeline), history).at(-1)?.begin, parent };
+  };
+  const last = lineage.at(-1);
+  if (last?.id !== timeline) return read();
+  return (
+    (await unlessWriteOnly(place, read(), signal)) ?? {
+      begin: last.begin,
+      parent: lineage.at(-2)?.id ?? null,
+    }
+  );
+}
+
+/** SHIP-2 */
+export function lossOf({ title }: Objects): HoldfastError {
+  return new HoldfastError(
+    "HOLDFAST_ARCHIVE_PLACE",
+    `${title} has lost what it had: mount its disk again, or, if it was emptied on purpose, give the place another name in the topology`,
+  );
+}
+
+/** Up to where a place has WAL that nobody remembers, as after the loss of the control store, and from where on without a gap; null: it has none. */
+export async function lastIn(
+  place: Objects,
+  systemId: string,
+  segmentBytes: number,
+  signal: AbortSignal,
+): Promise<{ readonly upTo: ArchivedUpTo; readonly from: Lsn } | null> {
+  const { timelines } = await readCatalogue(place, signal);
+  const [timeline] = [...timelines.keys()].filter((id) => id.startsWith(`${systemId}-`)).slice(-1);
+  if (timeline === undefined) return null;
+  const objects = await listWal(place, timeline, 0, segmentBytes, signal);
+  const starts = objects.map(({ from }) => from - (from % segmentBytes)).sort((a, b) => b - a);
+  // The last ones were on their way together, and need not all have arrived.
+  const from = Math.max(starts.at(-1) ?? 0, (starts[0] ?? 0) - atATime * segmentBytes);
+  return { upTo: { timeline, position: withoutGap(objects, from).at(-1)?.to ?? from }, from };
+}
+
+/** The end of the whole segments that the place has from `upTo` on, without a gap. */
+export async function wholeUpTo(
+  place: Objects,
+  { timeline, position }: ArchivedUpTo,
+  segmentBytes: number,
+  signal: AbortSignal,
+): Promise<Lsn> {
+  const objects = await listWal(place, timeline, position, segmentBytes, signal);
+  const end = withoutGap(objects, position).at(-1)?.to ?? position;
+  return end - (end % segmentBytes);
+}
+
+/** The id under which the place has a timeline that leaves `parent` just so; null: it has none. */
+export async function findChild(
+  place: Objects,
+  parent: string,
+  { timeline, begin }: Stretch,
+  signal: AbortSignal,
+): Promise<string | null> {
+  const { timelines } = await readCatalogue(place, signal);
+  const same = [...timelines].filter(
+    ([, one]) =>
+      one.parent === parent &&
+      one.timeline === timeline &&
+      parseHistory(timeline, one.history).at(-1)?.begin === begin,
+  );
+  return same.toSorted(([, a], [, b]) => a.startedAt - b.startedAt).at(-1)?.[0] ?? null;
+}
+
+async function listWal(place: Objects, id: string, from: Lsn, segmentBytes: number, signal: AbortSignal) {
+  const folder = `wal/${id}/`;
+  const listed = await place.list(folder, signal, folder + segmentName(timelineOf(id), from, segmentBytes));
+  return listed.flatMap(({ name }) => readWalName(plainName(name.slice(folder.length)), segmentBytes) ?? []);
+}
