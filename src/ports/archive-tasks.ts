@@ -1,6 +1,6 @@
 /** Port to what an agent has done in a process of its own, because it takes long and much: nothing of it may disturb a lease. */
 import type { ArchiveProof, ArchiveRecord, RestoreRates } from "../core/model/archive.ts";
-import type { RegionName } from "../core/model/id.ts";
+import type { Epoch, RegionName } from "../core/model/id.ts";
 import type { Lsn } from "../core/model/lsn.ts";
 import type { SpanMs, WallMs } from "../core/model/time.ts";
 import type { ArchivePlace, DataStore } from "../core/model/topology.ts";
@@ -43,6 +43,8 @@ export interface RestoreOrder extends Order {
   readonly request: string;
   /** null: what the last restore has set aside. */
   readonly to: WallMs | null;
+  /** The epoch that began with the last restore. Absent: the lease does not say. */
+  readonly restoredAt?: Epoch | undefined;
   /** Of the last trial restore. Absent: none was made. */
   readonly rates?: RestoreRates | undefined;
 }

@@ -69,7 +69,9 @@ function startStore(
       say(to === null ? "preparing what was set aside" : `restoring from ${place.name}`);
       try {
         const rates = places().find((one) => one.dataStore === name && one.place === place.name)?.rates;
-        await runArchiveTask?.({ ...order, kind: "restore", place, request: id, to, rates }, ending, say);
+        const restoredAt = state().dataStores[name]?.lease?.record.restored?.at;
+        const task = { ...order, kind: "restore", place, request: id, to, restoredAt, rates } as const;
+        await runArchiveTask?.(task, ending, say);
         log("info", `${own?.name} has restored data of ${name} beside its own, and begins with it`);
         return say(`${own?.name} begins with the restored data`);
       } catch (error) {

@@ -93,7 +93,7 @@ async function restore(
   await restoreBeside(
     {
       ...{ member: memberIn(store, region), request, binDir: pgBin, runAs: pgUser, clock: systemClock },
-      rates: order.rates,
+      ...{ rates: order.rates, restoredAt: order.restoredAt },
       passwords: readOwnPasswords(secretsDir),
       from: to === null ? null : { place, plan: await planRestore(place, to, signal) },
       onProgress: (progress) => tell({ progress: describeProgress(progress) }),

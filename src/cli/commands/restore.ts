@@ -7,7 +7,7 @@ import { complain, orComplain, tokenFile } from "../connect.ts";
 import { exit } from "../exit.ts";
 import { parseMoment } from "../moment.ts";
 import { fromHere, secretsDir } from "../place.ts";
-import { askInPlace, restoreAsFirst, restoreInPlace } from "../restore/begin-again.ts";
+import { askInPlace, planInPlace, restoreAsFirst } from "../restore/begin-again.ts";
 import { endCopy, restoreBeside } from "../restore/beside.ts";
 import type { Options } from "../restore/options.ts";
 import { copyBack } from "../restore/table.ts";
@@ -127,9 +127,11 @@ async function run(named: string | undefined, options: Options): Promise<void> {
     options.asFirst
       ? restoreAsFirst(topology, store, to, options, signal)
       : options.inPlace
-        ? restoreInPlace(topology, store, to, options, signal)
+        ? planInPlace(topology, store, to, options, signal)
         : restoreBeside(topology, store, folder, to, options, signal),
   );
+  // From here on Ctrl-C ends the command, and nothing else.
+  if (options.inPlace && !options.plan && !process.exitCode) await askInPlace(store, to, options);
 }
 
 function storeOrComplain({ dataStores }: Topology, named: string | undefined): DataStore | null {

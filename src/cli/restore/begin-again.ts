@@ -12,8 +12,8 @@ import { statusOf } from "../status-of.ts";
 import { carryOut, choose, isMounted, regionHere, say, tellPlan } from "./from-archive.ts";
 import type { Options } from "./options.ts";
 
-/** The agents carry it out, whether or not this command goes on. */
-export async function restoreInPlace(
+/** Rejects if the archive does not have that moment. */
+export async function planInPlace(
   topology: Topology,
   store: DataStore,
   to: WallMs | null,
@@ -25,7 +25,6 @@ export async function restoreInPlace(
   say(
     `${store.name} goes on meanwhile. Then writes pause for some seconds, and all regions go on from that moment. What was written after it is kept beside the data of the primary, until "holdfast restore ${store.name} --back" begins with it again or a person removes it`,
   );
-  if (!options.plan) await askInPlace(store, to, options);
 }
 
 /** With the places that the host of the primary reaches. Whether it has mounted a folder of another region can be seen only there. */
@@ -44,6 +43,7 @@ async function asPrimaryHas(topology: Topology, store: DataStore, options: Optio
   throw new HoldfastError("HOLDFAST_RESTORE_IMPOSSIBLE", wanted.map(whyNot).join("; "));
 }
 
+/** The agents carry it out, whether or not this command goes on. */
 export async function askInPlace({ name }: DataStore, to: WallMs | null, options: Options): Promise<void> {
   const { why = "", topology, tokenFile: file } = options;
   if (why === "") return complain("say why, for those who read the record later: --why <text>", exit.usage);

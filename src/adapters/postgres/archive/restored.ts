@@ -74,6 +74,8 @@ export interface InPlaceRequest extends Omit<RestoreRequest, "folder" | "plan" |
   readonly passwords: { readonly admin: string; readonly replicator: string };
   /** null: what the last restore has set aside. */
   readonly from: Pick<RestoreRequest, "plan" | "place"> | null;
+  /** The epoch that began with the last restore. Absent: the lease does not say. */
+  readonly restoredAt?: Epoch | undefined;
 }
 
 /** On the disk of the data, where neither backups nor rewinds copy it. */
@@ -95,7 +97,8 @@ export async function restoreBeside(order: InPlaceRequest, signal: AbortSignal):
   const account = findOsUser(order.runAs);
   const at = new Date(clock.wall()).toISOString().replace(/[-:.]/g, "");
   const to = from?.plan.to ?? null;
-  const what = to === null ? "what a restore had set aside" : `its data of ${new Date(to).toISOString()}`;
+  const what =
+    to === null ? "what the last restore had set aside" : `its data of ${new Date(to).toISOString()}`;
   const mark = (phase: Phase, data: string) => {
     const next: Restored = {
       ...{ schema: 1, request, phase, what, data },
@@ -132,17 +135,23 @@ async function setPasswords(
 
 /** Starts a server on the data that the last restore has set aside. It goes on in a timeline of its own. */
 async function recoverKept(
-  { member, binDir }: InPlaceRequest,
+  { member, binDir, restoredAt }: InPlaceRequest,
   folder: string,
   account: OsUser,
   signal: AbortSignal,
 ): Promise<{ readonly server: ScratchServer; readonly data: string }> {
-  const data = (await findKept(asideIn(stateFolderOf(member)), join(member.dataDir, asideName))).at(-1);
+  const all = await findKept(asideIn(stateFolderOf(member)), join(member.dataDir, asideName));
+  // What an earlier restore has set aside lacks everything that was written after it.
+  const data = all.findLast((kept) => {
+    const { epoch } =
+      readMark<{ readonly epoch?: Epoch }>(join(kept, keptFile), "it names its restore") ?? {};
+    return restoredAt === undefined || epoch === restoredAt;
+  });
   const control = data === undefined ? null : readControlFile(data);
   if (data === undefined || control === null)
     throw new HoldfastError(
       "HOLDFAST_RESTORE_IMPOSSIBLE",
-      `${member.name} has no data that a restore has set aside: "holdfast status" names the member that has, hand over to it first`,
+      `${member.name} has no data that the last restore has set aside: "holdfast incidents" names the member that carried it out, hand over to it first`,
     );
   await endTree(treePlace(data), signal);
   const major = Number(await readFile(join(data, "PG_VERSION"), "utf8"));

@@ -13,7 +13,7 @@ import {
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { moveIn, returnKept } from "../../../../src/adapters/postgres/archive/restored.ts";
+import { moveIn, restoreBeside, returnKept } from "../../../../src/adapters/postgres/archive/restored.ts";
 import { keptFile } from "../../../../src/adapters/postgres/changes/kept-tails.ts";
 import { setAside } from "../../../../src/adapters/postgres/server/data-folder.ts";
 import { findOsUser } from "../../../../src/adapters/postgres/server/os-user.ts";
@@ -72,4 +72,24 @@ test("RESTORE-6: data is set aside also if the first attempt was interrupted", a
   assert.equal(await setAside(dataDir, folder, account), folder);
   assert.equal(readFileSync(join(folder, "pg_wal", segment), "utf8"), segment);
   assert.ok(existsSync(join(folder, "PG_VERSION")));
+});
+
+test("what an earlier restore has set aside does not undo the last one, which another member carried out", async (t) => {
+  const { member, stateDir, data } = interrupted(t, "in", false);
+  rmSync(join(stateDir, "restored.json"));
+  writeFileSync(join(data, keptFile), JSON.stringify({ request: "earlier", epoch: 17 }));
+  const control = Buffer.alloc(8192);
+  control.writeBigUInt64LE(7n, 0);
+  writeFileSync(join(data, "global", "pg_control"), control);
+  const back = (restoredAt: number) =>
+    restoreBeside(
+      {
+        ...{ member, request: "back", from: null, restoredAt, binDir: "/no/programs", runAs: undefined },
+        ...{ passwords: { admin: "", replicator: "" }, clock: { now: () => 0, wall: () => 0 } },
+        onProgress: () => undefined,
+      },
+      AbortSignal.timeout(20_000),
+    );
+  await assert.rejects(back(21), /has no data that the last restore has set aside/);
+  await assert.rejects(back(17), /\/no\/programs/, "it is taken, and would be started");
 });
