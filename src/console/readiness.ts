@@ -1,6 +1,6 @@
 /** What each failure would bring now, and what would make it less, or show that it is so. */
 import type { VNode } from "preact";
-import { type Grade, gradeTexts, type ReadinessView } from "../core/model/readiness.ts";
+import { type Grade, gradeText, type ReadinessView } from "../core/model/readiness.ts";
 import { useAnswer } from "./answer.ts";
 import { html } from "./html.ts";
 import { Card, Command, Mark, type Tone } from "./parts.ts";
@@ -12,7 +12,7 @@ export function Readiness(): VNode | null {
   if (answer === null) return null;
   const { grade, forecasts, findings, assumptions, standbys } = answer;
   return html`<${Card} title="Are you ready?">
-    <p class="lead"><${Mark} tone=${tones[grade]} title=${grade} /> ${gradeTexts[grade]}</p>
+    <p class="lead"><${Mark} tone=${tones[grade]} title=${grade} /> ${gradeText(answer)}</p>
     ${problem && html`<p class="bad" role="alert">This is what the agent said last: ${problem}</p>`}
     <ul class="conditions">${forecasts.map(
       (one) =>

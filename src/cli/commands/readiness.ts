@@ -5,7 +5,7 @@ import {
   type Assumption,
   type Grade,
   grades,
-  gradeTexts,
+  gradeText,
   type ReadinessView,
 } from "../../core/model/readiness.ts";
 import { changesSince } from "../../core/review/since.ts";
@@ -76,7 +76,7 @@ function readinessText(view: ReadinessView, since: Since, paint: Paint): string 
   const section = (title: string, lines: readonly string[]) =>
     lines.length === 0 ? [] : ["", paint("bold", title), ...lines];
   const lines = [
-    paint(inks[grade], gradeTexts[grade]),
+    paint(inks[grade], gradeText(view)),
     "",
     ...forecasts.map((one) => `${paint(inks[one.grade], one.grade.padEnd(9))} ${one.text}`),
     ...section("Taken for granted", assumptionLines(assumptions)),

@@ -16,10 +16,11 @@ export function describeArchive(
 ): readonly ArchivePhrase[] {
   const { place, from, behindMs, problem, restoreMs, restoreWithinMs, proof, undone } = archive;
   if (problem !== "") return [{ text: `archive ${place} stands still: ${problem}`, isBad: true }];
-  if (behindMs === null || from === null)
-    return [
-      { text: `archive ${place}: ${undone?.text ?? "its first base backup is under way"}`, isBad: !!undone },
-    ];
+  // A base backup counts once the WAL up to its end is there too.
+  if (behindMs === null || from === null || now - behindMs < from) {
+    const unknown = "not known yet from when it restores: the agents look for a base backup, or take one";
+    return [{ text: `archive ${place}: ${undone?.text ?? unknown}`, isBad: !!undone }];
+  }
   const ago = describeSpan(Math.round(behindMs / 1000) * 1000);
   const objective = restoreWithinMs === null ? "" : `, objective ${formatDuration(restoreWithinMs)}`;
   const proven = !proof

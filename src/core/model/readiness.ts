@@ -6,13 +6,18 @@ import type { SpanMs, WallMs } from "./time.ts";
 export const grades = ["proven", "unproven", "weak", "down"] as const;
 export type Grade = (typeof grades)[number];
 
-/** For people. */
-export const gradeTexts: Readonly<Record<Grade, string>> = {
+const gradeTexts: Readonly<Record<Grade, string>> = {
   proven: "Ready: what the topology names was survived before, and nothing has changed much since.",
   unproven: "Nothing is wrong, but not everything was proven, or not lately.",
   weak: "Something is missing, and the next failure would cost more than it has to.",
-  down: "Not ready: customers are not served, or the next failure would stop them until somebody acts.",
+  down: "Not ready: one more failure could stop customers until somebody acts.",
 };
+
+/** For people. Findings of what a loss would bring have the key of that loss in theirs. */
+export function gradeText({ grade, findings }: Pick<ReadinessView, "grade" | "findings">): string {
+  const isNow = findings.some((one) => one.grade === "down" && !/^(outlook|names)\//.test(one.key));
+  return isNow ? "Not ready: something that customers need fails now." : gradeTexts[grade];
+}
 
 export interface ReadinessView {
   readonly at: WallMs;

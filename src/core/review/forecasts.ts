@@ -76,13 +76,16 @@ export function lossOf(facts: ForecastFacts, key: string, name: string, lost: re
     );
   return {
     ...{ key, loadRps, load, measured: count, pauseMs: isStop ? null : pauseMs, provenAt: provenAt || null },
-    text: `${name} lost now: ${[
-      isStop ? effects[0] : led.length === 0 ? "writes go on" : pauseText(pauseMs, count),
-      ...(isStop || led.length === 0 ? [] : [lossText(facts.topology, led)]),
-      ...(load === null ? [] : [`the others at ${percent}`]),
-      // What was survived earlier proves nothing of a loss that would stop writes now.
-      ...(isStop ? [] : [provenText(facts, provenAt) + byAny]),
-    ].join(", ")}`,
+    text:
+      severity === "gone"
+        ? `${name} is lost already`
+        : `${name} lost now: ${[
+            isStop ? effects[0] : led.length === 0 ? "writes go on" : pauseText(pauseMs, count),
+            ...(isStop || led.length === 0 ? [] : [lossText(facts.topology, led)]),
+            ...(load === null ? [] : [`the others at ${percent}`]),
+            // What was survived earlier proves nothing of a loss that would stop writes now.
+            ...(isStop ? [] : [provenText(facts, provenAt) + byAny]),
+          ].join(", ")}`,
     findings: found,
   };
 }
@@ -123,7 +126,8 @@ export function outsideLosses(facts: ForecastFacts): readonly Judged[] {
     const text = `${what}, ${provenText(facts, at)}`;
     return { ...unmeasured, key, provenAt: at || null, text, findings: lacks };
   };
-  const store = "the control store lost now: writes go on, and no region takes over until it is back";
+  const writes = facts.view.dataStores.every(isLed) ? "writes go on" : "writes that have stopped stay so";
+  const store = `the control store lost now: ${writes}, and no region takes over until it is back`;
   const domains = describeNames((facts.topology.dnsZones ?? []).map(({ domain }) => domain));
   const names = `name servers lost now: hosts go on with the addresses that they know${domains && `, customers find ${domains} only until its TTL ends`}`;
   return [

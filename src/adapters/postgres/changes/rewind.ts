@@ -78,7 +78,8 @@ export async function rewindMember(
       args: ["-D", work.made, `--source-server=${source}`, "--no-ensure-shutdown", "--no-sync"],
       cwd: stateDir,
       environment: { PGPASSFILE: server.files.passFile },
-      onLine: request.onProgress,
+      // The member is not done when the program is.
+      onLine: (line) => void (line.endsWith("Done!") || request.onProgress(line)),
       signal: AbortSignal.any([signal, late]),
     });
   } catch (error) {

@@ -294,7 +294,7 @@ class WalCopyDatabase implements Database {
         this.#receiver = new WalReceiver(connection, this.#folder);
         await this.#receiver.run(parseHistory(timeline, history));
       } catch (error) {
-        this.#problem = error instanceof Error ? error.message : String(error);
+        this.#problem = signal.aborted ? "" : error instanceof Error ? error.message : String(error);
       }
       await this.#receiver?.stop();
       this.#wasInVain = this.#receiver?.hasHeard !== true;
