@@ -201,7 +201,7 @@ test("a base backup that has failed is not said to be under way, and somebody he
     },
   };
   assert.deepEqual(describeArchive(archive, 2, String), [{ text: `archive near: ${undone}`, isBad: true }]);
-  const [span] = describeArchive({ ...archive, from: 59_568, behindMs: 0 }, 2, (at) =>
+  const [span] = describeArchive({ ...archive, from: 59_568, behindMs: 0 }, 70_000, (at) =>
     new Date(at).toISOString(),
   );
   assert.match(
@@ -209,6 +209,8 @@ test("a base backup that has failed is not said to be under way, and somebody he
     /from 1970-01-01T00:01:00Z/,
     "no moment before the first is called restorable",
   );
+  const [early] = describeArchive({ ...archive, from: 59_568, behindMs: 20_000 }, 70_000, String);
+  assert.doesNotMatch(early?.text ?? "", /restorable/, "no span ends before it begins");
   for (const from of [null, 1]) {
     const found = conditionsOf({ ...whole, archives: [{ ...archive, from }] });
     assert.equal(found.find(({ text }) => text === undone)?.urgency, "look");
