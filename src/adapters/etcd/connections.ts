@@ -120,10 +120,13 @@ async function untilOpen(url: string, { session }: Connection, { ms, signal }: W
 }
 
 function connect(url: string, { ca, certificate, key }: Tls = {}): Connection {
+  // The end of a session leaves a socket that still connects, which keeps a process for two minutes if its host is switched off.
+  const ended = new AbortController();
   const session = new Http2SessionManager(
     url,
     {},
     {
+      ...{ signal: ended.signal },
       ...(ca === undefined ? {} : { ca }),
       ...(certificate === undefined ? {} : { cert: certificate }),
       ...(key === undefined ? {} : { key }),
@@ -136,7 +139,11 @@ function connect(url: string, { ca, certificate, key }: Tls = {}): Connection {
     watch: createClient(Watch, transport),
     auth: createClient(Auth, transport),
     maintenance: createClient(Maintenance, transport),
-    [Symbol.dispose]: () => session.abort(),
+    [Symbol.dispose]() {
+      const isConnecting = session.state() === "connecting";
+      session.abort();
+      if (isConnecting) ended.abort();
+    },
   };
 }
 
