@@ -110,7 +110,10 @@ export class TcpProxy implements SessionHost<TcpSession> {
       return;
     }
     this.#expected = null;
-    for (const session of this.#sessions) session.writerNamed(next);
+    // The gate has ended the sessions of the last epoch itself, and opens before this table comes.
+    const isInPlace =
+      before?.changing === true && next !== null && isSameWriter({ ...before, epoch: next.epoch }, next);
+    for (const session of this.#sessions) session.writerNamed(next, isInPlace);
     this.#heartbeat.start();
   }
 

@@ -162,7 +162,8 @@ export class TcpSession implements SqlClientOwner {
     if (this.#search !== null && !isThere) this.#seekAnew(this.#search);
   }
 
-  writerNamed(route: StoreRoute | null): void {
+  /** `isInPlace`: the same member leads again after a planned change, as with restored data. */
+  writerNamed(route: StoreRoute | null, isInPlace = false): void {
     const phase = this.#phase;
     const at = this.#at;
     // A copy's own gate ends its sessions before it leads.
@@ -175,7 +176,7 @@ export class TcpSession implements SqlClientOwner {
       else if (phase.kind === "introduced" && phase.search.move?.isEarly)
         this.#enter({ ...phase, timer: setTimeout(() => this.#lost(at.upstream), earlyAnswersWithinMs) });
     } else if ("search" in phase) this.#seekAnew(phase.search);
-    else if (phase.kind === "served" && !this.#outlives(phase.at)) this.destroy();
+    else if (phase.kind === "served" && !isInPlace && !this.#outlives(phase.at)) this.destroy();
   }
 
   /** A planned change was cancelled. */

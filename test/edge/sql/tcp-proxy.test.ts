@@ -84,6 +84,19 @@ test("a session ends when its writer is given a new epoch", async () => {
   await until(() => client.isClosed, "the session of the old epoch ended");
 });
 
+test("a session that a member has taken after a planned change in place outlives the table that tells of it", async () => {
+  using state = folder();
+  await using one = await startWireServer("one");
+  await using edge = await startHere(tcpConfig(state.path));
+  await point(edge, 1, { ...storeAt(1, one.port), changing: true });
+  using client = startWireClient(tcpPort(edge));
+  await until(() => client.received().includes("one"), "the writer answers");
+  await point(edge, 2, storeAt(2, one.port));
+  using later = startWireClient(tcpPort(edge));
+  await until(() => later.received().includes("one"), "it answers another one");
+  assert.deepEqual([client.isClosed, one.sockets.size], [false, 2]);
+});
+
 test("a client that finds no writer waits, and its first words reach the one that comes", async () => {
   using state = folder();
   await using one = await startWireServer("one");
