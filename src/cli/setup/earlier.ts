@@ -1,10 +1,24 @@
 /** What an earlier installation has left on a host, and a new one would neither use nor touch. */
-import { existsSync } from "node:fs";
+import { existsSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import type { OwnMember } from "../../agent/process/own-member.ts";
 import { membersIn } from "../../agent/units.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import type { HostFolders } from "./host.ts";
+
+/**
+ * WALCOPY-4, for a host that joins as a new one: data that began again from its archive is the same cluster, and counts its epochs from 1.
+ * Returns what was moved, for people.
+ */
+export function setEarlierWalAside({ dataStores }: Topology, region: string): readonly string[] {
+  return dataStores.flatMap(({ name, walCopy }) => {
+    const path = walCopy?.region === region ? join(walCopy.folder, name) : "";
+    if (!existsSync(path)) return [];
+    const aside = `${path}.of-cluster-until-${new Date().toISOString().replace(/[-:]|\.\d+/g, "")}`;
+    renameSync(path, aside);
+    return [`${path} to ${aside}: WAL from before this host joined; remove it when you do not need it`];
+  });
+}
 
 /** Why a host without a topology cannot become `region`, with advice; empty: it can. `member`: of etcd, which is to run here. */
 export function whyUsedBefore(

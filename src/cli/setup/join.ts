@@ -14,7 +14,7 @@ import { complain } from "../connect.ts";
 import { exit } from "../exit.ts";
 import { compileOrComplain } from "../topology-file.ts";
 import { inForceOrComplain } from "../topology-in-force.ts";
-import { whyUsedBefore } from "./earlier.ts";
+import { setEarlierWalAside, whyUsedBefore } from "./earlier.ts";
 import { makeEtcdCertificate } from "./etcd-certificates.ts";
 import { giveVote, joinCluster } from "./etcd-member.ts";
 import { absentIn, follow, isProtected } from "./follow.ts";
@@ -152,6 +152,7 @@ async function arrive(token: Token, given: GivenJoin): Promise<KnownHost | null>
   replaceFile(guestFile(configDir), `${guest}\n`);
   const welcome = await askInviter(token, { guest, step: "take" });
   if (welcome.kind !== "welcome") return refused(welcome);
+  for (const moved of setEarlierWalAside(topology, region)) say("moved", moved);
   writeBaggage(files.secrets, welcome.secrets);
   writeRegion(given, region);
   replaceFile(files.topology, seen.topology, 0o644);

@@ -1,0 +1,18 @@
+/** What a witness finds of an earlier installation when it joins. */
+import assert from "node:assert/strict";
+import { mkdirSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { setEarlierWalAside } from "../../src/cli/setup/earlier.ts";
+
+test("WALCOPY-4: a host that joins sets the WAL aside that it kept before, and no other host does", (t) => {
+  const folder = mkdtempSync(join(tmpdir(), "holdfast-earlier-"));
+  t.after(() => rmSync(folder, { recursive: true }));
+  mkdirSync(join(folder, "shop-db"));
+  const topology = { dataStores: [{ name: "shop-db", walCopy: { region: "north", folder } }] } as never;
+  assert.deepEqual(setEarlierWalAside(topology, "west"), []);
+  assert.equal(setEarlierWalAside(topology, "north").length, 1);
+  assert.match(readdirSync(folder).join(), /^shop-db\.of-cluster-until-\d{8}T\d{6}Z$/);
+  assert.deepEqual(setEarlierWalAside(topology, "north"), []);
+});
