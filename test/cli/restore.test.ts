@@ -1,9 +1,11 @@
 /** `holdfast restore` with options that do not go together: nothing is done, and the message says which. */
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
+import { isMounted } from "../../src/cli/restore/from-archive.ts";
+import type { ArchivePlace } from "../../src/core/model/topology.ts";
 import { archiveIn } from "../../src/lab/dropped-table.ts";
 import { layOut } from "../../src/lab/layout.ts";
 import { holdfast } from "./run.ts";
@@ -34,4 +36,14 @@ test("a plan carries nothing out, two ways are refused, and a place that does no
       /near is the folder .* on the host of eu-north, and this is eu-west: run the command there/,
     );
   }
+});
+
+test("a folder of another region is not taken for mounted where this host has a place of its own at that path", () => {
+  mkdirSync(join(root, "orders-db"));
+  const [own, other] = ["west", "north"].map(
+    (region) => ({ name: region, to: { kind: "folder", region, path: root } }) as const,
+  );
+  const isThere = (...places: readonly unknown[]) =>
+    isMounted(other as ArchivePlace, { name: "orders-db", archive: { places } } as never, "west");
+  assert.deepEqual([isThere(other), isThere(own, other)], [true, false]);
 });

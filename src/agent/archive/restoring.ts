@@ -8,7 +8,7 @@ import type { AgentState, SeenRequest } from "../../core/machine/state.ts";
 import type { ArchiveView } from "../../core/model/archive.ts";
 import type { RegionName, StoreName } from "../../core/model/id.ts";
 import { type RequestRecord, recordKeys } from "../../core/model/record.ts";
-import type { ArchivePlace, DataStore } from "../../core/model/topology.ts";
+import { type ArchivePlace, type DataStore, hasNamesakeIn } from "../../core/model/topology.ts";
 import type { AgentParts } from "../parts.ts";
 import { startRound } from "../rounds.ts";
 
@@ -65,7 +65,10 @@ function startStore(
     const order = { topology: state().topology.name, region, store: dataStore, keyFile: archive?.keyFile };
     const say = (detail: string) => void answer(id, { status: "running", detail }).catch(() => undefined);
     const failures: string[] = [];
-    for (const place of placesFor(archive?.places ?? [], places(), name, to, from)) {
+    const reached = archive?.places.filter(
+      (one) => one.name === from || !hasNamesakeIn(region, one, dataStore),
+    );
+    for (const place of placesFor(reached ?? [], places(), name, to, from)) {
       say(to === null ? "preparing what was set aside" : `restoring from ${place.name}`);
       try {
         const rates = places().find((one) => one.dataStore === name && one.place === place.name)?.rates;

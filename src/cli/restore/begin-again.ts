@@ -35,7 +35,7 @@ async function asPrimaryHas(topology: Topology, store: DataStore, options: Optio
   if (!store.archive || leader === undefined || here === null) return store;
   const wanted = store.archive.places.filter(({ name }) => (options.from ?? name) === name);
   const whyNot = ({ name, to }: ArchivePlace) =>
-    to.kind !== "folder" || to.region === leader || (here === leader && isMounted({ name, to }, store))
+    to.kind !== "folder" || to.region === leader || (here === leader && isMounted({ name, to }, store, here))
       ? ""
       : `the place ${name} is the folder ${to.path} on the host of ${to.region}, and the primary, which restores in place, is in ${leader}: run "holdfast switchover ${store.name} --to ${to.region}" first, and then this command there; or mount the folder in ${leader}, and run it there`;
   const places = wanted.filter((one) => whyNot(one) === "");
@@ -47,6 +47,13 @@ async function asPrimaryHas(topology: Topology, store: DataStore, options: Optio
 export async function askInPlace({ name }: DataStore, to: WallMs | null, options: Options): Promise<void> {
   const { why = "", topology, tokenFile: file } = options;
   if (why === "") return complain("say why, for those who read the record later: --why <text>", exit.usage);
+  process.once("SIGINT", () => {
+    complain(
+      `\nthe agents go on with the restore of ${name}: "holdfast status" shows how far`,
+      exit.interrupted,
+    );
+    process.exit();
+  });
   await askAndFollow(
     { kind: "restore", dataStore: name, toRegion: null, restore: { to, from: options.from ?? null } },
     { topology, why, wait: true, ...(file !== undefined && { tokenFile: file }) },

@@ -13,8 +13,14 @@ import { describeEstimate, describeProgress, restoreMs, usualRates } from "../..
 import type { RestoreRates } from "../../core/model/archive.ts";
 import { describeSize } from "../../core/model/describe.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
+import type { RegionName } from "../../core/model/id.ts";
 import type { WallMs } from "../../core/model/time.ts";
-import type { ArchivePlace, DataStore, Topology } from "../../core/model/topology.ts";
+import {
+  type ArchivePlace,
+  type DataStore,
+  hasNamesakeIn,
+  type Topology,
+} from "../../core/model/topology.ts";
 import { regionOf } from "../setup/host.ts";
 import { statusOf } from "../status-of.ts";
 import { fileFor } from "../topology-file.ts";
@@ -52,8 +58,10 @@ export async function choose(
 }
 
 /** A folder of another region may be mounted on this host too, or have been copied to it. */
-export const isMounted = ({ to }: ArchivePlace, store: DataStore) =>
-  to.kind === "folder" && existsSync(join(to.path, store.name));
+export const isMounted = (place: ArchivePlace, store: DataStore, here: RegionName) =>
+  place.to.kind === "folder" &&
+  !hasNamesakeIn(here, place, store) &&
+  existsSync(join(place.to.path, store.name));
 
 /** null: this host was set up for no region. */
 export const regionHere = ({ topology }: Options) => regionOf(dirname(fileFor(topology)));
@@ -61,7 +69,7 @@ export const regionHere = ({ topology }: Options) => regionOf(dirname(fileFor(to
 export function openHere(one: ArchivePlace, store: DataStore, options: Options) {
   const { name, to } = one;
   const here = regionHere(options);
-  if (to.kind === "folder" && here !== null && here !== to.region && !isMounted(one, store))
+  if (to.kind === "folder" && here !== null && here !== to.region && !isMounted(one, store, here))
     throw new HoldfastError(
       "HOLDFAST_RESTORE_IMPOSSIBLE",
       `the place ${name} is the folder ${to.path} on the host of ${to.region}, and this is ${here}: run the command there`,

@@ -206,6 +206,17 @@ export interface ArchiveBucket {
   readonly credentialsFile: string;
 }
 
+/** Whether `place` is a folder of another region, and what `region` has at that path is a place of its own. */
+export function hasNamesakeIn(region: RegionName, { to }: ArchivePlace, { archive }: DataStore): boolean {
+  return (
+    to.kind === "folder" &&
+    to.region !== region &&
+    (archive?.places ?? []).some(
+      ({ to: own }) => own.kind === "folder" && own.region === region && own.path === to.path,
+    )
+  );
+}
+
 /** Whatever commits may wait for: the members, and the copy of the WAL. */
 export function copiesIn({
   members,

@@ -360,6 +360,25 @@ test("RESTORE-7: a moment is restored from the history that led then", async () 
   ]);
 });
 
+test("RESTORE-7: a place that has missed a timeline refuses the moments at which it may have led", async () => {
+  const place = placeIn();
+  const wal = new MadeWal();
+  wal.fill(100);
+  for (const at of [2000, 3000]) wal.commit(noon + at);
+  const history = `1\t${formatLsn(wal.at)}\tno recovery target specified\n`;
+  for (const at of [10_000, 11_000, 20_000]) wal.commit(noon + at);
+  await addTimeline(place, id);
+  await addTimeline(place, "7-00000003-b", { timeline: 3, parent: id, history, startedAt: noon + 60_000 });
+  await addBackup(place, "a", {});
+  await addWal(place, "7-00000003-b", wal, [], 3);
+  for (const at of [5000, 10_500])
+    await assert.rejects(
+      planRestore(place, noon + at, within()),
+      /has missed timeline 2, .*"--to \S+:03.001Z"/,
+    );
+  for (const at of [2500, 3001, 15_000, 30_000]) await planRestore(place, noon + at, within());
+});
+
 test("RESTORE-7: the WAL of a history that a restore has left is verified too", async () => {
   const folder = mkdtempSync(join(root, "place-"));
   const place = new PackedObjects(new FolderObjects(folder, "orders-db"));

@@ -30,7 +30,9 @@ export interface Stop {
   readonly isIncluded: boolean;
   /** Of the last commit before it, ISO 8601; null: none is near. */
   readonly lastCommitAt: string | null;
-  /** The last two of them that are near, the later one first. */
+  /** Of the first commit after that moment. Absent: there is none. */
+  readonly nextCommit?: Lsn;
+  /** The last two commits that are near, the later one first. */
   readonly commits: readonly { readonly lsn: Lsn; readonly at: WallMs }[];
 }
 
@@ -82,7 +84,7 @@ export async function findStop(
       const commit = readCommit(record);
       if (atLeast <= record.lsn) spare ??= { lsn: record.lsn, end: record.end };
       if (commit && spare && wanted < Date.parse(commit.committedAt))
-        return { ...spare, isIncluded: false, lastCommitAt, commits };
+        return { ...spare, isIncluded: false, lastCommitAt, commits, nextCommit: record.lsn };
       if (commit) {
         lastCommitAt = commit.committedAt;
         commits = [{ lsn: record.lsn, at: Date.parse(lastCommitAt) }, ...commits.slice(0, 1)];

@@ -38,8 +38,12 @@ export interface RestorePlan {
   readonly isProven: boolean;
   /** The last sign, up to that moment, that this history led. */
   readonly ledAt: WallMs;
+  /** Its timeline then. */
+  readonly ledIn: number;
   /** The data of today does not descend from it, and nothing more of it will be archived. */
   readonly isLeft: boolean;
+  /** The timeline of its next commit; infinite: it has none. */
+  readonly goesOnIn: number;
 }
 
 /** `to`: null: the end. Rejects with HOLDFAST_RESTORE_IMPOSSIBLE and what is possible. */
@@ -68,7 +72,28 @@ async function planOnce(place: Objects, to: WallMs | null, signal: AbortSignal):
       if (plan.ledAt < other.ledAt) plan = { ...other, isLeft: true };
     }
   if (plan.stop.isIncluded && !plan.isLeft) await requireNewest(place, catalogue, signal);
+  requireWitnessed(place, catalogue, plan);
   return plan;
+}
+
+/** A place that took nothing for a while may have missed a whole timeline, which has left no trace but its number. */
+function requireWitnessed({ title }: Objects, { timelines }: Catalogue, plan: RestorePlan): void {
+  const { to, backup, ledAt, ledIn, goesOnIn } = plan;
+  const knownAt = ledAt + 1;
+  if (to === null || to <= knownAt) return;
+  const all = [...timelines.values()].filter(({ systemId }) => systemId === backup.systemId);
+  const after = all.find(
+    ({ timeline, startedAt }) =>
+      ledIn < timeline &&
+      timeline <= goesOnIn &&
+      to <= startedAt &&
+      all.every((one) => one.timeline !== timeline - 1),
+  );
+  if (after === undefined) return;
+  throw new HoldfastError(
+    "HOLDFAST_RESTORE_IMPOSSIBLE",
+    `${title} has missed timeline ${after.timeline - 1}, which may have led at ${new Date(to).toISOString()}: take another place, or "--to ${new Date(knownAt).toISOString()}" for what came before`,
+  );
 }
 
 /** By the history that leads to the timeline `id`. */
@@ -97,6 +122,7 @@ async function planOnWay(
     const stop = await findStop(place, segments, to, backup.end, segmentBytes, signal);
     // What is missing later does not matter.
     if (stop.isIncluded && gap) throw withWayOut(gap, stop);
+    const next = stop.nextCommit === undefined ? undefined : timelineAt(lineage, stop.nextCommit);
     // The one on which it stops: the restored data would else descend from a timeline that it never reached.
     const timeline = timelineAt(lineage, stop.lsn) ?? backup.timeline;
     const replayed = segments.slice(0, segments.findIndex(({ end }) => stop.end <= end) + 1);
@@ -104,8 +130,8 @@ async function planOnWay(
       ...{ backup, segmentBytes, timeline, stop, to, isProven: to === null || !stop.isIncluded },
       segments: replayed.map((one) => askedOn(timeline, one, segmentBytes)),
       histories: historiesOf(catalogue, lineage, timeline),
-      ledAt: Math.max(backup.endedAt, lastLedAt(stop, lineage, replayed, to)),
-      isLeft: false,
+      ...lastLed(backup, stop, lineage, replayed, to),
+      ...{ isLeft: false, goesOnIn: next ?? Number.POSITIVE_INFINITY },
     };
   }
   if (early.length > 0)
@@ -129,15 +155,19 @@ function askedOn(timeline: number, segment: Segment, segmentBytes: number): Segm
 }
 
 /** The first commit of a timeline does not count: restored data makes it while the former primary still leads. */
-function lastLedAt(
-  { commits }: Stop,
+function lastLed(
+  backup: ArchivedBackup,
+  { commits: [last, before] }: Stop,
   lineage: readonly ArchivedStretch[],
   segments: readonly Segment[],
   to: WallMs | null,
-): WallMs {
-  const [last, before] = commits;
-  if (last === undefined) return segments.findLast(({ storedAt }) => storedAt <= (to ?? 0))?.storedAt ?? 0;
-  return before && timelineAt(lineage, before.lsn) !== timelineAt(lineage, last.lsn) ? before.at : last.at;
+): Pick<RestorePlan, "ledAt" | "ledIn"> {
+  const isFirst = last && before && timelineAt(lineage, before.lsn) !== timelineAt(lineage, last.lsn);
+  const stored = segments.findLast(({ storedAt }) => storedAt <= (to ?? 0));
+  const { at = 0, lsn = 0 } = (isFirst ? before : last) ?? { at: stored?.storedAt, lsn: stored?.begin };
+  return at < backup.endedAt
+    ? { ledAt: backup.endedAt, ledIn: backup.timeline }
+    : { ledAt: at, ledIn: timelineAt(lineage, lsn) ?? backup.timeline };
 }
 
 /** A moment is known to be whole only if a commit follows it. */

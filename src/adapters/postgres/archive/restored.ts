@@ -118,8 +118,23 @@ export async function restoreBeside(order: InPlaceRequest, signal: AbortSignal):
   } finally {
     await server[Symbol.asyncDispose]();
   }
+  await addHistories(member, data, account);
   await syncTree(data, signal);
   await mark("ready", data);
+}
+
+/** A standby asks for the history of each number between its own timeline and the primary's, also of those that were left. */
+export async function addHistories({ dataDir }: Member, data: string, account: OsUser): Promise<void> {
+  const historiesIn = async (folder: string) =>
+    (await readdir(join(folder, "pg_wal"))).filter((name) => name.endsWith(".history")).sort();
+  const own = await historiesIn(data);
+  for (const name of await historiesIn(dataDir))
+    if (!own.includes(name) && name < (own.at(-1) ?? ""))
+      await writeDurable(
+        join(data, "pg_wal", name),
+        await readFile(join(dataDir, "pg_wal", name), "utf8"),
+        account,
+      );
 }
 
 /** They may have been changed since. Those of other roles the agent renews once it can log in. */

@@ -13,7 +13,12 @@ import {
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { moveIn, restoreBeside, returnKept } from "../../../../src/adapters/postgres/archive/restored.ts";
+import {
+  addHistories,
+  moveIn,
+  restoreBeside,
+  returnKept,
+} from "../../../../src/adapters/postgres/archive/restored.ts";
 import { keptFile } from "../../../../src/adapters/postgres/changes/kept-tails.ts";
 import { setAside } from "../../../../src/adapters/postgres/server/data-folder.ts";
 import { findOsUser } from "../../../../src/adapters/postgres/server/os-user.ts";
@@ -92,4 +97,18 @@ test("what an earlier restore has set aside does not undo the last one, which an
     );
   await assert.rejects(back(21), /has no data that the last restore has set aside/);
   await assert.rejects(back(17), /\/no\/programs/, "it is taken, and would be started");
+});
+
+test("data that comes back has the histories of the timelines that it has missed, for standbys that ask for them", async (t) => {
+  const { member, dataDir, data } = interrupted(t, "in", false);
+  const histories = (...numbers: readonly number[]) => numbers.map((n) => `pg_wal/0000000${n}.history`);
+  write(dataDir, histories(2, 3, 5));
+  write(data, histories(2, 4));
+  await addHistories(member, data, account);
+  const there = readdirSync(join(data, "pg_wal")).filter((name) => name !== segment);
+  assert.deepEqual(
+    there.sort().map((name) => `pg_wal/${name}`),
+    histories(2, 3, 4),
+    "and none after its own",
+  );
 });
