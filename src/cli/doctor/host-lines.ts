@@ -69,11 +69,16 @@ export async function agentLines(
   const ratio = (b.againstMonotonicMs - a.againstMonotonicMs) / overMs;
   const errorRatio = (a.errorMs + b.errorMs) / overMs;
   const percent = (share: number) => `${Number((share * 100).toPrecision(2))} %`;
+  // A busy agent tells the next second a little late, which the error does not know of.
+  const offset =
+    Math.abs(b.offsetMs) + b.errorMs < 80
+      ? "the same time, within 0.1 s"
+      : `${b.offsetMs < 0 ? "behind" : "ahead"} by ${shown(Math.abs(b.offsetMs))} ± ${shown(b.errorMs)}`;
   return [
     ...lines,
     lineOf(
       clocks,
-      `${b.offsetMs < 0 ? "behind" : "ahead"} by ${shown(Math.abs(b.offsetMs))} ± ${shown(b.errorMs)}; its speed differs by ${percent(ratio)} ± ${percent(errorRatio)}, measured over ${shown(overMs)}`,
+      `${offset}; its speed differs by ${percent(ratio)} ± ${percent(errorRatio)}, measured over ${shown(overMs)}`,
       worse(fitOffset(b.offsetMs, b.errorMs), fitDrift(profile, ratio, errorRatio)),
       {
         offsetMs: round(b.offsetMs),

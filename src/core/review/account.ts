@@ -84,7 +84,9 @@ export function accountOf(view: StatusView, outlook: () => OutlookView): Account
   // The lease of the lost primary has not ended yet, and afterwards everybody would wait for this person.
   const foreseen = ledInSilence(view).filter(({ asks, takeover }) => !asks && takeover?.needs === "approval");
   now.push(...foreseen.map((store) => decision(store, { kind: "approval", awaits: [] }, view)));
-  const until = causes.length === 0 || isBlind ? "" : oneMore(view, outlook().regions);
+  // What one more loss would leave depends on whether the primary still leads.
+  const isUnsure = isBlind || (customers.served === "unknown" && now.length === 0);
+  const until = causes.length === 0 || isUnsure ? "" : oneMore(view, outlook().regions);
   // In a minute it works again, or calls for a person.
   const retried = (view.archives ?? []).filter(({ problem }) => problem !== "");
   const isOpen = customers.served !== "yes" || retried.length > 0;

@@ -65,7 +65,7 @@ export function ofStore(store: DataStoreView, view: StatusView): readonly Condit
       `unprotected/${name}`,
       isPlannedAlone(store, view) ? "note" : "page",
       `${name} is not protected: ${takeover.text}`,
-      view.regions.some((one) => isSilent(view, one.name))
+      view.regions.some(({ hasAgent, agentAlive }) => hasAgent !== false && !agentAlive)
         ? "bring back the agents and standbys that are missing, unless they are on their way"
         : "after a start or a change of primary, wait until the copies stream again; else bring them back",
     );
