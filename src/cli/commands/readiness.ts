@@ -6,6 +6,7 @@ import {
   type Grade,
   grades,
   gradeText,
+  lostAlready,
   type ReadinessView,
 } from "../../core/model/readiness.ts";
 import { changesSince } from "../../core/review/since.ts";
@@ -78,7 +79,11 @@ function readinessText(view: ReadinessView, since: Since, paint: Paint): string 
   const lines = [
     paint(inks[grade], gradeText(view)),
     "",
-    ...forecasts.map((one) => `${paint(inks[one.grade], one.grade.padEnd(9))} ${one.text}`),
+    ...forecasts.map(({ grade, text }) =>
+      text.endsWith(lostAlready)
+        ? `${"".padEnd(9)} ${text}`
+        : `${paint(inks[grade], grade.padEnd(9))} ${text}`,
+    ),
     ...section("Taken for granted", assumptionLines(assumptions)),
     ...section(
       "What regions are ready for",

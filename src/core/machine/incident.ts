@@ -8,7 +8,7 @@ import type { WriteOutcome } from "./event.ts";
 import { reportsOf } from "./reports.ts";
 import { isRestoring } from "./restore.ts";
 import { isAppliedByAll } from "./routing.ts";
-import type { OpenIncident } from "./state.ts";
+import type { OpenIncident, PlannedChange } from "./state.ts";
 import { endRequest } from "./switchover.ts";
 import { type DataStoreDraft, nextId, note, type Transition, wakeBy } from "./turn.ts";
 
@@ -19,7 +19,9 @@ export function openIncident(
   claimed: LeaseRecord,
 ): void {
   const stuckMs = stuckMsOf(before);
-  const startedAt = Math.min(lastLedAt(turn, draft), turn.at) - stuckMs;
+  const heldMs = heldMsIn(before?.phase === "vacant" ? before.because : (draft.tenure?.over ?? ""));
+  const overAt = (draft.overSince ?? turn.at) - stuckMs;
+  const startedAt = heldMs === null ? Math.min(lastLedAt(turn, draft), turn.at) - stuckMs : overAt - heldMs;
   const request = claimed.handover ? turn.state.requests[claimed.handover.request]?.record : undefined;
   const kind =
     claimed.primary === null
@@ -31,7 +33,6 @@ export function openIncident(
           : "failover";
   const since = (at: number | null) => (at === null ? null : Math.max(0, at - startedAt));
   const decided = since(turn.at);
-  const overAt = (draft.overSince ?? turn.at) - stuckMs;
   // An agent that was dead or cut off does not know when the others noticed.
   const wasAway = kind === "failover" && 3 * turn.state.topology.profile.leaseMs < overAt - startedAt;
   const because =
@@ -87,6 +88,17 @@ export function openIncident(
 /** Who gives a lease up says why. Otherwise it is only known that it was not renewed. */
 function whyEnded({ phase, because, holder }: LeaseRecord, { dataStore }: DataStoreDraft): string {
   return phase === "vacant" ? because : `${regionOf(dataStore, holder) ?? holder} did not renew its lease`;
+}
+
+/** Why a primary that has stopped in order gives its lease up. Its successor reads in it when the pause began. */
+export function handedOver(change: PlannedChange | null, at: InstantMs): string {
+  const hold = change?.log.findLast(({ step, event }) => step === "hold" && event === "started");
+  return `handed over to ${change?.to ?? "another"}${hold ? ` after a pause of ${Math.round(at - hold.at)} ms` : ""}`;
+}
+
+function heldMsIn(because: string): SpanMs | null {
+  const [, ms] = /^handed over .* after a pause of (\d+) ms/.exec(because) ?? [];
+  return ms === undefined ? null : Number(ms);
 }
 
 /** A primary that hangs, or whose disk is full, renews its lease for a while. It says for how long when it gives the lease up. */

@@ -5,7 +5,7 @@ import type { MemberOp } from "./command.ts";
 import { tellRoom } from "./disk-space.ts";
 import type { MemberOutcome } from "./event.ts";
 import { isTelling } from "./heartbeat.ts";
-import { markStep } from "./incident.ts";
+import { handedOver, markStep } from "./incident.ts";
 import { reportOf, tellOthers } from "./reports.ts";
 import { endReseed } from "./reseed.ts";
 import { endRestart } from "./restart.ts";
@@ -216,7 +216,7 @@ function takeOpEffect(
         // The member starts again only after its successor is up, since a start costs CPU and disk at the worst moment.
         patchLocal(draft, { retryAt: turn.at + turn.state.topology.profile.leaseMs });
         return patchTenure(draft, {
-          over: `handed over to ${draft.tenure?.change?.to ?? "another"}`,
+          over: handedOver(draft.tenure?.change ?? null, turn.at),
           ended: true,
           finalPosition: outcome.position,
           nextRenewAt: turn.at,

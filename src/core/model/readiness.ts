@@ -64,6 +64,9 @@ export interface Assumption {
   readonly advice: string;
 }
 
+/** The end of a forecast for a region that is gone, which has no grade for people. */
+export const lostAlready = "is lost already";
+
 /** What one failure would bring now. */
 export interface Forecast {
   /** `region/eu-west`, `power/grid-north`, `crash/orders-db`, `switchover/orders-db`, `control-store` */

@@ -4,7 +4,7 @@ import type { RegionName, StoreName } from "../model/id.ts";
 import type { PeopleRecord } from "../model/people.ts";
 import { percentile } from "../model/percentile.ts";
 import { fittedTo } from "../model/profile.ts";
-import type { Forecast, ReadinessFinding } from "../model/readiness.ts";
+import { type Forecast, lostAlready, type ReadinessFinding } from "../model/readiness.ts";
 import type { RegionOutlook } from "../model/recent.ts";
 import type { DataStoreView, StatusView } from "../model/status.ts";
 import type { SpanMs } from "../model/time.ts";
@@ -55,7 +55,7 @@ export function lossOf(facts: ForecastFacts, key: string, name: string, lost: re
     found.push({ key: `${kind}/${key}`, grade, text: `without ${name}, ${text}`, advice });
   const mend = led.some(({ takeover }) => takeover?.needs === "approval")
     ? 'once you trust it, set "mode: auto" in the topology, and run "holdfast apply"'
-    : "holdfast check";
+    : 'bring back what "holdfast status" misses; if nothing, "holdfast check" says what the topology lacks';
   if (severity === "down" || severity === "worse")
     lacks("outlook", severity === "down" ? "down" : "weak", effects[0] ?? "", mend);
   for (const domain of unanswered(facts.topology, lost))
@@ -78,7 +78,7 @@ export function lossOf(facts: ForecastFacts, key: string, name: string, lost: re
     ...{ key, loadRps, load, measured: count, pauseMs: isStop ? null : pauseMs, provenAt: provenAt || null },
     text:
       severity === "gone"
-        ? `${name} is lost already`
+        ? `${name} ${lostAlready}`
         : `${name} lost now: ${[
             isStop ? effects[0] : led.length === 0 ? "writes go on" : pauseText(pauseMs, count),
             ...(isStop || led.length === 0 ? [] : [lossText(facts.topology, led)]),
@@ -198,11 +198,12 @@ const noticeMs: SpanMs = 100;
 
 /**
  * A chronicle begins with the last renewal that was seen, and writes went on after it: until the crash or the planned change, or on average
- * for half the time to the next renewal.
+ * for half the time to the next renewal. One that names its request begins with the pause.
  */
 function pauseIn(incident: IncidentRecord, topology: Topology): readonly SpanMs[] {
   const { writableMs, ttdMs } = measured(incident.chronicle);
-  if (writableMs === null || ttdMs === null) return writableMs === null ? [] : [writableMs];
+  if (writableMs === null || ttdMs === null || incident.request)
+    return writableMs === null ? [] : [writableMs];
   if (!isSilence(incident, topology)) return [writableMs - ttdMs + noticeMs];
   const { renewMs } = topology.profile.name === "fitted" ? fittedTo(ttdMs) : topology.profile;
   return [writableMs - renewMs / 2];
