@@ -203,13 +203,22 @@ function timelineOf(
     key: string;
     seenBy: string[];
   }[] = [];
-  const changes = evidence.flatMap(({ region, changes }) => changes.map((change) => ({ ...change, region })));
+  const seen = evidence.flatMap(({ region, changes }) => changes.map((change) => ({ ...change, region })));
+  // An agent that has started again remembers nothing, and the alarm does.
+  const isSeen = (key: string, kind: string) => seen.some((one) => one.key === key && one.kind === kind);
+  const unseen = Object.entries(evidence[0]?.alarm.conditions ?? {}).flatMap(([key, one]) =>
+    (isSeen(key, "began") ? [] : timesOf(one, Number.POSITIVE_INFINITY))
+      .flatMap(([from, to]) => [{ at: from, kind: "began" } as const, { at: to, kind: "ended" } as const])
+      .filter(({ at, kind }) => Number.isFinite(at) && !isSeen(key, kind))
+      .map((change) => ({ ...change, key, text: one.text, region: "" })),
+  );
+  const changes = [...seen, ...unseen];
   for (const { at, key, kind, text, region } of changes.sort((a, b) => a.at - b.at)) {
     const known = lines.findLast(
       (line) => line.key === key && line.kind === kind && at - line.at < sameWithinMs,
     );
-    if (known === undefined) lines.push({ at, text, kind, key, seenBy: [region] });
-    else if (!known.seenBy.includes(region)) known.seenBy.push(region);
+    if (known === undefined) lines.push({ at, text, kind, key, seenBy: region === "" ? [] : [region] });
+    else if (region !== "" && !known.seenBy.includes(region)) known.seenBy.push(region);
   }
   const steps = incidents.flatMap(({ impactAt, steps, writtenBy, dataStore }) =>
     tellingSteps(steps).map((step) => ({
@@ -273,7 +282,7 @@ export function reviewMarkdown(review: ReviewView, iso: (at: WallMs) => string):
     ["Began", iso(beganAt)],
     ["Lasted", endedAt === null ? "it is not over" : span(endedAt - beganAt)],
     [
-      "Acknowledged",
+      "Alarm acknowledged",
       review.acknowledgedBy
         ? `after ${span(review.acknowledgedAfterMs)} by ${review.acknowledgedBy}`
         : unacknowledgedText(review),

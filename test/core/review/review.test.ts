@@ -52,6 +52,14 @@ test("what two regions saw is one line, their requests are added, and the dead r
   assert.equal(reviewOf({ ...facts, evidence: [] }), null);
 });
 
+test("what no agent remembers of an alarm is taken from the alarm itself", () => {
+  const review = reviewOf({ ...facts, evidence: [{ ...seenBy("east", 0), changes: [] }] });
+  assert.deepEqual(
+    review?.timeline.slice(0, 2).map(({ kind, text }) => `${kind}: ${text}`),
+    ["began: west is silent", "ended: west is silent"],
+  );
+});
+
 test("a restore in place is told as one, with who ordered it before it began", () => {
   const restore: IncidentRecord = {
     ...{ schema: 1, id: "orders-2", kind: "switchover", dataStore: "orders", epochBefore: 1, epoch: 2 },
