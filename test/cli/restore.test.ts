@@ -36,10 +36,17 @@ test("a plan carries nothing out, two ways are refused, and a place that does no
       /near is the folder .* on the host of eu-north, and this is eu-west: run the command there/,
     );
   }
+  const own = { name: "own", to: { folder: { region: "eu-west", path: root } } };
+  const far = { name: "far", to: { folder: { region: "eu-north", path: "/no/such/folder" } } };
+  const both = `archive: ${JSON.stringify({ places: [far, own] })}`;
+  writeFileSync(topologyFile, topologyText.replace(/archive:.*(\n {4}.*)*/, both));
+  const { code, stdout, stderr } = await holdfast(["restore", "--verify", "--topology", topologyFile]);
+  assert.match(stderr, /^not read: the place far is the folder/);
+  assert.deepEqual([code, stdout.split(":")[0]], [0, "own"]);
 });
 
 test("a folder of another region is not taken for mounted where this host has a place of its own at that path", () => {
-  mkdirSync(join(root, "orders-db"));
+  mkdirSync(join(root, "orders-db"), { recursive: true });
   const [own, other] = ["west", "north"].map(
     (region) => ({ name: region, to: { kind: "folder", region, path: root } }) as const,
   );

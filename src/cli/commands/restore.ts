@@ -57,8 +57,8 @@ export function register(program: Command): void {
     )
     .option("--back", "undo the last restore in place: begin again with what it has set aside")
     .option("--why <text>", "with --in-place or --back: reason, recorded with the request")
-    .option("--verify", "read everything in the archive, and say what is missing or altered")
-    .option("--from <place>", "place of the archive; default: the first that can")
+    .option("--verify", "read all that a restore could need, and say what is missing or altered")
+    .option("--from <place>", "place of the archive; default: the first that can, and with --verify each")
     .option(
       "--folder <folder>",
       "where the copy goes, below a folder of the data store's name",

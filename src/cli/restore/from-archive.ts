@@ -66,14 +66,18 @@ export const isMounted = (place: ArchivePlace, store: DataStore, here: RegionNam
 /** null: this host was set up for no region. */
 export const regionHere = ({ topology }: Options) => regionOf(dirname(fileFor(topology)));
 
-export function openHere(one: ArchivePlace, store: DataStore, options: Options) {
+/** Empty: this host reaches it. */
+export function whyNotHere(one: ArchivePlace, store: DataStore, options: Options): string {
   const { name, to } = one;
   const here = regionHere(options);
-  if (to.kind === "folder" && here !== null && here !== to.region && !isMounted(one, store, here))
-    throw new HoldfastError(
-      "HOLDFAST_RESTORE_IMPOSSIBLE",
-      `the place ${name} is the folder ${to.path} on the host of ${to.region}, and this is ${here}: run the command there`,
-    );
+  return to.kind === "folder" && here !== null && here !== to.region && !isMounted(one, store, here)
+    ? `the place ${name} is the folder ${to.path} on the host of ${to.region}, and this is ${here}: run the command there`
+    : "";
+}
+
+export function openHere(one: ArchivePlace, store: DataStore, options: Options) {
+  const because = whyNotHere(one, store, options);
+  if (because !== "") throw new HoldfastError("HOLDFAST_RESTORE_IMPOSSIBLE", because);
   return openPlace(one, store.name, store.archive?.keyFile);
 }
 

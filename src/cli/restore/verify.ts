@@ -1,15 +1,22 @@
-/** `holdfast restore --verify`: reads all that an archive has. */
+/** `holdfast restore --verify`: reads all that a restore could need, of each place that this host reaches. */
 import { verifyArchive } from "../../adapters/adapters.ts";
 import { describeSize } from "../../core/model/describe.ts";
 import type { DataStore } from "../../core/model/topology.ts";
 import { exit, exitWith } from "../exit.ts";
-import { openHere, say } from "./from-archive.ts";
+import { openHere, say, whyNotHere } from "./from-archive.ts";
 import type { Options } from "./options.ts";
 
 export async function verify(store: DataStore, options: Options, signal: AbortSignal): Promise<void> {
   const { from } = options;
   const { places = [] } = store.archive ?? {};
-  for (const one of places.filter(({ name }) => from === undefined || name === from)) {
+  const wanted = places.filter(({ name }) => from === undefined || name === from);
+  const hasOneHere = wanted.some((one) => whyNotHere(one, store, options) === "");
+  for (const one of wanted) {
+    const elsewhere = hasOneHere ? whyNotHere(one, store, options) : "";
+    if (elsewhere !== "") {
+      say(`not read: ${elsewhere}`);
+      continue;
+    }
     const place = openHere(one, store, options);
     const { backups, bytes, segments, damages } = await verifyArchive(place, say, signal);
     const what = `${one.name}: ${backups} base backups (${describeSize(bytes)}) and ${segments} segments of WAL`;
