@@ -224,7 +224,7 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
         if (signal.aborted) return;
         againAt = clock.now() + taskAgainMs;
         const because = error instanceof Error ? error.message : String(error);
-        const text = `no ${isBackupDue ? "base backup" : "trial restore"} of ${dataStore.name} in ${objects.title}: ${because}`;
+        const text = `the last try of a ${isBackupDue ? "base backup" : "trial restore"} of ${dataStore.name} in ${objects.title} failed, and is repeated later; it ended with: ${because}`;
         if (text !== record.undone?.text) log("warning", text);
         await add(() => ({ undone: { kind: isBackupDue ? "back-up" : "prove", text } })).catch(
           () => undefined,

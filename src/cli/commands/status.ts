@@ -204,9 +204,8 @@ function walCopyLine(
   paint: Paint,
 ): string {
   const at = `${name.padEnd(14)} ${region.padEnd(14)}`;
-  if (streaming && !heard.includes(region))
-    return `  ${paint("dim", "?")} ${at} had the newest WAL when last heard`;
-  if (streaming) return `  ${paint("blue", "○")} ${at} has the newest WAL, ${lagBytes ?? 0} bytes behind`;
+  if (streaming && !heard.includes(region)) return `  ${paint("dim", "?")} ${at} got WAL when last heard`;
+  if (streaming) return `  ${paint("blue", "○")} ${at} gets WAL, ${lagBytes ?? 0} bytes behind`;
   return `  ${paint("red", "×")} ${at} gets no WAL${because ? `: ${because}` : ""}`;
 }
 
