@@ -37,8 +37,8 @@ function actsOn(self: string, then: DataStoreState | undefined, now: DataStoreSt
   if (record && (isNew || isOther) && record.holder === member) {
     const { epoch, phase } = record;
     if (phase === "committed" && incident?.record.epoch === epoch) {
-      const { id, kind, from, to, because } = incident.record;
-      note(kind, epoch, because, {
+      const { id, kind, isRestore, from, to, because } = incident.record;
+      note(isRestore ? "restore" : kind, epoch, because, {
         incident: id,
         to,
         ...(from !== null && { from }),

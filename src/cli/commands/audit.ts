@@ -106,7 +106,8 @@ function tell({ at, who, how, act, on, outcome, why, epoch, evidence }: AuditEnt
   const name = says === undefined ? who : `${says} (${who})`;
   const ink = outcome === "done" ? "green" : outcome === "refused" ? "red" : "yellow";
   // The primary's agent may still refuse such an order. What it does is an entry of its own.
-  const word = outcome === "done" && how !== "rule" && orders.has(act) ? "ordered" : outcome;
+  const word =
+    outcome === "done" && how !== "rule" && orders.has(act.split(" ")[0] ?? "") ? "ordered" : outcome;
   const more = [
     ...(confirmedBy === undefined ? [] : [`confirmed by ${confirmedBy}`]),
     ...(epoch > 0 ? [`epoch ${epoch}`] : []),
