@@ -71,6 +71,7 @@ export function openIncident(
     redundancy: 0,
     ...(stuckMs > 0 && { stuckMs }),
     ...(request && { request: request.id }),
+    ...(kind === "failover" && draft.proof?.approval && { isApproved: true }),
     ...(isRestoring(claimed) && { isRestore: true }),
   };
   draft.incident = {

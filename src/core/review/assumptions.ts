@@ -5,7 +5,7 @@ import type { Assumption } from "../model/readiness.ts";
 import type { StatusView } from "../model/status.ts";
 import type { SpanMs } from "../model/time.ts";
 import { peakDemand } from "./demand.ts";
-import { crashesIn, measured, silencesIn } from "./incident.ts";
+import { crashesIn, silencesIn, unaidedMs } from "./incident.ts";
 import { type ProofFacts, recentMax } from "./proofs.ts";
 
 /** As `holdfast check` computes them: a write until another region sees it, and the worst recovery of each kind. */
@@ -34,7 +34,7 @@ function recoveries({ computed, incidents, topology }: AssumedFacts): readonly A
   return kinds.flatMap(([what, worstMs, incidents]) => {
     const spans = incidents
       .toSorted((a, b) => b.impactAt - a.impactAt)
-      .flatMap(({ chronicle }) => measured(chronicle).writableMs ?? [])
+      .flatMap((one) => unaidedMs(one) ?? [])
       .slice(0, recentMax);
     if (spans.length === 0) return [];
     const longestMs = Math.max(...spans);

@@ -11,7 +11,7 @@ import type { SpanMs } from "../model/time.ts";
 import type { Topology } from "../model/topology.ts";
 import type { Computed } from "./assumptions.ts";
 import { mostCarried, peakDemand } from "./demand.ts";
-import { crashesIn, type IncidentRecord, isSilence, measured, silencesIn } from "./incident.ts";
+import { crashesIn, type IncidentRecord, isSilence, measured, silencesIn, unaidedMs } from "./incident.ts";
 import { departure, type Proof, type ProofFacts, provenText, recentMax, rehearsal } from "./proofs.ts";
 
 export interface ForecastFacts extends ProofFacts {
@@ -201,7 +201,7 @@ const noticeMs: SpanMs = 100;
  * for half the time to the next renewal. One that names its request begins with the pause.
  */
 function pauseIn(incident: IncidentRecord, topology: Topology): readonly SpanMs[] {
-  const { writableMs, ttdMs } = measured(incident.chronicle);
+  const [writableMs, { ttdMs }] = [unaidedMs(incident), measured(incident.chronicle)];
   if (writableMs === null || ttdMs === null || incident.request)
     return writableMs === null ? [] : [writableMs];
   if (!isSilence(incident, topology)) return [writableMs - ttdMs + noticeMs];

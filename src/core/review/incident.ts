@@ -31,6 +31,8 @@ export interface IncidentRecord {
   readonly stuckMs?: SpanMs;
   /** Of a planned change: who asked for it, and why, stands there. */
   readonly request?: string;
+  /** It has waited for a person. */
+  readonly isApproved?: true;
   /** It began with restored data. Its `kind` is `switchover`, which all versions know. */
   readonly isRestore?: true;
 }
@@ -81,6 +83,13 @@ export function measured(chronicle: Chronicle): {
     writableMs: since(chronicle.t5Writable, chronicle.t0Impact),
     recoveryMs: since(chronicle.t7Validated, chronicle.t0Impact),
   };
+}
+
+/** Until writes were back, without what a person took to decide; null: not known. */
+export function unaidedMs({ chronicle, isApproved }: IncidentRecord): SpanMs | null {
+  const { writableMs, ttaMs } = measured(chronicle);
+  if (!isApproved || writableMs === null) return writableMs;
+  return ttaMs === null ? null : writableMs - ttaMs;
 }
 
 type Profile = Pick<Topology, "profile">;

@@ -2,7 +2,14 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { leaseProfiles } from "../../../src/core/model/profile.ts";
-import { emptyChronicle, isSilence, measured, titleOf } from "../../../src/core/review/incident.ts";
+import {
+  emptyChronicle,
+  type IncidentRecord,
+  isSilence,
+  measured,
+  titleOf,
+  unaidedMs,
+} from "../../../src/core/review/incident.ts";
 
 test("a span between marks is null until both are reached", () => {
   assert.deepEqual(measured(emptyChronicle), {
@@ -46,4 +53,10 @@ test("the loss of a region is told from a crash by the lease that had to end, ho
     [false, true, true],
   );
   assert.equal(isSilence(after(1520), { profile: balanced }), false);
+});
+
+test("the time that a person took to approve is no part of how long a failover takes", () => {
+  const chronicle = { ...emptyChronicle, t1Detected: 5000, t2Acknowledged: 24_000, t5Writable: 24_500 };
+  assert.equal(unaidedMs({ chronicle } as IncidentRecord), 24_500);
+  assert.equal(unaidedMs({ chronicle, isApproved: true } as IncidentRecord), 5500);
 });
