@@ -81,7 +81,8 @@ function startStore(
         if (ending.aborted) return;
         const home = to !== null && place.to.kind === "folder" ? place.to.region : region;
         const where = home === region ? "" : `, which is in ${home}, as ${region} sees it`;
-        failures.push(`${place.name}${where}: ${error instanceof Error ? error.message : String(error)}`);
+        const because = error instanceof Error ? error.message : String(error);
+        failures.push(to === null ? because : `${place.name}${where}: ${because}`);
         if (to === null) break;
       }
     }

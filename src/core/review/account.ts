@@ -210,7 +210,7 @@ function byItself(view: StatusView): readonly string[] {
     }),
     ...regions
       .filter((region) => lifeOf(region) === "silent")
-      .map(({ name }) => `${name} takes part again once its host runs and is reached`),
+      .map(({ name }) => `${name} takes part again once its agent runs and is reached`),
     ...dataStores.flatMap(({ members, primary }) =>
       members
         .filter(

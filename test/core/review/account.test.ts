@@ -18,7 +18,7 @@ test("a region is lost and another one serves: the host can wait until morning, 
   const { you, now, byItself, byMorning, until } = about(lost);
   // That nobody could take over follows from the host.
   assert.deepEqual([you, now, byMorning.length], ["rest", [], 1]);
-  assert.deepEqual(byItself, ["west takes part again once its host runs and is reached"]);
+  assert.deepEqual(byItself, ["west takes part again once its agent runs and is reached"]);
   assert.match(byMorning[0]?.advice ?? "", /its host, west\.example/);
   assert.equal(until, "if east failed too, writes to orders stop");
 });

@@ -95,7 +95,7 @@ const worlds: Readonly<Record<string, readonly [StatusView, ...(readonly StatusV
       regions: silent("east").map((one) => ({ ...one, agentAlive: one.name === "west" })),
     },
   ],
-  "takes part again once its host runs and is reached": [
+  "takes part again once its agent runs and is reached": [
     { ...whole, regions: silent("west") },
     { ...whole, regions: silent("west", { hasAgent: false }) },
     { ...whole, regions: silent("west", { beatMsAgo: null }) },

@@ -1,6 +1,7 @@
 /** What is wrong with data stores, their members and their archives. */
 import { describeSpan } from "../../model/describe.ts";
 import type { RegionName } from "../../model/id.ts";
+import { lifeOf } from "../../model/life.ts";
 import { howToSettle } from "../../model/loss.ts";
 import { isUnserved } from "../../model/needed.ts";
 import { lowFreePercent } from "../../model/record.ts";
@@ -65,7 +66,7 @@ export function ofStore(store: DataStoreView, view: StatusView): readonly Condit
       `unprotected/${name}`,
       isPlannedAlone(store, view) ? "note" : "page",
       `${name} is not protected: ${takeover.text}`,
-      view.regions.some(({ hasAgent, agentAlive }) => hasAgent !== false && !agentAlive)
+      view.regions.some((one) => !["heard", "none"].includes(lifeOf(one)))
         ? "bring back the agents and standbys that are missing, unless they are on their way"
         : "after a start or a change of primary, wait until the copies stream again; else bring them back",
     );
