@@ -11,6 +11,7 @@ import { readToken } from "../host/token.ts";
 import type { LabState } from "../lab/net/state-file.ts";
 import { type ExitCode, exit, exitWith } from "./exit.ts";
 import { describeFailure } from "./failure.ts";
+import { notedRegion } from "./host-folders.ts";
 import { loginFile, savedLogin } from "./login-file.ts";
 import { defaultFile } from "./topology-file.ts";
 import { runningOrComplain } from "./topology-in-force.ts";
@@ -129,6 +130,7 @@ export function connect(options: ConnectOptions, as: Sender = "person"): Connect
     options,
     tokenOf(as, options.tokenFile, login, sharedTokenFile),
     { state: null, login },
+    notedRegion(options.topology ?? defaultFile),
   );
 }
 
@@ -176,6 +178,7 @@ function connectionTo(
   options: ConnectOptions,
   token: string | null,
   of: Pick<Connection, "state" | "login">,
+  here: string | null = null,
 ): Connection | null {
   if (token === null) return null;
   const chosen =
@@ -187,7 +190,8 @@ function connectionTo(
     );
     return null;
   }
-  const inTurn = [...chosen];
+  // A host that is lost costs seconds, and this one is not.
+  const inTurn = chosen.toSorted((a, b) => Number(b.name === here) - Number(a.name === here));
   const connector = operatorConnector([
     ...(options.tokenFile === undefined ? [] : [options.tokenFile]),
     ...(of.state === null ? [of.login, sharedTokenFile] : [of.state.tokenFile]),

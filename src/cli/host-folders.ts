@@ -6,10 +6,15 @@ import { readEnvironment } from "../host/text-file.ts";
 import { defaultFile, fileFor } from "./topology-file.ts";
 
 /** The state folder that was noted beside the topology in `configDir`; null: none was. */
-export function notedStateDir(configDir: string): string | null {
+export const notedStateDir = (configDir: string) => noted(configDir, "HOLDFAST_STATE_DIR");
+
+/** The region of the host that has this topology file; null: none was noted beside it. */
+export const notedRegion = (file: string) => noted(dirname(resolve(fileFor(file))), "REGION");
+
+function noted(configDir: string, name: string): string | null {
   try {
     const note = join(configDir, "region");
-    return (statSync(note).isFile() && readEnvironment(note).HOLDFAST_STATE_DIR) || null;
+    return (statSync(note).isFile() && readEnvironment(note)[name]) || null;
   } catch {
     // It is no folder of a host, or not for this user to read.
     return null;

@@ -298,7 +298,7 @@ void test("two members promoted from the same position to the same timeline are 
   ok(await b.startSealed({ basis: 2 }, within(10_000)));
   const refusal = await b.follow({ upstream: lab.upstream("pg-c", 3), promotedAt: null }, within(5000));
   assert.equal(refusal.kind, "failed");
-  assert.match((refusal as { because: string }).because, /diverged.*; it has to rejoin, /);
+  assert.match((refusal as { because: string }).because, /diverged.*; it has to rejoin$/);
   assert.equal((refusal as { mustRejoin?: true }).mustRejoin, true);
   const back = ok(
     await b.rejoin({ upstream: lab.upstream("pg-c", 3), onProgress: () => undefined }, within(60_000)),

@@ -73,7 +73,7 @@ export async function followChecked(
     if (relation.kind !== "joins")
       throw new DatabaseError(
         "HOLDFAST_PG_DIVERGED",
-        `${file.memory.member} cannot follow ${upstream.member}: ${relation.because}; it has to rejoin, which its agent sees to`,
+        `${file.memory.member} cannot follow ${upstream.member}: ${relation.because}; it has to rejoin`,
         { mustRejoin: true },
       );
     goal = relation.goal;
