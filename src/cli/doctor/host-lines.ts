@@ -74,11 +74,15 @@ export async function agentLines(
     Math.abs(b.offsetMs) + b.errorMs < 80
       ? "the same time, within 0.1 s"
       : `${b.offsetMs < 0 ? "behind" : "ahead"} by ${shown(Math.abs(b.offsetMs))} ± ${shown(b.errorMs)}`;
+  const speed =
+    errorRatio < Math.max(profile.maxClockDriftRatio, Math.abs(ratio))
+      ? `its speed differs by ${percent(ratio)} ± ${percent(errorRatio)}, measured over`
+      : "its speed could not be judged in";
   return [
     ...lines,
     lineOf(
       clocks,
-      `${offset}; its speed differs by ${percent(ratio)} ± ${percent(errorRatio)}, measured over ${shown(overMs)}`,
+      `${offset}; ${speed} ${shown(overMs)}`,
       worse(fitOffset(b.offsetMs, b.errorMs), fitDrift(profile, ratio, errorRatio)),
       {
         offsetMs: round(b.offsetMs),

@@ -95,9 +95,9 @@ export function fitDrift(profile: LeaseProfile, ratio: number, errorRatio: numbe
   // The clocks may be fine, since the measurement is imprecise. A long link alone causes no warning.
   if (Math.abs(ratio) - errorRatio < limit)
     return {
-      fit: Math.abs(ratio) < limit ? "ok" : "warning",
+      fit: Math.abs(ratio) < Math.max(limit, errorRatio) ? "ok" : "warning",
       fits,
-      advice: "the error is too large: measure longer (--for 1m)",
+      advice: "the error is too large to judge its speed: measure longer (--for 1m)",
     };
   return {
     fit: "problem",

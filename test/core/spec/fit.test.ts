@@ -91,7 +91,8 @@ test("limits are where they are said to be", () => {
     [fitOffset(-1500, 400).fit, "warning"],
     [fitDrift(fast, 0.0001, 0.005).fit, "ok"],
     [fitDrift(fast, 0.0001, 0.02).fit, "ok"],
-    [fitDrift(fast, 0.015, 0.02).fit, "warning"],
+    [fitDrift(fast, 0.015, 0.02).fit, "ok"],
+    [fitDrift(fast, 0.025, 0.02).fit, "warning"],
     [fitDrift(fast, -0.02, 0.005).fit, "problem"],
   ];
   for (const [index, [found, expected]] of table.entries()) assert.equal(found, expected, `row ${index}`);
