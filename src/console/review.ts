@@ -37,8 +37,8 @@ function Figures({ review }: { readonly review: ReviewView }): VNode {
       ${summary.length > 0 && html`<p>${summary.join(" ")}</p>`}
       <dl class="figures">
         <div><dt>Longest time without writes</dt><dd>${span(withoutWritesMs, "none")}</dd></div>
-        <div><dt>Errors among answers, after the alarm opened</dt><dd>${requests ? `${requests.failed} of ${requests.answered}` : "not counted"}</dd></div>
-        <div><dt>Held by edges, after the alarm opened</dt><dd>${requests ? requests.held : "not counted"}</dd></div>
+        <div><dt>Errors among HTTP answers, after the alarm opened</dt><dd>${requests ? `${requests.failed} of ${requests.answered}` : "not counted"}</dd></div>
+        <div><dt>HTTP requests held, after the alarm opened</dt><dd>${requests ? requests.held : "not counted"}</dd></div>
         <div><dt>Acknowledged</dt><dd>${review.acknowledgedBy ? `after ${span(review.acknowledgedAfterMs, "")}, by ${review.acknowledgedBy}` : unacknowledgedText(review)}</dd></div>
       </dl>`;
 }

@@ -371,7 +371,7 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
             : record?.problem ||
               (standsMs < stillMs
                 ? ""
-                : "no agent has written there lately: it takes one whose member streams");
+                : "no agent has written there lately, for which its member has to lead or stream");
           const problem = because === "" ? "" : tellStill(because, behindMs, kept.get(dataStore) ?? 0);
           const from = restorableFrom(record ?? null);
           return {

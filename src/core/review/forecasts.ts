@@ -47,7 +47,7 @@ export function lossOf(facts: ForecastFacts, key: string, name: string, lost: re
     ...led.map((store) => departure(facts, store.name, lost)),
   ];
   const provenAt = Math.min(...proofs.map(({ at }) => at));
-  const byAny = provenAt > 0 && led.length === 0 ? " (by the loss of any region)" : "";
+  const byAny = provenAt > 0 && led.length === 0 ? " (by the loss of this or another region)" : "";
   const rtoMs = objectiveOf(facts.topology, led);
 
   const found: ReadinessFinding[] = proofs.flatMap(({ lacks }) => lacks);

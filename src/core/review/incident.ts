@@ -145,11 +145,11 @@ const stepsMax = 100;
 
 /** Steps that each change of primary has, for people. */
 const stepTexts: Readonly<Record<string, string>> = {
-  claim: "a new primary was chosen",
+  claim: "the primary of the next epoch was chosen",
   promote: "PostgreSQL was promoted",
-  commit: "the new primary was confirmed",
+  commit: "the new epoch was confirmed",
   writable: "writes were accepted again",
-  route: "every running edge had confirmed the new primary",
+  route: "every running edge had confirmed the new epoch",
   validate: "test requests passed",
   declare: "the change was over",
 };

@@ -87,7 +87,7 @@ function requestsText({ answered, failed, held, late = 0 }: RequestCounts): stri
     ...(held === 0 ? [] : [`${held} were held`]),
     ...(late === 0 ? [] : [`${late} were answered late`]),
   ];
-  const all = `After the alarm had opened, edges answered ${answered} requests, ${failed === 0 ? "none" : failed} with an error`;
+  const all = `After the alarm had opened, edges answered ${answered} HTTP requests, ${failed === 0 ? "none" : failed} with an error`;
   return `${[all, ...others].join("; ")}. Those that clients gave up, or that reached no edge, are not counted.`;
 }
 

@@ -147,6 +147,8 @@ function beware(kind: Change["kind"], steps: Steps, before: string | null, after
   }
   if (room === "dataStores" && part === "backups" && (member === "folder" || member === "region"))
     return "existing backups stay in the old place, and Holdfast no longer checks them";
+  if (room === "dataStores" && part === "archive" && kind === "removed" && below === 3)
+    return "nothing is archived from then on; what its places have stays there";
   if (room === "dataStores" && part === "archive" && kind !== "added")
     return "what a former place has stays there, and a new one begins with a base backup";
   if (room === "dataStores" && (part === "settings" || part === "preload"))

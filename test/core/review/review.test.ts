@@ -47,7 +47,7 @@ test("what two regions saw is one line, their requests are added, and the dead r
   assert.equal(review?.endedAt, 50_000, "the alarm stays open while it waits for calm");
   assert.equal(
     review?.summary?.join(" "),
-    "Writes were accepted all the time. After the alarm had opened, edges answered 200 requests, 4 with an error; 10 were held; 6 were answered late. Those that clients gave up, or that reached no edge, are not counted. lead acknowledged the alarm after 61 s.",
+    "Writes were accepted all the time. After the alarm had opened, edges answered 200 HTTP requests, 4 with an error; 10 were held; 6 were answered late. Those that clients gave up, or that reached no edge, are not counted. lead acknowledged the alarm after 61 s.",
   );
   assert.equal(reviewOf({ ...facts, evidence: [] }), null);
 });
