@@ -333,11 +333,7 @@ function heldBy(
   const claim =
     record?.phase === "claimed" ? `${record.holder} is taking over with epoch ${record.epoch}` : "";
   // Why this one does not lead is no matter while another one takes over.
-  // After each restore in place: that it cannot follow is how a copy finds out, and no fault.
-  const problem = local.problem.includes("; it has to rejoin")
-    ? `${member} has another history than the primary, and rejoins`
-    : local.problem;
-  const own = (record?.holder !== member && claim) || holding || problem || claim;
+  const own = (record?.holder !== member && claim) || holding || local.problem || claim;
   const hasMember = member !== null && member !== dataStore.walCopy?.name;
   const mine = { holding: own, ...(asked && asked.because === own && { asks: asked.ask }) };
   if (isLed || claim !== "" || mine.asks || (hasMember && local.sight?.state === "standby")) return mine;

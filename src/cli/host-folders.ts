@@ -6,18 +6,18 @@ import { readEnvironment } from "../host/text-file.ts";
 import { defaultFile, fileFor } from "./topology-file.ts";
 
 /** The state folder that was noted beside the topology in `configDir`; null: none was. */
-export const notedStateDir = (configDir: string) => noted(configDir, "HOLDFAST_STATE_DIR");
+export const notedStateDir = (configDir: string) => noteIn(configDir).HOLDFAST_STATE_DIR || null;
 
 /** The region of the host that has this topology file; null: none was noted beside it. */
-export const notedRegion = (file: string) => noted(dirname(resolve(fileFor(file))), "REGION");
+export const notedRegion = (file: string) => noteIn(dirname(resolve(fileFor(file)))).REGION || null;
 
-function noted(configDir: string, name: string): string | null {
+function noteIn(configDir: string): Readonly<Record<string, string | undefined>> {
   try {
     const note = join(configDir, "region");
-    return (statSync(note).isFile() && readEnvironment(note)[name]) || null;
+    return statSync(note).isFile() ? readEnvironment(note) : {};
   } catch {
     // It is no folder of a host, or not for this user to read.
-    return null;
+    return {};
   }
 }
 

@@ -80,7 +80,12 @@ export function takeMemberReply(
   if (!running) return;
   const because = outcome.kind === "succeeded" ? (outcome.detail ?? "") : outcome.because;
   markStep(turn, draft, running.op.kind, outcome.kind, because);
-  patchLocal(draft, { problem: ok ? "" : `${running.op.kind} of ${draft.member} failed: ${because}` });
+  // As after each restore in place: that it cannot follow is how a copy finds out, and no fault.
+  const problem =
+    running.op.kind === "follow" && outcome.kind === "failed" && outcome.mustRejoin
+      ? `${draft.member} cannot follow the primary from where it is, and rejoins`
+      : `${running.op.kind} of ${draft.member} failed: ${because}`;
+  patchLocal(draft, { problem: ok ? "" : problem });
   if (!ok) {
     turn.commands.push({
       kind: "note",
