@@ -55,7 +55,7 @@ test("a drill proves what was only computed, and a region that is missing takes 
   assert.deepEqual([first.code, first.grade], [7, "unproven"]);
   assert.match(
     of(first, "region/eu-west").text,
-    /^eu-west lost now: writes back after .* at worst \(never measured here\), nothing lost/,
+    /^eu-west lost now: writes back after .* by computation \(never measured here\), nothing lost/,
   );
   assert.ok(findingsOf(first).includes("rehearse/region"));
 

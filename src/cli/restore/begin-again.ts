@@ -47,6 +47,7 @@ async function asPrimaryHas(topology: Topology, store: DataStore, options: Optio
 export async function askInPlace({ name }: DataStore, to: WallMs | null, options: Options): Promise<void> {
   const { why = "", topology, tokenFile: file } = options;
   if (why === "") return complain("say why, for those who read the record later: --why <text>", exit.usage);
+  if (to === null) say(`what ${name} has now is set aside in turn, with the writes since the last restore`);
   process.once("SIGINT", () => {
     complain(
       `\nthe agents go on with the restore of ${name}: "holdfast status" shows how far`,

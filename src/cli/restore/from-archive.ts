@@ -119,7 +119,7 @@ export function tellPlan(store: DataStore, { place, plan, rates }: Chosen, into:
   const estimateMs = restoreMs({ bytes: backup.bytes, walBytes }, rates);
   const until = to === null ? (stop.lastCommitAt ?? "the end of the archive") : new Date(to).toISOString();
   say(
-    `${store.name} as it was at ${until}, from ${place.title}: the base backup ${backup.name} (${describeSize(backup.bytes)}) and ${describeSize(walBytes)} of WAL, into ${into}; about ${describeEstimate(estimateMs)}`,
+    `${store.name} as it was at ${until}, from ${place.title}: the base backup ${backup.name} (${describeSize(backup.bytes)}) and ${describeSize(walBytes)} of WAL, into ${into}; ${describeEstimate(estimateMs)}`,
   );
   if (plan.isLeft) {
     const end = `; the archive has it up to ${stop.lastCommitAt ?? "its base backup"}, and may lack its last seconds`;

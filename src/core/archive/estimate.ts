@@ -1,5 +1,6 @@
 /** How long a restore takes, from what the last ones took. */
 import type { RestoreRates } from "../model/archive.ts";
+import { briefMs } from "../model/archive-text.ts";
 import { describeSize, describeSpan } from "../model/describe.ts";
 import type { SpanMs } from "../model/time.ts";
 
@@ -68,11 +69,11 @@ export function percentOf({ doneBytes, totalBytes }: RestoreProgress): number {
 export function describeProgress(progress: RestoreProgress): string {
   const { what, totalBytes, leftMs } = progress;
   const size = `${percentOf(progress)} % of ${describeSize(totalBytes)}`;
-  return `${what === "copy" ? `copied ${size}` : `replayed ${size} of WAL`}; about ${describeEstimate(leftMs)} left`;
+  return `${what === "copy" ? `copied ${size}` : `replayed ${size} of WAL`}; ${describeEstimate(leftMs)} left`;
 }
 
-/** No finer than it is known. */
+/** No finer than it is known: a short restore is mostly the start of a server, which a busy host takes several times as long for. */
 export function describeEstimate(ms: SpanMs): string {
   const unit = ms < 120_000 ? 1000 : 60_000;
-  return describeSpan(Math.ceil(ms / unit) * unit);
+  return ms < briefMs ? "some seconds" : `about ${describeSpan(Math.ceil(ms / unit) * unit)}`;
 }

@@ -8,6 +8,9 @@ export interface ArchivePhrase {
   readonly isBad: boolean;
 }
 
+/** Shorter restores get no figure. */
+export const briefMs = 10_000;
+
 /** The parts of one line, with semicolons between them. */
 export function describeArchive(
   archive: ArchiveView,
@@ -34,7 +37,7 @@ export function describeArchive(
       isBad: false,
     },
     {
-      text: `${describeSpan(restoreMs ?? 0)} to restore${objective}`,
+      text: `${(restoreMs ?? 0) < briefMs ? "some seconds" : describeSpan(restoreMs ?? 0)} to restore${objective}`,
       isBad: (restoreWithinMs ?? Number.POSITIVE_INFINITY) < (restoreMs ?? 0),
     },
     { text: proven, isBad: Boolean(proof?.problem) },

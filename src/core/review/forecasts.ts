@@ -232,7 +232,7 @@ function pauseOf(
 
 function pauseText(pauseMs: SpanMs, count: number): string {
   const text = `writes back after ${describeSpan(Math.round(pauseMs / 10) * 10)}`;
-  return count === 0 ? `${text} at worst (never measured here)` : text;
+  return count === 0 ? `${text} by computation (never measured here)` : text;
 }
 
 /** What the best copy lacks at this moment. */

@@ -122,7 +122,7 @@ test("nothing is called proven that never was, and each gap names its drill, the
   assert.equal(grade, "unproven");
   assert.match(
     textOf("region/west") ?? "",
-    /writes back after .* at worst \(never measured here\).*never proven$/,
+    /writes back after .* by computation \(never measured here\).*never proven$/,
   );
   assert.deepEqual(
     findings.map(({ advice }) => advice.split(";")[0]),
