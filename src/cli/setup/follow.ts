@@ -26,16 +26,25 @@ export async function follow(
     const view = await statusOf(topology, tokenFile);
     if (view !== null && enough(view)) return { view, isEnough: true };
     if (until < performance.now()) return { view, isEnough: false };
-    const text = view?.servedBy ?? "";
+    // An agent that has not read its own first word yet names itself among those that are missing.
+    const text = view === null || absentIn(view).includes(view.region) ? "" : view.servedBy;
     if (text !== said && text !== "") say(text);
     said = text || said;
     await sleep(lookEveryMs);
   }
 }
 
-/** A region that fails now has a successor. */
-export function isProtected({ servedBy, dataStores }: StatusView): boolean {
-  return dataStores.every(({ primary }) => primary !== null) && / takes over/.test(servedBy);
+/** A region that fails now has a successor. Where no data store has a copy, there is no more to wait for than the agents. */
+export function isProtected(view: Pick<StatusView, "dataStores" | "regions">): boolean {
+  const copied = view.dataStores.filter(({ members, partOf }) => 1 < members.length || partOf !== undefined);
+  if (view.dataStores.some(({ primary }) => primary === null)) return false;
+  if (copied.length === 0) return absentAgents(view).length === 0;
+  return copied.some(({ takeover }) => takeover !== undefined && takeover.needs !== "repair");
+}
+
+/** Without the regions that have none. */
+export function absentAgents({ regions }: Pick<StatusView, "regions">): readonly string[] {
+  return absentIn({ regions: regions.filter(({ hasAgent }) => hasAgent !== false) });
 }
 
 /** Regions whose agents have not been heard of. */

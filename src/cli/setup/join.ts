@@ -17,7 +17,7 @@ import { inForceOrComplain } from "../topology-in-force.ts";
 import { setEarlierWalAside, whyUsedBefore } from "./earlier.ts";
 import { makeEtcdCertificate } from "./etcd-certificates.ts";
 import { giveVote, joinCluster } from "./etcd-member.ts";
-import { absentIn, follow, isProtected } from "./follow.ts";
+import { absentAgents, follow, isProtected } from "./follow.ts";
 import {
   filesIn,
   type GivenHost,
@@ -190,6 +190,6 @@ async function tellProgress(topology: Topology, region: string, host: HostFolder
 
 /** Without this region, once its agent has been heard of. */
 function othersAbsent(view: StatusView, region: string): readonly string[] {
-  const absent = absentIn(view);
+  const absent = absentAgents(view);
   return absent.includes(region) ? [] : absent;
 }
