@@ -127,3 +127,29 @@ test("a place that has lost what a restore needs is not called restorable, and g
   assert.equal(agent.archiving.view()[0]?.from, null);
   assert.deepEqual([orders.at(-1)?.dueAfter, orders.at(-1)?.walFrom], [9e7, 900]);
 });
+
+test("work that was cut short once is repeated soon, and only a second failure is shown", async (t) => {
+  const shownAfter = async (failures: number) => {
+    t.mock.timers.enable({ apis: ["setTimeout"] });
+    const backup = { name: "20260101T000000Z", takenAt: 9e7, endedAt: 9e7, bytes: 3, end: 4 };
+    let [now, tries] = [startedAt, 0];
+    const runArchiveTask = async () => {
+      if (++tries <= failures) throw new Error("the server is shutting down");
+      return { backups: { first: backup, last: backup } };
+    };
+    const agent = agentAt(900, undefined, { runArchiveTask, clock: { now: () => now, wall: () => 9e7 } });
+    const shown = new Set<string | undefined>();
+    for (let round = 0; round < 6 && tries < 2; round++) {
+      t.mock.timers.tick(5100);
+      now += 5100;
+      await new Promise(setImmediate);
+      shown.add(agent.archiving.view()[0]?.undone?.kind);
+    }
+    t.mock.timers.reset();
+    await agent.end();
+    assert.equal(tries, 2);
+    return [...shown];
+  };
+  assert.deepEqual(await shownAfter(1), [undefined]);
+  assert.deepEqual(await shownAfter(2), [undefined, "back-up"]);
+});

@@ -33,6 +33,8 @@ const keepEveryMs: SpanMs = 5000;
 /** Where a region with an agent has been silent for so long, another one goes on. */
 const aliveMs: SpanMs = 10_000;
 const taskAgainMs: SpanMs = 300_000;
+/** After a first failure: a change of primary or a restart cuts short what is under way, and is over by then. */
+const taskSoonMs: SpanMs = 10_000;
 /** It lists the objects of up to a day: some requests to a bucket. */
 const findLossEveryMs: SpanMs = 300_000;
 const markWithinMs: SpanMs = 5000;
@@ -150,6 +152,7 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
     /** Of the primary `of`, and not archived yet. */
     let awaited: (Source["known"] & { readonly of: string }) | null = null;
     let againAt: InstantMs = 0;
+    let hasFailed = false;
     let findLossAt: InstantMs = 0;
     /** Adds to the record, whoever has written it meanwhile. */
     const add = async (change: (record: ArchiveRecord) => Partial<ArchiveRecord>) => {
@@ -190,6 +193,7 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
           } as const;
           const { backups } = await runArchiveTask(order, signal);
           log("info", `${objects.title} has the base backup ${backups?.last.name} of ${dataStore.name}`);
+          hasFailed = false;
           await add(() => ({ backups, undone: undefined }));
         } else if (record.backups && record.upTo && findLossAt <= clock.now()) {
           findLossAt = clock.now() + findLossEveryMs;
@@ -218,12 +222,17 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
             problem === "" ? "info" : "alarm",
             `${objects.title} was restored on trial to ${new Date(proof.to).toISOString()}: ${problem || "everything was there"}`,
           );
+          hasFailed = false;
           await add(() => ({ proof: outcome.proof, undone: undefined }));
         }
       } catch (error) {
         if (signal.aborted) return;
-        againAt = clock.now() + taskAgainMs;
+        const isFirst = !hasFailed;
+        hasFailed = true;
+        againAt = clock.now() + (isFirst ? taskSoonMs : taskAgainMs);
         const because = error instanceof Error ? error.message : String(error);
+        if (isFirst)
+          return log("info", `work on ${objects.title} was cut short, and is repeated: ${because}`);
         const text = `the last try of a ${isBackupDue ? "base backup" : "trial restore"} of ${dataStore.name} in ${objects.title} failed, and is repeated later; it ended with: ${because}`;
         if (text !== record.undone?.text) log("warning", text);
         await add(() => ({ undone: { kind: isBackupDue ? "back-up" : "prove", text } })).catch(
