@@ -140,7 +140,7 @@ function standbyTakeoverOf(
     return none(`${nobody}: no standby provably holds every acknowledged write`);
   if (streaming.length < needed)
     return none(
-      `${nobody}: ${streaming.length} of ${standbys.length} standbys that commits may wait for are streaming, and it takes ${needed} to show that no write is lost`,
+      `${nobody}: ${streaming.length} of ${standbys.length} ${walCopy ? "copies" : "standbys"} that commits may wait for are streaming, and it takes ${needed} to show that no write is lost`,
     );
   if (tended.length < needed) {
     const silent = streaming.filter((one) => !tended.includes(one)).map(({ region }) => region);

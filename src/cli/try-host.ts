@@ -75,7 +75,7 @@ export async function tryHost(text: string, given: GivenHost): Promise<void> {
   const isFit = lines.every(({ fit }) => fit !== "problem");
   process.stdout.write(
     isFit
-      ? `this host can join as ${region}: run the command again, without --try\n`
+      ? `this host can join as ${region}: run the command again, without --try${isInstalledLater ? ", and with --install" : ""}\n`
       : `this host should not join as ${region} yet: see the problems above; the invitation is still valid\n`,
   );
   exitWith(isFit ? exit.ok : exit.objectivesNotMet);
@@ -87,7 +87,7 @@ function problemLine(measured: string): DoctorLine {
 }
 
 function laterLine(lacks: string): DoctorLine {
-  return { ...problemLine(lacks), fit: "warning", advice: "join offers to install what is missing" };
+  return { ...problemLine(lacks), fit: "warning", advice: "in a terminal join offers to install it" };
 }
 
 /** `perSecond`: bytes that arrived from the host that invited. */

@@ -68,6 +68,7 @@ export function belongingsOf(host: HostFolders, topology: Topology | null, regio
   ]);
   const backups = topology?.dataStores.flatMap(({ backups }) => backups?.folder ?? []) ?? [];
   const places = topology?.dataStores.flatMap(({ archive }) => archive?.places ?? []) ?? [];
+  const keys = [...new Set(topology?.dataStores.flatMap(({ archive }) => archive?.keyFile ?? []))];
   const copies = topology === null ? [] : walCopiesIn(topology, region);
   const restored = join(stateDir, "restored");
   const restoredStores = listed(restored);
@@ -86,6 +87,7 @@ export function belongingsOf(host: HostFolders, topology: Topology | null, regio
     ]),
     ...backups.map((path) => ({ path, what: "backups" })),
     ...places.flatMap(({ to }) => (to.kind === "folder" ? [{ path: to.path, what: "an archive" }] : [])),
+    ...keys.map((path) => ({ path, what: "the key without which nothing is restored from the archive" })),
     ...copies.map(({ walCopy }) => ({ path: walCopy.folder, what: "the newest WAL" })),
   ].filter(({ path }) => existsSync(path));
   const ours = (folder: string, kind: keyof typeof names) =>

@@ -270,7 +270,7 @@ export function changedReview(
 
 /** Only alarms are acknowledged. A change of primary has a review of its own, beside that of the alarm around it. */
 export function unacknowledgedText({ id }: Pick<ReviewView, "id">): string {
-  return id.startsWith("alarm-") ? "never" : "not applicable";
+  return id.startsWith("alarm-") ? "never" : "told in the review of an alarm, if there was one";
 }
 
 /** `iso`: the text of an instant. */
