@@ -53,7 +53,7 @@ export function register(program: Command): void {
     )
     .option(
       "--in-place",
-      "the data store itself begins again as it was at that moment, in all regions; with accounts it takes two people",
+      "the data store itself begins again as it was at that moment, in all regions; asked with an account, it takes a second person",
     )
     .option("--back", "undo the last restore in place: begin again with what it has set aside")
     .option("--why <text>", "with --in-place or --back: reason, recorded with the request")

@@ -434,7 +434,7 @@ export const errorCodes = {
   HOLDFAST_RESTORE_IMPOSSIBLE: {
     means: "The data cannot be restored to that moment, or not into that folder.",
     retryable: false,
-    advice: "Do what the message says: it names the moments that can be restored, or what is in the way.",
+    advice: "The message names what is in the way.",
   },
   HOLDFAST_SECRET_INVALID: {
     means: "A file in the secrets folder has the wrong content, which messages never show.",

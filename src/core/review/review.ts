@@ -269,24 +269,24 @@ export function changedReview(
 }
 
 /** Only alarms are acknowledged. A change of primary has a review of its own, beside that of the alarm around it. */
-export function unacknowledgedText({ id }: Pick<ReviewView, "id">): string {
-  return id.startsWith("alarm-") ? "never" : "told in the review of an alarm, if there was one";
+export function unacknowledgedText(review: Pick<ReviewView, "id">): string {
+  return isAlarm(review) ? "never" : "not applicable";
 }
+
+const isAlarm = ({ id }: Pick<ReviewView, "id">) => id.startsWith("alarm-");
 
 /** `iso`: the text of an instant. */
 export function reviewMarkdown(review: ReviewView, iso: (at: WallMs) => string): string {
   const { title, summary = [], beganAt, endedAt, requests, withoutWritesMs } = review;
   const { silent, notes, actions, timeline, roles = [] } = review;
   const span = (ms: number | null) => (ms === null ? "not known" : describeSpan(Math.round(ms)));
+  const acknowledged = review.acknowledgedBy
+    ? `after ${span(review.acknowledgedAfterMs)} by ${review.acknowledgedBy}`
+    : "never";
   const facts = [
     ["Began", iso(beganAt)],
     ["Lasted", endedAt === null ? "it is not over" : span(endedAt - beganAt)],
-    [
-      "Alarm acknowledged",
-      review.acknowledgedBy
-        ? `after ${span(review.acknowledgedAfterMs)} by ${review.acknowledgedBy}`
-        : unacknowledgedText(review),
-    ],
+    ...(isAlarm(review) || review.acknowledgedBy ? [["Alarm acknowledged", acknowledged]] : []),
     ...roles.map(({ role, person }) => [`Role: ${role}`, person]),
     ["Without writes", withoutWritesMs === null ? "never" : `up to ${span(withoutWritesMs)} at a time`],
     [
@@ -317,7 +317,7 @@ export function reviewMarkdown(review: ReviewView, iso: (at: WallMs) => string):
       "No region has written anything down.",
     ),
     ...(silent.length > 0 ? [`Nothing is known from ${silent.map(escaped).join(", ")}.`, ""] : []),
-    ...section("Cause", [], "Why did it fail, and why was that possible? Holdfast knows only what failed."),
+    ...section("Cause", [], "Why did it come to this? Holdfast knows only what happened."),
     ...section(
       "Notes",
       notes.map(({ at, by, text }) => `- ${iso(at)} ${escaped(by)}: ${escaped(text)}`),

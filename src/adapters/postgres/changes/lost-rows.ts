@@ -59,7 +59,7 @@ export async function saveLostRows(
     await session.query("set datestyle = 'ISO'; set intervalstyle = 'postgres'", [], answerWithinMs);
     if (place.account.switches) await file.chown(place.account.uid, place.account.gid);
     await write(
-      `-- Rows that a failover has lost. As a role that may write these tables: psql "$DATABASE_URL" -f THIS-FILE\n-- Nothing that is there by now changes: rows whose key is taken are listed. Rows that were deleted are not in here.\nbegin;\n`,
+      `-- Rows that this member had, and the next primary had not; not all of them need have been acknowledged.\n-- As a role that may write these tables: psql "$DATABASE_URL" -f THIS-FILE\n-- Nothing that is there by now changes: rows whose key is taken are listed. Rows that were deleted are not in here.\nbegin;\n`,
     );
     const links = await session.query<{ from: number; to: number }>(
       references,
