@@ -56,7 +56,7 @@ export function register(program: Command): void {
       "the data store itself begins again as it was at that moment, in all regions; asked with an account, it takes a second person",
     )
     .option("--back", "undo the last restore in place: begin again with what it has set aside")
-    .option("--why <text>", "with --in-place or --back: reason, recorded with the request")
+    .option("--why <text>", "needed with --in-place and --back: reason, recorded with the request")
     .option("--verify", "read all that a restore could need, and say what is missing or altered")
     .option("--from <place>", "place of the archive; default: the first that can, and with --verify each")
     .option(
