@@ -204,12 +204,13 @@ function timelineOf(
     seenBy: string[];
   }[] = [];
   const seen = evidence.flatMap(({ region, changes }) => changes.map((change) => ({ ...change, region })));
-  // An agent that has started again remembers nothing, and the alarm does.
-  const isSeen = (key: string, kind: string) => seen.some((one) => one.key === key && one.kind === kind);
+  // An agent that has started again remembers nothing, and none writes down what lasts a moment. The alarm has both.
+  const isSeen = (key: string, kind: string, by = Number.POSITIVE_INFINITY) =>
+    seen.some((one) => one.key === key && one.kind === kind && one.at < by);
   const unseen = Object.entries(evidence[0]?.alarm.conditions ?? {}).flatMap(([key, one]) =>
-    (isSeen(key, "began") ? [] : timesOf(one, Number.POSITIVE_INFINITY))
+    (isSeen(key, "began", one.since + sameWithinMs) ? [] : timesOf(one, Number.POSITIVE_INFINITY))
       .flatMap(([from, to]) => [{ at: from, kind: "began" } as const, { at: to, kind: "ended" } as const])
-      .filter(({ at, kind }) => Number.isFinite(at) && !isSeen(key, kind))
+      .filter(({ at, kind }) => Number.isFinite(at) && (kind === "began" || !isSeen(key, kind)))
       .map((change) => ({ ...change, key, text: one.text, region: "" })),
   );
   const changes = [...seen, ...unseen];

@@ -60,6 +60,12 @@ test("what no agent remembers of an alarm is taken from the alarm itself", () =>
   );
 });
 
+test("what opened an alarm is in its story, although agents wrote down only its return", () => {
+  const review = reviewOf({ ...facts, evidence: [seenBy("east", 40_000)] });
+  const began = review?.timeline.filter(({ kind }) => kind === "began").map(({ at }) => at);
+  assert.deepEqual(began, [9000, 40_000]);
+});
+
 test("a restore in place is told as one, with who ordered it before it began", () => {
   const restore: IncidentRecord = {
     ...{ schema: 1, id: "orders-2", kind: "switchover", dataStore: "orders", epochBefore: 1, epoch: 2 },
