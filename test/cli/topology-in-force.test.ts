@@ -97,6 +97,23 @@ test("a command that acts by a file says so if the host runs something else", as
   assert.equal(await warns("backup", "list"), true);
 });
 
+test("check judges what was applied, unless somebody has edited the file of the host since", async (context) => {
+  const stateDir = mkdtempSync(join(tmpdir(), "holdfast-checked-"));
+  context.after(() => rmSync(stateDir, { recursive: true, force: true }));
+  const file = join(stateDir, "holdfast.yaml");
+  writeRegion({ configDir: stateDir, stateDir }, "eu-west");
+  writeFileSync(file, file1);
+  const topology = compileFor(file, applied);
+  assert.ok(typeof topology !== "string", "the topology is not valid");
+  keepApplied(stateDir, file, { topology, text: applied, number: 3, overrides: null });
+  const verdict = async (...named: readonly string[]) =>
+    (await holdfast(["check", ...named], { cwd: stateDir })).stdout.trimEnd().split("\n").at(-1) ?? "";
+  assert.match(await verdict(), /^the applied topology can/);
+  assert.match(await verdict(file), /holdfast\.yaml can/);
+  writeFileSync(file, file2);
+  assert.match(await verdict(), /^holdfast\.yaml can/);
+});
+
 test("a command finds the folders that its host was set up with, unless it is given others", (context) => {
   const configDir = mkdtempSync(join(tmpdir(), "holdfast-folders-"));
   context.after(() => rmSync(configDir, { recursive: true, force: true }));

@@ -11,7 +11,7 @@ import { frame } from "../frame.ts";
 import { type Paint, paintFor } from "../paint.ts";
 import { gathered } from "../rows.ts";
 import { defaultFile, type LoadedTopology, tellDoubts, topologyOrComplain } from "../topology-file.ts";
-import { tellIfOtherRuns } from "../topology-in-force.ts";
+import { runningOrComplain, tellIfOtherRuns } from "../topology-in-force.ts";
 
 interface Options {
   readonly json?: boolean;
@@ -32,10 +32,13 @@ export function register(program: Command): void {
     )
     .option("--json", "print findings as JSON")
     .action((file: string, options: Options) => {
-      const loaded = topologyOrComplain(file, { ...options, isStrict: true });
-      if (loaded === null) return;
+      const own = topologyOrComplain(file, { ...options, isStrict: true });
+      if (own === null) return;
+      // A file that is named may be the next topology. That of the host may be older than what was applied.
+      const running = file === defaultFile ? runningOrComplain(file) : null;
+      const isOutdated = running !== null && running.topology.digest !== own.topology.digest;
+      const loaded = isOutdated ? { ...running, file: "the applied topology" } : own;
       if (!options.json) tellDoubts(loaded);
-      // A file that is named may be the next topology.
       if (!options.json && file === defaultFile) tellIfOtherRuns(file, loaded.topology);
       const given = options.roundTrip === undefined ? {} : { roundTripMs: options.roundTrip };
       const assumptions = { ...assumptionsFor(loaded.topology.store), ...given };
