@@ -22,6 +22,7 @@ const exitCodes: Partial<Record<ErrorCode, ExitCode>> = {
   HOLDFAST_REQUEST_FORBIDDEN: exit.refused,
   HOLDFAST_REQUEST_NEEDS_SECOND: exit.refused,
   HOLDFAST_REQUEST_UNAUTHENTICATED: exit.refused,
+  HOLDFAST_RESTORE_IMPOSSIBLE: exit.refused,
   HOLDFAST_REQUEST_INVALID: exit.invalid,
   HOLDFAST_REQUEST_OUTCOME_UNKNOWN: exit.unknown,
 };
