@@ -191,7 +191,7 @@ export async function lackingFolders({ dataStores }: Topology, region: RegionNam
 
 function withAdvice(error: unknown, base: string): string {
   const advice = {
-    ENOENT: `; make the folder ${base}, or mount its disk`,
+    ENOENT: `; make the folder ${base} for the user ${userName()}, or mount its disk`,
     ENOSPC: "; free space on its disk",
     EACCES: `; let the user ${userName()} write there`,
   }[codeOf(error)];

@@ -370,17 +370,14 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
     ended: Promise.all(rounds),
     view: () =>
       dataStores.flatMap(({ name: dataStore, archive }) =>
-        (archive?.places ?? []).map(({ name: place }): ArchiveView => {
+        (archive?.places ?? []).map(({ name: place, to }): ArchiveView => {
           const record = seen.get(recordKeys.archive(dataStore, place))?.record;
           const completeAt = record?.completeAt ?? null;
           const behindMs = completeAt === null ? null : Math.max(0, clock.wall() - completeAt);
           const standsMs = behindMs ?? clock.now() - startedAt;
           const because = !everyAgentReads(state(), "archives")
             ? "it begins when the agents of all regions have a version that knows archives"
-            : record?.problem ||
-              (standsMs < stillMs
-                ? ""
-                : "no agent has written there lately, for which its member has to lead or stream");
+            : record?.problem || (standsMs < stillMs ? "" : whyUnwritten(to));
           const problem = because === "" ? "" : tellStill(because, behindMs, kept.get(dataStore) ?? 0);
           const from = restorableFrom(record ?? null);
           return {
@@ -406,6 +403,12 @@ const replacesNote =
 
 /** A change of primary is over by then. */
 const stillMs: SpanMs = 30_000;
+
+function whyUnwritten(to: ArchivePlace["to"]): string {
+  return to.kind === "folder"
+    ? `it is written only while the agent of ${to.region} runs, and its member leads or streams`
+    : "it is written only while an agent runs whose member leads or streams";
+}
 
 function tellStill(because: string, behindMs: SpanMs | null, keptBytes: number): string {
   const loss =

@@ -107,7 +107,7 @@ async function printTrends(id: string | undefined, options: Options): Promise<vo
       "recovered",
       "budget used",
       "drills",
-      "recovered",
+      "recovered in drills",
     ];
     const rows = trends.months.map(({ month, incidents, drills }) => [
       month,

@@ -8,11 +8,18 @@
  */
 import type { AccountView, Todo } from "../model/account.ts";
 import { describeNames } from "../model/describe.ts";
-import type { RegionName } from "../model/id.ts";
+import type { Epoch, RegionName } from "../model/id.ts";
 import { lifeOf, livingOf } from "../model/life.ts";
 import type { OutlookView, RegionOutlook } from "../model/recent.ts";
 import { lacksGateText, remarksOf } from "../model/remark.ts";
-import { type DataStoreView, isFullText, isUnled, returnsAlone, type StatusView } from "../model/status.ts";
+import {
+  type DataStoreView,
+  isFullText,
+  isUnled,
+  type MemberView,
+  returnsAlone,
+  type StatusView,
+} from "../model/status.ts";
 import type { SpanMs } from "../model/time.ts";
 import { type Cause, causesOf } from "./causes.ts";
 import { hearsMajority } from "./conditions/condition.ts";
@@ -211,19 +218,27 @@ function byItself(view: StatusView): readonly string[] {
     ...regions
       .filter((region) => lifeOf(region) === "silent")
       .map(({ name }) => `${name} takes part again once its agent runs and is reached`),
-    ...dataStores.flatMap(({ members, primary }) =>
+    ...dataStores.flatMap(({ members, primary, epoch }) =>
       members
         .filter(
           (member) =>
             primary !== null &&
-            member.state === "rejoining" &&
+            (member.state === "rejoining" || isLeftBehind(member, epoch, view)) &&
             heard.has(member.region) &&
             !member.isFailing &&
             remarksOf(member).every(({ urgency }) => urgency !== "page"),
         )
         .map(({ name }) => `${name} becomes a standby again`),
     ),
+    ...(view.archives ?? [])
+      .filter(({ problem }) => problem !== "")
+      .map(({ place }) => `the agents go on trying the archive ${place}, which stands still`),
   ];
+}
+
+/** A primary that has handed over, and whose agent has nothing against starting it again. */
+function isLeftBehind(member: MemberView, epoch: Epoch, { mode }: StatusView): boolean {
+  return mode !== "observe" && member.state === "stopped" && member.epoch === epoch - 1 && !member.because;
 }
 
 /** The worst that the loss of one more region would bring. */

@@ -24,6 +24,11 @@ const returning = (because?: string) => ({
   ],
 });
 
+const handedOver = (more = {}) => {
+  const former = member("pg-west", "west", { state: "stopped", streaming: false, epoch: 2, ...more });
+  return { ...whole, dataStores: [{ ...led, members: [...led.members, former] }] };
+};
+
 /** The primary's disk takes nothing any more. `copy`: of the other member. */
 const full = (copy = {}) => ({
   ...led,
@@ -101,6 +106,12 @@ const worlds: Readonly<Record<string, readonly [StatusView, ...(readonly StatusV
     { ...whole, regions: silent("west", { beatMsAgo: null }) },
   ],
   "becomes a standby again": [returning(), returning("rejoin of pg-west failed: no space")],
+  "pg-west becomes a standby again": [
+    handedOver(),
+    handedOver({ because: "its tablespace is not mounted" }),
+    handedOver({ epoch: 3 }),
+    { ...handedOver(), mode: "observe" },
+  ],
   [returnsAlone]: [
     { ...whole, dataStores: [{ ...led, holding: `pg-west ${returnsAlone} for 600 s` }] },
     { ...whole, dataStores: [{ ...led, holding: "pg-west gets its role back when a person asks for it" }] },
