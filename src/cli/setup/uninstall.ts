@@ -10,6 +10,7 @@ import { majorityOf } from "../../core/model/voters.ts";
 import { askPerson } from "../ask-person.ts";
 import { complain, connect } from "../connect.ts";
 import { exit } from "../exit.ts";
+import { savedLogin } from "../login-file.ts";
 import { move } from "../maintenance.ts";
 import { statusOfAll } from "../status-of.ts";
 import { findProgram, installedPlaces, unitFolder } from "../systemd-units.ts";
@@ -148,8 +149,15 @@ async function handOver(
   const connection = led.length === 0 ? null : connect({ topology: file, tokenFile: token });
   if (connection === null) return needs;
   for (const { name } of led) {
+    const wish = { kind: "switchover", dataStore: name, toRegion: null } as const;
+    // PEOPLE-4
+    const withLogin = (error: Error & { code?: string }) => {
+      const own = error.code === "HOLDFAST_REQUEST_FORBIDDEN" && savedLogin(connection.login) !== null;
+      const person = own ? connect({ topology: file }) : null;
+      return person ? move(person, wish, "uninstall") : Promise.reject(error);
+    };
     const refused = await Promise.race([
-      move(connection, { kind: "switchover", dataStore: name, toRegion: null }, "uninstall"),
+      move(connection, wish, "uninstall").catch(withLogin),
       sleep(handOverWithinMs[force ? "forced" : "usual"], "nobody has taken over in time", { ref: false }),
     ]).catch((error: Error) => error.message);
     if (refused === "") say("moved", `${name}: another region leads it`);
