@@ -1,4 +1,4 @@
-/** Commands that work for hours: they end at Ctrl-C and after a time limit, and leave nothing half done. */
+/** Commands that work for hours: they end at Ctrl-C and after a time limit. */
 import { formatDuration } from "../core/model/describe.ts";
 import { type ErrorCode, HoldfastError } from "../core/model/error-code.ts";
 import { complain, orComplain } from "./connect.ts";
@@ -6,7 +6,7 @@ import { exit } from "./exit.ts";
 
 const ends = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 
-/** Ends `act` at Ctrl-C and after `withinMs`, so that partial files are removed. */
+/** Ends `act` at Ctrl-C and after `withinMs`, so that it can clean up. */
 export async function bounded(
   withinMs: number,
   what: string,
@@ -26,7 +26,7 @@ export async function bounded(
     await orComplain(() => act(control.signal));
   } catch (error) {
     if (control.signal.reason !== interrupted) throw error;
-    complain(`${what} was interrupted; its partial files are removed`, exit.interrupted);
+    complain(`${what} was interrupted`, exit.interrupted);
   } finally {
     clearTimeout(timer);
     for (const signal of ends) process.off(signal, interrupt);

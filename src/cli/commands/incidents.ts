@@ -60,6 +60,12 @@ function list(incidents: readonly Summary[]): string {
   return lines.join("");
 }
 
+/** What the first span of a change is called. Nothing is detected in one that somebody has planned. */
+const firstSpans: Partial<Record<IncidentRecord["kind"], string>> = {
+  bootstrap: "waited  ",
+  failover: "detected",
+};
+
 function tell(incident: IncidentRecord | Degradation | RunView): string {
   const paint = paintFor(process.stdout);
   if (incident.kind === "run") return runText(incident, iso);
@@ -73,7 +79,7 @@ function tell(incident: IncidentRecord | Degradation | RunView): string {
     ),
     `  began     around ${new Date(incident.impactAt).toISOString()}; recorded by ${incident.writtenBy}`,
     `  cause     ${incident.because}`,
-    `  ${incident.kind === "bootstrap" ? "waited  " : "detected"}  ${ms(spans.ttdMs)}; writable ${ms(spans.writableMs)}; validated ${ms(spans.recoveryMs)}; the first commits waited for ${incident.redundancy} standby(s)`,
+    `  ${firstSpans[incident.kind] ?? "handover"}  ${ms(spans.ttdMs)}; writable ${ms(spans.writableMs)}; validated ${ms(spans.recoveryMs)}; the first commits waited for ${incident.redundancy} standby(s)`,
     ...incident.steps.map(
       ({ at, name, outcome, because }) =>
         `  ${String(Math.round(at)).padStart(7)} ms  ${name} ${outcome}${because ? `: ${because}` : ""}`,

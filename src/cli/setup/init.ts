@@ -80,6 +80,10 @@ export async function init(given: GivenInit): Promise<void> {
       `${kit ? given.kit : `${files.topology} exists already, and`} ${other}. To change it, edit it and run "holdfast apply". To start over, stop Holdfast on this host, and move ${configDir} and ${stateDir} away. Nothing was changed.`,
       exit.refused,
     );
+  if (given.mode !== "auto" && given.mode !== topology.mode)
+    process.stderr.write(
+      `warning: the topology keeps its mode ${topology.mode}; to change it, edit it and run "holdfast apply"\n`,
+    );
   const region = regionOf(configDir) ?? given.here ?? (await regionHere(topology));
   if (region === null || !topology.regions.some(({ name }) => name === region))
     return complain(

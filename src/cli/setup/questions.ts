@@ -115,7 +115,7 @@ export async function ask(given: Partial<Answers>): Promise<Answers | null> {
         const host = await askHost("  address of its host");
         const votes =
           which === "third" &&
-          (await question("  a database there too? yes, or no: it only votes", "yes", yesOrNo));
+          (await question("  a database there too? yes, or no: it is a witness", "yes", yesOrNo));
         regions.push({ name: next, host, votesOnly: votes !== false && /^n/i.test(votes) });
       }
     }
