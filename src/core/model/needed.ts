@@ -6,7 +6,7 @@
  * - Hosts of other regions in maintenance count as switched off: they may be at any moment.
  */
 import type { RegionName } from "./id.ts";
-import type { DataStoreView, RegionView, StatusView } from "./status.ts";
+import type { DataStoreView, MemberView, RegionView, StatusView } from "./status.ts";
 import { majorityOf } from "./voters.ts";
 
 export interface Need {
@@ -81,11 +81,12 @@ export function servedThere(
 }
 
 function needOf(
-  { name, primary, durable, members, walCopy, partOf }: DataStoreView,
+  store: DataStoreView,
   region: RegionName,
   away: ReadonlySet<RegionName>,
   meanwhile: string,
 ): readonly Need[] {
+  const { name, primary, durable, members, walCopy, partOf } = store;
   // The other regions take its writes.
   if (partOf !== undefined) return [];
   if (primary === null) return [{ because: `${name} has no primary`, isLasting: false }];
@@ -97,9 +98,11 @@ function needOf(
         isLasting: false,
       },
     ];
-  if (!members.some((member) => member.region === region)) return [];
-  const copies = walCopy ? [...members, walCopy] : members;
-  const elsewhere = copies.filter((member) => member.region !== region && member.name !== primary.member);
+  const isAwaited = walCopy?.region === region && durable.standbys.includes(walCopy.name);
+  if (!isAwaited && !members.some((member) => member.region === region)) return [];
+  const elsewhere = copiesOf(store).filter(
+    (member) => member.region !== region && member.name !== primary.member,
+  );
   const whole = elsewhere.filter(
     (member) =>
       !away.has(member.region) &&
@@ -125,9 +128,9 @@ export function awaitedThere(
   { dataStores }: Pick<StatusView, "dataStores">,
   region: RegionName,
 ): readonly Need[] {
-  return dataStores.flatMap(({ durable, members }) =>
-    members
-      .filter(({ name, region: of }) => of === region && durable.standbys.includes(name))
+  return dataStores.flatMap((store) =>
+    copiesOf(store)
+      .filter(({ name, region: of }) => of === region && store.durable.standbys.includes(name))
       .map(({ name }) => ({ because: `commits may still wait for ${name}`, isLasting: false })),
   );
 }
@@ -135,11 +138,14 @@ export function awaitedThere(
 /** Why a region whose hosts were off cannot take part again; empty: it can. */
 export function whyNotBack(view: StatusView, region: RegionName): string {
   if (!isAlive(view, region)) return `the agent of ${region} is silent`;
-  for (const { members } of view.dataStores)
-    for (const { name, region: of, role, streaming } of members)
-      if (of === region && role !== "primary" && !streaming) return `${name} does not stream yet`;
+  for (const { name, region: of, role, streaming } of view.dataStores.flatMap(copiesOf))
+    if (of === region && role !== "primary" && !streaming) return `${name} does not stream yet`;
   const down = view.services.filter((service) => service.down?.some((place) => place.region === region));
   return down.length === 0 ? "" : `${down.map(({ name }) => name).join(", ")} does not answer there`;
+}
+
+function copiesOf({ members, walCopy }: DataStoreView): readonly MemberView[] {
+  return walCopy ? [...members, walCopy] : members;
 }
 
 /** A region without an agent is never heard. */

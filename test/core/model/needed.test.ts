@@ -1,7 +1,7 @@
 /** Whether the hosts of a region may be switched off, while others are worked on. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { needsFor, whyNowhere } from "../../../src/core/model/needed.ts";
+import { awaitedThere, needsFor, whyNotBack, whyNowhere } from "../../../src/core/model/needed.ts";
 import type { StatusView } from "../../../src/core/model/status.ts";
 
 /** A primary and its standbys, one a region, and a witness. */
@@ -66,4 +66,21 @@ test("an agent that is known to be gone is no vote, although its last heartbeat 
   assert.deepEqual(because({ ...view, regions }, "witness"), [
     "1 agent would be alive, and nobody takes over without 2",
   ]);
+});
+
+test("a witness is needed while commits wait for its WAL alone, and is back when that streams", () => {
+  const view = viewOf(["a", "b"], []);
+  const [store] = view.dataStores;
+  const withCopies = (isStandbyWell: boolean, streaming = true) => {
+    const walCopy = { name: "shop-db-wal", region: "witness", streaming };
+    const durable = { acknowledgements: 1, standbys: [...(isStandbyWell ? ["pg-b"] : []), walCopy.name] };
+    const members = store?.members.map((one) => ({ ...one, streaming: isStandbyWell }));
+    const dataStores = [{ ...store, members, walCopy, durable }];
+    return { ...view, services: [], dataStores } as unknown as StatusView;
+  };
+  assert.deepEqual(because(withCopies(false), "witness"), ["shop-db would have no standby"]);
+  assert.deepEqual(because(withCopies(true), "witness"), []);
+  assert.equal(awaitedThere(withCopies(true), "witness").length, 1);
+  assert.equal(whyNotBack(withCopies(true, false), "witness"), "shop-db-wal does not stream yet");
+  assert.equal(whyNotBack(withCopies(true), "witness"), "");
 });
