@@ -191,7 +191,8 @@ export const errorCodes = {
     advice: "Check that HAProxy runs, and that the agent has permission to open its socket.",
   },
   HOLDFAST_HOLD_ENDED: {
-    means: "No primary became available within the longest time that the edge holds a request.",
+    means:
+      "No primary, or no endpoint with room, became available within the longest time that the edge holds a request.",
     retryable: true,
     advice: "Send the request again after Retry-After; the service never received it.",
   },

@@ -36,7 +36,7 @@ export class CopyPace {
     if (0 < leftMs)
       throw new DatabaseError(
         "HOLDFAST_PG_SEED",
-        `copying from ${member} has failed ${this.#failures === 1 ? "once" : `${this.#failures} times`} (${this.#because}); the next attempt starts in ${Math.ceil(leftMs / 1000)} s, or at once with "holdfast reseed"`,
+        `copying from ${member} has failed ${this.#failures === 1 ? "once" : `${this.#failures} times`} (${this.#because}); the next attempt starts in ${Math.ceil(leftMs / 1000)} s, or at once after a restart of this agent`,
         { retryable: true },
       );
     try {
