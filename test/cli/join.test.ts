@@ -94,7 +94,7 @@ test("init on one host and join on two others protect a database", { skip }, asy
   assert.equal(mended.code, 5);
   assert.match(
     mended.stderr,
-    /has 127\.0\.21\.2 for east, not 127\.0\.21\.3\. To change it, .*holdfast apply/,
+    /has 127\.0\.21\.2 for east, not 127\.0\.21\.3\. To change a topology that runs, .*holdfast apply/,
   );
   assert.equal(alive.code, 5);
   assert.match(alive.stderr, /east has a host whose agent runs/);

@@ -19,7 +19,7 @@ test("the command that keeps the data of this host comes before those with which
   );
   assert.match(
     nextSteps({ ...said, clusters: [] }),
-    /begins empty[\s\S]*run "holdfast adopt" before[\s\S]*holdfast join/,
+    /begins empty[\s\S]*run "holdfast adopt \S+" before[\s\S]*holdfast join/,
   );
   assert.doesNotMatch(nextSteps({ ...said, store: null }), /empty|adopt/);
 });

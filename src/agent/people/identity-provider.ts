@@ -70,11 +70,11 @@ export async function claimsOf(provider: IdentityProvider, given: IdentityTokens
   const name = claims[claim];
   if (typeof name !== "string" || name === "")
     throw new Error(
-      `${issuer} does not tell the claim "${claim}"; it tells ${Object.keys(claims).join(", ")}: choose one with "holdfast people provider --claim"`,
+      `${issuer} does not tell the claim "${claim}"; it tells ${Object.keys(claims).join(", ")}: to choose one, repeat "holdfast people provider" with --claim`,
     );
   if (claim === "email" && String(claims.email_verified) !== "true")
     throw new Error(
-      `${issuer} has not verified the email address ${name}: verify it there, or choose another claim with "holdfast people provider --claim"`,
+      `${issuer} has not verified the email address ${name}: verify it there, or repeat "holdfast people provider" with another --claim`,
     );
   // A single one is a text at some providers (AD FS).
   const groups = [claims.groups].flat().filter((one) => typeof one === "string");
@@ -121,7 +121,7 @@ async function getText(url: string, headers: Readonly<Record<string, string>> = 
     const { message, cause } = error as Error;
     const why = cause instanceof Error ? cause.message : message;
     throw new Error(
-      `the identity provider does not answer at ${url}: ${why}; in an emergency run "holdfast break-glass" on an agent's host`,
+      `the identity provider does not answer at ${url}: ${why}; in an emergency run "holdfast break-glass --why REASON" on an agent's host`,
     );
   }
 }

@@ -197,7 +197,7 @@ export class People {
     const role = roles.findLast((one) => given.includes(one));
     if (!account && role === undefined)
       throw new Error(
-        `${name} has no account here and is in no group with a role (groups: ${groups.join(", ") || "none"}${unsure && `; ${unsure}`}): an admin adds one with "holdfast people add ${name}"`,
+        `${name} has no account here and is in no group with a role (groups: ${groups.join(", ") || "none"}${unsure && `; ${unsure}`}): an admin adds one with "holdfast people add ${name} --role ROLE"`,
       );
     const { services, regions } = account ?? { services: [], regions: [] };
     return this.#open({

@@ -77,12 +77,12 @@ export async function init(given: GivenInit): Promise<void> {
   const other = isNew && !kit ? "" : whyOther(topology, given);
   if (other !== "")
     return complain(
-      `${kit ? given.kit : `${files.topology} exists already, and`} ${other}. To change it, edit it and run "holdfast apply". To start over, stop Holdfast on this host, and move ${configDir} and ${stateDir} away. Nothing was changed.`,
+      `${kit ? given.kit : `${files.topology} exists already, and`} ${other}. To change a topology that runs, edit what "holdfast apply --print" prints, and apply that. To start over, stop Holdfast on this host, and move ${configDir} and ${stateDir} away. Nothing was changed.`,
       exit.refused,
     );
   if (given.mode !== "auto" && given.mode !== topology.mode)
     process.stderr.write(
-      `warning: the topology keeps its mode ${topology.mode}; to change it, edit it and run "holdfast apply"\n`,
+      `warning: the topology keeps its mode ${topology.mode}; to change it, edit what "holdfast apply --print" prints, and apply that\n`,
     );
   const region = regionOf(configDir) ?? given.here ?? (await regionHere(topology));
   if (region === null || !topology.regions.some(({ name }) => name === region))

@@ -32,7 +32,7 @@ Then type "holdfast kit FILE" here, and keep the file elsewhere: with an archive
 function beforeJoining(store: string, clusters: readonly FoundCluster[]): string {
   const begins = `\n${store} begins empty as soon as the other hosts with a database have joined.`;
   if (clusters.length === 0)
-    return `${begins} To bring a database that you have, run "holdfast adopt" before that; to bring one back from its archive, "holdfast restore ${store} --to latest --as-first".\n`;
+    return `${begins} To bring a database that you have, run "holdfast adopt ${store}" before that; to bring one back from its archive, "holdfast restore ${store} --to latest --as-first".\n`;
   const adopting = clusters.map(
     ({ name, port, dataDir }) =>
       `  PostgreSQL ${name} on port ${port}\n    holdfast adopt ${store} --no-wait --data-dir ${dataDir}\n`,

@@ -67,7 +67,9 @@ export function decideSwitchover(facts: SwitchoverFacts): SwitchoverDecision {
     else if (region && allowed.length > 0 && !allowed.includes(region.jurisdiction))
       whyNot.push(`${member.name} is in jurisdiction ${region.jurisdiction}, allowed: ${allowed.join(", ")}`);
     else if (report?.damaged)
-      whyNot.push(`the copy of ${member.name} is damaged; replace it first with "holdfast reseed"`);
+      whyNot.push(
+        `the copy of ${member.name} is damaged; replace it first with "holdfast reseed ${dataStore.name} --region ${member.region}"`,
+      );
     else if (lacksGate(report))
       whyNot.push(`${lacksGateText(member.name)}; start the edge of its host first`);
     else if (facts.inMaintenance.has(member.region))

@@ -313,7 +313,7 @@ export const errorCodes = {
       "The data folder belongs to another topology, data store or member, or contains files that Holdfast did not create. Holdfast changed nothing in it.",
     retryable: false,
     advice:
-      'Set the member\'s dataDir to an empty or new folder. To take over a PostgreSQL cluster that is there, run "holdfast adopt". If you do not need the files, move them away by hand.',
+      'Set the member\'s dataDir to an empty or new folder. To take over a PostgreSQL cluster that runs there, before the data store has a primary, run "holdfast adopt DATA-STORE". If you do not need the files, move them away by hand.',
   },
   HOLDFAST_PG_NOT_FOUND: {
     means: "No supported version of PostgreSQL is installed.",

@@ -27,7 +27,7 @@ interface Part {
   readonly tookMs: SpanMs | null;
   /** 0: never. */
   readonly provenAt: WallMs;
-  /** The command that proves it. */
+  /** What proves it. */
   readonly advice: string;
 }
 
@@ -143,7 +143,8 @@ function restore({ view: { archives = [] } }: StandbyFacts): Part {
     ...{
       name: "restore",
       tookMs: Number.isFinite(tookMs) ? tookMs : null,
-      advice: "holdfast restore --verify; holdfast status",
+      advice:
+        'the agents restore it on trial by themselves (proveEvery); "holdfast status" says what came of it',
     },
     provenAt: stores.length === 0 ? 0 : Math.min(...stores.map(({ at }) => at)),
   };

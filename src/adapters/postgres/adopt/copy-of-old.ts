@@ -139,7 +139,7 @@ export class CopyOfOld {
     if (handover.phase === "cancelled")
       return {
         ...seen,
-        problem: `it no longer follows ${addressesOf(handover.from)}: remove the data store from holdfast.yaml, or run "holdfast adopt --from" again`,
+        problem: `it no longer follows ${addressesOf(handover.from)}: remove the data store from holdfast.yaml, or run "holdfast adopt DATA-STORE --from URL" again`,
       };
     this.#beside.run(lookEveryMs, () =>
       this.#server.watch<Row>(look, timeoutMs).then(

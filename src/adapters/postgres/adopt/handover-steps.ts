@@ -123,7 +123,7 @@ async function endOrder(member: Member): Promise<void> {
   if (await takeOrderBack(member)) return;
   throw new DatabaseError(
     "HOLDFAST_PG_STATE",
-    `${member.name} takes over the writes of ${addressesOf(handover.from)} already: "holdfast adopt --finish" shows how that ends`,
+    `${member.name} takes over the writes of ${addressesOf(handover.from)} already: "holdfast adopt DATA-STORE --finish" shows how that ends`,
   );
 }
 

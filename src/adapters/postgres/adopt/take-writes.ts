@@ -65,7 +65,7 @@ export async function takeWrites(
   } else if (handover.phase === "ready" && handover.stop !== "gone")
     throw new DatabaseError(
       "HOLDFAST_PG_STATE",
-      `${member} was promoted while ${addressesOf(handover.from)} leads: run "holdfast adopt --cancel", remove the data of ${member}, and copy it again`,
+      `${member} was promoted while ${addressesOf(handover.from)} leads: run "holdfast adopt DATA-STORE --cancel", remove the data of ${member}, and copy it again`,
     );
   await createOwnRoles(server, handover.brings.superuser);
   await server.query("comment on role holdfast is null");
@@ -132,7 +132,7 @@ async function endOld(
       );
   } else if (phase !== "fenced" && !(await isFenced(handover))) {
     // The person who stopped it may have let another server lead in its place.
-    const because = `${where} accepts no writes (${"because" in seen ? seen.because : "no primary runs there"}): start it, or, if it has ended for good and no other server leads in its place, run "holdfast adopt --finish --old-is-gone"`;
+    const because = `${where} accepts no writes (${"because" in seen ? seen.because : "no primary runs there"}): start it, or, if it has ended for good and no other server leads in its place, run "holdfast adopt DATA-STORE --finish --old-is-gone"`;
     if (phase === "ready") return goBack(copy, handover, because);
     // It may start as a standby from now on, and would then lead no more.
     throw new DatabaseError("HOLDFAST_PG_UPSTREAM", because, { retryable: true });
@@ -152,7 +152,7 @@ async function giveUpFencing(
   if (!runsNothing.includes(error.code ?? "")) throw error;
   // The file may be there all the same.
   await withWriter(handover.from, (client) => runThere(client, "allow")).catch(() => undefined);
-  const because = `it cannot be made to refuse writes at its next start (${error.message}): stop it, see to it that nothing starts it again, and run "holdfast adopt --finish --old-is-gone"`;
+  const because = `it cannot be made to refuse writes at its next start (${error.message}): stop it, see to it that nothing starts it again, and run "holdfast adopt DATA-STORE --finish --old-is-gone"`;
   return goBack(copy, handover, because);
 }
 
@@ -217,7 +217,7 @@ async function giveUp(
   const because =
     seen.kind === "reads"
       ? "it accepts no writes any more, but has some that the copy lacks"
-      : `it did not shut down in order, and may have writes that the copy lacks: start it again, and it sends them as a standby; if it is gone for good, run "holdfast adopt --finish --old-is-gone"`;
+      : `it did not shut down in order, and may have writes that the copy lacks: start it again, and it sends them as a standby; if it is gone for good, run "holdfast adopt DATA-STORE --finish --old-is-gone"`;
   throw new DatabaseError(
     "HOLDFAST_PG_UPSTREAM",
     `${where}: ${because} (the copy ends at ${formatLsn(end)})`,

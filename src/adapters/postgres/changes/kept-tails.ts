@@ -78,7 +78,7 @@ function keptRemark(folders: readonly string[]): Remark {
   return {
     key: "before-restore",
     urgency: null,
-    text: `what it had before a restore is kept in ${folders.join(" and ")}: "holdfast restore --back" undoes the last restore only, while the member that carried it out leads; remove it once nobody needs it, because it takes as much space as the data`,
+    text: `what it had before a restore is kept in ${folders.join(" and ")}: "holdfast restore --back --why REASON" undoes the last restore only, while the member that carried it out leads; remove it once nobody needs it, because it takes as much space as the data`,
   };
 }
 

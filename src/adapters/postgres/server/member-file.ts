@@ -103,7 +103,7 @@ export class MemberFile {
     if (!isAdoptable && memory.unfinished === "" && hasData && marker?.incarnation !== memory.incarnation)
       throw new DatabaseError(
         "HOLDFAST_PG_FOREIGN_DATA",
-        `the data folder ${dataDir} of ${member} was not made by this member (${marker === null ? `it has no ${markerFile}` : `incarnation ${marker.incarnation}`}, expected ${memory.incarnation ?? "no data"}): it is left as it is; take it over as it is ("holdfast adopt ${store}"), set dataDir to an empty or a new folder, or move the data away`,
+        `the data folder ${dataDir} of ${member} was not made by this member (${marker === null ? `it has no ${markerFile}` : `incarnation ${marker.incarnation}`}, expected ${memory.incarnation ?? "no data"}): it is left as it is; take it over as it is ("holdfast adopt ${store}", if that has no primary yet), set dataDir to an empty or a new folder, or move the data away`,
       );
     try {
       await mkdir(dirname(dataDir), { recursive: true, mode: 0o755 });

@@ -139,7 +139,7 @@ export function ofControl(view: StatusView): readonly Condition[] {
           `store-member-silent/${hostIn(url)}`,
           "look",
           `the member of the control store at ${url} does not answer`,
-          'start it; if it has lost its data, "holdfast invite" replaces a member that "holdfast init" or "join" has made',
+          'start it; if it has lost its data, and "holdfast init" or "join" has made it, stop the agent of its host, and run "holdfast invite REGION" on another',
         ),
       );
   if (unpublished)
