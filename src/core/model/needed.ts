@@ -6,7 +6,7 @@
  * - Hosts of other regions in maintenance count as switched off: they may be at any moment.
  */
 import type { RegionName } from "./id.ts";
-import type { DataStoreView, MemberView, RegionView, StatusView } from "./status.ts";
+import { copiesOf, type DataStoreView, type RegionView, type StatusView } from "./status.ts";
 import { majorityOf } from "./voters.ts";
 
 export interface Need {
@@ -142,10 +142,6 @@ export function whyNotBack(view: StatusView, region: RegionName): string {
     if (of === region && role !== "primary" && !streaming) return `${name} does not stream yet`;
   const down = view.services.filter((service) => service.down?.some((place) => place.region === region));
   return down.length === 0 ? "" : `${down.map(({ name }) => name).join(", ")} does not answer there`;
-}
-
-function copiesOf({ members, walCopy }: DataStoreView): readonly MemberView[] {
-  return walCopy ? [...members, walCopy] : members;
 }
 
 /** A region without an agent is never heard. */

@@ -194,6 +194,11 @@ export interface DataStoreView {
   readonly asks?: Ask;
 }
 
+/** Whatever commits may wait for: the members, and the copy of the WAL. */
+export function copiesOf({ members, walCopy }: DataStoreView): readonly MemberView[] {
+  return walCopy ? [...members, walCopy] : members;
+}
+
 /** What `holding` begins with, after the name of a member, while its planned return needs nobody. */
 export const returnsAlone = "gets its role back when nothing has been degraded";
 

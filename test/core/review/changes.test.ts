@@ -5,7 +5,7 @@ import type { DataStoreView, MemberView, StatusView } from "../../../src/core/mo
 import { type Change, isUnmeasured, type Watched, watch } from "../../../src/core/review/changes.ts";
 import { conditionsOf } from "../../../src/core/review/conditions.ts";
 import { statusView } from "../../agent/api/fake-handlers.ts";
-import { led, member, region, regions, shop, whole } from "./worlds.ts";
+import { led, lost, member, region, regions, shop, whole } from "./worlds.ts";
 
 const store: DataStoreView = {
   name: "orders",
@@ -112,6 +112,26 @@ test("what people have planned wakes nobody", () => {
   ]);
   const released = { ...store, primary: null, phase: "released" } as const;
   assert.deepEqual(conditionsOf({ ...calm, dataStores: [released] }), []);
+});
+
+test("a maintenance that leaves nobody to take over wakes nobody, unless something else is missing too", () => {
+  const drain = { number: 1, percent: 100, forMs: 0, by: "lead", why: "", at: 0, service: null, staying: [] };
+  const worked = region("west", {
+    ...{ agentAlive: false, beatMsAgo: 90_000 },
+    drains: [{ ...drain, maintenance: { led: [] } }],
+  });
+  const planned = { ...lost, regions: [worked, ...lost.regions.slice(1)] };
+  const urgencyOf = (view: StatusView) =>
+    conditionsOf(view).find(({ key }) => key === "unprotected/orders")?.urgency;
+  const broken = planned.dataStores.map((one) => ({
+    ...one,
+    members: one.members.map((copy) => ({ ...copy, streaming: false })),
+  }));
+  assert.deepEqual([lost, planned, { ...planned, dataStores: broken }].map(urgencyOf), [
+    "page",
+    "note",
+    "page",
+  ]);
 });
 
 test("a standby that does not stream is not called well because its primary is gone", () => {

@@ -3,10 +3,16 @@ import { describeSpan } from "../../model/describe.ts";
 import type { RegionName } from "../../model/id.ts";
 import { lifeOf } from "../../model/life.ts";
 import { howToSettle } from "../../model/loss.ts";
-import { isUnserved } from "../../model/needed.ts";
+import { isInMaintenance, isUnserved } from "../../model/needed.ts";
 import { lowFreePercent } from "../../model/record.ts";
 import { type Remark, remarksOf } from "../../model/remark.ts";
-import { type DataStoreView, isUnled, type MemberView, type StatusView } from "../../model/status.ts";
+import {
+  copiesOf,
+  type DataStoreView,
+  isUnled,
+  type MemberView,
+  type StatusView,
+} from "../../model/status.ts";
 import type { SpanMs } from "../../model/time.ts";
 import { type Condition, condition, hearsMajority, isSilent, unlessPlanned, within } from "./condition.ts";
 
@@ -15,6 +21,16 @@ function isPlannedAlone({ members }: DataStoreView, { regions }: StatusView): bo
   return regions.some(
     ({ name, drains = [] }) =>
       members.some(({ region }) => region === name) && drains.some(({ maintenance }) => maintenance?.alone),
+  );
+}
+
+/** All that it lacks is in regions that people work on. */
+function isPlannedLack(store: DataStoreView, view: StatusView): boolean {
+  const worked = view.regions.filter(isInMaintenance).map(({ name }) => name);
+  return (
+    worked.length > 0 &&
+    view.regions.every(({ name }) => worked.includes(name) || !isSilent(view, name)) &&
+    copiesOf(store).every((copy) => worked.includes(copy.region) || isWhole(copy, store))
   );
 }
 
@@ -64,7 +80,7 @@ export function ofStore(store: DataStoreView, view: StatusView): readonly Condit
   if (takeover?.needs === "repair" && !isStuck && !isStoreLost) {
     const unprotected = condition(
       `unprotected/${name}`,
-      isPlannedAlone(store, view) ? "note" : "page",
+      isPlannedAlone(store, view) || isPlannedLack(store, view) ? "note" : "page",
       `${name} is not protected: ${takeover.text}`,
       view.regions.some((one) => !["heard", "none"].includes(lifeOf(one)))
         ? "bring back the agents and standbys that are missing, unless they are on their way"
@@ -81,13 +97,16 @@ export function ofStore(store: DataStoreView, view: StatusView): readonly Condit
 }
 
 /** A silent region that brings back all that the data store lacks. */
-function missingWith({ members, walCopy, primary }: DataStoreView, view: StatusView): RegionName | undefined {
-  const copies = walCopy ? [...members, walCopy] : members;
-  const isWhole = (copy: MemberView) =>
-    copy.name === primary?.member ||
-    (copy.streaming && remarksOf(copy).every(({ urgency }) => urgency !== "page"));
-  if (!copies.every((copy) => isSilent(view, copy.region) || isWhole(copy))) return undefined;
+function missingWith(store: DataStoreView, view: StatusView): RegionName | undefined {
+  if (!copiesOf(store).every((copy) => isSilent(view, copy.region) || isWhole(copy, store))) return undefined;
   return view.regions.find(({ name }) => isSilent(view, name))?.name;
+}
+
+function isWhole(copy: MemberView, { primary }: DataStoreView): boolean {
+  return (
+    copy.name === primary?.member ||
+    (copy.streaming && remarksOf(copy).every(({ urgency }) => urgency !== "page"))
+  );
 }
 
 export function ofMember(
@@ -173,11 +192,12 @@ export function ofWalCopy({ name, walCopy, primary }: DataStoreView, view: Statu
 }
 
 /** Others go on without the copies a moment later, or another region takes over. */
-function isMissingCopies({ isStrict, stalled, members, durable }: DataStoreView, view: StatusView): boolean {
+function isMissingCopies(store: DataStoreView, view: StatusView): boolean {
+  const { isStrict, stalled, durable } = store;
   return (
     isStrict === true &&
     stalled !== undefined &&
-    members.some(
+    copiesOf(store).some(
       ({ name, region, isFailing }) =>
         durable.standbys.includes(name) && (isSilent(view, region) || isFailing),
     )
