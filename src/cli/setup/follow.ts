@@ -12,9 +12,10 @@ export interface Followed {
   readonly isEnough: boolean;
 }
 
-/** `say` gets each new sentence about what is still missing. */
+/** `say` gets each new sentence about what is still missing, once the agent of the region `own` is heard. */
 export async function follow(
   topology: Topology,
+  own: string,
   tokenFile: string,
   withinMs: number,
   enough: (view: StatusView) => boolean,
@@ -26,8 +27,7 @@ export async function follow(
     const view = await statusOf(topology, tokenFile);
     if (view !== null && enough(view)) return { view, isEnough: true };
     if (until < performance.now()) return { view, isEnough: false };
-    // An agent that has not read its own first word yet names itself among those that are missing.
-    const text = view === null || absentIn(view).includes(view.region) ? "" : view.servedBy;
+    const text = view === null || absentAgents(view).includes(own) ? "" : view.servedBy;
     if (text !== said && text !== "") say(text);
     said = text || said;
     await sleep(lookEveryMs);

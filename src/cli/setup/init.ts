@@ -77,7 +77,9 @@ export async function init(given: GivenInit): Promise<void> {
   const other = isNew && !kit ? "" : whyOther(topology, given);
   if (other !== "")
     return complain(
-      `${kit ? given.kit : `${files.topology} exists already, and`} ${other}. To change a topology that runs, edit what "holdfast apply --print" prints, and apply that. To start over, stop Holdfast on this host, and move ${configDir} and ${stateDir} away. Nothing was changed.`,
+      kit
+        ? `${given.kit} ${other}. Nothing was changed.`
+        : `${files.topology} exists already, and ${other}. To change a topology that runs, edit what "holdfast apply --print" prints, and apply that. To start over, stop Holdfast on this host, and move ${configDir} and ${stateDir} away. Nothing was changed.`,
       exit.refused,
     );
   if (given.mode !== "auto" && given.mode !== topology.mode)
@@ -234,7 +236,7 @@ async function inviteOthers(
   );
   if (!options.start || !canAsk()) return;
   process.stdout.write("Ctrl-C ends only this view of their progress.\n\n");
-  const end = await follow(topology, token, first.forMs, isProtected, (text) => say("waiting", text));
+  const end = await follow(topology, own, token, first.forMs, isProtected, (text) => say("waiting", text));
   if (end.view !== null) process.stdout.write(`\n${end.view.servedBy}\n`);
 }
 

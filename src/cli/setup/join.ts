@@ -172,6 +172,7 @@ function refused(answer: Answer): null {
 async function tellProgress(topology: Topology, region: string, host: HostFolders): Promise<void> {
   const { view, isEnough } = await follow(
     topology,
+    region,
     filesIn(host.configDir).token,
     protectedWithinMs,
     (now) => isProtected(now) || othersAbsent(now, region).length > 0,
