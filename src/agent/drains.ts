@@ -13,7 +13,7 @@ import type { RegionName } from "../core/model/id.ts";
 import { withOrder } from "../core/model/order.ts";
 import { recordKeys } from "../core/model/record.ts";
 import type { DrainBody, Problem } from "../core/model/status.ts";
-import { regionOf } from "../core/model/topology.ts";
+import { copiesIn, regionOf } from "../core/model/topology.ts";
 import { type OrderOutcome, placeOrder } from "./orders.ts";
 import type { AgentParts } from "./parts.ts";
 import { problem } from "./problem.ts";
@@ -79,7 +79,7 @@ export function whyNoDrain(state: AgentState, region: RegionName, body: DrainBod
   const strict = topology.dataStores.find(
     (store) =>
       store.strict &&
-      store.members.filter((member) => member.region !== region).length <= store.acknowledgements,
+      copiesIn(store).filter((copy) => copy.region !== region).length <= store.acknowledgements,
   );
   if (body.alone && strict)
     return refusal(

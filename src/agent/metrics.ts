@@ -3,7 +3,7 @@ import type { AgentState } from "../core/machine/state.ts";
 import type { ArchiveView } from "../core/model/archive.ts";
 import { labelText, metricHead, metricLine } from "../core/model/metrics-text.ts";
 import { grades, type ReadinessView } from "../core/model/readiness.ts";
-import type { JourneyView, MemberView } from "../core/model/status.ts";
+import { copiesOf, type JourneyView, type MemberView } from "../core/model/status.ts";
 import type { InstantMs } from "../core/model/time.ts";
 import { version } from "../core/model/version.ts";
 import type { Certificates } from "./parts.ts";
@@ -41,7 +41,7 @@ export function agentMetrics(
   const forecasts = readiness?.forecasts ?? [];
   const memberRows = (figureOf: (member: MemberView) => number | null): Family["rows"] =>
     stores.flatMap((store) =>
-      store.members.flatMap((member) => {
+      copiesOf(store).flatMap((member) => {
         const value = figureOf(member);
         return value === null ? [] : [[{ data_store: store.name, member: member.name }, value] as const];
       }),

@@ -7,7 +7,7 @@ import type { RegionName } from "../core/model/id.ts";
 import { replayLeftMaxBytes } from "../core/model/record.ts";
 import { lacksGate, lacksGateText, unloggedKey } from "../core/model/remark.ts";
 import { writersOf } from "../core/model/shared.ts";
-import type { DataStoreView, MemberView, TakeoverView } from "../core/model/status.ts";
+import { copiesOf, type DataStoreView, type MemberView, type TakeoverView } from "../core/model/status.ts";
 import type { InstantMs, SpanMs } from "../core/model/time.ts";
 import { regionOf, whyNotPermitted } from "../core/model/topology.ts";
 import { majorityOf, votersOn } from "../core/model/voters.ts";
@@ -109,7 +109,7 @@ function standbyTakeoverOf(
   const isAsynchronous = dataStore.replication === "asynchronous";
   const { acknowledgements, standbys } = store.durable;
   const { walCopy } = store;
-  const streaming = [...store.members, ...(walCopy ? [walCopy] : [])].filter(
+  const streaming = copiesOf(store).filter(
     (one) =>
       one.name !== store.primary?.member &&
       standbys.includes(one.name) &&

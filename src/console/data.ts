@@ -7,7 +7,7 @@ import { heardOf } from "../core/model/life.ts";
 import type { LossView } from "../core/model/loss.ts";
 import type { RecentView } from "../core/model/recent.ts";
 import { remarksOf } from "../core/model/remark.ts";
-import type { DataStoreView, MemberView, StatusView } from "../core/model/status.ts";
+import { copiesOf, type DataStoreView, type MemberView, type StatusView } from "../core/model/status.ts";
 import { ActButton } from "./act.ts";
 import { reseed, restart, switchover } from "./acts.ts";
 import { LagChart, LeaderChart, receipt, replay } from "./charts.ts";
@@ -47,7 +47,7 @@ function Store(props: {
     ${takeover && html`<p class="quiet">If ${primary?.region} fails now, ${withoutCommand(takeover.text)}.</p>`}
     <table class="rows">
       <thead><tr><th>Member</th><th>State</th><th class="n">Behind</th><th class="n">Disk free</th><th><span class="hidden">Act</span></th></tr></thead>
-      <tbody>${members.map((member) => html`<${Member} key=${member.name} store=${store} member=${member} isHeard=${heard.includes(member.region)} />`)}</tbody>
+      <tbody>${copiesOf(store).map((member) => html`<${Member} key=${member.name} store=${store} member=${member} isHeard=${heard.includes(member.region)} />`)}</tbody>
     </table>
     ${archives.map((one) => one.dataStore === name && html`<${Archive} key=${one.place} archive=${one} />`)}
     ${isPending && html`<p class="buttons"><${ActButton} act=${() => restart(store)}>Restart one after the other\u2026<//></p>`}
@@ -90,7 +90,7 @@ function Member(props: {
   const behind = role === "primary" ? "" : behindBy(lagBytes);
   return html`<tr>
     <th><${Mark} tone=${isHeard ? toneOf(member, store) : "quiet"} /> ${name}<br /><span class="quiet">${region}</span></th>
-    <td>${!isHeard && member.state !== "unknown" ? `was ${member.state}` : role === "primary" ? html`<b>primary</b>` : streaming ? "standby, streams" : member.state}
+    <td>${!isHeard && member.state !== "unknown" ? `was ${member.state}` : role === "primary" ? html`<b>primary</b>` : member === store.walCopy ? `gets ${streaming ? "" : "no "}WAL` : streaming ? "standby, streams" : member.state}
       ${remarks.map(({ text }) => html`<br /><span class="warn-text">${text}</span>`)}</td>
     <td class="n" data-name=${behind && "behind"}>${behind}${replayLagMs > 1_000 && html`<br /><span class="quiet">replay ${describeSpan(replayLagMs)}</span>`}</td>
     <td class="n" data-name=${freePercent === null ? null : "disk free"}>${freePercent === null ? "" : `${freePercent} %`}</td>
@@ -99,7 +99,7 @@ function Member(props: {
       store.primary !== null &&
       isHeard &&
       html`<${ActButton} act=${() => switchover(store, region)}>Move here\u2026<//>
-        ${(!streaming || member.damaged) && html`<${ActButton} act=${() => reseed(store, region)}>Copy again\u2026<//>`}`
+        ${member.damaged && html`<${ActButton} act=${() => reseed(store, region)}>Copy again\u2026<//>`}`
     }</td>
   </tr>`;
 }

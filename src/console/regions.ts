@@ -2,7 +2,7 @@
 import type { VNode } from "preact";
 import { describeNames, describeSpan, withoutCommand } from "../core/model/describe.ts";
 import { lifeOf } from "../core/model/life.ts";
-import type { MemberView, RegionView, StatusView } from "../core/model/status.ts";
+import { copiesOf, type MemberView, type RegionView, type StatusView } from "../core/model/status.ts";
 import { ActButton, begin } from "./act.ts";
 import { drain, undrain } from "./acts.ts";
 import { type Feed, isLate } from "./feed.ts";
@@ -83,6 +83,7 @@ function partOf({ dataStores }: StatusView, region: RegionView): string {
   const led = dataStores.filter(({ primary }) => primary?.region === name);
   if (led.length > 0)
     return `${isHeard ? "" : "was "}primary of ${describeNames(led.map((store) => store.name))}`;
+  if (dataStores.some(({ walCopy }) => walCopy?.region === name)) return "keeps the newest WAL";
   if (isWitness) return "only votes";
   const copies = dataStores.flatMap(({ members }) => members.filter((member) => member.region === name));
   if (!isHeard || copies.length === 0) return "";
@@ -91,7 +92,7 @@ function partOf({ dataStores }: StatusView, region: RegionView): string {
 
 function isAiling({ dataStores }: StatusView, { name }: RegionView): boolean {
   const isWell = (one: MemberView) => (one.role === "primary" || one.streaming) && one.disk === undefined;
-  return dataStores.some(({ members }) => members.some((one) => one.region === name && !isWell(one)));
+  return dataStores.flatMap(copiesOf).some((one) => one.region === name && !isWell(one));
 }
 
 function agentText(region: RegionView, oldMs: number): { readonly tone: Tone; readonly text: string } {

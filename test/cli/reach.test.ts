@@ -37,8 +37,9 @@ test("closed ports are named together, for each host that is there", async () =>
   assert.match((await told("east", { "10.1.0.5": "no answer" })).join(), /TCP 2379, 2380, 7400, 7433, 7434:/);
 });
 
-test("a host that only votes needs no way to databases", async () => {
-  assert.deepEqual(await told("north", { "10.1.0.5:7434": "no answer", "10.2.0.5:7433": "no answer" }), []);
+test("a witness needs a way to the WAL of the members, and none to their gates", async () => {
+  assert.deepEqual(await told("north", { "10.2.0.5:7433": "no answer" }), []);
+  assert.match((await told("north", { "10.1.0.5:7434": "no answer" })).join(), /10\.1\.0\.5 on TCP 7434:/);
 });
 
 test("a name that means nothing here is named in the error", async () => {

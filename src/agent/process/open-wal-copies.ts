@@ -2,7 +2,7 @@
 import { openWalCopy } from "../../adapters/adapters.ts";
 import type { AgentState } from "../../core/machine/state.ts";
 import type { MemberName, RegionName } from "../../core/model/id.ts";
-import type { DataStore, Topology } from "../../core/model/topology.ts";
+import type { Topology } from "../../core/model/topology.ts";
 import type { Fencer } from "../../ports/fencer.ts";
 import type { Log } from "../log.ts";
 import type { MemberParts } from "../parts.ts";
@@ -38,7 +38,7 @@ export async function openWalCopies(options: Options, members: Map<MemberName, M
     const note = (text: string) => log("warning", text, { member: name });
     const open = async () => {
       const live = await trust.ofMember({ name, address: { host, port: 0 } });
-      const neededFrom = () => leastOf(store, state);
+      const neededFrom = () => leastOf(store.name, state());
       const database = await openWalCopy({
         walCopy,
         dataStore: store.name,
@@ -61,8 +61,12 @@ export async function openWalCopies(options: Options, members: Map<MemberName, M
 }
 
 /** Where the WAL ends of the member that has the least; null: one has not said it. */
-function leastOf({ members }: DataStore, state: Options["state"]): number | null {
-  const agents = state()?.agents ?? {};
-  const ends = members.map(({ name, region }) => agents[region]?.record.members[name]?.position ?? 0);
-  return Math.min(...ends) || null;
+export function leastOf(
+  dataStore: string,
+  state: Pick<AgentState, "topology" | "agents"> | null,
+): number | null {
+  // The copy stays open while members come and go.
+  const members = state?.topology.dataStores.find(({ name }) => name === dataStore)?.members ?? [];
+  const ends = members.map(({ name, region }) => state?.agents[region]?.record.members[name]?.position ?? 0);
+  return ends.length === 0 ? null : Math.min(...ends) || null;
 }

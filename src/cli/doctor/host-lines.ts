@@ -105,6 +105,9 @@ export async function diskLines(
     ...dataStores.flatMap(({ members }) =>
       members.filter(here).map((member) => [member.name, member.dataDir] as const),
     ),
+    ...dataStores.flatMap(({ walCopy: copy }) =>
+      copy && here(copy) ? [[copy.name, copy.folder] as const] : [],
+    ),
     ...edges.filter(here).map((edge) => [edge.name, edge.stateDir] as const),
     ...(store.kind === "embedded" ? [["control store", dirname(store.path)] as const] : []),
   ];

@@ -1,7 +1,7 @@
 /** Finds firewalls between a new host and those that run, before anything is set up: etcd and agents would only be silent later. */
 import { knock } from "../../adapters/adapters.ts";
 import { ownMember } from "../../agent/process/own-member.ts";
-import { membersIn } from "../../agent/units.ts";
+import { membersIn, walCopiesIn } from "../../agent/units.ts";
 import { groupBy } from "../../core/model/group-by.ts";
 import type { Address, Topology } from "../../core/model/topology.ts";
 import { parseOrigin } from "../../core/spec/units.ts";
@@ -70,6 +70,9 @@ function neededIn(
       (url) => parseOrigin(url) ?? [],
     ),
     ...members.flatMap(({ address, gate }) => [address, gate]),
+    ...walCopiesIn(topology, region).flatMap(({ store }) =>
+      store.members.flatMap((member) => (member.region === other ? [member.address] : [])),
+    ),
   ];
 }
 

@@ -13,6 +13,7 @@ import { lifeOf, livingOf } from "../model/life.ts";
 import type { OutlookView, RegionOutlook } from "../model/recent.ts";
 import { lacksGateText, remarksOf } from "../model/remark.ts";
 import {
+  copiesOf,
   type DataStoreView,
   isFullText,
   isUnled,
@@ -142,14 +143,14 @@ function missedRegions(view: StatusView): readonly RegionName[] {
   const lone = ledInSilence(view).filter(
     ({ durable, takeover }) => takeover?.needs === "repair" && durable.acknowledgements === 0,
   );
-  const copiesOf = ({ members, durable }: DataStoreView) =>
-    members.filter(({ name }) => durable.standbys.includes(name)).map(({ region }) => region);
+  const awaited = (store: DataStoreView) =>
+    copiesOf(store).flatMap(({ name, region }) => (store.durable.standbys.includes(name) ? [region] : []));
   return view.regions
     .map(({ name }) => name)
     .filter(
       (name) =>
         unled.some((store) => (store.asks ? store.asks.awaits.includes(name) : !isOnItsWay(store, view))) ||
-        stuck.some((store) => copiesOf(store).includes(name)) ||
+        stuck.some((store) => awaited(store).includes(name)) ||
         lone.some(({ primary }) => primary?.region === name),
     );
 }

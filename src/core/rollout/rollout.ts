@@ -13,7 +13,7 @@ import type { RegionName } from "../model/id.ts";
 import type { AgentRecord } from "../model/record.ts";
 import type { RolloutEnd, RolloutRecord, StoredTopology } from "../model/rollout.ts";
 import type { InstantMs, SpanMs, WallMs } from "../model/time.ts";
-import type { Topology } from "../model/topology.ts";
+import { copiesIn, type Topology } from "../model/topology.ts";
 import { firstVersion, version } from "../model/version.ts";
 
 /** What an agent runs. */
@@ -50,11 +50,11 @@ export interface HeardAgent {
   readonly silentForMs: SpanMs;
 }
 
-/** The targets (`service/region`) and members of a topology: what can get worse. A new service may not run yet. */
+/** The targets (`service/region`) and copies of a topology: what can get worse. A new service may not run yet. */
 export function watchedIn({ services, dataStores }: Topology): ReadonlySet<string> {
   return new Set([
     ...services.flatMap(({ name, endpoints }) => endpoints.map(({ region }) => `${name}/${region}`)),
-    ...dataStores.flatMap(({ members }) => members.map(({ name }) => name)),
+    ...dataStores.flatMap((store) => copiesIn(store).map(({ name }) => name)),
   ]);
 }
 

@@ -50,6 +50,16 @@ export function folders(drafts: Drafts, baseDir: string): readonly Breach[] {
         folder: absolutePath(baseDir, `${to.path}/${draft.name}`),
       });
     }
+    const { walCopy } = draft.spec;
+    const keeper = drafts.Region.find(({ name }) => name === walCopy?.region)?.spec.agent?.host;
+    if (walCopy?.folder !== undefined && keeper !== undefined)
+      all.push({
+        draft,
+        path: ["spec", "walCopy", "folder"],
+        machine: machines.of(walCopy.region, [keeper]),
+        host: hostKey(keeper),
+        folder: absolutePath(baseDir, `${walCopy.folder}/${draft.name}`),
+      });
     const { region, folder: below } = draft.spec.backups ?? {};
     const host = draft.spec.members?.find((member) => member?.region === region)?.address?.host;
     if (below === undefined || region === undefined || host === undefined) continue;

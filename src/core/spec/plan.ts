@@ -30,7 +30,12 @@ export function whyNotApplicable(before: Topology, after: Topology, facts: Runni
         `${region} would lose its agent, which runs: stop it first, there: systemctl disable --now holdfast-agent`,
       );
   for (const store of before.dataStores) {
-    const members = after.dataStores.find(({ name }) => name === store.name)?.members ?? [];
+    const { members = [], walCopy } = after.dataStores.find(({ name }) => name === store.name) ?? {};
+    const kept = store.walCopy;
+    if (kept && walCopy && (kept.region !== walCopy.region || kept.folder !== walCopy.folder))
+      found.push(
+        `${kept.name} would begin empty in another place: while all members stream, apply a file without walCopy, then one with its new place`,
+      );
     for (const member of store.members) {
       const next = members.find(({ name }) => name === member.name);
       if (next === undefined && facts.leading.has(member.name))
@@ -99,6 +104,7 @@ export function whatLasts(changes: readonly Change[]): readonly string[] {
       ({ kind }) => kind === "added",
       "rows are copied to the new member, and stay in its folder",
     ],
+    [/^DataStore\/\S+ walCopy$/, ({ kind }) => kind === "added", "WAL has rows, and stays in that folder"],
     [/^DataStore\/[^ ]+$/, ({ kind }) => kind === "added", "new databases stay in their folders"],
     [
       /^DataStore\/\S+ (databases|roles|extensions)/,

@@ -97,7 +97,7 @@ export function starterText(starter: Starter): string {
     ...regions.flatMap((region) =>
       document("Region", region.name, [
         "  jurisdiction: home # where its data legally is; a data store or a service may be limited to some",
-        ...(region.votesOnly ? ["  role: witness # no data here: it watches and votes"] : []),
+        ...(region.votesOnly ? ["  role: witness # no database here: it watches and votes"] : []),
         `  agent: "${at(region.host, "agent")}"`,
       ]),
     ),
