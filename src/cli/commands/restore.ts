@@ -9,7 +9,7 @@ import { parseMoment } from "../moment.ts";
 import { fromHere, secretsDir } from "../place.ts";
 import { askInPlace, planInPlace, restoreAsFirst } from "../restore/begin-again.ts";
 import { endCopy, restoreBeside } from "../restore/beside.ts";
-import type { Options } from "../restore/options.ts";
+import { type Options, usualFolder } from "../restore/options.ts";
 import { copyBack } from "../restore/table.ts";
 import { verify } from "../restore/verify.ts";
 import { parseSpan } from "../span.ts";
@@ -63,7 +63,7 @@ export function register(program: Command): void {
       "--folder <folder>",
       "where the copy goes, below a folder of the data store's name",
       fromHere,
-      "/var/lib/holdfast/restored",
+      usualFolder,
     )
     .addOption(new Option("--topology <file>", "topology file").env("HOLDFAST_TOPOLOGY").default(defaultFile))
     .addOption(secretsDir("folder with the agents' passwords"))

@@ -1,7 +1,7 @@
 /** A copy of a data store as it was at a moment, which runs beside the real one until it is removed. */
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { rmdir } from "node:fs/promises";
-import { join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { endForGood } from "../../adapters/adapters.ts";
 import { describeSpan } from "../../core/model/describe.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
@@ -9,7 +9,7 @@ import { defaultDatabase } from "../../core/model/postgres.ts";
 import type { WallMs } from "../../core/model/time.ts";
 import type { DataStore, Topology } from "../../core/model/topology.ts";
 import { carryOut, choose, say, tellPlan } from "./from-archive.ts";
-import type { Options } from "./options.ts";
+import { type Options, usualFolder } from "./options.ts";
 
 /** Beside the restored data, for the commands that come after. */
 interface Beside {
@@ -32,7 +32,7 @@ export async function restoreBeside(
   if (existsSync(join(folder, besideFile)) && !options.plan)
     throw new HoldfastError(
       "HOLDFAST_RESTORE_IMPOSSIBLE",
-      `${folder} has a copy already: look at it, or remove it with "holdfast restore ${store.name} --end"`,
+      `${folder} has a copy already: look at it, or remove it with "${commandFor(folder)} --end"`,
     );
   const chosen = await choose(topology, store, to, options, signal);
   const until = tellPlan(store, chosen, folder);
@@ -45,19 +45,25 @@ export async function restoreBeside(
     [
       `${store.name} as it was at ${until} runs beside the real one, after ${describeSpan(copyMs + recoveryMs)} (last commit: ${chosen.plan.stop.lastCommitAt ?? "none near it"})`,
       `look at it:         psql -h ${server.socketDir} -U holdfast ${store.databases?.[0]?.name ?? defaultDatabase}`,
-      `copy a table back:  holdfast restore ${store.name} --table NAME`,
-      `remove it:          holdfast restore ${store.name} --end`,
+      `copy a table back:  ${commandFor(folder)} --table NAME`,
+      `remove it:          ${commandFor(folder)} --end`,
       "",
     ].join("\n"),
   );
 }
 
-export function besideIn(folder: string, { name }: DataStore): Beside {
+/** How a command begins that means the copy in `folder`, which has the name of its data store. */
+function commandFor(folder: string): string {
+  const above = dirname(folder);
+  return `holdfast restore ${basename(folder)}${above === usualFolder ? "" : ` --folder ${above}`}`;
+}
+
+export function besideIn(folder: string): Beside {
   const path = join(folder, besideFile);
   if (existsSync(path)) return JSON.parse(readFileSync(path, "utf8")) as Beside;
   throw new HoldfastError(
     "HOLDFAST_RESTORE_IMPOSSIBLE",
-    `there is no restored copy in ${folder}: make one with "holdfast restore ${name} --to 14:03"`,
+    `there is no restored copy in ${folder}: make one with "${commandFor(folder)} --to 14:03"`,
   );
 }
 

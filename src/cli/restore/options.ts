@@ -23,3 +23,6 @@ export interface Options {
   readonly pgUser?: string;
   readonly within: number;
 }
+
+/** Where copies go. */
+export const usualFolder = "/var/lib/holdfast/restored";

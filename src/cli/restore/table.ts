@@ -23,7 +23,7 @@ export async function copyBack(
       exit.usage,
     );
   const given = into === undefined ? null : new URL(into);
-  const server = besideIn(folder, store);
+  const server = besideIn(folder);
   const table = await findTable(server, name, given && decodeURIComponent(given.pathname.slice(1)), signal);
   if (given && given.pathname.length <= 1) given.pathname = `/${encodeURIComponent(table.database)}`;
   const ways = given ? [given.href] : await waysThroughEdges(topology, store, table, secretsDir);
