@@ -10,6 +10,7 @@ import { majorityOf } from "../../core/model/voters.ts";
 import { askPerson } from "../ask-person.ts";
 import { complain, connect } from "../connect.ts";
 import { exit } from "../exit.ts";
+import { describeFailure } from "../failure.ts";
 import { savedLogin } from "../login-file.ts";
 import { move } from "../maintenance.ts";
 import { statusOfAll } from "../status-of.ts";
@@ -159,7 +160,7 @@ async function handOver(
     const refused = await Promise.race([
       move(connection, wish, "uninstall").catch(withLogin),
       sleep(handOverWithinMs[force ? "forced" : "usual"], "nobody has taken over in time", { ref: false }),
-    ]).catch((error: Error) => error.message);
+    ]).catch((error: Error) => describeFailure(error)?.text.split("\n")[0] ?? error.message);
     if (refused === "") say("moved", `${name}: another region leads it`);
     else needs.push(`${name} has no other primary: ${refused}`);
   }
