@@ -23,6 +23,8 @@ export interface RestartFacts {
   readonly reports: ReadonlyMap<MemberName, MemberReport>;
   /** Null: it has not begun. */
   readonly progress: RestartProgress | null;
+  /** Standbys that commits wait for only where no others stream. */
+  readonly spares?: readonly MemberName[];
   /** Whether a standby could lead now, so that writes need not wait for the primary's start. */
   readonly canHandOver: boolean;
   /** Whether the last turn ended so long ago that all reports are newer. Absent: it did not. */
@@ -149,14 +151,14 @@ function whoRaises({ dataStore, lease, reports }: RestartFacts, next: MemberName
  * Who has been started again counts from when it streams and is published. Each was back before the next one had its turn, so one that is
  * gone since was not stopped by its restart, unless it was the last (RESTART-4).
  */
-function whyNotBack({ lease, reports }: RestartFacts, done: readonly MemberName[]): string {
+function whyNotBack({ lease, reports, spares = [] }: RestartFacts, done: readonly MemberName[]): string {
   const away = done.find((name) => {
     if (name === lease.holder) return false;
     const report = reports.get(name);
     if (report === undefined) return name === done.at(-1);
     const isPublished =
       lease.durable.standbys.length === 0 || lease.durable.standbys.some(({ member }) => member === name);
-    return !isStreaming(lease, report) || !isPublished;
+    return !isStreaming(lease, report) || !(isPublished || spares.includes(name));
   });
   return away === undefined
     ? ""

@@ -8,7 +8,7 @@ import { everyAgentReads } from "../model/formats.ts";
 import type { Lsn } from "../model/lsn.ts";
 import type { CopyRef, LeaseRecord } from "../model/record.ts";
 import { NEVER, type SpanMs } from "../model/time.ts";
-import { copiesIn, type DataStore, whyNotPermitted } from "../model/topology.ts";
+import { copiesIn, type DataStore, type Member, whyNotPermitted } from "../model/topology.ts";
 import { regionsGivenUp, regionsInMaintenance } from "./drains.ts";
 import { freeze, gateModeOf, orderGate } from "./guards.ts";
 import { isDoubtful, writeLease } from "./lease-write.ts";
@@ -141,7 +141,6 @@ function wantedSet(turn: Transition, draft: DataStoreDraft, record: LeaseRecord)
     const report = turn.state.agents[member.region]?.record.members[member.name];
     if (report?.damaged && isReseedWished(turn, draft, member.region)) continue;
     if (givenUp.has(member.region) && !dataStore.strict) continue;
-    const isIdle = !isWalCopy && whyNotPermitted(dataStore, turn.state.topology.regions, member.name) !== "";
     const isAttached =
       streaming && report !== undefined && report.epoch === tenure?.epoch && report.seal === null;
     const isTended = isAttached && (isAlive(turn, member.region) || !isStoreHeard);
@@ -150,8 +149,7 @@ function wantedSet(turn: Transition, draft: DataStoreDraft, record: LeaseRecord)
     const until = since + (leaving.has(member.region) ? 0 : turn.state.timing.redundancyWaitMs);
     if (!isTended) detachedSince[member.name] = since;
     const isGone = !isTended && until <= turn.at;
-    const isSpare = report?.damaged || leaving.has(member.region) || isIdle || isGone;
-    const side = isSpare ? spare : isWalCopy ? wal : whole;
+    const side = isGone || isSpare(turn, draft, member) ? spare : isWalCopy ? wal : whole;
     const counted = record.durable.standbys.find((copy) => copy.member === member.name);
     if (isAttached && report.incarnation) {
       side.attached++;
@@ -172,6 +170,19 @@ function wantedSet(turn: Transition, draft: DataStoreDraft, record: LeaseRecord)
   if (dataStore.strict && attached < dataStore.acknowledgements)
     return { acknowledgements: record.durable.acknowledgements, standbys: record.durable.standbys };
   return acknowledgements === 0 ? { acknowledgements: 0, standbys: [] } : { acknowledgements, standbys };
+}
+
+/** Whether commits wait for a copy only if too few others stream, however well it does itself. */
+export function isSpare(
+  { state }: Transition,
+  { dataStore }: DataStoreDraft,
+  { name, region }: Pick<Member, "name" | "region">,
+): boolean {
+  return (
+    Boolean(state.agents[region]?.record.members[name]?.damaged) ||
+    regionsInMaintenance(state).has(region) ||
+    (name !== dataStore.walCopy?.name && whyNotPermitted(dataStore, state.topology.regions, name) !== "")
+  );
 }
 
 /** Position up to which enough published standbys have every write. It never goes down (TRAP-5). */

@@ -10,6 +10,7 @@ import type { LeaseRecord, RequestRecord, RestartProgress, RestartTurn } from ".
 import type { SpanMs } from "../model/time.ts";
 import type { MemberOutcome } from "./event.ts";
 import { judgeChange } from "./planned-change.ts";
+import { isSpare } from "./replication-quorum.ts";
 import { createRequest, writeRequest } from "./requests.ts";
 import { heardAt, reportsNow } from "./restart-reports.ts";
 import {
@@ -134,6 +135,7 @@ function goOn(
     lease,
     reports: reportsNow(turn, draft),
     progress,
+    spares: draft.dataStore.members.filter((one) => isSpare(turn, draft, one)).map(({ name }) => name),
     canHandOver: canHandOver(turn, draft, seen.record, lease),
     isSettled: isSettled(turn, draft, seen),
   };

@@ -204,3 +204,13 @@ test("a standby starts with the most that any other member wants, and less once 
   assert.equal(needed({ "pg-west": [300, 100], "pg-central": [300, 100], "pg-east": [300, 300] }), 100);
   assert.equal(needed({}), undefined);
 });
+
+test("a standby that commits do not wait for is back when it streams", () => {
+  const durable = { standbys: [{ member: "pg-east", incarnation: "pg-east" }] };
+  const after = {
+    ...facts({ done: ["pg-central"] }),
+    lease: { ...lease, durable } as unknown as LeaseRecord,
+  };
+  assert.equal(decideRestart(after).kind, "wait");
+  assert.equal(decideRestart({ ...after, spares: ["pg-central"] }).kind, "turn");
+});
