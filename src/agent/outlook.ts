@@ -58,7 +58,7 @@ export function outlookWithout(
         ? []
         : ofStore(topology, view, store, lost, computedFor(withLeaseOf(topology, store)).silenceMs),
     ),
-    ...ofServices(topology, view.services, lost),
+    ...ofServices(topology, view, lost),
     ...(isGone ? [] : ofVotes(topology, view, lost)),
   ];
   if (effects.length === 0 && isGone)
@@ -124,15 +124,16 @@ function ofStore(
     return [{ severity: "pause", text: `writes to ${name} pause: ${takeover.text}`, withinMs: recoverMs }];
   }
   const wanted = topology.dataStores.find((one) => one.name === name) as DataStore;
-  if (wanted.replication === "asynchronous") return [];
+
   const had = copies.some(
     ({ name: member, region }) => lost.includes(region) && durable.standbys.includes(member),
   );
-  if (!had || left.length >= wanted.acknowledgements) return [];
+  const isAsynchronous = wanted.replication === "asynchronous";
+  if (!had || left.length >= (isAsynchronous ? 1 : wanted.acknowledgements)) return [];
   // It does not go on without the control store.
   const atBest = ofVotes(topology, view, lost).some(({ severity }) => severity === "down") ? "at best " : "";
   if (atBest && losesStore(topology, view, lost)) return [];
-  return wanted.strict
+  return wanted.strict || isAsynchronous
     ? [{ severity: "down", text: `writes to ${name} wait until another standby streams` }]
     : [
         {
@@ -144,7 +145,7 @@ function ofStore(
 
 function ofServices(
   topology: Topology,
-  services: readonly ServiceView[],
+  { services, regions }: Pick<StatusView, "services" | "regions">,
   lost: readonly RegionName[],
 ): readonly Effect[] {
   const isDownIn = ({ down = [] }: ServiceView, region: RegionName) =>
@@ -153,8 +154,18 @@ function ofServices(
   const here = services.filter((service) =>
     lost.some((region) => service.targets.includes(region) && !isDownIn(service, region)),
   );
+  // DRAIN-1: they serve again when no other region can.
+  const drained = regions.filter(({ state, agentAlive }) => state === "drained" && agentAlive);
+  const reserveOf = ({ name }: ServiceView) =>
+    topology.services
+      .filter((one) => one.name === name)
+      .flatMap(({ endpoints, allow }) => endpoints.filter((at) => at.weight > 0 && allow.includes(at.region)))
+      .map(({ region }) => region)
+      .filter((region) => drained.some((one) => one.name === region));
   const hasOther = (service: ServiceView) =>
-    service.targets.some((region) => !lost.includes(region) && !isDownIn(service, region));
+    [...service.targets, ...reserveOf(service)].some(
+      (region) => !lost.includes(region) && !isDownIn(service, region),
+    );
   const ending = here.filter((service) => !hasOther(service)).map(({ name }) => name);
   const moving = here.filter(hasOther).map(({ name }) => name);
   const effects: Effect[] = [];

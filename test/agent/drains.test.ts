@@ -101,6 +101,13 @@ test("the last copy of strict data is not given up: its writes would wait until 
     String(whyNoDrain(strict(true), first, asked)?.detail),
     /is strict: its writes would wait until west is back/,
   );
+  const bound = strict(false);
+  const dataStores = bound.topology.dataStores.map((one) => ({
+    ...one,
+    replication: "asynchronous" as const,
+  }));
+  const away = { ...bound, topology: { ...bound.topology, dataStores } };
+  assert.match(String(whyNoDrain(away, first, asked)?.detail), /keeps its RPO by holding writes/);
 });
 
 test("maintenance is ended as such only, and remembers what was led there when it is begun again", async () => {

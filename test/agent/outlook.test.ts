@@ -167,3 +167,30 @@ test("a region that has died is gone, and one with a copy that may take over is 
   assert.deepEqual(withAll?.effects, ["orders-db would lose a copy that may take over"]);
   assert.equal(withAll?.severity, "worse");
 });
+
+const alive = topology.regions.map(({ name }) => ({
+  ...{ name, state: "active" as const, agentAlive: true, beatMsAgo: 10, sees: {} },
+}));
+
+test("asynchronous writes wait when their last standby is lost", () => {
+  const dataStores = topology.dataStores.map((one) => ({ ...one, replication: "asynchronous" as const }));
+  const severity = (...standbys: string[]) => {
+    const stores = [{ ...store, durable: { acknowledgements: 0, standbys } }];
+    const { regions } = outlookOf(
+      { ...topology, dataStores },
+      { ...statusView, dataStores: stores, regions: alive },
+    );
+    return regions.find(({ region }) => region === "east")?.severity;
+  };
+  assert.deepEqual([severity("pg-east"), severity("pg-central", "pg-east")], ["down", "fine"]);
+});
+
+test("a drained region serves again when the last other one is lost", () => {
+  const name = topology.services[0]?.name ?? "";
+  const services = [
+    { name, mode: "rw" as const, level: 0, levelName: "", levels: 0, order: null, targets: ["east"] },
+  ];
+  const regions = alive.map((one) => (one.name === "central" ? { ...one, state: "drained" as const } : one));
+  assert.match(outlook({ services }).get("east")?.effects.join() ?? "", /would answer nowhere/);
+  assert.match(outlook({ services, regions }).get("east")?.effects.join() ?? "", /go to other regions/);
+});

@@ -128,7 +128,9 @@ export function awaitedThere(
   { dataStores }: Pick<StatusView, "dataStores">,
   region: RegionName,
 ): readonly Need[] {
-  return dataStores.flatMap((store) =>
+  // Asynchronous copies stay published while they are away.
+  const waiting = dataStores.filter(({ durable }) => durable.acknowledgements > 0);
+  return waiting.flatMap((store) =>
     copiesOf(store)
       .filter(({ name, region: of }) => of === region && store.durable.standbys.includes(name))
       .map(({ name }) => ({ because: `commits may still wait for ${name}`, isLasting: false })),

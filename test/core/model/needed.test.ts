@@ -84,3 +84,12 @@ test("a witness is needed while commits wait for its WAL alone, and is back when
   assert.equal(whyNotBack(withCopies(true, false), "witness"), "shop-db-wal does not stream yet");
   assert.equal(whyNotBack(withCopies(true), "witness"), "");
 });
+
+test("commits wait for no asynchronous copy, although it stays published", () => {
+  const view = viewOf(["a", "b", "c"], ["b"]);
+  const dataStores = view.dataStores.map((one) => ({
+    ...one,
+    durable: { ...one.durable, acknowledgements: 0 },
+  }));
+  assert.deepEqual([awaitedThere(view, "b").length, awaitedThere({ dataStores }, "b").length], [1, 0]);
+});
