@@ -107,10 +107,10 @@ function processWork(before: Topology, after: Topology, status: StatusView): rea
 const verbs = { start: "enable --now", stop: "disable --now", restart: "restart" } as const;
 
 function handWork({ region, process, act, name }: ProcessChange, { dataStores }: StatusView): HandWork {
-  const [leads] = ledIn({ dataStores }, region);
+  const moves = ledIn({ dataStores }, region).map((store) => `"holdfast switchover ${store.name}"`);
   const first =
-    process === "fencer" && act !== "start" && leads
-      ? `; "holdfast switchover ${leads.name}" first, since this ends its primary`
+    process === "fencer" && act !== "start" && moves.length > 0
+      ? `; ${moves.join(" and ")} first, since this ends its primary`
       : "";
   const what = name ?? `the ${process} of ${region}`;
   const because = {

@@ -95,7 +95,8 @@ export async function onlyStore(named: string | undefined, connection: Connectio
   const view = await connection.ask((client) => client.status());
   const names = view.dataStores.map((store) => store.name);
   if (names.length === 1) return names[0] as string;
-  complain(`name one of the data stores: ${names.join(", ")}`, exit.usage);
+  const choose = `name one of the data stores: ${names.join(", ")}`;
+  complain(names.length === 0 ? "the topology has no data store" : choose, exit.usage);
   return null;
 }
 

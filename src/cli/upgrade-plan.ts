@@ -4,7 +4,7 @@
  * - UPGRADE-1. A region that is half upgraded comes first, then those that lead nothing, in the order of the topology, and the leading one last.
  * - UPGRADE-2. A region is restarted only while the others have every copy and every vote that they need.
  */
-import { ledIn, needsFor } from "../core/model/needed.ts";
+import { isInMaintenance, ledIn, needsFor } from "../core/model/needed.ts";
 import type { StatusView } from "../core/model/status.ts";
 import { firstVersion } from "../core/model/version.ts";
 import type { EachAnswer } from "./connect.ts";
@@ -52,7 +52,10 @@ export function planUpgrade(
       const leads = ledIn(view, name).map((store) => store.name);
       return { ...versions, state, leads, isSilent: !agentAlive };
     });
-  const rank = ({ state, leads }: UpgradeRow) => (state === "half" ? 0 : leads.length === 0 ? 1 : 2);
+  // No other one can be spared while people work on it.
+  const worked = view.regions.filter(isInMaintenance).map(({ name }) => name);
+  const rank = ({ region, state, leads }: UpgradeRow) =>
+    worked.includes(region) ? -1 : state === "half" ? 0 : leads.length === 0 ? 1 : 2;
   // Sorting keeps the order of the topology among equals.
   const [next] = regions.filter(({ state }) => state !== "upgraded").toSorted((a, b) => rank(a) - rank(b));
   if (!next) return { to, regions, next: null, waitsFor: [], lacks: [] };

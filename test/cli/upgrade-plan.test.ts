@@ -94,3 +94,11 @@ test("versions are compared by their numbers", () => {
   assert.equal(newest(["0.2.0", "0.10.0", "0.9.3"]), "0.10.0");
   assert.equal(newest(["1.0.0", "0.99.0"]), "1.0.0");
 });
+
+test("a region in maintenance comes first, since no other can be spared meanwhile", () => {
+  const order = { number: 1, percent: 100, forMs: 0, by: "lead", why: "", at: 0, service: null, staying: [] };
+  const drains = [{ ...order, maintenance: { led: [] } }];
+  const regions = names.map((name) => region(name, name === "north" ? { drains } : {}));
+  const { next, waitsFor } = plan(["0.1.0", "0.1.0", "0.1.0"], viewOf({ regions }));
+  assert.deepEqual([next, waitsFor], ["north", []]);
+});

@@ -125,7 +125,7 @@ test("another lease profile, a setting, a weight, a service and a SQL port are a
   run = await command("apply", "--confirm");
   assert.match(
     run.stdout,
-    /is in force: agents, members and endpoints of all regions work as before, and \S+ confirmed it/,
+    /is in force: agents, members and endpoints work as before, and \S+ confirmed it/,
     `code ${run.code}: ${run.stderr}`,
   );
   assert.equal(new Set((await views()).map(({ digest }) => digest)).size, 1);

@@ -211,7 +211,7 @@ async function follow(
       if (options.json) return tellAsJson(rollout);
       if (!isAsked)
         return say(
-          `Every region has topology ${number}. Confirm it within ${left}, or it is taken back: holdfast apply --confirm`,
+          `Every region that answers has topology ${number}. Confirm it within ${left}, or it is taken back: holdfast apply --confirm`,
         );
       const keeps = await asksToKeep(left);
       if (keeps === null)
@@ -256,7 +256,7 @@ const isYes = (answer: string | null) => /^y(es)?$/i.test(answer ?? "");
 async function asksToKeep(left: string): Promise<boolean | null> {
   for (;;) {
     const answer = await askPerson(
-      `Agents, members and endpoints of all regions work as before. Keep it? Without an answer it is taken back in ${left}. [y/n] `,
+      `Agents, members and endpoints work as before. Keep it? Without an answer it is taken back in ${left}. [y/n] `,
     );
     if (answer === null) return null;
     if (isYes(answer)) return true;

@@ -9,7 +9,7 @@ import { describeSpan, formatDuration } from "../../core/model/describe.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { heardOf, lifeOf } from "../../core/model/life.ts";
 import { howToSettle } from "../../core/model/loss.ts";
-import { isUnserved } from "../../core/model/needed.ts";
+import { isInMaintenance, isUnserved } from "../../core/model/needed.ts";
 import { remarksOf } from "../../core/model/remark.ts";
 import type {
   DataStoreView,
@@ -144,7 +144,7 @@ function render(view: StatusView, paint: Paint): string {
   for (const { name, drains = [] } of view.regions)
     for (const drain of drains) lines.push(`  ${paint("yellow", `${name}: ${tellDrain(drain)}`)}`);
   for (const region of view.regions)
-    if (lifeOf(region) === "silent")
+    if (lifeOf(region) === "silent" && !isInMaintenance(region))
       lines.push(`  ${paint("yellow", `${region.name}: ${adviceOnSilent(region.agent)}`)}`);
   for (const { name, awaits = {} } of view.regions)
     for (const [process, fields] of Object.entries(awaits))

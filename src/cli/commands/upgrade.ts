@@ -28,7 +28,10 @@ export function register(program: Command): void {
     .action((options: Options) =>
       askAgents(options, async (connection) => {
         let plan = await look(connection, options);
-        while (options.wait && plan.waitsFor.length > 0) {
+        for (let told = ""; options.wait && plan.waitsFor.length > 0; ) {
+          const text = `waiting: without ${plan.next} ${plan.waitsFor.join("; ")}\n`;
+          if (text !== told) process.stderr.write(text);
+          told = text;
           await sleep(1000);
           plan = await look(connection, options);
         }

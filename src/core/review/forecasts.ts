@@ -126,7 +126,9 @@ export function outsideLosses(facts: ForecastFacts): readonly Judged[] {
     const text = `${what}, ${provenText(facts, at)}`;
     return { ...unmeasured, key, provenAt: at || null, text, findings: lacks };
   };
-  const writes = facts.view.dataStores.every(isLed) ? "writes go on" : "writes that have stopped stay so";
+  const writes = facts.view.dataStores.every(({ primary }) => primary !== null)
+    ? "writes go on"
+    : "writes that have stopped stay so";
   const store = `the control store lost now: ${writes}, and no region takes over until it is back`;
   const domains = describeNames((facts.topology.dnsZones ?? []).map(({ domain }) => domain));
   const names = `name servers lost now: hosts go on with the addresses that they know${domains && `, customers find ${domains} only until its TTL ends`}`;

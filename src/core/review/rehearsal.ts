@@ -32,6 +32,7 @@ export function whyNoRehearsal(
 ): string {
   if (view.mode !== "auto") return `the mode is ${view.mode}`;
   if (customers.tone !== "good") return customers.text;
+  if (view.dataStores.length === 0) return "the topology has no data store";
   if (view.dataStores.every(({ partOf }) => partOf !== undefined)) return "every region writes all data";
   const drained = view.regions.find(({ drains = [] }) => drains.length > 0);
   const missed = regions.find(({ severity }) => severity === "down" || severity === "gone");

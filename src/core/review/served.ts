@@ -9,7 +9,7 @@ import { ledInSilence } from "./verdict.ts";
 /** `isNextTold`: something else says already what one more loss would mean. */
 export function servedText(view: StatusView, isNextTold: boolean): readonly string[] {
   const groups = groupBy(view.dataStores, ({ primary, frozen, stalled, takeover }) =>
-    JSON.stringify([primary?.region, frozen, stalled, takeover?.region, takeover?.needs]),
+    JSON.stringify([primary?.region, frozen, stalled, takeover && forAll(takeover.text)]),
   );
   return [...groups.values()].map((stores) => {
     const [store] = stores as [DataStoreView];
@@ -18,20 +18,22 @@ export function servedText(view: StatusView, isNextTold: boolean): readonly stri
     if (primary === null)
       return view.isStoreLost || !hearsMajority(view)
         ? `Nobody here knows who accepts writes to ${names}`
-        : stillServed(view);
+        : stillServed(view, stores.length < view.dataStores.length ? ` to ${names}` : "");
     if (ledInSilence(view).includes(store))
       return `Writes to ${names} went to ${primary.region}, which is silent`;
     const flow = stalled ? "may wait at" : frozen ? "wait at" : "go to";
     const now = `Writes to ${names} ${flow} ${primary.region}${stalled ? `: ${stalled}` : ""}`;
     if (!takeover || isNextTold) return now;
-    // Each store has copies of its own.
-    const next = stores.length > 1 ? takeover.text.replace(/ \(.*\)$/, "") : takeover.text;
+    const next = stores.length > 1 ? forAll(takeover.text) : takeover.text;
     return `${now}. If it fails now, ${next}`;
   });
 }
 
-/** What customers have while nobody accepts writes. */
-function stillServed({ services, regions, dataStores }: StatusView): string {
+/** Without the copies that prove it: each store has its own. */
+const forAll = (takeover: string) => takeover.replace(/ \([^()]*every acknowledged write\)/, "");
+
+/** What customers have while nobody accepts writes. `to`: which, if not all. */
+function stillServed({ services, regions, dataStores }: StatusView, to: string): string {
   const answering = services.flatMap(({ isDown, mode, targets, down = [] }) =>
     isDown || mode === "off" ? [] : targets.filter((target) => !down.some(({ region }) => region === target)),
   );
@@ -45,6 +47,6 @@ function stillServed({ services, regions, dataStores }: StatusView): string {
       ["heard", "none"].includes(lifeOf(region)),
   );
   return alive.length === 0
-    ? "Nobody accepts writes"
-    : `Writes wait, and fail if it takes long. Reads are answered by ${describeNames(alive.map(({ name }) => name))}`;
+    ? `Nobody accepts writes${to}`
+    : `Writes${to} wait, and fail if it takes long. Reads are answered by ${describeNames(alive.map(({ name }) => name))}`;
 }

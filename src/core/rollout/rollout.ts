@@ -164,13 +164,9 @@ export function watchRollout(
   const isQuiet = Object.keys(watch.troubles).length === 0;
   if (!isWell && (!isQuiet || now < watch.runsSince + wellForMs)) return { watch, write: null };
   if (reached < regions.length) return { watch, write: { ...record, reached: reached + 1 } };
-  if (confirmWithinMs === 0)
-    return end("kept", "agents, members and endpoints of all regions work as before");
+  if (confirmWithinMs === 0) return end("kept", "agents, members and endpoints work as before");
   if (confirmedBy !== "")
-    return end(
-      "kept",
-      `agents, members and endpoints of all regions work as before, and ${confirmedBy} confirmed it`,
-    );
+    return end("kept", `agents, members and endpoints work as before, and ${confirmedBy} confirmed it`);
   if (!isWell) return { watch, write: { ...record, isWell: true } };
   return watch.since + confirmWithinMs <= now
     ? end("taken-back", `nobody confirmed it within ${Math.round(confirmWithinMs / 1000)} s`)

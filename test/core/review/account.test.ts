@@ -325,3 +325,15 @@ test("a primary that hands over because its gate is gone wakes nobody to do what
   assert.equal(about({ ...whole, dataStores: [shut] }).you, "wait");
   assert.equal(about({ ...whole, dataStores: [{ ...shut, takeover: unprotected }] }).you, "act");
 });
+
+test("of two data stores, each sentence on writes says of which it is true", () => {
+  const other = { ...led, name: "billing" };
+  const writes = (...dataStores: (typeof led)[]) => about({ ...whole, dataStores }).writes ?? [];
+  assert.equal(writes({ ...led, primary: null }, other)[0], "Nobody accepts writes to orders");
+  const losing = {
+    region: "north",
+    needs: "nothing",
+    text: "north takes over, and loses at most 5 s",
+  } as const;
+  assert.match(writes(led, { ...other, takeover: losing })[1] ?? "", /billing .* loses at most/);
+});

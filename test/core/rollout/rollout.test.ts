@@ -68,7 +68,7 @@ function lookOn(
 test("ROLLOUT-1: one region after the other takes it, each after the one before was well for a while", () => {
   assert.deepEqual(
     lookOn(rollout, () => ({})),
-    ["5: 2", "10.5: 3", "16: kept, agents, members and endpoints of all regions work as before"],
+    ["5: 2", "10.5: 3", "16: kept, agents, members and endpoints work as before"],
   );
 });
 

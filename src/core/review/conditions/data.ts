@@ -26,7 +26,9 @@ function isPlannedAlone({ members }: DataStoreView, { regions }: StatusView): bo
 
 /** All that it lacks is in regions that people work on. */
 function isPlannedLack(store: DataStoreView, view: StatusView): boolean {
-  const worked = view.regions.filter(isInMaintenance).map(({ name }) => name);
+  const worked = view.regions
+    .filter((one) => isInMaintenance(one) && one.hasAgent !== false)
+    .map(({ name }) => name);
   return (
     worked.length > 0 &&
     view.regions.every(({ name }) => worked.includes(name) || !isSilent(view, name)) &&
