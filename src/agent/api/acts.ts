@@ -103,9 +103,7 @@ export function actOf(
 
 function sayRequest({ kind, restore }: RequestBody): string {
   if (!restore) return kind;
-  return restore.to === null
-    ? "restore what was set aside"
-    : `restore to ${new Date(restore.to).toISOString()}`;
+  return restore.to === null ? "undo the last restore" : `restore to ${new Date(restore.to).toISOString()}`;
 }
 
 function sayChange(change: PeopleChange): string {

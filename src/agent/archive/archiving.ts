@@ -26,6 +26,7 @@ import type { Objects } from "../../ports/objects.ts";
 import type { StoredRecord } from "../../ports/store.ts";
 import type { AgentParts } from "../parts.ts";
 import { startRound } from "../rounds.ts";
+import { wasHeard } from "../served-by.ts";
 
 /** How far behind the archive is while data is written: each time is one object in a bucket, which costs money. */
 const shipEveryMs: SpanMs = 5000;
@@ -375,9 +376,10 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
           const completeAt = record?.completeAt ?? null;
           const behindMs = completeAt === null ? null : Math.max(0, clock.wall() - completeAt);
           const standsMs = behindMs ?? clock.now() - startedAt;
+          const isReached = to.kind !== "folder" || to.region === region || wasHeard(state(), to.region);
           const because = !everyAgentReads(state(), "archives")
             ? "it begins when the agents of all regions have a version that knows archives"
-            : record?.problem || (standsMs < stillMs ? "" : whyUnwritten(to));
+            : record?.problem || (standsMs < stillMs && isReached ? "" : whyUnwritten(to));
           const problem = because === "" ? "" : tellStill(because, behindMs, kept.get(dataStore) ?? 0);
           const from = restorableFrom(record ?? null);
           return {
@@ -414,7 +416,7 @@ function tellStill(because: string, behindMs: SpanMs | null, keptBytes: number):
   const loss =
     behindMs === null
       ? "nothing can be restored from it yet"
-      : `if all members were lost now, the writes of the last ${describeSpan(behindMs)} would be missing`;
+      : `it lacks the writes of the last ${describeSpan(behindMs)}`;
   const wal =
     keptBytes < 2 ** 26
       ? ""

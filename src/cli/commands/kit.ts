@@ -27,12 +27,16 @@ function write(file: string, { topology: named, secretsDir }: Options): void {
   if (!loaded) return;
   const { topology, text } = loaded;
   replaceFile(file, `${JSON.stringify(makeKit(topology, text, secretsDir), null, 2)}\n`, 0o600);
-  const isArchived = topology.dataStores.some(({ archive }) => archive !== undefined);
+  const places = topology.dataStores.flatMap(({ archive }) => archive?.places ?? []);
   process.stdout.write(
     `${file} has the topology, the passwords and the keys of ${topology.name}. Move it off this host, to where the loss of all regions does not reach it, and keep it as secret as a password. Make a new one after each "holdfast apply" and "holdfast secrets rotate"\n`,
   );
-  if (!isArchived)
+  if (places.length === 0)
     process.stderr.write(
       "note: no data store has an archive, so the kit brings back everything but the data: add spec.archive\n",
+    );
+  else if (places.every(({ to }) => to.kind === "folder"))
+    process.stderr.write(
+      "note: the archive is in folders of the hosts. Unless one outlives its host, the kit brings back no data: add a bucket\n",
     );
 }

@@ -23,7 +23,7 @@ export async function planInPlace(
   const chosen = await choose(topology, await asPrimaryHas(topology, store, options), to, options, signal);
   tellPlan(store, chosen, "the host of the primary");
   say(
-    `${store.name} goes on meanwhile. Then writes pause for some seconds, and all regions go on from that moment. What was written after it is kept beside the data of the primary, until "holdfast restore ${store.name} --back --why REASON" begins with it again or a person removes it`,
+    `${store.name} goes on meanwhile. Then writes pause for some seconds, and all regions go on from that moment; until a copy follows, commits wait for none. What was written after it is kept beside the data of the primary, until "holdfast restore ${store.name} --back --why REASON" begins with it again or a person removes it`,
   );
 }
 
@@ -47,7 +47,7 @@ async function asPrimaryHas(topology: Topology, store: DataStore, options: Optio
 export async function askInPlace({ name }: DataStore, to: WallMs | null, options: Options): Promise<void> {
   const { why = "", topology, tokenFile: file } = options;
   if (why === "") return complain("say why, for those who read the record later: --why <text>", exit.usage);
-  if (to === null) say(`what ${name} has now is set aside in turn, with the writes since the last restore`);
+  if (to === null) say(`to go back sets aside what ${name} has now, with the writes since the last restore`);
   process.once("SIGINT", () => {
     complain(
       `\nthe agents go on with the restore of ${name}: "holdfast status" shows how far`,

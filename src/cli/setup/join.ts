@@ -185,8 +185,7 @@ async function tellProgress(topology: Topology, region: string, host: HostFolder
     );
   const missing = othersAbsent(view, region);
   if (isProtected(view)) process.stdout.write(`\n${view.servedBy}\n`);
-  else
-    say("waiting", `${missing.join(" and ")} must join too: type the command that was printed for it there`);
+  else say("next", `${missing.join(" and ")} must join too: type the command that was printed for it there`);
 }
 
 /** Without this region, once its agent has been heard of. */

@@ -25,7 +25,7 @@ Now type this as root on the other hosts, where Holdfast is installed:
 ${joining.join("\n")}
 Each works once, until ${until}; "holdfast invite REGION" makes a new one.
 
-Then type "holdfast kit FILE" here, and keep the file elsewhere: with an archive it is all that a restore needs after the loss of every host.
+Then type "holdfast kit FILE" here, and keep the file elsewhere: with an archive that outlives the hosts, it is all that a restore needs after the loss of every host.
 `;
 }
 

@@ -8,6 +8,7 @@ export type Deed =
   | "created"
   | "started"
   | "waiting"
+  | "next"
   | "joined"
   | "moved"
   | "ended"
@@ -15,5 +16,7 @@ export type Deed =
 
 export function say(deed: Deed, text: string): void {
   const paint = paintFor(process.stdout);
-  process.stdout.write(`${paint(deed === "waiting" ? "yellow" : "green", deed.padEnd(8))} ${text}\n`);
+  process.stdout.write(
+    `${paint(deed === "waiting" || deed === "next" ? "yellow" : "green", deed.padEnd(8))} ${text}\n`,
+  );
 }

@@ -34,7 +34,9 @@ export function openIncident(
   const since = (at: number | null) => (at === null ? null : Math.max(0, at - startedAt));
   const decided = since(turn.at);
   // An agent that was dead or cut off does not know when the others noticed.
-  const wasAway = kind === "failover" && 3 * turn.state.topology.profile.leaseMs < overAt - startedAt;
+  const isBack = before?.holder === claimed.holder && startedAt < turn.state.startedAt;
+  const wasAway =
+    kind === "failover" && (isBack || 3 * turn.state.topology.profile.leaseMs < overAt - startedAt);
   const because =
     kind === "failover" && before ? `${whyEnded(before, draft)}; ${claimed.because}` : claimed.because;
   const record: IncidentRecord = {

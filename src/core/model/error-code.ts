@@ -435,7 +435,7 @@ export const errorCodes = {
   HOLDFAST_RESTORE_IMPOSSIBLE: {
     means: "The data cannot be restored to that moment, or not into that folder.",
     retryable: false,
-    advice: "The message names what is in the way.",
+    advice: 'The data store was not changed. "holdfast status" shows from when to when it can be restored.',
   },
   HOLDFAST_SECRET_INVALID: {
     means: "A file in the secrets folder has the wrong content, which messages never show.",

@@ -229,7 +229,7 @@ function byItself(view: StatusView): readonly string[] {
             !member.isFailing &&
             remarksOf(member).every(({ urgency }) => urgency !== "page"),
         )
-        .map(({ name }) => `${name} becomes a standby again`),
+        .map(({ name }) => `${name} becomes a standby again, as long as its agent runs`),
     ),
     ...(view.archives ?? [])
       .filter(({ problem }) => problem !== "")

@@ -5,7 +5,7 @@
  *     states that nobody needs to hear of.
  */
 import type { Urgency } from "../model/notice.ts";
-import type { StatusView } from "../model/status.ts";
+import { copiesOf, type StatusView } from "../model/status.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
 import { type Condition, isMoreUrgent } from "./conditions/condition.ts";
 import { isCovered } from "./conditions/services.ts";
@@ -79,8 +79,9 @@ function isFullDisk({ key, text }: Condition): boolean {
 }
 
 export function isUnmeasured({ dataStores, isStoreLost }: StatusView, key: string): boolean {
-  return dataStores.some(({ name, primary, members }) => {
-    const copy = members.find((member) => key === `not-streaming/${member.name}`);
+  return dataStores.some((store) => {
+    const { name, primary } = store;
+    const copy = copiesOf(store).find((member) => key === `not-streaming/${member.name}`);
     if (primary === null || isStoreLost) return key === `unprotected/${name}` || copy !== undefined;
     // It is stopped, or rejoins.
     return copy !== undefined && !copy.streaming && copy.name !== primary.member;

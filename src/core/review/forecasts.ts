@@ -47,7 +47,11 @@ export function lossOf(facts: ForecastFacts, key: string, name: string, lost: re
     ...led.map((store) => departure(facts, store.name, lost)),
   ];
   const provenAt = Math.min(...proofs.map(({ at }) => at));
-  const byAny = provenAt > 0 && led.length === 0 ? " (by the loss of this or another region)" : "";
+  const members = facts.topology.dataStores.flatMap((store) => store.members);
+  const wasLost = members.some(
+    (member) => lost.includes(member.region) && silences.some(({ from }) => from === member.name),
+  );
+  const byAny = provenAt > 0 && !wasLost ? " (by a failover from another region, or a drill)" : "";
   const rtoMs = objectiveOf(facts.topology, led);
 
   const found: ReadinessFinding[] = proofs.flatMap(({ lacks }) => lacks);

@@ -105,7 +105,7 @@ export function starterText(starter: Starter): string {
     "# PostgreSQL: the first member becomes the first primary, the others copy it.",
     ...document("DataStore", `${name}-db`, [
       "  replication:",
-      "    synchronous: { acknowledgements: 1 } # a commit is on two hosts before the client hears of it",
+      "    synchronous: { acknowledgements: 1 } # while a copy streams, a commit is on two hosts before the client hears of it",
       ...(keeper
         ? [
             "  walCopy: # the newest WAL: while one member is away, a commit is still on two hosts",

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { leastOf } from "../../../src/agent/process/open-wal-copies.ts";
+import { isUnmeasured } from "../../../src/core/review/changes.ts";
 import { watchedIn } from "../../../src/core/rollout/rollout.ts";
 import { diffTopologies } from "../../../src/core/spec/diff.ts";
 import { whatLasts, whyNotApplicable } from "../../../src/core/spec/plan.ts";
@@ -26,6 +27,11 @@ test("strict writes that wait for a silent witness cannot wait until morning", (
   const { you, now } = about({ ...lost, dataStores: [store] });
   assert.equal(you, "act");
   assert.ok(now.some(({ key }) => key === "writes-stalled/orders"));
+});
+
+test("that it gets no WAL is not over because the primary is gone", () => {
+  const store = { ...led, walCopy: member("orders-wal", "west", { role: "none", streaming: false }) };
+  assert.ok(isUnmeasured({ ...lost, dataStores: [{ ...store, primary: null }] }, "not-streaming/orders-wal"));
 });
 
 test("a new topology is judged by it too, and does not move it", () => {

@@ -168,7 +168,7 @@ function apart(name: string, { key, text }: Pick<Remark, "key" | "text">): reado
 
 /** While everything else runs, nothing shows that the next loss would leave one copy. */
 export function ofWalCopy({ name, walCopy, primary }: DataStoreView, view: StatusView): readonly Condition[] {
-  if (!walCopy || primary === null) return [];
+  if (!walCopy || (primary === null && !walCopy.streaming)) return [];
   const tell = (key: string, text: string, advice?: string) => {
     const found = condition(
       `${key}/${walCopy.name}`,
