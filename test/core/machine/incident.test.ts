@@ -1,0 +1,36 @@
+/** What an agent may write down about the beginning of an outage. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { openIncident } from "../../../src/core/machine/incident.ts";
+import { threeRegions } from "../../agent/three-regions.ts";
+
+/** West has led until 10 s, and claims again at 23 s. Its agent runs since `startedAt`. */
+function detectedBy(startedAt: number) {
+  const topology = threeRegions();
+  const agents = { central: { seenAt: 23_000, record: { unledMs: { "orders-db": 13_000 } } } };
+  const profile = { ...topology.profile, leaseMs: 5000 };
+  const state = {
+    self: "west",
+    topology: { ...topology, profile },
+    agents,
+    startedAt,
+    timing: { silentMs: 5000 },
+  };
+  const draft = {
+    dataStore: { name: "orders-db", members: [] },
+    heardAt: 10_000,
+    overSince: 15_000,
+    local: {},
+  };
+  const primary = { member: "pg-west", epoch: 1 };
+  const before = { phase: "committed", holder: "pg-west", primary, because: "" };
+  const claimed = { ...before, phase: "claimed", epoch: 2, handover: null };
+  const given = [{ at: 23_000, wall: 0, state }, draft, before, claimed] as unknown;
+  const [turn, opened, ...leases] = given as Parameters<typeof openIncident>;
+  openIncident(turn, opened, ...leases);
+  return opened.incident?.record.chronicle.t1Detected;
+}
+
+test("an agent that was away when the outage began does not say when it was detected", () => {
+  assert.deepEqual([detectedBy(0), detectedBy(14_000)], [5000, null]);
+});
