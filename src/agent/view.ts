@@ -276,11 +276,15 @@ function viewWalCopy(
   now: InstantMs,
 ): MemberView {
   const report = state.agents[region]?.record.members[name];
+  // The primary may have seen it flush more than its agent said last.
+  const { flushed = 0 } =
+    state.dataStores[dataStore.name]?.lease?.record.durable.standbys.find(({ member }) => member === name) ??
+    {};
   return {
     ...{ name, region, state: report?.state ?? "unknown", role: "none" },
     remarks: unheardRemark(state, region, now),
     ...{ position: report?.position ?? 0, epoch: report?.epoch ?? 0, sealed: report?.seal != null },
-    lagBytes: report ? Math.max(0, head - report.position) : null,
+    lagBytes: report ? Math.max(0, head - Math.max(report.position, flushed)) : null,
     streaming: isStreaming(state, dataStore, holder, name) && wasHeard(state, region),
     freePercent: report?.freePercent ?? null,
     ...(report?.because && { because: report.because }),

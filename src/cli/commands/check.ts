@@ -99,7 +99,7 @@ function report(
           `${file} cannot meet its objectives: ${plural(errors, "error")}, ${plural(warnings, "warning")}`,
         )
       : paint("green", `${file} can meet its objectives: ${plural(warnings, "warning")}`);
-  const assumed = `assumes that a write to the ${topology.store.kind} store is visible in other regions after ${describeSpan(assumptions.roundTripMs)}`;
+  const assumed = `assumes that a write to the ${topology.store.kind} store is visible in other regions after ${describeSpan(assumptions.roundTripMs)},\n  and that hosts have CPU time to spare. Busy ones take longer: "holdfast readiness" has what was measured`;
   return [
     ...blocks,
     ...(topology.dataStores.length === 0 ? [] : [table(recovery, paint), paint("dim", `  ${assumed}`), ""]),
@@ -125,7 +125,7 @@ function table(
     return line(name, cell(silence)?.worstMs, cell(crash)?.worstMs, paint("dim", because));
   });
   return [
-    paint("bold", "Worst case, step by step"),
+    paint("bold", "Computed worst case, step by step"),
     `  ${"".padEnd(10)}${"silence".padStart(10)}${"crash".padStart(10)}`,
     ...rows,
     paint("bold", line("detected", silence.detectMs, crash.detectMs, "TTD")),

@@ -79,7 +79,7 @@ function tell(incident: IncidentRecord | Degradation | RunView): string {
     ),
     `  began     around ${new Date(incident.impactAt).toISOString()}; recorded by ${incident.writtenBy}`,
     `  cause     ${incident.because}`,
-    `  ${firstSpans[incident.kind] ?? "handover"}  ${ms(spans.ttdMs)}; writable ${ms(spans.writableMs)}; validated ${ms(spans.recoveryMs)}; the first commits waited for ${incident.redundancy} standby(s)`,
+    `  ${firstSpans[incident.kind] ?? "handover"}  ${spans.ttdMs === null ? "not known" : ms(spans.ttdMs)}; writable ${ms(spans.writableMs)}; validated ${ms(spans.recoveryMs)}; the first commits waited for ${incident.redundancy} standby(s)`,
     ...incident.steps.map(
       ({ at, name, outcome, because }) =>
         `  ${String(Math.round(at)).padStart(7)} ms  ${name} ${outcome}${because ? `: ${because}` : ""}`,

@@ -47,7 +47,7 @@ async function asPrimaryHas(topology: Topology, store: DataStore, options: Optio
 export async function askInPlace({ name }: DataStore, to: WallMs | null, options: Options): Promise<void> {
   const { why = "", topology, tokenFile: file } = options;
   if (why === "") return complain("say why, for those who read the record later: --why <text>", exit.usage);
-  if (to === null) say(`to go back sets aside what ${name} has now, with the writes since the last restore`);
+  if (to === null) say(`--back sets aside what ${name} has now, with the writes since the last restore`);
   process.once("SIGINT", () => {
     complain(
       `\nthe agents go on with the restore of ${name}: "holdfast status" shows how far`,

@@ -97,7 +97,7 @@ function whatIsLeft({ name }: Topology, region: string, view: StatusView | null)
   if (others.length === 0) return `This was the last host of ${name} that ran.`;
   const who = others.map((one) => one.name).join(" and ");
   if (others.length < majorityOf(view.regions.filter(({ hasAgent }) => hasAgent !== false)))
-    return `Too few hosts of ${name} are left to agree on a primary, or on a change: ${who}.`;
+    return `Of ${name} only ${who} ${others.length === 1 ? "is" : "are"} left, too few to agree on a primary or on a change. If the control store runs on its hosts, writes stop.`;
   return `${who} of ${name} ${others.length === 1 ? "waits" : "wait"} for ${region}. For good: "holdfast apply" there, with a topology without it. For another host in its place: "holdfast invite ${region}".`;
 }
 

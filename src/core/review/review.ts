@@ -218,7 +218,11 @@ function timelineOf(
     const known = lines.findLast(
       (line) => line.key === key && line.kind === kind && at - line.at < sameWithinMs,
     );
-    if (known === undefined) lines.push({ at, text, kind, key, seenBy: region === "" ? [] : [region] });
+    // The words of a condition change while it stands. A reader looks for those that it began with.
+    const begun = kind === "ended" ? lines.findLast((line) => line.key === key) : undefined;
+    const words = begun?.kind === "began" ? begun.text : text;
+    if (known === undefined)
+      lines.push({ at, text: words, kind, key, seenBy: region === "" ? [] : [region] });
     else if (region !== "" && !known.seenBy.includes(region)) known.seenBy.push(region);
   }
   const steps = incidents.flatMap(({ impactAt, steps, writtenBy, dataStore }) =>

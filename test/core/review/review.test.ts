@@ -66,6 +66,13 @@ test("what opened an alarm is in its story, although agents wrote down only its 
   assert.deepEqual(began, [9000, 40_000]);
 });
 
+test("a condition ends in the words that it began with", () => {
+  const evidence = seenBy("east", 9000);
+  const ended = { ...change, at: 50_000, kind: "ended", text: "west was last heard long ago" } as const;
+  const review = reviewOf({ ...facts, evidence: [{ ...evidence, changes: [...evidence.changes, ended] }] });
+  assert.equal(review?.timeline.find(({ kind }) => kind === "ended")?.text, "west is silent");
+});
+
 test("a restore in place is told as one, with who ordered it before it began", () => {
   const restore: IncidentRecord = {
     ...{ schema: 1, id: "orders-2", kind: "switchover", dataStore: "orders", epochBefore: 1, epoch: 2 },
