@@ -43,7 +43,7 @@ export function registerWish(program: Command, wish: WishCommand): void {
     command.option("--to <region>", `region of the new primary; default: ${wish.without}`);
   command
     .option("--if-epoch <n>", 'refuse if the epoch is no longer n, the one in "holdfast status"', parseEpoch)
-    .option("--why <text>", "reason, recorded in the incident")
+    .option("--why <text>", 'reason, shown by "holdfast review" of the incident')
     .option("--no-wait", "do not wait for the outcome")
     .option("--json", "print the request as JSON")
     .action((named: string | undefined, options: WishOptions & { readonly to?: string }) =>

@@ -20,7 +20,7 @@ export function register(program: Command): void {
     .showHelpAfterError(
       '(it needs --if-epoch with the epoch that "holdfast status" shows, and --why with your reason)',
     )
-    .requiredOption("--why <text>", "reason, recorded in the incident")
+    .requiredOption("--why <text>", 'reason, shown by "holdfast review" of the incident')
     .option("--allow-data-loss", "confirm that acknowledged writes may be lost")
     .option("--no-wait", "do not wait for the outcome")
     .option("--json", "print the request as JSON")

@@ -133,7 +133,7 @@ export function outsideLosses(facts: ForecastFacts): readonly Judged[] {
   const writes = facts.view.dataStores.every(({ primary }) => primary !== null)
     ? "writes go on"
     : "writes that have stopped stay so";
-  const store = `the control store lost now: ${writes}, and no region takes over until it is back`;
+  const store = `the control store alone lost now: ${writes}, and no region takes over until it is back`;
   const domains = describeNames((facts.topology.dnsZones ?? []).map(({ domain }) => domain));
   const names = `name servers lost now: hosts go on with the addresses that they know${domains && `, customers find ${domains} only until its TTL ends`}`;
   return [

@@ -295,7 +295,7 @@ export function reviewMarkdown(review: ReviewView, iso: (at: WallMs) => string):
     ...roles.map(({ role, person }) => [`Role: ${role}`, person]),
     ["Without writes", withoutWritesMs === null ? "never" : `up to ${span(withoutWritesMs)} at a time`],
     [
-      "HTTP answers of edges during the alarm",
+      `HTTP answers of edges${isAlarm(review) ? " during the alarm" : ""}`,
       requests ? `${requests.answered}: ${requests.failed} errors, ${requests.held} held` : "not counted",
     ],
   ];
