@@ -7,7 +7,7 @@ import type { RegionName } from "../core/model/id.ts";
 import { lifeOf } from "../core/model/life.ts";
 import { fittedTo } from "../core/model/profile.ts";
 import type { OutlookView, RegionOutlook } from "../core/model/recent.ts";
-import type { DataStoreView, ServiceView, StatusView } from "../core/model/status.ts";
+import { copiesOf, type DataStoreView, type ServiceView, type StatusView } from "../core/model/status.ts";
 import type { SpanMs } from "../core/model/time.ts";
 import type { DataStore, Topology } from "../core/model/topology.ts";
 import { majorityOf, votersOf } from "../core/model/voters.ts";
@@ -109,7 +109,7 @@ function ofStore(
       : [];
   }
   if (takeover === undefined) return [];
-  const copies = store.walCopy ? [...members, store.walCopy] : members;
+  const copies = copiesOf(store);
   const left = copies.filter(
     ({ name: member, region, streaming }) =>
       !lost.includes(region) && streaming && durable.standbys.includes(member),
@@ -124,7 +124,6 @@ function ofStore(
     return [{ severity: "pause", text: `writes to ${name} pause: ${takeover.text}`, withinMs: recoverMs }];
   }
   const wanted = topology.dataStores.find((one) => one.name === name) as DataStore;
-
   const had = copies.some(
     ({ name: member, region }) => lost.includes(region) && durable.standbys.includes(member),
   );
