@@ -229,9 +229,10 @@ export async function beginWithRestoredBeside(
   if (phase === "aside") {
     await makePrivateFolder(asideIn(stateDir), account);
     const kept = await setAside(dataDir, found.kept, account);
+    const isUndone = !found.data.startsWith(folderOf(conf.member));
     await writeDurable(
       join(kept, keptFile),
-      `${JSON.stringify({ request: found.request, epoch })}\n`,
+      `${JSON.stringify({ request: found.request, epoch, isUndone })}\n`,
       account,
     );
     await enter("in");

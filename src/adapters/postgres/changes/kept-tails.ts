@@ -51,7 +51,7 @@ export class KeptTails {
     this.found = names.flatMap((name) => this.#known.get(name) ?? []).slice(0, shownMax);
     const near = (await readdir(this.#near).catch(() => [])).map((name) => join(this.#near, name));
     const before = await findKept(this.#folder, this.#near);
-    this.beforeRestore = before.length === 0 ? null : keptRemark(before);
+    this.beforeRestore = before.length === 0 ? null : await keptRemark(before);
     const kept = [...names.map((name) => join(this.#folder, name)), ...near].filter(
       (path) => !before.includes(path) && existsSync(join(path, "PG_VERSION")),
     );
@@ -74,11 +74,17 @@ export async function findKept(folder: string, near: string): Promise<readonly s
   return all.filter((path) => existsSync(join(path, keptFile))).sort((a, b) => (time(a) < time(b) ? -1 : 1));
 }
 
-function keptRemark(folders: readonly string[]): Remark {
+async function keptRemark(folders: readonly string[]): Promise<Remark> {
+  const isUndone = await readFile(join(folders.at(-1) ?? "", keptFile), "utf8")
+    .then((text) => JSON.parse(text).isUndone === true)
+    .catch(() => false);
+  const [what, back] = isUndone
+    ? ["the data that an undoing replaced", "would undo the undoing, and so bring that data back"]
+    : ["its data from before a restore", "undoes the last restore only"];
   return {
     key: "before-restore",
     urgency: null,
-    text: `what it had before a restore is kept in ${folders.join(" and ")}: "holdfast restore --back --why REASON" undoes the last restore only, while the member that carried it out leads; remove it once nobody needs it, because it takes as much space as the data`,
+    text: `${what} is kept in ${folders.at(-1)}${folders.length > 1 ? `, older data in ${folders.slice(0, -1).join(" and ")}` : ""}; delete what nobody needs any more, because each folder is as large as the data; "holdfast restore --back --why REASON" ${back}, and needs the member that carried it out to lead`,
   };
 }
 

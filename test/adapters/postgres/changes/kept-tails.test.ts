@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { KeptTails } from "../../../../src/adapters/postgres/changes/kept-tails.ts";
+import { KeptTails, keptFile } from "../../../../src/adapters/postgres/changes/kept-tails.ts";
 import { until } from "../../../../src/adapters/postgres/until.ts";
 import { within } from "../../../contract/database.ts";
 
@@ -27,6 +27,26 @@ test("lost writes are shown although somebody looked while they were still being
   assert.deepEqual(
     tails.found.map(({ epoch, transactions: count }) => [epoch, count]),
     [[3, 1]],
+  );
+  rmSync(root, { recursive: true });
+});
+
+test("after an undoing, another one is said to bring back the data that was rejected", async () => {
+  const root = mkdtempSync(join(tmpdir(), "holdfast-tails-"));
+  const tails = new KeptTails(root, join(root, "data"));
+  const remarkAfter = async (name: string, mark: object) => {
+    mkdirSync(join(root, name));
+    writeFileSync(join(root, name, keptFile), JSON.stringify(mark));
+    await tails.lookNow();
+    return tails.beforeRestore?.text.replaceAll(`${root}/`, "") ?? "";
+  };
+  assert.match(
+    await remarkAfter("1", { epoch: 2 }),
+    /before a restore is kept in 1; .* undoes the last restore/,
+  );
+  assert.match(
+    await remarkAfter("2", { epoch: 3, isUndone: true }),
+    /an undoing replaced is kept in 2, older data in 1; .* bring that data back/,
   );
   rmSync(root, { recursive: true });
 });
