@@ -24,6 +24,7 @@ import {
 import type { SpanMs } from "../model/time.ts";
 import { type Cause, causesOf } from "./causes.ts";
 import { hearsMajority } from "./conditions/condition.ts";
+import { isWhole } from "./conditions/data.ts";
 import { conditionsOf } from "./conditions.ts";
 import { servedText } from "./served.ts";
 import { isHurting, ledInSilence, verdictOf } from "./verdict.ts";
@@ -98,13 +99,14 @@ export function accountOf(view: StatusView, outlook: () => OutlookView): Account
   // In a minute it works again, or calls for a person.
   const retried = (view.archives ?? []).filter(({ problem }) => problem !== "");
   const isOpen = customers.served !== "yes" || retried.length > 0;
+  const mending = view.dataStores.flatMap((store) => mendingKeys(store, view));
   return {
     customers,
     writes: servedText(view, until !== ""),
     you: now.length > 0 ? "act" : isOpen ? "wait" : "rest",
     now,
     byItself: byItself(view),
-    byMorning: causes.filter((cause) => !isNow(cause)).map(todoOf),
+    byMorning: causes.filter((cause) => !isNow(cause) && !mending.includes(cause.key)).map(todoOf),
     whenYouLike: all.filter((cause) => !isWorth(cause)).map(todoOf),
     until,
   };
@@ -199,7 +201,6 @@ function byItself(view: StatusView): readonly string[] {
   if (isStoreLost) return [`${self} knows more once the control store answers it`];
   const silent = ledInSilence(view);
   const leaving = handingOver(view);
-  const heard = new Set(livingOf(regions));
   return [
     ...dataStores.flatMap((store) => {
       const { name, primary, holding, asks, phase, takeover } = store;
@@ -214,27 +215,46 @@ function byItself(view: StatusView): readonly string[] {
       if (primary !== null) return holding.includes(returnsAlone) ? [holding] : [];
       const isFirst = phase === "claimed" && store.epoch === 1;
       if (isFirst || !isOnItsWay(store, view)) return [];
-      return [`another region takes writes to ${name} over if it can${holding && `: ${holding}`}`];
+      const asking = view.mode === "auto" ? "" : " and a person agrees";
+      return [`another region takes writes to ${name} over if it can${asking}${holding && `: ${holding}`}`];
     }),
     ...regions
       .filter((region) => lifeOf(region) === "silent")
       .map(({ name }) => `${name} takes part again once its agent runs and is reached`),
-    ...dataStores.flatMap(({ members, primary, epoch }) =>
-      members
-        .filter(
-          (member) =>
-            primary !== null &&
-            (member.state === "rejoining" || isLeftBehind(member, epoch, view)) &&
-            heard.has(member.region) &&
-            !member.isFailing &&
-            remarksOf(member).every(({ urgency }) => urgency !== "page"),
-        )
-        .map(({ name }) => `${name} becomes a standby again, as long as its agent runs`),
-    ),
+    ...dataStores.flatMap((store) => {
+      const isOpen = store.takeover?.needs === "repair" && mendingKeys(store, view).length > 0;
+      const meanwhile = isOpen ? `; meanwhile ${store.name} is not protected` : "";
+      return returningOf(store, view).map(
+        ({ name }) => `${name} becomes a standby again, as long as its agent runs${meanwhile}`,
+      );
+    }),
     ...(view.archives ?? [])
       .filter(({ problem }) => problem !== "")
       .map(({ place }) => `the agents go on trying the archive ${place}, which stands still`),
   ];
+}
+
+/** Members that are on their way back to the primary, and have met nothing that needs a person. */
+function returningOf({ members, primary, epoch }: DataStoreView, view: StatusView): readonly MemberView[] {
+  const heard = livingOf(view.regions);
+  return members.filter(
+    (member) =>
+      primary !== null &&
+      (member.state === "rejoining" || isLeftBehind(member, epoch, view)) &&
+      heard.includes(member.region) &&
+      !member.isFailing &&
+      remarksOf(member).every(({ urgency }) => urgency !== "page"),
+  );
+}
+
+/** Conditions that are nobody's work, because all that the data store lacks is on its way, as after each switchover. */
+function mendingKeys(store: DataStoreView, view: StatusView): readonly string[] {
+  const returning = returningOf(store, view);
+  const heard = livingOf(view.regions);
+  const isAll = copiesOf(store).every(
+    (copy) => heard.includes(copy.region) && (isWhole(copy, store) || returning.includes(copy)),
+  );
+  return returning.length > 0 && isAll ? [`unprotected/${store.name}`] : [];
 }
 
 /** A primary that has handed over, and whose agent has nothing against starting it again. */

@@ -337,3 +337,19 @@ test("of two data stores, each sentence on writes says of which it is true", () 
   } as const;
   assert.match(writes(led, { ...other, takeover: losing })[1] ?? "", /billing .* loses at most/);
 });
+
+test("the seconds without protection after a switchover are nobody's work, unless another copy is missing too", () => {
+  const former = member("pg-west", "west", { state: "stopped", role: "none", streaming: false, epoch: 2 });
+  const after = (others: typeof led.members) =>
+    about({ ...whole, dataStores: [{ ...led, takeover: unprotected, members: [former, ...others] }] });
+  const { byMorning, byItself } = after(led.members);
+  assert.deepEqual(byMorning, []);
+  assert.match(byItself.join(), /pg-west becomes a standby again.*; meanwhile orders is not protected/);
+  const worse = after(led.members.map((one) => ({ ...one, streaming: false })));
+  assert.ok(worse.byMorning.some(({ key }) => key === "unprotected/orders"));
+});
+
+test("where a takeover needs a person, none is said to come without one", () => {
+  const dataStores = [{ ...led, primary: null, unledMs: 2000 }];
+  assert.match(about({ ...whole, mode: "approve", dataStores }).byItself.join(), /and a person agrees/);
+});

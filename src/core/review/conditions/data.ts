@@ -104,7 +104,7 @@ function missingWith(store: DataStoreView, view: StatusView): RegionName | undef
   return view.regions.find(({ name }) => isSilent(view, name))?.name;
 }
 
-function isWhole(copy: MemberView, { primary }: DataStoreView): boolean {
+export function isWhole(copy: MemberView, { primary }: DataStoreView): boolean {
   return (
     copy.name === primary?.member ||
     (copy.streaming && remarksOf(copy).every(({ urgency }) => urgency !== "page"))
