@@ -85,7 +85,7 @@ async function commitLines({
     {
       what: "lease profile",
       fit: verdict.fit,
-      measured: `${profile.name}; the shortest profile that leaves a margin of half is ${best ?? "none"}`,
+      measured: `${profile.name}; the shortest profile that leaves a margin of half is ${best ? `"${best}"` : "none"}`,
       fits: verdict.fits,
       advice:
         verdict.fit === "ok" && best !== null && ![best, "fitted"].includes(profile.name)

@@ -75,7 +75,7 @@ function writesText(stops: number, longestMs: SpanMs | null, upTo: string): stri
   if (longestMs === null) return "Writes were accepted all the time.";
   return stops > 1
     ? `Writes stopped ${stops} times, for ${upTo}${span(longestMs)} at the longest.`
-    : `Writes were not accepted for ${upTo}${span(longestMs)} on end.`;
+    : `Writes were not accepted for ${upTo}${span(longestMs)}.`;
 }
 
 function timesText([title, { length }]: readonly [string, readonly unknown[]]): string {
