@@ -112,3 +112,12 @@ test("a second request is refused while a restart is under way", () => {
   assert.match(second.detail, /restart-1/);
   assert.equal(at(60).status, "succeeded");
 });
+
+test("the only standby restarts while the witness keeps the WAL, and not while the witness is lost", () => {
+  const two = { members: 2, witnesses: 1, hasWalCopy: true };
+  const whole = worldWith([fault("restart", 30)], two).at(70);
+  assert.equal(whole.status, "succeeded", whole.detail);
+  const { status, detail } = worldWith([fault("kill-region", 10, 2, lost), fault("restart", 30)], two).at(70);
+  assert.equal(status, "refused", detail);
+  assert.match(detail, /only 0 of the 1 copies .* because wal-\w+ is out of reach/);
+});

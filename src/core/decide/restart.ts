@@ -13,7 +13,7 @@
 import type { MemberName } from "../model/id.ts";
 import { coupledNames, type PendingSetting } from "../model/postgres.ts";
 import type { LeaseRecord, MemberReport, RestartProgress, RestartTurn } from "../model/record.ts";
-import type { DataStore } from "../model/topology.ts";
+import { copiesIn, type DataStore } from "../model/topology.ts";
 import { whoHasTooLittle } from "./coupled.ts";
 
 export interface RestartFacts {
@@ -127,15 +127,17 @@ function isCoupled({ name }: PendingSetting): boolean {
 /** RESTART-1. A member whose agent is heard is usually back within seconds, as after a change of primary. */
 function tooFew({ dataStore, lease, reports }: RestartFacts, next: MemberName): RestartDecision | null {
   const standbys = dataStore.members.map(({ name }) => name).filter((name) => name !== lease.holder);
-  const streaming = standbys.filter((name) => isStreaming(lease, reports.get(name)));
-  const others = streaming.filter((name) => name !== next);
+  const others = standbys.filter((name) => name !== next && isStreaming(lease, reports.get(name)));
   const needed = dataStore.replication === "synchronous" ? dataStore.acknowledgements : 1;
-  if (needed <= others.length || streaming.length === standbys.length) return null;
-  const away = standbys.filter((name) => !streaming.includes(name));
+  // Commits wait for the copy of the WAL while the only standby restarts.
+  const away = copiesIn(dataStore)
+    .map(({ name }) => name)
+    .filter((name) => name !== lease.holder && !isStreaming(lease, reports.get(name)));
+  if (needed <= others.length || away.length === 0) return null;
   const why = away.map((name) => `${name} is ${describeMember(reports.get(name))}`);
   return {
     kind: away.some((name) => reports.has(name)) ? "wait" : "refuse",
-    because: `without ${next} only ${others.length} of the ${needed} standbys that commits wait for would be left, because ${why.join(" and ")}`,
+    because: `without ${next} only ${others.length} of the ${needed} copies that commits wait for would be left, because ${why.join(" and ")}`,
   };
 }
 

@@ -107,7 +107,7 @@ function begin(turn: Transition, draft: DataStoreDraft, seen: SeenRequest, lease
     progress: null,
     canHandOver: canHandOver(turn, draft, request, lease),
   });
-  if (decision.kind === "refuse") return refuse(`${decision.because}; bring that member back first`);
+  if (decision.kind === "refuse") return refuse(`${decision.because}; bring it back first`);
   if (decision.kind === "wait") {
     if (waitFor(turn, draft, seen, decision.because, beginWithinMs)) return;
     return refuse(`${decision.because}; ask again when "holdfast status" no longer shows that`);
