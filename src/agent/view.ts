@@ -257,7 +257,7 @@ function viewStore(state: AgentState, known: DataStoreState, now: InstantMs): Da
     }),
     ...lossesOf(state, dataStore, reports, record),
     ...(dataStore.replication === "synchronous" && earlyText(leader)),
-    ...passwordsText(dataStore, reports),
+    ...passwordsText(state, dataStore, reports),
     ...heldBy(state, known, leads !== null),
   };
 }
@@ -362,12 +362,15 @@ function isHeld(
 }
 
 function passwordsText(
-  { members }: DataStore,
+  state: AgentState,
+  { members, walCopy }: DataStore,
   reports: ReadonlyMap<MemberName, MemberReport | undefined>,
 ): Pick<DataStoreView, "passwords"> {
   const groups = new Map<string, RegionName[]>();
-  for (const { name, region } of members) {
-    const given = reports.get(name)?.passwords;
+  for (const { name, region } of walCopy && wasHeard(state, walCopy.region)
+    ? [...members, walCopy]
+    : members) {
+    const given = (reports.get(name) ?? state.agents[region]?.record.members[name])?.passwords;
     if (given !== undefined) groups.set(given, [...(groups.get(given) ?? []), region]);
   }
   if (groups.size < 2) return {};

@@ -1,6 +1,7 @@
 /** Takes the results of inspections of the member beside an agent, and of operations on it, into the state. */
 
 import type { MemberInspection } from "../model/inspection.ts";
+import { copiesIn } from "../model/topology.ts";
 import type { MemberOp } from "./command.ts";
 import { tellRoom } from "./disk-space.ts";
 import type { MemberOutcome } from "./event.ts";
@@ -11,7 +12,7 @@ import { endReseed } from "./reseed.ts";
 import { endRestart } from "./restart.ts";
 import { failRestore } from "./restore.ts";
 import { takeRestart, takeStepReply } from "./switchover.ts";
-import { type DataStoreDraft, note, patchLocal, patchTenure, type Transition } from "./turn.ts";
+import { type DataStoreDraft, isAlive, note, patchLocal, patchTenure, type Transition } from "./turn.ts";
 
 export function takeSight(
   turn: Transition,
@@ -48,9 +49,12 @@ function isOfAll(
   passwords?: string,
 ): boolean {
   if (!tenure || tenure.over || lease?.record.phase !== "committed") return false;
-  return dataStore.members.every(
-    ({ name, region }) => name === member || reportOf(turn, region, name)?.passwords === passwords,
-  );
+  return copiesIn(dataStore).every(({ name, region }) => {
+    const given = reportOf(turn, region, name)?.passwords;
+    // A witness that is gone may be the reason for the change. A copy of the WAL that could not be opened has no report.
+    const isLeftOut = name === dataStore.walCopy?.name && (given === undefined || !isAlive(turn, region));
+    return name === member || given === passwords || isLeftOut;
+  });
 }
 
 export function takeMemberReply(

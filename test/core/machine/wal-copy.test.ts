@@ -99,3 +99,21 @@ test("WALCOPY-4: a copy that knows a later epoch asks the primary whether that w
     tell({ kind: "member-inspected", member: "wal-north", startedAt: agent.at + 5, seen });
   assert.equal(ops[0]?.kind, "rejoin");
 });
+
+test("new passwords become valid only once the witness has them too, whose copy of the WAL logs in", () => {
+  const isRenewed = (passwords: string) => {
+    const shape = { ...plainShape, witnesses: 1, hasWalCopy: true };
+    const { agent, tell, hear } = start("west", shape, committedLease, () => ({}));
+    hear("west", {});
+    for (const region of ["central", "east"])
+      hear(region, { members: { [`pg-${region}`]: reportOn(`${region[0]}#1`, { passwords: "new" }) } });
+    hear("north", { members: { "wal-north": reportOn("n#1", { passwords }) } });
+    tell({ kind: "store-loaded" });
+    const seen = inspectionOf("w#1", { state: "primary", streaming: false, passwords: "new" });
+    const look = () => ({ kind: "member-inspected", member: "pg-west", startedAt: agent.at + 5 }) as const;
+    tell({ ...look(), seen });
+    const commands = agent.tell({ ...look(), seen: { ...seen, outdated: true } });
+    return commands.some(({ kind }) => kind === "renew-passwords");
+  };
+  assert.deepEqual([isRenewed("old"), isRenewed("new")], [false, true]);
+});

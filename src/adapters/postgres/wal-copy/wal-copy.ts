@@ -67,7 +67,7 @@ const nothing: Memory = {
 export interface WalCopyRequest {
   readonly walCopy: WalCopy;
   readonly dataStore: string;
-  readonly secrets: { readonly replicator: string };
+  readonly secrets: { readonly replicator: string; readonly digest?: string };
   readonly trust: LiveTrust;
   /** The first position that a member still lacks; null: not known. */
   readonly neededFrom: () => Lsn | null;
@@ -122,8 +122,9 @@ class WalCopyDatabase implements Database {
     const { incarnation, epoch, floor, publication, sealedBasis, sealedPosition, timeline } = this.#memory;
     this.#tidy();
     const streaming = this.#receiver?.isLive === true && (this.#receiver.hasHeard || !this.#wasInVain);
+    const { digest: passwords } = this.#request.secrets;
     return Promise.resolve({
-      ...{ incarnation, epoch, floor, publication, timeline, streaming },
+      ...{ incarnation, epoch, floor, publication, timeline, streaming, ...(passwords && { passwords }) },
       state: incarnation === null ? "absent" : this.#isUp ? "standby" : "stopped",
       position: this.#folder.end,
       ...(this.#isUp ? { sealedBasis, sealedPosition } : { sealedBasis: 0, sealedPosition: 0 }),
