@@ -149,7 +149,7 @@ export function agentMetrics(
     },
     {
       name: "holdfast_member_replay_lag_seconds",
-      help: "Age of the last transaction that a standby has replayed while more waits for it, else 0.",
+      help: "How long the replay of a standby is behind what it has received, else 0.",
       type: "gauge",
       rows: memberRows((member) => (member.role === "standby" ? (member.replayLagMs ?? 0) / 1000 : null)),
     },

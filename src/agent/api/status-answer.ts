@@ -28,7 +28,7 @@ const member = z.looseObject({
     ),
   slots: text.optional().describe("logical replication slots that no other member has, and what that means"),
   replayLagBytes: whole.optional().describe("received and not replayed yet; absent: nothing"),
-  replayLagMs: millis.optional().describe("age of the last transaction that it has replayed"),
+  replayLagMs: millis.optional().describe("how long its replay has been behind what it received"),
   replayHeldBy: text.optional().describe("who or what holds replay up"),
   adoption: text
     .optional()

@@ -257,7 +257,7 @@ export const replayLeftMaxBytes = 64 * 1024 * 1024;
  */
 export interface ReplayLag {
   readonly behindBytes: number;
-  /** Age of the last transaction that it has replayed; null: it has replayed none since its start. */
+  /** Age of the last transaction that it has replayed, at most the time for which more has waited; null: it has replayed none since its start. */
   readonly behindMs: SpanMs | null;
   /** Who or what holds replay up: a reader, a setting, a pause; empty: nothing, it is busy. */
   readonly heldBy: string;

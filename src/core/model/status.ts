@@ -241,7 +241,7 @@ export interface MemberView extends RemarkFields {
   readonly replayLagBytes?: number;
   /** Of data that every region writes. */
   readonly shared?: SharedReport;
-  /** Age of the last transaction that a standby has replayed, while more waits for it. */
+  /** Age of the last transaction that a standby has replayed, at most the time for which more has waited. */
   readonly replayLagMs?: SpanMs;
 }
 

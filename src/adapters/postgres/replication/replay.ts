@@ -203,6 +203,8 @@ export class ReplayWatch {
   /** When a standby that lags in replay is next asked for the cause; null: it has replayed everything. */
   #askAt: number | null = null;
   #heldBy = "";
+  /** When it was last seen to have replayed all that it had received. */
+  #wholeAt = Number.NEGATIVE_INFINITY;
 
   constructor(server: Server) {
     this.#server = server;
@@ -213,18 +215,21 @@ export class ReplayWatch {
     { behindBytes, isPaused, replayedMsAgo }: Replayed,
     timeoutMs: SpanMs,
   ): Promise<ReplayLag | undefined> {
+    const now = performance.now();
+    if (behindBytes <= 0) this.#wholeAt = now;
     if (behindBytes <= 0 && !isPaused) {
       this.#askAt = null;
       this.#heldBy = "";
       return undefined;
     }
-    const now = performance.now();
     this.#askAt ??= now + holdEveryMs;
     if (this.#askAt <= now) {
       this.#heldBy = await whyHeld(this.#server, timeoutMs);
       this.#askAt = now + holdEveryMs;
     }
-    const behindMs = behindBytes <= 0 ? 0 : replayedMsAgo;
+    // After a time without writes the last transaction is old, although nothing has waited.
+    const ageMs = replayedMsAgo === null ? null : Math.min(replayedMsAgo, Math.round(now - this.#wholeAt));
+    const behindMs = behindBytes <= 0 ? 0 : ageMs;
     return { behindBytes, behindMs, heldBy: this.#heldBy };
   }
 }
