@@ -79,6 +79,8 @@ export function createDemand(
   const others = new Set(
     topology.regions.find(hasAgent)?.name === region ? [] : away.map(({ name }) => name),
   );
+  // Not when it is first written, a minute later: what was proven meanwhile was proven with this.
+  const runs = { version, topology: topology.digest, since: clock.wall() };
   let last: Counted | null = null;
   let written: DemandHour | null = null;
   let counts: readonly DemandHour[] = [];
@@ -145,7 +147,7 @@ export function createDemand(
         const key = recordKeys.demand(region);
         const found = await store.get(key, signal);
         const known = readAs<DemandRecord>(demandRecord, found?.value ?? "");
-        const next = recorded(known, { version, topology: topology.digest }, hour, await sizes());
+        const next = recorded(known, runs, hour, await sizes());
         const outcome = await writeUntilKnown(store, key, found?.revision ?? 0, JSON.stringify(next), signal);
         if (outcome.kind === "succeeded") written = next.hours.at(-1) ?? null;
       } catch (error) {

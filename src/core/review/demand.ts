@@ -99,7 +99,7 @@ export function isNews({ at, away, asked, carried, wrote }: DemandHour, known: D
 /** The record after one more count. `holds`: sizes that were measured now. */
 export function recorded(
   known: DemandRecord | null,
-  { version, topology }: Omit<DemandRecord["runs"], "since">,
+  { version, topology, since }: DemandRecord["runs"],
   hour: DemandHour,
   holds: Rates,
 ): DemandRecord {
@@ -110,7 +110,7 @@ export function recorded(
   return {
     ...known,
     schema: 1,
-    runs: isSame ? runs : { version, topology, since: runs ? hour.at : 0 },
+    runs: isSame ? runs : { version, topology, since: runs ? since : 0 },
     changedAt: !isSame && runs?.since ? [...changedAt, runs.since].slice(-changesMax) : changedAt,
     holds: { ...known?.holds, ...holds },
     hours: withDemand(known?.hours ?? [], hour),

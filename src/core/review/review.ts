@@ -65,8 +65,11 @@ export function reviewOf(facts: ReviewFacts): ReviewView | null {
   const heard = new Set(evidence.map(({ region }) => region));
   const isFiled = typeof alarm?.closedAt === "number" && now - alarm.closedAt >= filedWithinMs;
   const calmAt = alarm ? endOf(alarm) : beganAt;
+  const seen = timelineOf(evidence, incidents);
+  // The agent that wrote the end down may have seen it a moment after the one that keeps the alarm.
+  const told = seen.filter(({ kind, at }) => kind === "ended" && at < (calmAt ?? 0) + sameWithinMs);
   // An alarm takes in the changes of its two calm minutes too.
-  const endedAt = calmAt === null ? null : Math.max(calmAt, ...ends);
+  const endedAt = calmAt === null ? null : Math.max(calmAt, ...ends, ...told.map(({ at }) => at));
   const until = endedAt ?? now;
   const asked = (facts.requests ?? []).filter(
     ({ id, at }) => (beganAt <= at && at <= until) || incidents.some(({ request }) => request === id),
@@ -97,12 +100,13 @@ export function reviewOf(facts: ReviewFacts): ReviewView | null {
     endedAt,
     ...felt,
     acknowledgedBy: acknowledged?.by ?? "",
-    timeline: timelineOf(evidence, incidents, [
+    timeline: [
+      ...seen,
       ...asked.map(askedLine),
       ...(alarm ? acknowledgementsOf(alarm) : []).map(acknowledgedLine),
       ...(record?.roles ?? []).map(roleLine),
       ...runs.flatMap(runLines),
-    ]),
+    ].sort((a, b) => a.at - b.at),
     silent: isFiled ? regions.filter((region) => !heard.has(region)) : [],
     notes: record?.notes ?? [],
     actions: record?.actions ?? [],
@@ -194,8 +198,7 @@ function roleLine({ at, by, role, person }: ReviewRole): Line {
 function timelineOf(
   evidence: readonly EvidenceRecord[],
   incidents: readonly IncidentRecord[],
-  people: readonly Line[],
-): ReviewView["timeline"] {
+): readonly Line[] {
   const lines: {
     at: WallMs;
     text: string;
@@ -233,9 +236,7 @@ function timelineOf(
       seenBy: [writtenBy],
     })),
   );
-  return [...gatheredChanges(lines).map(({ key: _key, ...line }) => line), ...steps, ...people].sort(
-    (a, b) => a.at - b.at,
-  );
+  return [...gatheredChanges(lines).map(({ key: _key, ...line }) => line), ...steps];
 }
 
 /** null: there is no such action, or it is done. */

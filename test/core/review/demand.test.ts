@@ -84,7 +84,7 @@ test("the peak and the size of each day are kept for 13 months, and each change 
       [20, 1],
     ] as const) {
       const at = (day * 24 + hour) * hourMs;
-      const runs = { version: "0.3.0", topology: String(Math.floor(day / 200)) };
+      const runs = { version: "0.3.0", topology: String(Math.floor(day / 200)), since: at - hourMs };
       record = recorded(
         record,
         runs,
@@ -93,7 +93,7 @@ test("the peak and the size of each day are kept for 13 months, and each change 
       );
     }
   assert.ok(record);
-  assert.deepEqual([record.changedAt, record.runs.since], [[4809 * hourMs], 9609 * hourMs]);
+  assert.deepEqual([record.changedAt, record.runs.since], [[4808 * hourMs], 9608 * hourMs]);
   const extents = extentsOf([record, record]);
   assert.equal(extents.length, 396);
   assert.deepEqual(extents.at(-1), { at: 499 * 24 * hourMs, rps: 998, bytes: 498 });
@@ -116,7 +116,7 @@ test("clients of a lost region who come to another edge count once", () => {
       (known, [asked, away]) =>
         recorded(
           known,
-          { version: "", topology: "" },
+          { version: "", topology: "", since: 0 },
           { at: 1, asked, carried: {}, wrote: {}, ...(away && { away }) },
           {},
         ),

@@ -268,4 +268,6 @@ test("it is over when its last trouble is, although the alarm waits for a time o
   assert.deepEqual([endOf(50_000), endOf(null)], [50_000, null]);
   const later = { kind: "failback", impactAt: 80_000, chronicle: { t8Mitigated: 2000 }, steps: [] };
   assert.equal(endOf(50_000, [later as unknown as IncidentRecord]), 82_000);
+  const late = { ...seenBy("east", 9000), changes: [{ ...change, kind: "ended", at: 52_000 } as const] };
+  assert.equal(reviewOf({ ...facts, evidence: [late] })?.endedAt, 52_000, "not before its timeline says so");
 });
