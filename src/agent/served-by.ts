@@ -161,7 +161,7 @@ function standbyTakeoverOf(
       isHeard(region) ? `${name} has caught up` : `${region} is back`,
     );
     return none(
-      `no member can take over until ${returns.join(" or ")}; ${walCopy?.name} in ${walCopy?.region} keeps every acknowledged write`,
+      `no member can take over until ${returns.join(" or ")}; ${walCopy?.name} in ${walCopy?.region} gets each commit before it is acknowledged`,
     );
   }
   if (!heir)

@@ -591,7 +591,7 @@ const acts: readonly (readonly [
         dataStores: { [storeName]: { ...known, lease, dataStore: { ...known.dataStore, walCopy } } },
       };
     },
-    /no member can take over until pg-central has caught up or pg-east has caught up; wal-east in east keeps every acknowledged write/,
+    /no member can take over until pg-central has caught up or pg-east has caught up; wal-east in east gets each commit before it is acknowledged/,
   ],
 ];
 

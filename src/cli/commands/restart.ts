@@ -22,7 +22,16 @@ export function register(program: Command): void {
         const dataStore = await onlyStore(named, connection);
         if (dataStore === null) return;
         await tellLoss(dataStore, connection);
+        const leader = async () => {
+          const view = await connection.ask((client) => client.status()).catch(() => null);
+          return view?.dataStores.find(({ name }) => name === dataStore)?.primary?.region;
+        };
+        const before = await leader();
         await askAndFollow({ kind: "restart", dataStore, toRegion: null }, options);
+        if (before !== undefined && options.wait && before !== ((await leader()) ?? before))
+          process.stderr.write(
+            `note: ${before} led before; "holdfast switchover ${dataStore} --to ${before}" returns its role\n`,
+          );
       }),
     );
 }

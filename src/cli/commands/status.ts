@@ -289,12 +289,13 @@ function tellDurable({ durable: { acknowledgements, standbys }, early }: DataSto
   return `${early ? "not every" : "each"} commit waits for ${acknowledgements} of ${standbys.join(", ")}`;
 }
 
-function tellLease({ leaseLeftMs, primary }: DataStoreView): string {
+function tellLease({ leaseLeftMs, primary, fitted }: DataStoreView): string {
   if (leaseLeftMs === null) return "no lease";
   // LEASE-6. While the store is silent a majority of agents promises the holder to wait.
   if (leaseLeftMs === 0 && primary !== null)
     return "control store silent, lease extended by the other agents";
-  return `lease ${describeSpan(leaseLeftMs)}`;
+  // Others wait a little longer than it lasts, because clocks drift.
+  return `lease ${describeSpan(Math.min(leaseLeftMs, fitted?.leaseMs ?? leaseLeftMs))}`;
 }
 
 function markOf(region: RegionView, paint: Paint): string {

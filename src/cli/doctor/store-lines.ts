@@ -85,7 +85,10 @@ async function commitLines({
     {
       what: "lease profile",
       fit: verdict.fit,
-      measured: `${profile.name}; the shortest profile that leaves a margin of half is ${best ? `"${best}"` : "none"}`,
+      measured:
+        best === "fitted" && profile.name === best
+          ? "fitted; commits take at most half of the time that it allows, and would take more with fast"
+          : `${profile.name}; the shortest profile that leaves a margin of half is ${best ?? "none"}`,
       fits: verdict.fits,
       advice:
         verdict.fit === "ok" && best !== null && ![best, "fitted"].includes(profile.name)

@@ -219,8 +219,8 @@ const archiveLateMs: SpanMs = 60_000;
 /** The most that users of an archive would accept to lose. */
 const archivePageMs: SpanMs = 900_000;
 
-export function ofArchives({ archives = [] }: StatusView): readonly Condition[] {
-  return archives.flatMap((archive) => {
+export function ofArchives(view: StatusView): readonly Condition[] {
+  return (view.archives ?? []).flatMap((archive) => {
     const { dataStore, place, behindMs, problem, restoreMs, restoreWithinMs, proof, undone } = archive;
     const where = `the archive of ${dataStore} in ${place}`;
     const key = `archive/${dataStore}/${place}`;
@@ -231,6 +231,9 @@ export function ofArchives({ archives = [] }: StatusView): readonly Condition[] 
           key,
           archivePageMs < (behindMs ?? 0) ? "page" : "look",
           `${where} stands still: ${problem}`,
+          archive.by !== "" && isSilent(view, archive.by)
+            ? `bring back the agent of ${archive.by}, or give the archive another place in the topology`
+            : "remove the cause, or give the archive another place in the topology",
         ),
         hurtsInMs: archivePageMs,
       });
