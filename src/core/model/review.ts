@@ -85,3 +85,8 @@ export interface ReviewView extends Omit<ReviewRecord, "schema"> {
   /** Regions without evidence: they were down, or their agent is older. */
   readonly silent: readonly RegionName[];
 }
+
+/** `regions`: the `silent` ones of a review. Steps of a change that they recorded are there all the same. */
+export function unfiledText(regions: readonly string[]): string {
+  return `No report on this alarm was filed by ${regions.join(", ")}: what only they saw is missing.`;
+}

@@ -9,7 +9,7 @@
 import type { AccountView, Todo } from "../model/account.ts";
 import { describeNames } from "../model/describe.ts";
 import type { Epoch, RegionName } from "../model/id.ts";
-import { lifeOf, livingOf } from "../model/life.ts";
+import { heardOf, lifeOf, livingOf } from "../model/life.ts";
 import type { OutlookView, RegionOutlook } from "../model/recent.ts";
 import { lacksGateText, remarksOf } from "../model/remark.ts";
 import {
@@ -92,7 +92,11 @@ export function accountOf(view: StatusView, outlook: () => OutlookView): Account
   });
   // The lease of the lost primary has not ended yet, and afterwards everybody would wait for this person.
   const foreseen = ledInSilence(view).filter(({ asks, takeover }) => !asks && takeover?.needs === "approval");
-  now.push(...foreseen.map((store) => decision(store, { kind: "approval", awaits: [] }, view)));
+  for (const { name, primary } of foreseen)
+    now.push({
+      ...{ key: stopped + name, urgency: "page", advice: `holdfast approve ${name}` },
+      text: `unless ${primary?.region} is heard again, writes to ${name} will wait for your approval`,
+    });
   // What one more loss would leave depends on whether the primary still leads.
   const isUnsure = isBlind || (customers.served === "unknown" && now.length === 0);
   const until = causes.length === 0 || isUnsure ? "" : oneMore(view, outlook().regions);
@@ -236,7 +240,8 @@ function byItself(view: StatusView): readonly string[] {
 
 /** Members that are on their way back to the primary, and have met nothing that needs a person. */
 function returningOf({ members, primary, epoch }: DataStoreView, view: StatusView): readonly MemberView[] {
-  const heard = livingOf(view.regions);
+  // An agent that is late may have been removed.
+  const heard = heardOf(view.regions);
   return members.filter(
     (member) =>
       primary !== null &&

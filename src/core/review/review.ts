@@ -3,13 +3,14 @@ import { describeSpan } from "../model/describe.ts";
 import type { RegionName } from "../model/id.ts";
 import type { Acknowledgement, AlarmRecord } from "../model/notice.ts";
 import type { RequestRecord } from "../model/record.ts";
-import type {
-  EvidenceRecord,
-  RequestCounts,
-  ReviewBody,
-  ReviewRecord,
-  ReviewRole,
-  ReviewView,
+import {
+  type EvidenceRecord,
+  type RequestCounts,
+  type ReviewBody,
+  type ReviewRecord,
+  type ReviewRole,
+  type ReviewView,
+  unfiledText,
 } from "../model/review.ts";
 import type { Run } from "../model/run.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
@@ -65,9 +66,9 @@ export function reviewOf(facts: ReviewFacts): ReviewView | null {
   const heard = new Set(evidence.map(({ region }) => region));
   const isFiled = typeof alarm?.closedAt === "number" && now - alarm.closedAt >= filedWithinMs;
   const calmAt = alarm ? endOf(alarm) : beganAt;
-  const seen = timelineOf(evidence, incidents);
-  // The agent that wrote the end down may have seen it a moment after the one that keeps the alarm.
-  const told = seen.filter(({ kind, at }) => kind === "ended" && at < (calmAt ?? 0) + sameWithinMs);
+  const seen = sightingsIn(evidence);
+  // What began meanwhile may end after the alarm's last trouble, and was too short to become part of it.
+  const told = seen.filter(({ since = 0 }) => beganAt - sameWithinMs < since && since <= (calmAt ?? 0));
   // An alarm takes in the changes of its two calm minutes too.
   const endedAt = calmAt === null ? null : Math.max(calmAt, ...ends, ...told.map(({ at }) => at));
   const until = endedAt ?? now;
@@ -101,7 +102,8 @@ export function reviewOf(facts: ReviewFacts): ReviewView | null {
     ...felt,
     acknowledgedBy: acknowledged?.by ?? "",
     timeline: [
-      ...seen,
+      ...gatheredChanges(seen).map(({ at, text, kind, seenBy }) => ({ at, text, kind, seenBy })),
+      ...incidents.flatMap(stepLines),
       ...asked.map(askedLine),
       ...(alarm ? acknowledgementsOf(alarm) : []).map(acknowledgedLine),
       ...(record?.roles ?? []).map(roleLine),
@@ -195,17 +197,16 @@ function roleLine({ at, by, role, person }: ReviewRole): Line {
   return { at, text, kind: "happened", seenBy: [] };
 }
 
-function timelineOf(
-  evidence: readonly EvidenceRecord[],
-  incidents: readonly IncidentRecord[],
-): readonly Line[] {
-  const lines: {
-    at: WallMs;
-    text: string;
-    kind: "began" | "ended" | "happened";
-    key: string;
-    seenBy: string[];
-  }[] = [];
+interface Sighting extends Line {
+  readonly key: string;
+  readonly seenBy: string[];
+  /** Of an end: when that began. Absent: it is no end, or nobody knows. */
+  readonly since?: WallMs;
+}
+
+/** What several regions saw together is one. */
+function sightingsIn(evidence: readonly EvidenceRecord[]): readonly Sighting[] {
+  const lines: Sighting[] = [];
   const seen = evidence.flatMap(({ region, changes }) => changes.map((change) => ({ ...change, region })));
   // An agent that has started again remembers nothing, and none writes down what lasts a moment. The alarm has both.
   const isSeen = (key: string, kind: string, by = Number.POSITIVE_INFINITY) =>
@@ -223,20 +224,21 @@ function timelineOf(
     );
     // The words of a condition change while it stands. A reader looks for those that it began with.
     const begun = kind === "ended" ? lines.findLast((line) => line.key === key) : undefined;
-    const words = begun?.kind === "began" ? begun.text : text;
+    const from = begun?.kind === "began" && { text: begun.text, since: begun.at };
     if (known === undefined)
-      lines.push({ at, text: words, kind, key, seenBy: region === "" ? [] : [region] });
+      lines.push({ at, text, kind, key, seenBy: region === "" ? [] : [region], ...from });
     else if (region !== "" && !known.seenBy.includes(region)) known.seenBy.push(region);
   }
-  const steps = incidents.flatMap(({ impactAt, steps, writtenBy, dataStore }) =>
-    tellingSteps(steps).map((step) => ({
-      at: impactAt + step.at,
-      text: `${dataStore}: ${stepText(step)}${step.because && ` (${step.because})`}`,
-      kind: "happened" as const,
-      seenBy: [writtenBy],
-    })),
-  );
-  return [...gatheredChanges(lines).map(({ key: _key, ...line }) => line), ...steps];
+  return lines;
+}
+
+function stepLines({ impactAt, steps, writtenBy, dataStore }: IncidentRecord): readonly Line[] {
+  return tellingSteps(steps).map((step) => ({
+    at: impactAt + step.at,
+    text: `${dataStore}: ${stepText(step)}${step.because && ` (${step.because})`}`,
+    kind: "happened",
+    seenBy: [writtenBy],
+  }));
 }
 
 /** null: there is no such action, or it is done. */
@@ -322,7 +324,7 @@ export function reviewMarkdown(review: ReviewView, iso: (at: WallMs) => string):
       ),
       "No region has written anything down.",
     ),
-    ...(silent.length > 0 ? [`Nothing is known from ${silent.map(escaped).join(", ")}.`, ""] : []),
+    ...(silent.length > 0 ? [unfiledText(silent.map(escaped)), ""] : []),
     ...section("Cause", [], "Why did it come to this? Holdfast knows only what happened."),
     ...section(
       "Notes",

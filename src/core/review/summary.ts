@@ -50,6 +50,7 @@ export function summaryOf(facts: Facts): readonly string[] {
     ...runs.map(planText),
     ...(noticedMs === null ? [] : [`Holdfast noticed the fault within ${span(noticedMs)}.`]),
     ...(alarm === null ? [] : [acknowledgedText(alarm, facts.acknowledgedAfterMs)]),
+    ...(alarm?.closedAt === null ? ["The alarm is still open, so these figures may grow."] : []),
   ];
 }
 

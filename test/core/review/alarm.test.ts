@@ -406,7 +406,7 @@ test("the first message names the approval that writes will wait for", () => {
   world.tick({ "region-silent/east": "page" });
   assert.deepEqual(world.sent[0]?.lines.slice(1, 3), [
     "Somebody has to act now",
-    "writes to orders wait for your approval: holdfast approve orders",
+    "unless east is heard again, writes to orders will wait for your approval: holdfast approve orders",
   ]);
 });
 

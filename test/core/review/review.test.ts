@@ -268,6 +268,10 @@ test("it is over when its last trouble is, although the alarm waits for a time o
   assert.deepEqual([endOf(50_000), endOf(null)], [50_000, null]);
   const later = { kind: "failback", impactAt: 80_000, chronicle: { t8Mitigated: 2000 }, steps: [] };
   assert.equal(endOf(50_000, [later as unknown as IncidentRecord]), 82_000);
-  const late = { ...seenBy("east", 9000), changes: [{ ...change, kind: "ended", at: 52_000 } as const] };
-  assert.equal(reviewOf({ ...facts, evidence: [late] })?.endedAt, 52_000, "not before its timeline says so");
+  const endWith = (from: number, to: number) => {
+    const short = { ...change, key: "unprotected/orders" };
+    const changes = [{ ...short, at: from }, { ...short, kind: "ended", at: to } as const];
+    return reviewOf({ ...facts, evidence: [{ ...seenBy("east", 9000), changes }] })?.endedAt;
+  };
+  assert.deepEqual([endWith(30_000, 57_000), endWith(60_000, 67_000)], [57_000, 50_000]);
 });
