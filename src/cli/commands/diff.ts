@@ -29,7 +29,10 @@ export function register(program: Command): void {
       if (options.running && afterFile === undefined)
         return await orComplain(() => compareRunning(beforeFile ?? options.topology ?? defaultFile, options));
       if (beforeFile === undefined || afterFile === undefined || options.running)
-        return complain("name two files, or one with --running", exit.usage);
+        return complain(
+          'name two files, or one with --running; "holdfast diff --running" takes the file of this host',
+          exit.usage,
+        );
       // One folder for both: the same relative path is the same path, wherever the two versions lie.
       const baseDir = baseDirOf(afterFile);
       const before = topologyOrComplain(beforeFile, { ...options, baseDir });

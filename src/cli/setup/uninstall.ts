@@ -98,7 +98,7 @@ function whatIsLeft({ name }: Topology, region: string, view: StatusView | null)
   const who = others.map((one) => one.name).join(" and ");
   if (others.length < majorityOf(view.regions.filter(({ hasAgent }) => hasAgent !== false)))
     return `Of ${name} only ${who} ${others.length === 1 ? "is" : "are"} left, too few to agree on a primary or on a change. If the control store runs on its hosts, writes stop.`;
-  return `${who} of ${name} ${others.length === 1 ? "waits" : "wait"} for ${region}. For good: "holdfast apply" there, with a topology without it. For another host in its place: "holdfast invite ${region}".`;
+  return `${who} of ${name} ${others.length === 1 ? "waits" : "wait"} for ${region}. For good: "holdfast apply" there, with a topology without it (a takeover needs three regions that vote). For another host in its place: "holdfast invite ${region}".`;
 }
 
 /** What `handOver` would do. */

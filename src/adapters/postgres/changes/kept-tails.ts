@@ -79,7 +79,7 @@ async function keptRemark(folders: readonly string[]): Promise<Remark> {
     .then((text) => JSON.parse(text).isUndone === true)
     .catch(() => false);
   const [what, back] = isUndone
-    ? ["the data that an undoing replaced", "would undo the undoing, and so bring that data back"]
+    ? ['the data that "restore --back" replaced', "once more would bring that data back"]
     : ["its data from before a restore", "undoes the last restore only"];
   return {
     key: "before-restore",

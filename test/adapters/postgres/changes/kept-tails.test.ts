@@ -46,7 +46,7 @@ test("after an undoing, another one is said to bring back the data that was reje
   );
   assert.match(
     await remarkAfter("2", { epoch: 3, isUndone: true }),
-    /an undoing replaced is kept in 2, older data in 1; .* bring that data back/,
+    /--back" replaced is kept in 2, older data in 1; .* bring that data back/,
   );
   rmSync(root, { recursive: true });
 });
