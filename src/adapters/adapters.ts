@@ -73,7 +73,7 @@ export { verifyArchive } from "./postgres/archive/verify.ts";
 export { testBackup } from "./postgres/backup/restore-test.ts";
 export { findBackup, listBackups } from "./postgres/backup/shelf.ts";
 export { pruneBackups, takeBackup } from "./postgres/backup/take.ts";
-export { isDiskFailure, openMember } from "./postgres/open.ts";
+export { askPrograms, isDiskFailure, openMember, type Programs } from "./postgres/open.ts";
 export { discover, majorOf } from "./postgres/server/binaries.ts";
 export { endForGood } from "./postgres/server/end-for-good.ts";
 export type { Handover } from "./postgres/server/handover.ts";

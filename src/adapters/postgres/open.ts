@@ -11,7 +11,7 @@ import { PostgresMember } from "./postgres.ts";
 import { findBinaries, majorOf } from "./server/binaries.ts";
 import { closeWork } from "./server/data-folder.ts";
 import { isIoError } from "./server/disk-trouble.ts";
-import { givenSettings, judgeSettings } from "./server/given-settings.ts";
+import { findRefused, givenSettings, judgeSettings } from "./server/given-settings.ts";
 import { MemberFile } from "./server/member-file.ts";
 import { writeMemberTls } from "./server/member-tls.ts";
 import { findBarrier, findOsUser } from "./server/os-user.ts";
@@ -24,9 +24,11 @@ export function isDiskFailure(error: unknown): boolean {
   return error instanceof DatabaseError && error.code === "HOLDFAST_PG_DISK";
 }
 
-/** Opens a member. A server that already runs keeps running. Rejects with `DatabaseError`. */
-export async function openMember(request: OpenRequest): Promise<Database> {
-  const { member, store, topology } = request;
+/** The programs of a member, and what they say of its settings. It changes nothing, but starts processes: seconds on a busy host. */
+export async function askPrograms(
+  request: Pick<OpenRequest, "member" | "store" | "binDir" | "runAs" | "settings">,
+) {
+  const { member, store } = request;
   const account = findOsUser(request.runAs);
   const barrier = findBarrier(member.dataDir, account);
   if (barrier !== null)
@@ -38,6 +40,17 @@ export async function openMember(request: OpenRequest): Promise<Database> {
     findBinaries({ binDir: request.binDir, account, major });
   // A running server needs no programs. If those of its version are missing, the next start reports it.
   const binaries = await findPrograms(majorOf(member.dataDir)).catch(() => findPrograms(undefined));
+  const settings = givenSettings(store, request.settings ?? {});
+  const found = await findRefused({ member, store, settings }, { binaries, account });
+  return { account, binaries, findPrograms, settings, found };
+}
+
+export type Programs = Awaited<ReturnType<typeof askPrograms>>;
+
+/** Opens a member. A server that already runs keeps running. Rejects with `DatabaseError`. */
+export async function openMember(request: OpenRequest, asked?: Programs): Promise<Database> {
+  const { member, store, topology } = request;
+  const { account, binaries, findPrograms, settings, found } = asked ?? (await askPrograms(request));
   const file = await MemberFile.open({
     dataDir: member.dataDir,
     topology,
@@ -52,8 +65,7 @@ export async function openMember(request: OpenRequest): Promise<Database> {
       { retryable: true, cause },
     );
   });
-  const settings = givenSettings(store, request.settings ?? {});
-  const { overrides, refused } = await judgeSettings({ ...request, settings }, { binaries, account });
+  const { overrides, refused } = await judgeSettings({ ...request, settings, found }, { binaries, account });
   const conf = {
     member,
     store,

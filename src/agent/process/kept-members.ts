@@ -32,6 +32,11 @@ export class KeptMembers {
     return parts;
   }
 
+  /** Whether `take` would close an open member. */
+  isOutdated(name: MemberName, key: string): boolean {
+    return (this.#members.get(name)?.key ?? key) !== key;
+  }
+
   /** Closes all others. Their servers keep running. */
   async closeExcept(names: readonly MemberName[]): Promise<void> {
     const others = [...this.#members].filter(([name]) => !names.includes(name));

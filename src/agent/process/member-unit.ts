@@ -1,10 +1,12 @@
 /** Opens a member of this host with its fencer and its gate, or keeps it as the agent with the topology before had it. */
 import {
+  askPrograms,
   EdgeGate,
   FencerClient,
   memoryFor,
   openMember,
   openPlace,
+  type Programs,
   readRolePasswords,
   type SecretsFolder,
   systemClock,
@@ -36,31 +38,46 @@ interface Options {
   readonly release: () => Promise<void>;
 }
 
-export function openOrKeep(options: Options, member: Member): Promise<MemberParts> {
+/** Nobody renews a lease from the first `release` until all members are open again, so their programs are asked before. */
+export async function openerOf(
+  options: Options,
+  members: readonly Member[],
+): Promise<(member: Member) => Promise<MemberParts>> {
   const { topology, gateEdge, kept, release } = options;
-  const dataStore = topology.dataStores.find(({ members }) => members.includes(member));
-  const key = JSON.stringify([topology.name, dataStore, member, gateEdge?.admin]);
-  return kept.take(member.name, key, () => open(options, member), release);
+  const keyOf = (member: Member) =>
+    JSON.stringify([topology.name, installed(options, member).store, member, gateEdge?.admin]);
+  const asked = new Map<Member, Programs>();
+  if (members.some((member) => kept.isOutdated(member.name, keyOf(member))))
+    for (const member of members) asked.set(member, await askPrograms(installed(options, member)));
+  return (member) => {
+    const programs = asked.get(member);
+    // Whoever tries again, perhaps hours later, asks again.
+    asked.delete(member);
+    return kept.take(member.name, keyOf(member), () => open(options, member, programs), release);
+  };
 }
 
-async function open(options: Options, member: Member): Promise<MemberParts> {
+function installed({ topology, pgBin, pgUser, pgSettings }: Options, member: Member) {
+  const store = topology.dataStores.find(({ members }) => members.includes(member)) as DataStore;
+  return { store, member, binDir: pgBin, runAs: pgUser, settings: pgSettings };
+}
+
+async function open(options: Options, member: Member, programs: Programs | undefined): Promise<MemberParts> {
   const { topology, log, secrets, passwords, trust, gateEdge } = options;
-  const store = topology.dataStores.find((candidate) => candidate.members.includes(member)) as DataStore;
-  const database = await openMember({
+  const { store, ...host } = installed(options, member);
+  const request: Parameters<typeof openMember>[0] = {
+    ...host,
     topology: topology.name,
     store,
-    member,
     secrets: passwords,
     clock: systemClock,
-    binDir: options.pgBin,
-    runAs: options.pgUser,
-    settings: options.pgSettings,
     memoryBytes: memoryFor(topology, member),
     trust: await trust.ofMember(member),
     rolePasswords: () => readRolePasswords(options.secretsDir),
     openPlace: (place) => openPlace(place, store.name, store.archive?.keyFile),
     note: (text) => log("warning", text, { member: member.name }),
-  });
+  };
+  const database = await openMember(request, programs);
   const fencer = new FencerClient({ socketPath: fencerSocket({ ...options }, member.name) });
   const gate = gateEdge
     ? new EdgeGate(withToken(secrets, { admin: gateEdge.admin, connector: trust.toEdge(gateEdge) }))

@@ -18,7 +18,7 @@ import {
 import type { AgentState } from "../../core/machine/state.ts";
 import { timing } from "../../core/machine/timing.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
-import type { Member, Topology } from "../../core/model/topology.ts";
+import type { Topology } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
 import { edgesTendedIn, votingRegions } from "../../core/model/voters.ts";
 import { logResource } from "../../host/log-resource.ts";
@@ -45,7 +45,7 @@ import { agentOnceStarted } from "./early-agent.ts";
 import type { KeptMembers } from "./kept-members.ts";
 import { keepPlans, openRunMarks } from "./kept-plans.ts";
 import { livePasswords, withToken } from "./live-secrets.ts";
-import { openOrKeep } from "./member-unit.ts";
+import { openerOf } from "./member-unit.ts";
 import { openMembers } from "./open-members.ts";
 import { openWalCopies } from "./open-wal-copies.ts";
 import { runPeople } from "./people.ts";
@@ -99,25 +99,24 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
   let agent: Agent | null = null;
   const storeTimeoutMs = () =>
     agent?.state().timing.storeTimeoutMs ?? timing(topology.profile).storeTimeoutMs;
-  const store = await openStore(topology, options.secretsDir, storeTimeoutMs, region);
   const edges = edgesTendedIn(topology, region);
   const routers = (topology.routers ?? []).filter((router) => router.region === region);
   await prepareRouters(topology, routers, log);
   const gateEdge = edges.find((edge) => edge.region === region);
   const passwords = livePasswords(secrets);
   const release = async () => former?.rest();
-  const open = (member: Member) => openOrKeep({ ...options, gateEdge, passwords, release }, member);
+  const wanted = membersIn(topology, region);
+  const open = await openerOf({ ...options, gateEdge, passwords, release }, wanted);
+  const store = await openStore(topology, options.secretsDir, storeTimeoutMs, region);
   // Both write the same files.
   await former?.releasePeople();
   const people = await runPeople({ ...options, secrets, store, log, connector: trust.toAgents });
   // Last, since the former agent may have to stop for it, and its lease runs on.
-  const { members, openLate } = await openMembers(membersIn(topology, region), open, log).catch(
-    async (error: unknown) => {
-      await people.close();
-      await store.close();
-      throw error;
-    },
-  );
+  const { members, openLate } = await openMembers(wanted, open, log).catch(async (error: unknown) => {
+    await people.close();
+    await store.close();
+    throw error;
+  });
   await openWalCopies({ ...options, passwords, release }, members);
   let leaving: Promise<void> | null = null;
   const boot = makeId();

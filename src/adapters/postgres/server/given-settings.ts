@@ -33,16 +33,19 @@ export async function judgeSettings(
     settings = {},
     store,
     note,
+    found,
   }: {
     readonly member: Member;
     readonly settings?: Settings;
     /** The data store whose topology contains some of the settings. */
     readonly store?: DataStore;
     readonly note?: (text: string) => void;
+    /** If the programs were asked already. */
+    readonly found?: Refused;
   },
   installed: Installed,
 ): Promise<{ readonly overrides: Settings; readonly refused: string }> {
-  const { wrong, told } = await findRefused({ member, settings, store }, installed);
+  const { wrong, told } = found ?? (await findRefused({ member, settings, store }, installed));
   const owned = wrong.some(({ name }) => whyOwned(name, settings[name]) !== "");
   if (owned || (wrong.length > 0 && !existsSync(join(member.dataDir, "PG_VERSION"))))
     throw new DatabaseError("HOLDFAST_PG_SETTING", told.join("\n"));
@@ -63,7 +66,7 @@ export async function findRefused(
     store,
   }: { readonly member: Member; readonly settings: Settings; readonly store?: DataStore | undefined },
   installed: Installed,
-): Promise<{ readonly wrong: readonly RefusedSetting[]; readonly told: readonly string[] }> {
+): Promise<Refused> {
   const wrong = await refusedSettings(installed, settings, AbortSignal.timeout(judgeWithinMs));
   const told = wrong.map(
     ({ name, because }) =>
@@ -86,6 +89,11 @@ interface RefusedSetting {
   readonly name: string;
   /** The reason, with the valid values if they are known. */
   readonly because: string;
+}
+
+interface Refused {
+  readonly wrong: readonly RefusedSetting[];
+  readonly told: readonly string[];
 }
 
 interface Installed {
