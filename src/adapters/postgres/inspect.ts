@@ -316,6 +316,7 @@ export class Inspector {
       {
         member: member.name,
         streaming: each.state === "streaming",
+        ...(each.flushed === null && { isMute: true }),
         flushed: each.flushed === null ? 0 : this.#ends.upTo(parseLsn(each.flushed)),
       },
     ];

@@ -8,7 +8,7 @@ import type { WriteOutcome } from "./event.ts";
 import { reportsOf } from "./reports.ts";
 import { isRestoring } from "./restore.ts";
 import { isAppliedByAll } from "./routing.ts";
-import type { OpenIncident, PlannedChange } from "./state.ts";
+import type { LeaseWrite, OpenIncident, PlannedChange } from "./state.ts";
 import { endRequest } from "./switchover.ts";
 import { type DataStoreDraft, nextId, note, type Transition, wakeBy } from "./turn.ts";
 
@@ -16,11 +16,11 @@ export function openIncident(
   turn: Transition,
   draft: DataStoreDraft,
   before: LeaseRecord | null,
-  claimed: LeaseRecord,
+  { record: claimed, sentAt }: LeaseWrite,
 ): void {
   const stuckMs = stuckMsOf(before);
   const heldMs = heldMsIn(before?.phase === "vacant" ? before.because : (draft.tenure?.over ?? ""));
-  const overAt = (draft.overSince ?? turn.at) - stuckMs;
+  const overAt = (draft.overSince ?? sentAt) - stuckMs;
   const startedAt = heldMs === null ? Math.min(lastLedAt(turn, draft), turn.at) - stuckMs : overAt - heldMs;
   const request = claimed.handover ? turn.state.requests[claimed.handover.request]?.record : undefined;
   const kind =
@@ -220,13 +220,13 @@ function declare(turn: Transition, draft: DataStoreDraft): void {
   write(turn, draft);
 }
 
-/** Whether writes can be acknowledged: enough standbys stream. */
+/** Whether writes can be acknowledged: enough standbys stream, and confirm. */
 function isWritable(draft: DataStoreDraft): boolean {
   const { tenure, local } = draft;
   const sight = local.sight;
   if (!tenure || tenure.frozen || sight?.state !== "primary") return false;
   const waited = tenure.configured.standbys.filter((copy) =>
-    sight.replicas.some((replica) => replica.member === copy.member && replica.streaming),
+    sight.replicas.some(({ member, streaming, isMute }) => member === copy.member && streaming && !isMute),
   );
   return waited.length >= tenure.configured.acknowledgements;
 }

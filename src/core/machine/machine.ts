@@ -301,7 +301,7 @@ function takeLeaseWritten(
   switch (purpose) {
     case "bootstrap":
     case "claim": {
-      openIncident(turn, draft, before, record);
+      openIncident(turn, draft, before, write);
       beginTenure(draft, record, turn.at, write.sentAt, companions(turn, draft, before));
       // The claim counts as a renewal (LEASE-1). Another one so soon would only delay the commit.
       return patchTenure(draft, { nextRenewAt: write.sentAt + turn.state.topology.profile.freezeMs / 2 });

@@ -32,6 +32,8 @@ export interface MemberInspection extends MemberFacts {
 export interface ReplicaInspection {
   readonly member: MemberName;
   readonly streaming: boolean;
+  /** It has confirmed nothing yet, so no commit returns by it: a connection that reads ahead for a standby, for example. */
+  readonly isMute?: true;
   /** End of the last whole record that is flushed there: what the replica still has after a restart. */
   readonly flushed: Lsn;
 }

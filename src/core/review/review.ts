@@ -296,7 +296,7 @@ export function reviewMarkdown(review: ReviewView, iso: (at: WallMs) => string):
     ["Lasted", endedAt === null ? "it is not over" : span(endedAt - beganAt)],
     ...(isAlarm(review) || review.acknowledgedBy ? [["Alarm acknowledged", acknowledged]] : []),
     ...roles.map(({ role, person }) => [`Role: ${role}`, person]),
-    ["Without writes", withoutWritesMs === null ? "never" : `up to ${span(withoutWritesMs)} at a time`],
+    ["Without writes", withoutWritesMs === null ? "never" : `about ${span(withoutWritesMs)} at the longest`],
     [
       `HTTP answers of edges${isAlarm(review) ? " during the alarm" : ""}`,
       requests ? `${requests.answered}: ${requests.failed} errors, ${requests.held} held` : "not counted",

@@ -26,6 +26,9 @@ interface Facts extends Pick<ReviewView, "withoutWritesMs" | "requests" | "ackno
   readonly budget: number | null;
 }
 
+/** A shorter wait is lost in that for a commit. */
+const feltMs = 100;
+
 /** A sentence each. */
 export function summaryOf(facts: Facts): readonly string[] {
   const { incidents, asked, runs, alarm, hurtMs, budget, withoutWritesMs, requests } = facts;
@@ -36,6 +39,7 @@ export function summaryOf(facts: Facts): readonly string[] {
   return [
     // The last word of a lost primary is all that is known of its end.
     writesText(facts.stops, withoutWritesMs, upTo || "about "),
+    ...edgesText(incidents),
     ...(requests === null || requests.answered === 0 ? [] : [requestsText(requests)]),
     ...(budget === null || hurtMs === 0
       ? []
@@ -77,6 +81,16 @@ function writesText(stops: number, longestMs: SpanMs | null, upTo: string): stri
   return stops > 1
     ? `Writes stopped ${stops} times, for ${upTo}${span(longestMs)} at the longest.`
     : `Writes were not accepted for ${upTo}${span(longestMs)}.`;
+}
+
+/** The primary takes writes before the clients of a late edge reach it. */
+function edgesText(incidents: readonly IncidentRecord[]): readonly string[] {
+  const lateMs = Math.max(
+    ...incidents.map(
+      ({ chronicle: { t5Writable, t6Routed } }) => (t6Routed ?? 0) - (t5Writable ?? t6Routed ?? 0),
+    ),
+  );
+  return lateMs < feltMs ? [] : [`The last edge confirmed the new primary up to ${span(lateMs)} after that.`];
 }
 
 function timesText([title, { length }]: readonly [string, readonly unknown[]]): string {

@@ -1,7 +1,8 @@
 /** What an agent may write down about the beginning of an outage. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { openIncident } from "../../../src/core/machine/incident.ts";
+import { advanceIncident, openIncident } from "../../../src/core/machine/incident.ts";
+import { emptyChronicle } from "../../../src/core/review/incident.ts";
 import { threeRegions } from "../../agent/three-regions.ts";
 
 /** West has led until 10 s, and claims again at 23 s. Its agent runs since `startedAt`. */
@@ -25,11 +26,27 @@ function detectedBy(startedAt: number) {
   const primary = { member: "pg-west", epoch: 1 };
   const before = { phase: "committed", holder: "pg-west", primary, because: "" };
   const claimed = { ...before, phase: "claimed", epoch: 2, handover: null };
-  const given = [{ at: 23_000, wall: 0, state }, draft, before, claimed] as unknown;
+  const given = [{ at: 23_000, wall: 0, state }, draft, before, { record: claimed }] as unknown;
   const [turn, opened, ...leases] = given as Parameters<typeof openIncident>;
   openIncident(turn, opened, ...leases);
   return opened.incident?.record.chronicle.t1Detected;
 }
+
+test("writes are not back while the only standby is connected and has confirmed nothing", () => {
+  const writableWith = (more: object) => {
+    const record = { epoch: 2, status: "running", chronicle: emptyChronicle, steps: [] };
+    const draft = {
+      incident: { record, pending: null, startedAt: 0 },
+      tenure: { epoch: 2, configured: { acknowledgements: 1, standbys: [{ member: "pg-east" }] } },
+      lease: { record: { phase: "committed" } },
+      local: { sight: { state: "primary", replicas: [{ member: "pg-east", streaming: true, ...more }] } },
+    };
+    const turn = { at: 2000, state: { routing: {} } };
+    advanceIncident(...([turn, draft] as unknown as Parameters<typeof advanceIncident>));
+    return draft.incident.record.chronicle.t5Writable;
+  };
+  assert.deepEqual([writableWith({}), writableWith({ isMute: true })], [2000, null]);
+});
 
 test("an agent that was away when the outage began does not say when it was detected", () => {
   assert.deepEqual([detectedBy(0), detectedBy(14_000)], [5000, null]);

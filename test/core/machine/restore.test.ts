@@ -23,7 +23,7 @@ const restored = { request: asked.id, isReady: true, what: "its data of 14:03" }
 const leading = leadingInspection({ restored });
 
 /** The agent of the primary, whose orders all succeed but those that `answer` knows. */
-function carryOut(answer: (op: MemberOp) => MemberOutcome | undefined) {
+function carryOut(answer: (op: MemberOp) => MemberOutcome | undefined, claimMs = 0) {
   const agent = startAgent("west");
   const leases: LeaseRecord[] = [];
   const answers: RequestRecord[] = [];
@@ -40,6 +40,7 @@ function carryOut(answer: (op: MemberOp) => MemberOutcome | undefined) {
         revision += 1;
         if (command.key === recordKeys.lease(storeName)) leases.push(command.record as LeaseRecord);
         if (command.key === recordKeys.request(asked.id)) answers.push(command.record as RequestRecord);
+        if (claimMs > 0 && (command.record as LeaseRecord).phase === "claimed") agent.wait(claimMs);
         tell({ kind: "write-replied", id: command.id, outcome: { kind: "succeeded", revision } });
       }
     }
@@ -73,6 +74,13 @@ test("the primary stops in order, and the same agent claims and commits the next
   assert.equal(committed?.primary?.incarnation, "w#2");
   assert.deepEqual(committed.durable.standbys, [], "no copy has the restored history");
   assert.match(committed.because, /begins again with its data of 14:03$/);
+});
+
+test("the pause of writes has in it what the control store took for the claim", () => {
+  const decidedMs = (claimMs: number) =>
+    carryOut(() => undefined, claimMs).agent.state.dataStores[storeName]?.incident?.record.chronicle
+      .t3Decided;
+  assert.equal(Number(decidedMs(300)) - Number(decidedMs(0)), 300);
 });
 
 test("where the restored data does not start, the lease is left to those who have every write", () => {

@@ -73,6 +73,16 @@ test("a condition ends in the words that it began with", () => {
   assert.equal(review?.timeline.find(({ kind }) => kind === "ended")?.text, "west is silent");
 });
 
+test("an edge that followed later than the primary took writes is told, because its clients waited on", () => {
+  const summaryWith = (t6Routed: number) => {
+    const chronicle = { ...emptyChronicle, t5Writable: 2000, t6Routed };
+    const incident = { kind: "switchover", dataStore: "orders", impactAt: 9000, chronicle, steps: [] };
+    return reviewOf({ ...facts, evidence: [], incidents: [incident as unknown as IncidentRecord] })?.summary;
+  };
+  assert.equal(summaryWith(2330)?.[1], "The last edge confirmed the new primary up to 330 ms after that.");
+  assert.doesNotMatch(summaryWith(2003)?.join() ?? "edge", /edge/);
+});
+
 test("a restore in place is told as one, with who ordered it before it began", () => {
   const restore: IncidentRecord = {
     ...{ schema: 1, id: "orders-2", kind: "switchover", dataStore: "orders", epochBefore: 1, epoch: 2 },
