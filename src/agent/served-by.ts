@@ -106,6 +106,13 @@ function standbyTakeoverOf(
     name === state.self || (wasHeard(state, name) && !gone.includes(name));
   const votes = voters.filter((name) => name !== store.primary?.region && isHeard(name)).length;
   const quorum = majorityOf(voters);
+  const awaited = voters.filter(
+    (name) => !isHeard(name) && !gone.includes(name) && isAwaited(state, name, now),
+  );
+  if (awaited.length > 0)
+    return none(
+      `it is not known yet who takes over: the agent of ${state.self} has just started, and has not heard ${describeNames(awaited)}`,
+    );
   const isAsynchronous = dataStore.replication === "asynchronous";
   const { acknowledgements, standbys } = store.durable;
   const { walCopy } = store;
@@ -230,6 +237,12 @@ function atLeast(seen: SeenAgent | undefined): string {
 export function wasHeard({ agents, storeSeenAt, timing }: AgentState, region: RegionName): boolean {
   const seen = agents[region];
   return seen !== undefined && storeSeenAt - seen.seenAt <= silentAfterMs(seen, timing);
+}
+
+/** Whether this agent has run too briefly to call that of a region silent. */
+function isAwaited({ agents, startedAt, timing }: AgentState, region: RegionName, now: InstantMs): boolean {
+  const seen = agents[region];
+  return seen !== undefined && !isKnownAlive(seen) && now - startedAt < timing.silentMs;
 }
 
 /** Whoever has just started reads the last words of the dead too. Those of the living are followed by others within a beat. */

@@ -607,6 +607,18 @@ for (const [act, reports, change, says] of acts)
     assert.match(servedBy, says);
   });
 
+test("an agent that has just started does not take those whom it has not heard yet for silent", () => {
+  const heard = stateWith({}, committedLease);
+  const { central } = heard.agents;
+  assert.ok(central);
+  const agents = { ...heard.agents, central: { ...central, aliveSince: central.seenAt } };
+  const now = 1011 + 2 * heard.timing.beatMs;
+  const saidAfter = (ranMs: number) =>
+    viewStatus({ ...heard, agents, storeSeenAt: now, startedAt: now - ranMs }, now).servedBy;
+  assert.match(saidAfter(2000), /it is not known yet who takes over: .* has not heard central$/);
+  assert.match(saidAfter(60_000), /no member can take over/);
+});
+
 test("a primary whose copies hear nothing from it is not said to serve, and they can take over", () => {
   const seenWith = (streaming: boolean) =>
     viewStatus(stateWith({ central: { streaming }, east: { streaming } }, committedLease), 1010).servedBy;

@@ -59,7 +59,10 @@ test("a topology whose endpoints are all wrong reaches one region, and is taken 
     const run = await command("apply", file);
     const tookMs = performance.now() - beganAt;
     assert.equal(run.code, 1, run.stdout + run.stderr);
-    assert.match(run.stderr, /was taken back: \S+ gets no answer from orders in \S+ since eu-\w+ has it/);
+    assert.match(
+      run.stderr,
+      /was taken back: \S+ gets no answer from orders in \S+ since eu-\w+ took the topology/,
+    );
     assert.match(run.stderr, /the log of the agent of eu-\w+ says what its health check got/);
     assert.match(run.stdout, /\(1 of 3\)/);
     assert.doesNotMatch(run.stdout, /\(2 of 3\)/);

@@ -31,13 +31,17 @@ export function register(program: Command): void {
       roundTrip,
     )
     .option("--json", "print findings as JSON")
-    .action((file: string, options: Options) => {
+    .action((file: string, options: Options, { args }: Command) => {
       const own = topologyOrComplain(file, { ...options, isStrict: true });
       if (own === null) return;
       // A file that is named may be the next topology. That of the host may be older than what was applied.
-      const running = file === defaultFile ? runningOrComplain(file) : null;
+      const running = args.length === 0 ? runningOrComplain(file) : null;
       const isOutdated = running !== null && running.topology.digest !== own.topology.digest;
-      const loaded = isOutdated ? { ...running, file: "the applied topology" } : own;
+      const loaded = isOutdated ? { ...running, file: "the topology that runs" } : own;
+      if (!options.json && isOutdated)
+        process.stderr.write(
+          `${own.file} differs from what runs; "holdfast check ${own.file}" judges the file\n`,
+        );
       if (!options.json) tellDoubts(loaded);
       if (!options.json && file === defaultFile) tellIfOtherRuns(file, loaded.topology);
       const given = options.roundTrip === undefined ? {} : { roundTripMs: options.roundTrip };

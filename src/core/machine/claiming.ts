@@ -135,7 +135,7 @@ export function claimIfRight(turn: Transition, draft: DataStoreDraft, lease: See
     turn,
     "alarm",
     draft.dataStore.name,
-    `${member} takes over with epoch ${decision.epoch}: ${decision.because}`,
+    `${member} tries to take over with epoch ${decision.epoch}: ${decision.because}`,
   );
   draft.proof = {
     epoch: decision.epoch,

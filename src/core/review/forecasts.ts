@@ -51,7 +51,8 @@ export function lossOf(facts: ForecastFacts, key: string, name: string, lost: re
   const wasLost = members.some(
     (member) => lost.includes(member.region) && silences.some(({ from }) => from === member.name),
   );
-  const byAny = provenAt > 0 && !wasLost ? " (by a failover from another region, or a drill)" : "";
+  const byAny =
+    provenAt > 0 && !wasLost ? " (by a drill, or by the real loss of another region than this one)" : "";
   const rtoMs = objectiveOf(facts.topology, led);
 
   const found: ReadinessFinding[] = proofs.flatMap(({ lacks }) => lacks);

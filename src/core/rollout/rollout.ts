@@ -148,7 +148,7 @@ export function watchRollout(
   if (lasting)
     return end(
       "taken-back",
-      `${facts.troubles[lasting[0]]} since ${region} ${runs ? "has it" : "was to take it"}`,
+      `${facts.troubles[lasting[0]]} since ${region} ${runs ? "took the topology" : "was to take the topology"}`,
     );
   if (watch.runsSince === null) {
     if (facts.because !== "" && watch.since + saysWhyAfterMs <= now)

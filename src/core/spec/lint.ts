@@ -193,7 +193,7 @@ function redundancy(store: DataStore): readonly Finding[] {
   }
   if (store.backups === undefined && store.archive === undefined) {
     const sentence =
-      "this file gives it no backups, and standbys do not help against a DROP TABLE, because they replay it";
+      "the topology gives it no backups, and standbys do not help against a DROP TABLE, because they replay it";
     add(
       "backup-none",
       "info",

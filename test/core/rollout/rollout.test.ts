@@ -83,7 +83,7 @@ test("ROLLOUT-1: a trouble that was there before stops nothing, a short one dela
 
 test("ROLLOUT-2: a new trouble that lasts takes it back from the first region", () => {
   const steps = lookOn(rollout, (at) => ({ troubles: 2000 <= at ? { down: "east gets no answer" } : {} }));
-  assert.deepEqual(steps, ["7: taken-back, east gets no answer since east has it"]);
+  assert.deepEqual(steps, ["7: taken-back, east gets no answer since east took the topology"]);
 });
 
 test("ROLLOUT-2: what was wrong in the rollout before counts from when it is seen again", () => {
@@ -128,7 +128,7 @@ test("ROLLOUT-2: the reason says what the others know of an agent that did not t
   assert.equal(endWith(running("old")), `${late}: see the log of its agent`);
   assert.equal(
     endWith(running("old", 15_000), { "agent east": "the agent of east is silent" }),
-    "the agent of east is silent since east was to take it",
+    "the agent of east is silent since east was to take the topology",
   );
 });
 
