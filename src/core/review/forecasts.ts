@@ -114,7 +114,7 @@ export function changesOf(facts: ForecastFacts, { name, primary }: DataStoreView
       ? [
           told(
             "switchover",
-            `${name} moved on purpose`,
+            `${name} moved${primary ? ` away from ${primary.region}` : ""} on purpose`,
             move,
             departure(facts, name, [primary?.region ?? ""]),
           ),

@@ -74,7 +74,7 @@ export function departure(facts: ProofFacts, name: StoreName, lost: readonly Reg
   const lack: ReadinessFinding = {
     key: `move/${name}`,
     grade: "unproven",
-    text: `${name} led from elsewhere than ${describeNames(lost)}: ${provenText(facts, at)}`,
+    text: `a move of the primary of ${name} away from ${describeNames(lost)}: ${provenText(facts, at)}`,
     advice: `holdfast switchover ${name}${to} --why rehearsal; holdfast failback ${name} --why rehearsal`,
   };
   return { at, lacks: [lack] };

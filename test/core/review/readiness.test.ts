@@ -136,6 +136,13 @@ test("nothing is called proven that never was, and each gap names its drill, the
   );
 });
 
+test("after moves to the region that leads, it is a move away from there that was never proven", () => {
+  const move = { ...failover(1, 0, 1000), kind: "failback", from: "pg-central", to: "pg-west" } as const;
+  const { textOf, findings } = readiness({ incidents: [move] });
+  assert.match(textOf(`switchover/${storeName}`) ?? "", /moved away from west on purpose: .*never proven$/);
+  assert.match(findings.at(-1)?.text ?? "", /^a move of the primary .* away from west: never proven$/);
+});
+
 test("a proof grows old with time, and sooner after a change of version or topology", () => {
   const later = (days: number) => readiness({ now: now + days * dayMs }).keys;
   assert.deepEqual(later(20), []);
