@@ -60,7 +60,9 @@ async function provingRun(
       assert.ok(existsSync(file), `no report was written:\n${told}`);
       const report = JSON.parse(readFileSync(file, "utf8")) as DrillReport;
       const lost = report.objectives.find(({ id }) => id === "lost");
-      assert.deepEqual([lost?.met, report.orders.doubled, report.writers.overlapMs], [true, 0, 0], told);
+      // `overlapProvenMs` tells two writers from answers that were read late.
+      const seen = `${told}\n${JSON.stringify(report.writers)}`;
+      assert.deepEqual([lost?.met, report.orders.doubled, report.writers.overlapMs], [true, 0, 0], seen);
       if (report.problems.length === 0 || tried === triesMax) return { code, report, told };
     } finally {
       await demo.remove();
