@@ -51,7 +51,7 @@ export async function openerOf(
     for (const member of members) asked.set(member, await askPrograms(installed(options, member)));
   return (member) => {
     const programs = asked.get(member);
-    // Whoever tries again, perhaps hours later, asks again.
+    // A later try, perhaps after hours, needs a fresh answer.
     asked.delete(member);
     return kept.take(member.name, keyOf(member), () => open(options, member, programs), release);
   };
