@@ -1,7 +1,7 @@
 /**
- * `npm run bench:adoption`: how long writes pause when a PostgreSQL of others is adopted, and when it is given back.
+ * `npm run bench -- adoption`: how long writes pause when a PostgreSQL of others is adopted, and when it is given back.
  *
- *     npm run bench:adoption -- --megabytes 500 --rounds 3 --json FILE
+ *     npm run bench -- adoption --megabytes 500 --rounds 3 --json FILE
  *
  * Needs Linux; as root on Debian it takes a cluster of `pg_createcluster`. A client adds a row every 10 ms, wherever it is let in, while
  * `holdfast adopt` and `holdfast release` run beside an agent, a fencer and an edge. The pause is the longest time between two

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:cache`: our edge as a cache, beside nginx with `proxy_cache` and `use_stale`, judged by http-cache-tests
+ * `npm run bench -- cache`: our edge as a cache, beside nginx with `proxy_cache` and `use_stale`, judged by http-cache-tests
  * (the tests of cache-tests.fyi) in one run, some 45 s.
  *
  * Needs nginx (scripts/install-test-parts.sh) and a package registry for `bench/packages`. Exits 1 when our edge passes

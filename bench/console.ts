@@ -1,7 +1,7 @@
 /**
- * `npm run bench:console`: how soon the console shows something, how much it loads, and whether it stays smooth.
+ * `npm run bench -- console`: how soon the console shows something, how much it loads, and whether it stays smooth.
  *
- *     npm run bench:console -- --pictures FOLDER --json FILE
+ *     npm run bench -- console --pictures FOLDER --json FILE
  *
  * Needs chromium (scripts/install-test-parts.sh). A demo runs three regions. The console is opened five times with an empty cache;
  * then drains are ordered, and each is timed from its order to the screen. After that it shows 8 regions with 200 services, of which

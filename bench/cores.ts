@@ -1,5 +1,5 @@
 /**
- * `npm run bench:cores`: an edge of one process beside one of several (`--processes`, 2), in turn, over 64 connections, 1 KB:
+ * `npm run bench -- cores`: an edge of one process beside one of several (`--processes`, 2), in turn, over 64 connections, 1 KB:
  * requests a second, and CPU time a request in all of its processes together (half a minute).
  *
  * The load (wrk) and the origin (HAProxy) are kept on core 1; the edge may run on all cores. On a machine of two the second

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:dns`: answers a second over UDP of our edge, gdnsd and Knot, each alone on one core, with one zone of a
+ * `npm run bench -- dns`: answers a second over UDP of our edge, gdnsd and Knot, each alone on one core, with one zone of a
  * thousand hosts (half a minute).
  *
  * Needs gdnsd, knot, dnsperf and taskset (scripts/install-test-parts.sh --peers). Rounds alternate, and the median counts. Beside

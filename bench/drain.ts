@@ -1,7 +1,7 @@
 /**
- * `npm run bench:drain`: a region is drained under load, taken out for maintenance, restarted, and brought back.
+ * `npm run bench -- drain`: a region is drained under load, taken out for maintenance, restarted, and brought back.
  *
- *     npm run bench:drain -- [--store etcd] [--profile fast] [--json FILE]
+ *     npm run bench -- drain [--store etcd] [--profile fast] [--json FILE]
  *
  * The region of the primary is taken each time. Exits 1 when any request failed, when an acknowledged order is lost or doubled, when the
  * drained region answered a request, or when writes paused for a second or longer.

@@ -1,7 +1,7 @@
 /**
- * `npm run bench:eventual`: what it costs that every region writes a table, beside PostgreSQL's own logical replication.
+ * `npm run bench -- eventual`: what it costs that every region writes a table, beside PostgreSQL's own logical replication.
  *
- *     npm run bench:eventual -- --seconds 5 --json FILE
+ *     npm run bench -- eventual --seconds 5 --json FILE
  *
  * Two servers on this machine. Four clients insert rows, one and a hundred a transaction: into a table that nobody shares, into one that
  * logical replication carries in one direction, and into one that both regions write. `arrived` counts until the last row is on the other

@@ -1,7 +1,7 @@
 /**
- * `npm run bench:failover`: how long writes stand still when a region is lost, over many runs, and what idling costs.
+ * `npm run bench -- failover`: how long writes stand still when a region is lost, over many runs, and what idling costs.
  *
- *     npm run bench:failover -- --runs 10 --json FILE [--faults region-kill,primary-crash] [--profile fast] [--delays 20ms] [--rpo 2s] [--tls]
+ *     npm run bench -- failover --runs 10 --json FILE [--faults region-kill,primary-crash] [--profile fast] [--delays 20ms] [--rpo 2s] [--tls]
  *
  * The profile is the default of a topology, with leases that fit their host. Its agents begin as if they had measured for an hour, and were
  * never later than `--delays`.

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:footprint`: what the processes of a region cost while nothing happens, and Patroni's leader beside them.
+ * `npm run bench -- footprint`: what the processes of a region cost while nothing happens, and Patroni's leader beside them.
  *
  * Our programs are compiled first, as people install them (`--program src/cli/cli.ts`: the sources, some 10 MB more a process).
  * `--beside FILE` measures the compiled command line of another version too.

@@ -1,7 +1,7 @@
 /**
- * `npm run bench:forecast`: what `holdfast readiness` says of ten drills, and what clients then notice of each.
+ * `npm run bench -- forecast`: what `holdfast readiness` says of ten drills, and what clients then notice of each.
  *
- *     npm run bench:forecast -- [--profile fast] [--json FILE]
+ *     npm run bench -- forecast [--profile fast] [--json FILE]
  *
  * Three regions under a constant load. First 45 s without a fault and one failure of each kind, from which the forecasts are made; then ten
  * drills. A forecast of a pause counts as right within 20 %, and "writes go on" if no write waits for 300 ms. The same holds for the requests

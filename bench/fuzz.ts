@@ -1,5 +1,5 @@
 /**
- * `npm run bench:fuzz`: a million malformed requests from a seed against a real edge process, with a real service behind
+ * `npm run bench -- fuzz`: a million malformed requests from a seed against a real edge process, with a real service behind
  * it: the edge must live, leak nothing, and pass on nothing malformed. Some three minutes; `--minutes` is the bound. Before them
  * come hostile messages of DNS and zone files, as many as `--messages` says.
  *

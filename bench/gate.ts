@@ -1,7 +1,7 @@
 /**
- * `npm run bench:gate`: what the way through edge and gate costs a transaction, beside plain PostgreSQL.
+ * `npm run bench -- gate`: what the way through edge and gate costs a transaction, beside plain PostgreSQL.
  *
- *     npm run bench:gate -- --delay 40 --seconds 8 --rounds 5 --json FILE
+ *     npm run bench -- gate --delay 40 --seconds 8 --rounds 5 --json FILE
  *
  * Needs Linux, root, pgbench, and what `holdfast lab` needs. Three regions with `--delay` milliseconds each way between
  * them; pgbench runs in the region of the primary, in turn straight at its PostgreSQL and through edge and gate: the same

@@ -1,7 +1,7 @@
 /**
- * `npm run bench:handover`: how long writes pause when a primary that others run hands them over.
+ * `npm run bench -- handover`: how long writes pause when a primary that others run hands them over.
  *
- *     npm run bench:handover -- --of plain --megabytes 300 --json FILE
+ *     npm run bench -- handover --of plain --megabytes 300 --json FILE
  *
  * `--of plain`: a cluster of Debian's `pg_createcluster`. `--of patroni`: a leader and a replica of Debian's Patroni. Needs root. A client
  * adds one row after another, wherever it is let in, while `holdfast adopt --finish` runs beside the agents, fencers and edges of two

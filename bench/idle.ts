@@ -1,5 +1,5 @@
 /**
- * `npm run bench:idle`: what 10,000 clients that are connected and say nothing cost an edge, and those who do ask.
+ * `npm run bench -- idle`: what 10,000 clients that are connected and say nothing cost an edge, and those who do ask.
  *
  * For each way to be connected: memory of the edge's process per connection, once all are there and have been answered
  * once, and how long requests of others take then, beside the same without them. Clients come from several addresses of

@@ -1,7 +1,7 @@
 /**
- * `npm run bench:lab`: how long writes stand still when a region is lost over a real network of regions, with etcd.
+ * `npm run bench -- lab`: how long writes stand still when a region is lost over a real network of regions, with etcd.
  *
- *     npm run bench:lab -- --runs 5 --json FILE [--scenarios blackhole-primary,primary-crash] [--logs FOLDER]
+ *     npm run bench -- lab --runs 5 --json FILE [--scenarios blackhole-primary,primary-crash] [--logs FOLDER]
  *
  * Needs Linux, root and what `holdfast lab` needs. Each run is a whole `holdfast lab run`: a lab of its own, clients outside
  * and inside, and its verdict. Rounds alternate between the scenarios. `--logs` keeps those of runs that did not meet

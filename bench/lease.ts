@@ -1,8 +1,8 @@
 /**
- * `npm run bench:lease`: how often the primary changes although nothing is lost, with a lease that fits its host and with that of `balanced`, in
+ * `npm run bench -- lease`: how often the primary changes although nothing is lost, with a lease that fits its host and with that of `balanced`, in
  * the same simulated worlds: hosts whose agents wait for a processor, links that lose 5 %, a store that answers late.
  *
- *     npm run bench:lease -- --seeds 1000 [--from 1] [--profiles fitted,balanced,fast] [--json FILE [--continue]]
+ *     npm run bench -- lease --seeds 1000 [--from 1] [--profiles fitted,balanced,fast] [--json FILE [--continue]]
  *
  * The agents come from an hour in which they were never later than 30 ms: the worst that can happen to a fitted lease. Exits 1 when an invariant
  * was broken, or when the primary changed more often in all than with `balanced`.

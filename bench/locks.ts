@@ -1,7 +1,7 @@
 /**
- * `npm run bench:locks`: a region that is not the primary's vanishes while its clients hold row locks; how long others wait.
+ * `npm run bench -- locks`: a region that is not the primary's vanishes while its clients hold row locks; how long others wait.
  *
- *     npm run bench:locks -- --profile balanced --rounds 3 --json FILE
+ *     npm run bench -- locks --profile balanced --rounds 3 --json FILE
  *
  * Needs Linux, root, and what `holdfast lab` needs. Clients of the region that vanishes have transactions open, each with a row
  * of its own locked: one is idle, one is owed an answer, one has a statement under way that takes an hour. Clients elsewhere

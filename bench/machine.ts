@@ -1,9 +1,9 @@
 /**
- * `npm run bench:machine`: what the pure machine of one agent costs by the number of services, each in three regions: a second of
+ * `npm run bench -- machine`: what the pure machine of one agent costs by the number of services, each in three regions: a second of
  * a quiet day, and until the table is published after one service, or a whole region, is down for everybody. CPU time of the
  * machine and of the texts that are digested for its journal; no disk and no network takes part.
  *
- *     npm run bench:machine -- --services 10,100,1000,2000 --json FILE
+ *     npm run bench -- machine --services 10,100,1000,2000 --json FILE
  */
 import { createHash } from "node:crypto";
 import type { AgentEventBody } from "../src/core/machine/event.ts";

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:overload`: what an edge keeps alive when three times as much is asked of a service as it can do.
+ * `npm run bench -- overload`: what an edge keeps alive when three times as much is asked of a service as it can do.
  *
  * A real service behind a real edge, under a client whose requests do not wait for answers (some 100 s in all):
  * - its capacity is measured first, directly;

@@ -1,7 +1,7 @@
 /**
- * `npm run bench:paging`: how long it takes until somebody is paged when a region dies, and how often a flapping one rings.
+ * `npm run bench -- paging`: how long it takes until somebody is paged when a region dies, and how often a flapping one rings.
  *
- *     npm run bench:paging -- --rounds 3 --profile balanced --json FILE
+ *     npm run bench -- paging --rounds 3 --profile balanced --json FILE
  *
  * Three regions with real processes, and a receiver that speaks as PagerDuty's Events API v2. The region dies that has the primary and
  * would have sent the message. The time runs from before the first of its processes is killed until the event has arrived. Then, with

@@ -1,7 +1,7 @@
 /**
- * `npm run bench:peers`: Holdfast beside Patroni and pg_auto_failover, in the same lab, by the same clients and faults.
+ * `npm run bench -- peers`: Holdfast beside Patroni and pg_auto_failover, in the same lab, by the same clients and faults.
  *
- *     sudo npm run bench:peers -- --runs 5 [--systems a,b] [--faults a,b] [--for 60m] [--json FILE] [--with FILE,...]
+ *     sudo npm run bench -- peers --runs 5 [--systems a,b] [--faults a,b] [--for 60m] [--json FILE] [--with FILE,...]
  *         [--evidence FOLDER] [--write-docs PAGE]
  *
  * Every run starts its system anew, breaks the region of its primary once, and removes all of it; a round of all is more
@@ -58,7 +58,7 @@ if (typeof forMs !== "number") refuse(`--for takes a span such as 60m, not ${val
 const earlier = (values.with?.split(",") ?? []).flatMap(runsOf);
 const missing = runs === 0 ? [] : whatPeersMiss(chosen);
 if (missing.length > 0) {
-  console.error(`bench:peers cannot run here: ${missing.join("; ")}`);
+  console.error(`this benchmark cannot run here: ${missing.join("; ")}`);
   process.exit(4);
 }
 

@@ -1,7 +1,7 @@
 /**
- * `npm run bench:restore`: what an archive costs the primary, and how long a restore takes, beside Debian's pgBackRest.
+ * `npm run bench -- restore`: what an archive costs the primary, and how long a restore takes, beside Debian's pgBackRest.
  *
- *     npm run bench:restore -- --megabytes 1000 --json FILE
+ *     npm run bench -- restore --megabytes 1000 --json FILE
  *
  * Each archives a PostgreSQL of its own with so many megabytes of data into a folder, while as many of WAL are written. Then it restores the
  * last moment into an empty folder, three times (`--restores`), and the median counts. Exits 1 if the writes take more than 1.05 times the time or the CPU time that they take beside

@@ -1,7 +1,7 @@
 /**
- * `npm run bench:services`: what thousands of services in a hundred regions cost an agent, and a failover.
+ * `npm run bench -- services`: what thousands of services in a hundred regions cost an agent, and a failover.
  *
- *     npm run bench:services -- --services 2000 --regions 100 --store etcd --runs 3 --json FILE
+ *     npm run bench -- services --services 2000 --regions 100 --store etcd --runs 3 --json FILE
  *
  * Three regions are run by the commands of the guide; the others serve without an agent. Each service runs in one of the three and
  * in one of the others, with health paths of its own that loopback answers. An agent's share of a core is taken while nothing

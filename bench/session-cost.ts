@@ -1,7 +1,7 @@
 /**
- * `npm run bench:session-cost`: what a session that moves costs PostgreSQL, in milliseconds of a core.
+ * `npm run bench -- session-cost`: what a session that moves costs PostgreSQL, in milliseconds of a core.
  *
- *     npm run bench:session-cost -- --sessions 40 --json FILE
+ *     npm run bench -- session-cost --sessions 40 --json FILE
  *
  * Needs Linux and PostgreSQL. Before a planned change a session is asked what it holds, a second one logs in at the next primary, and the first
  * one ends. Each process of PostgreSQL tells how long it ran.

@@ -1,7 +1,7 @@
 /**
- * `npm run bench:sessions`: what SQL clients notice of planned changes of primary.
+ * `npm run bench -- sessions`: what SQL clients notice of planned changes of primary.
  *
- *     npm run bench:sessions -- --changes 10 --clients 50 --json FILE
+ *     npm run bench -- sessions --changes 10 --clients 50 --json FILE
  *
  * Needs Linux, root, pgbench, the package registry, and what `holdfast lab` needs. In the region of the first primary `pgbench` holds its
  * sessions open and works, and so do a pool of node-postgres and a job queue (graphile-worker); the primary changes again and again. Exits 1

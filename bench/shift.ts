@@ -1,5 +1,5 @@
 /**
- * `npm run bench:shift`: how soon traffic moves after a table is handed over, on our edge and on HAProxy side by side.
+ * `npm run bench -- shift`: how soon traffic moves after a table is handed over, on our edge and on HAProxy side by side.
  *
  * Needs haproxy (scripts/install-test-parts.sh). Changes alternate between the two planes, each with new requests all the
  * time; then tables of a thousand services, with a client at a constant rate; then an edge that starts again with that table

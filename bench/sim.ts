@@ -1,8 +1,8 @@
 /**
- * `npm run bench:sim`: how much a second of one core simulates: 3 regions, 3 members, 2 edges, 20 clients, `balanced`, with
+ * `npm run bench -- sim`: how much a second of one core simulates: 3 regions, 3 members, 2 edges, 20 clients, `balanced`, with
  * a failover every ten simulated minutes. By CPU time, so that a busy machine tells the same as an idle one.
  *
- *     npm run bench:sim -- --hours 10 --json FILE
+ *     npm run bench -- sim --hours 10 --json FILE
  */
 
 import { nothingAblated } from "../src/sim/ablation.ts";

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:smuggling`: how our edge, HAProxy and nginx treat each of the doubtful requests of
+ * `npm run bench -- smuggling`: how our edge, HAProxy and nginx treat each of the doubtful requests of
  * test/edge/parts/doubtful-requests.ts, before the same origin, which writes down every byte (some 40 s).
  *
  * Needs haproxy and nginx (scripts/install-test-parts.sh); `--verbose` prints every case. Exits 1 when our edge passes on

@@ -1,4 +1,4 @@
-/** `npm run bench:store`: what the embedded control store costs, in some 20 seconds. */
+/** `npm run bench -- store`: what the embedded control store costs, in some 20 seconds. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtemp, rm } from "node:fs/promises";

@@ -1,7 +1,7 @@
 /**
- * `npm run bench:upgrade`: a system of another version is brought to this one under load, one region after the other, and back.
+ * `npm run bench -- upgrade`: a system of another version is brought to this one under load, one region after the other, and back.
  *
- *     npm run bench:upgrade -- --from v0.1.0 [--store etcd] [--profile balanced] [--one-way] [--folder FOLDER]
+ *     npm run bench -- upgrade --from v0.1.0 [--store etcd] [--profile balanced] [--one-way] [--folder FOLDER]
  *
  * The new version's `holdfast upgrade` says which region is next. Then one is drained and opened again, so that the older version finds
  * records that it does not know, and while versions are mixed a drain must be refused.

@@ -1,7 +1,7 @@
 /**
- * `npm run bench:year`: a year of a demo in some minutes, and what `holdfast readiness` and `holdfast evidence` make of it.
+ * `npm run bench -- year`: a year of a demo in some minutes, and what `holdfast readiness` and `holdfast evidence` make of it.
  *
- *     npm run bench:year -- [--keep FOLDER] [--json FILE]
+ *     npm run bench -- year [--keep FOLDER] [--json FILE]
  *
  * libfaketime moves the wall clock of agents, edges and commands from month to month; failures, requests and records are real. `--keep`
  * gets the evidence, its print, and pictures. Exits 1 when readiness does not fall as it should, or a changed byte is not found.

@@ -54,7 +54,7 @@ export function pageOf(report: Report, page: string): string {
   const beside = Math.max(...report.runs.map(({ labsBeside }) => labsBeside));
   return `# Beside Patroni and pg_auto_failover
 
-How long writes stand still, and what is lost, when the region of the primary has a fault: every system in the same three regions, with the same clients and the same faults. Written by \`npm run bench:peers\`; do not edit by hand. Each run by itself: [${page}.json](${page}.json).
+How long writes stand still, and what is lost, when the region of the primary has a fault: every system in the same three regions, with the same clients and the same faults. Written by \`npm run bench -- peers\`; do not edit by hand. Each run by itself: [${page}.json](${page}.json).
 
 \`\`\`sh
 ${commandOf(rows)}
@@ -159,7 +159,7 @@ function commandOf(rows: readonly Row[]): string {
     `--systems ${list(rows.map(({ system }) => system))}`,
     `--faults ${list(rows.map(({ fault }) => fault))}`,
   ];
-  return `npm run bench:peers -- ${words.join(" ")}`;
+  return `npm run bench -- peers ${words.join(" ")}`;
 }
 
 function table(head: readonly string[], rows: readonly (readonly string[])[]): string {

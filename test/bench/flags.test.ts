@@ -1,7 +1,7 @@
-/** Every bench: `npm run` knows it, its page tells of it, and it says what it takes before it does anything. */
+/** `npm run bench` lists every benchmark, and each describes its flags and checks them before it starts anything. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { readdirSync, readFileSync } from "node:fs";
+import { readdirSync } from "node:fs";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 
@@ -10,27 +10,23 @@ const benches = readdirSync(folder)
   .filter((file) => file.endsWith(".ts"))
   .map((file) => file.replace(/\.ts$/, ""));
 
-function bench(name: string, ...flags: readonly string[]) {
-  const file = fileURLToPath(new URL(`${name}.ts`, folder));
-  return spawnSync(process.execPath, [file, ...flags], { encoding: "utf8", timeout: 30_000 });
+function bench(...words: readonly string[]) {
+  const file = fileURLToPath(new URL("../scripts/bench.ts", folder));
+  return spawnSync(process.execPath, [file, ...words], { encoding: "utf8", timeout: 30_000 });
 }
 
-test("each is a script of the package, and has its place on the page of benches", () => {
-  const page = readFileSync(new URL("../docs/reference/benches.md", folder), "utf8");
-  const { scripts } = JSON.parse(readFileSync(new URL("../package.json", folder), "utf8")) as {
-    scripts: Record<string, string>;
-  };
-  for (const name of benches) {
-    assert.equal(scripts[`bench:${name}`], `node bench/${name}.ts`);
-    assert.match(page, new RegExp(`bench:${name}\``));
-  }
+test("without a name every benchmark is listed with a summary, and an unknown name is refused", () => {
+  const { status, stdout } = bench();
+  assert.equal(status, 0);
+  for (const name of benches) assert.match(stdout, new RegExp(`^  ${name} +\\S.{15,}`, "m"));
+  assert.equal(bench("nonsense").status, 2);
 });
 
 for (const name of benches)
-  test(`bench:${name} tells what it takes, and refuses what it does not`, () => {
+  test(`the benchmark ${name} tells what it takes, and refuses what it does not`, () => {
     const help = bench(name, "--help");
     assert.equal(help.status, 0, help.stderr);
-    assert.match(help.stdout, new RegExp(`^\`npm run bench:${name}\`: `));
+    assert.match(help.stdout, new RegExp(`^\`npm run bench -- ${name}\`: `));
     assert.match(help.stdout, /^ {2}--json VALUE/m);
     const refused = bench(name, "--nonsense");
     assert.equal(refused.status, 2, refused.stderr);

@@ -1,4 +1,4 @@
-/** Malformed requests by the thousand, from a seed: the edge lives, forgets them, and passes on nothing broken. `bench:fuzz` sends a million. */
+/** Malformed requests by the thousand, from a seed: the edge lives, forgets them, and passes on nothing broken. `npm run bench -- fuzz` sends a million. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { edgeConfig, folder, startProcess, until } from "./parts/edges.ts";

@@ -7,7 +7,7 @@ import { test } from "node:test";
 import type { DrillReport } from "../../src/lab/report.ts";
 import { DemoProcess } from "./demo-process.ts";
 
-/** What is checked here are counts. How quick it is on a quiet machine, `npm run bench:failover` tells. */
+/** What is checked here are counts. How quick it is on a quiet machine, `npm run bench -- failover` tells. */
 const gently = ["--profile", "balanced", "--rto", "60s", "--orders", "20", "--reads", "20"];
 
 /** A run that was starved by others proves nothing, and says so: it is done again; what it lost counts all the same. */

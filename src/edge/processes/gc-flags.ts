@@ -12,7 +12,7 @@
  *   four times its live size, V8's own maximum.
  *
  * p99 at 5,000 requests a second after a saturating load: 7 to 14 ms with pretenuring, 3.5 to 4.8 without (HAProxy: 2.8 to 4.1;
- * `npm run bench:edge -- --without-packages`).
+ * `npm run bench -- edge --without-packages`).
  */
 import { setFlagsFromString } from "node:v8";
 
