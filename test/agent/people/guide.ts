@@ -1,8 +1,8 @@
-/** Tables of the guide that tests measure: written with UPDATE=1, else compared. */
+/** Tables of the permissions page that tests measure: written with UPDATE=1, else compared. */
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 
-const page = new URL("../../../docs/guide/secrets-and-people.md", import.meta.url);
+const page = new URL("../../../docs/reference/permissions.md", import.meta.url);
 
 /** `name`: of the comments around the table. */
 export function compareTable(name: string, rows: readonly (readonly string[])[]): void {
