@@ -86,7 +86,7 @@ function figuresOf(
     lostAgeMs: report?.orders.lostAgeMs ?? 0,
     doubled: report?.orders.doubled ?? 0,
     safeFailed: report?.requests.safeFailed ?? 0,
-    overlapMs: report?.writers.overlapMs ?? 0,
+    overlapMs: report?.writers.overlapUnexplainedMs ?? 0,
     longestWaitMs: report?.requests.longestWaitMs ?? null,
     rejoinedMs: report?.rejoin.asStandbyMs ?? null,
     problems: report?.problems ?? ["there is no report"],

@@ -6,7 +6,7 @@ import { groupBy } from "../core/model/group-by.ts";
 import type { Epoch, MemberName } from "../core/model/id.ts";
 import type { InstantMs, SpanMs } from "../core/model/time.ts";
 import type { RequestRecord } from "./load-record.ts";
-import type { Violation } from "./oracle-evidence.ts";
+import type { OrderRow, Violation } from "./oracle-evidence.ts";
 
 /** One member's period as the writer, as clients saw it. */
 export interface WriterTerm {
@@ -29,6 +29,10 @@ export interface CheckedWriters {
      * acknowledgement of the later term. Above 0: two members certainly accepted writes at the same time.
      */
     readonly overlapProvenMs: SpanMs;
+    /** The overlap without `lateResponses`. It includes the proven part, and is what a verdict counts. */
+    readonly overlapUnexplainedMs: SpanMs;
+    /** Acknowledgements that clients read after a later term had begun, of writes that provably committed before it. */
+    readonly lateResponses: number;
     /** Ordered by their first acknowledgements. */
     readonly terms: readonly WriterTerm[];
   };
@@ -45,27 +49,26 @@ interface OpenTerm extends WriterTerm {
   lastSentAt: InstantMs;
 }
 
-/** `acknowledged`: requests with receipts, ordered by completion. */
-export function checkWriters(acknowledged: readonly RequestRecord[]): CheckedWriters {
-  const violations: Violation[] = [];
+/**
+ * `acknowledged`: requests with receipts, ordered by completion. `rows`: the orders in the final database; without them no overlap
+ * can be explained as late responses.
+ */
+export function checkWriters(
+  acknowledged: readonly RequestRecord[],
+  rows: readonly OrderRow[] = [],
+): CheckedWriters {
   const terms = termsOf(acknowledged);
-
-  let overlapMs = 0;
-  let overlapProvenMs = 0;
-  for (const [i, earlier] of terms.entries())
-    for (const later of terms.slice(i + 1)) {
-      if (earlier.lastAckAt < later.firstAckAt) continue;
-      const ms = Math.max(resolutionMs, earlier.lastAckAt - later.firstAckAt);
-      const provenMs = Math.max(0, earlier.lastSentAt - later.firstAckAt);
-      overlapMs = Math.max(overlapMs, ms);
-      overlapProvenMs = Math.max(overlapProvenMs, provenMs);
-      violations.push({
-        kind: "overlap",
-        because:
-          `${nameOf(earlier)} still acknowledged ${ms.toFixed(3)} ms after ${nameOf(later)} had begun, ` +
-          (provenMs > 0 ? `requests sent up to ${provenMs.toFixed(3)} ms after` : "all of them sent before"),
-      });
-    }
+  const isLate = lateResponseTest(terms, rows);
+  const timely = acknowledged.filter((request) => !isLate(request));
+  const overlaps = overlapsOf(termsOf(timely));
+  const violations = overlaps.map(
+    ({ earlier, later, ms, provenMs }): Violation => ({
+      kind: "overlap",
+      because:
+        `${nameOf(earlier)} still acknowledged ${ms.toFixed(3)} ms after ${nameOf(later)} had begun, ` +
+        (provenMs > 0 ? `requests sent up to ${provenMs.toFixed(3)} ms after` : "all of them sent before"),
+    }),
+  );
 
   for (const [epoch, members] of groupBy(terms, (term) => term.epoch))
     if (members.length > 1)
@@ -75,7 +78,7 @@ export function checkWriters(acknowledged: readonly RequestRecord[]): CheckedWri
       });
 
   let highest: RequestRecord["receipt"] = null;
-  for (const { receipt, number, doneAt } of acknowledged) {
+  for (const { receipt, number, doneAt } of timely) {
     if (receipt === null) continue;
     if (highest !== null && receipt.byEpoch < highest.byEpoch)
       violations.push({
@@ -87,8 +90,10 @@ export function checkWriters(acknowledged: readonly RequestRecord[]): CheckedWri
 
   return {
     writers: {
-      overlapMs,
-      overlapProvenMs,
+      overlapMs: Math.max(0, ...overlapsOf(terms).map(({ ms }) => ms)),
+      overlapProvenMs: Math.max(0, ...overlaps.map(({ provenMs }) => provenMs)),
+      overlapUnexplainedMs: Math.max(0, ...overlaps.map(({ ms }) => ms)),
+      lateResponses: acknowledged.length - timely.length,
       terms: terms.map(({ member, epoch, firstAckAt, lastAckAt, acknowledged }) => ({
         member,
         epoch,
@@ -99,6 +104,41 @@ export function checkWriters(acknowledged: readonly RequestRecord[]): CheckedWri
     },
     violations,
   };
+}
+
+/**
+ * A promoted standby takes nothing more from its former primary. So if the final database holds an order of the earlier term and
+ * also rows of the later term, that order committed before the promotion, however late its client read the response. No clock
+ * takes part in this proof.
+ */
+function lateResponseTest(
+  terms: readonly OpenTerm[],
+  rows: readonly OrderRow[],
+): (request: RequestRecord) => boolean {
+  const ids = new Set(rows.map(({ id }) => id));
+  const survivingTerms = new Set(rows.map(nameOf));
+  return ({ receipt, lastTryAt, doneAt }) => {
+    if (receipt === null || !ids.has(receipt.id)) return false;
+    const begun = terms.filter(({ epoch, firstAckAt }) => receipt.byEpoch < epoch && firstAckAt <= doneAt);
+    return (
+      begun.length > 0 &&
+      begun.every((later) => lastTryAt < later.firstAckAt && survivingTerms.has(nameOf(later)))
+    );
+  };
+}
+
+function overlapsOf(terms: readonly OpenTerm[]) {
+  return terms.flatMap((earlier, i) =>
+    terms
+      .slice(i + 1)
+      .filter((later) => later.firstAckAt <= earlier.lastAckAt)
+      .map((later) => ({
+        earlier,
+        later,
+        ms: Math.max(resolutionMs, earlier.lastAckAt - later.firstAckAt),
+        provenMs: Math.max(0, earlier.lastSentAt - later.firstAckAt),
+      })),
+  );
 }
 
 function termsOf(acknowledged: readonly RequestRecord[]): readonly OpenTerm[] {
@@ -127,6 +167,6 @@ function termsOf(acknowledged: readonly RequestRecord[]): readonly OpenTerm[] {
   return [...terms.values()];
 }
 
-function nameOf(term: WriterTerm): string {
+function nameOf(term: Pick<WriterTerm, "member" | "epoch">): string {
   return `${term.member}@${term.epoch}`;
 }

@@ -6,7 +6,8 @@
  *
  * - ORACLE-1. Each acknowledged order is stored once, as it was acknowledged (SAFE-1).
  * - ORACLE-2. Each row was requested, and an order that was requested once is stored at most once, with or without a key.
- * - ORACLE-3. Intervals in which two members acknowledged never overlap (SAFE-2), by the time at which a client had the answer.
+ * - ORACLE-3. Intervals in which two members acknowledged never overlap (SAFE-2), by the time at which a client had the response.
+ *   A late response is no overlap only if the rows prove that its write committed before the promotion.
  * - ORACLE-4. From one acknowledgement to the next the epoch never goes down, and each epoch has one member (SAFE-3).
  * - A run that could not have failed proves nothing; `problems` says why.
  */
@@ -81,7 +82,7 @@ export function judgeRun(
     .filter((request) => request.receipt !== null)
     .sort((a, b) => a.doneAt - b.doneAt);
   const orders = checkOrders(history, stored);
-  const writers = checkWriters(acknowledged);
+  const writers = checkWriters(acknowledged, stored.orders);
   const violations = [...orders.violations, ...writers.violations];
   return {
     orders: orders.orders,

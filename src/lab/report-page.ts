@@ -78,8 +78,8 @@ ${figure(
   rto?.measured === null ? "writes did not come back" : `objective: ${duration(rto?.atMost ?? null)}`,
 )}
 ${figure("Acknowledged orders lost", orders.doubled > 0 ? "doubled" : "lost", count(orders.lost), `of ${count(orders.acknowledged)}; ${count(orders.doubled)} doubled`)}
-${figure("Repeatable requests failed", "safe-failed", count(requests.safeFailed), `${count(requests.held)} held, longest wait ${duration(requests.longestWaitMs)}`)}
-${figure("Two writers at a time", "overlap", duration(writers.overlapMs), `epoch ${report.epoch.before} \u2192 ${report.epoch.after}, ${count(writers.terms.length)} terms`)}
+${figure("Idempotent requests failed", "safe-failed", count(requests.safeFailed), `${count(requests.held)} held, longest wait ${duration(requests.longestWaitMs)}`)}
+${figure("Two writers at a time", "overlap", duration(writers.overlapUnexplainedMs), `epoch ${report.epoch.before} \u2192 ${report.epoch.after}, ${count(writers.terms.length)} terms`)}
 </dl>`;
 }
 
@@ -193,7 +193,7 @@ ${writers.terms.map(({ member, region, epoch, firstAckMs, lastAckMs, acknowledge
     `${member}${region === "" ? "" : ` in ${region}`}, epoch ${epoch}`,
     `${count(acknowledged)} orders, ${duration(firstAckMs)} to ${duration(lastAckMs)}`,
   ),
-)}${pair("Two at a time, by completion", duration(writers.overlapMs))}${pair("Two at a time, beyond doubt", duration(writers.overlapProvenMs))}
+)}${pair("Overlap by time of receipt", duration(writers.overlapMs))}${pair("Late responses to earlier commits", count(writers.lateResponses))}${pair("Proven overlap", duration(writers.overlapProvenMs))}
 </tbody></table>
 <table><caption class="small">Afterwards</caption><tbody>
 ${pair("Lost member back as standby", rejoin.asStandbyMs === null ? "not seen" : duration(rejoin.asStandbyMs))}${pair("Failback: longest time without writes", failback.writeGapMs === null ? "none made" : duration(failback.writeGapMs))}${pair("Failback: requests failed", failback.requestsFailed === null ? "none made" : count(failback.requestsFailed))}

@@ -48,6 +48,8 @@ export interface DrillReport {
   readonly writers: {
     readonly overlapMs: SpanMs;
     readonly overlapProvenMs: SpanMs;
+    readonly overlapUnexplainedMs: SpanMs;
+    readonly lateResponses: number;
     /** Ordered by their first acknowledgements. Times in milliseconds from the fault. */
     readonly terms: readonly ReportTerm[];
   };
@@ -165,8 +167,7 @@ export function composeReport(request: ReportRequest): DrillReport {
     requests: { ...findings.requests, longestWaitMs: round(findings.requests.longestWaitMs) },
     orders: findings.orders,
     writers: {
-      overlapMs: findings.writers.overlapMs,
-      overlapProvenMs: findings.writers.overlapProvenMs,
+      ...findings.writers,
       terms: findings.writers.terms.map(({ member, epoch, firstAckAt, lastAckAt, acknowledged }) => ({
         member,
         region: request.regionOf[member] ?? "",
@@ -221,16 +222,22 @@ function objectivesOf(
     { id: "doubled", label: "Orders doubled", unit: "count", atMost: 0, measured: orders.doubled },
     {
       id: "safe-failed",
-      label: "Repeatable requests failed",
+      label: "Idempotent requests failed",
       unit: "count",
       atMost: 0,
       measured: requests.safeFailed,
     },
-    { id: "overlap", label: "Two writers at a time", unit: "ms", atMost: 0, measured: writers.overlapMs },
+    {
+      id: "overlap",
+      label: "Two writers at a time",
+      unit: "ms",
+      atMost: 0,
+      measured: writers.overlapUnexplainedMs,
+    },
     { id: "other", label: "Other broken promises", unit: "count", atMost: 0, measured: others },
     {
       id: "proof",
-      label: "Reasons why the run proves nothing",
+      label: "Problems with the measurement",
       unit: "count",
       atMost: 0,
       measured: findings.problems.length,
@@ -254,6 +261,13 @@ function objectivesOf(
     measured: failback.safeFailed + failback.unsafeFailed,
   } as const;
   return [...judged, { ...planned, met: isMet(planned), required: false }];
+}
+
+const safetyObjectives = new Set(["lost", "doubled", "overlap", "other"]);
+
+/** Whether data was lost or corrupted, or two members accepted writes. A run that was merely slow broke no such promise. */
+export function brokeSafety({ objectives }: DrillReport): boolean {
+  return objectives.some(({ id, met }) => !met && safetyObjectives.has(id));
 }
 
 function isMet({ measured, atMost }: Pick<Objective, "measured" | "atMost">): boolean {

@@ -1,16 +1,17 @@
 /** `holdfast demo` as a user runs it: what it proves, and that nothing of it is left however it ends. */
 import assert from "node:assert/strict";
-import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import type { DrillReport } from "../../src/lab/report.ts";
+import { evidencePrefix } from "../../src/lab/kept-evidence.ts";
+import { brokeSafety, type DrillReport } from "../../src/lab/report.ts";
 import { DemoProcess } from "./demo-process.ts";
 
 /** What is checked here are counts. How quick it is on a quiet machine, `npm run bench -- failover` tells. */
 const gently = ["--profile", "balanced", "--rto", "60s", "--orders", "20", "--reads", "20"];
 
-/** A run that was starved by others proves nothing, and says so: it is done again; what it lost counts all the same. */
+/** A run whose load generator reports that it was starved is set up again. Its safety promises are asserted first, every time. */
 const triesMax = 3;
 
 const rpoMs = 2000;
@@ -31,7 +32,7 @@ for (const { fault, data, more } of drills)
     assert.ok(0 < orders.acknowledged && orders.acknowledged <= requests.total);
     assert.ok(0 < requests.held, "writes that came while nobody led were held");
     assert.ok(0 < requests.longestWaitMs && 0 <= requests.unsafeFailed && 0 < report.writeGapMs);
-    assert.equal(writers.overlapMs, 0);
+    assert.equal(writers.overlapUnexplainedMs, 0);
     const marks = ["t0", "t1", "t2", "t3", "t4", "t5", "t6", "t7", "t8"] as const;
     const reached = marks.map((mark) => chronicle[mark] ?? Number.NaN);
     const forward = [...reached].sort((a, b) => a - b);
@@ -56,13 +57,13 @@ async function provingRun(
     try {
       const code = await demo.ended;
       const told = `${demo.printed}\n${demo.said}`;
-      await demo.leavesNothing({ withinMs: 5000, files: true });
       assert.ok(existsSync(file), `no report was written:\n${told}`);
       const report = JSON.parse(readFileSync(file, "utf8")) as DrillReport;
-      const lost = report.objectives.find(({ id }) => id === "lost");
-      // `overlapProvenMs` tells two writers from answers that were read late.
-      const seen = `${told}\n${JSON.stringify(report.writers)}`;
-      assert.deepEqual([lost?.met, report.orders.doubled, report.writers.overlapMs], [true, 0, 0], seen);
+      // The runner keeps the files of a failed test.
+      for (const name of readdirSync(demo.root).filter((each) => each.startsWith(evidencePrefix)))
+        renameSync(join(demo.root, name), join(tmpdir(), name));
+      assert.equal(brokeSafety(report), false, told);
+      await demo.leavesNothing({ withinMs: 5000, files: true });
       if (report.problems.length === 0 || tried === triesMax) return { code, report, told };
     } finally {
       await demo.remove();

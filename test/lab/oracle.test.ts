@@ -103,6 +103,8 @@ test("a good history is found good, with its figures", () => {
   assert.deepEqual(found.writers, {
     overlapMs: 0,
     overlapProvenMs: 0,
+    overlapUnexplainedMs: 0,
+    lateResponses: 0,
     terms: [
       { member: "a", epoch: 1, firstAckAt: 10, lastAckAt: 910, acknowledged: 10 },
       { member: "b", epoch: 2, firstAckAt: 1410, lastAckAt: 2910, acknowledged: 16 },
@@ -230,7 +232,7 @@ const bad: readonly {
   {
     name: "two members that acknowledge at the very same instant",
     kind: "overlap",
-    spoil: (requests) => judge([...requests, order({ number: 50, sentAt: 1_400, doneAt: 1_410, by: "a@1" })]),
+    spoil: (requests) => judge([...requests, order({ number: 50, sentAt: 1_410, doneAt: 1_410, by: "a@1" })]),
   },
   {
     name: "a single acknowledgement inside another's term",
@@ -278,11 +280,22 @@ test("each figure counts what it says", () => {
   assert.equal(judge(good, { ...stored, orders: thrice as OrderRow[] }).orders.doubled, 2);
 });
 
-test("an answer that was sent before and delivered after counts as overlap, and is told from two writers", () => {
-  const late = judge([...good, order({ number: 50, sentAt: 905, doneAt: 1_700, by: "a@1" })]);
-  assert.deepEqual([late.writers.overlapMs, late.writers.overlapProvenMs], [290, 0]);
-  const proven = judge([...good, order({ number: 50, sentAt: 1_650, doneAt: 1_700, by: "a@1" })]);
-  assert.deepEqual([proven.writers.overlapMs, proven.writers.overlapProvenMs], [290, 240]);
+test("a late response is no overlap only if its row proves a commit before the promotion", () => {
+  const late = [...good, order({ number: 50, sentAt: 905, doneAt: 1_700, by: "a@1" })];
+  const sentAfter = [...good, order({ number: 50, sentAt: 1_650, doneAt: 1_700, by: "a@1" })];
+  const withoutSuccessor = storedFor(late.filter(({ receipt }) => receipt?.member === "a"));
+  const figures = ({ writers, violated }: Findings) => ({
+    byReceipt: writers.overlapMs,
+    late: writers.lateResponses,
+    unexplained: writers.overlapUnexplainedMs,
+    proven: writers.overlapProvenMs,
+    violations: (violated.overlap ?? 0) + (violated["epoch-went-down"] ?? 0),
+  });
+  const counted = { byReceipt: 290, late: 0, unexplained: 290, proven: 0, violations: 2 };
+  assert.deepEqual(figures(judge(late)), { ...counted, late: 1, unexplained: 0, violations: 0 });
+  assert.deepEqual(figures(judge(late, storedFor(good))), counted);
+  assert.deepEqual(figures(judge(late, withoutSuccessor)), counted);
+  assert.deepEqual(figures(judge(sentAfter)), { ...counted, proven: 240 });
 });
 
 test("a replay is the acknowledgement of whoever confirms it, not of whoever took the order", () => {
@@ -367,7 +380,7 @@ test("property: overlap is reported exactly when two closed intervals meet, what
         order({ number: 2, sentAt: 0, doneAt: b.first, by: "b@2" }),
         order({ number: 3, sentAt: 0, doneAt: b.first + b.length, by: "b@2" }),
       ];
-      const found = judge(flip ? acks.toReversed() : acks);
+      const found = judge(flip ? acks.toReversed() : acks, { orders: [], keys: [] });
       const meet = a.first <= b.first + b.length && b.first <= a.first + a.length;
       assert.equal(found.writers.overlapMs > 0, meet);
       assert.equal((found.violated.overlap ?? 0) > 0, meet);

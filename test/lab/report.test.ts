@@ -49,7 +49,7 @@ test("each objective can be missed on its own, and then the whole is", () => {
     lost: { findings: { ...findings, orders: { ...orders, lost: 1 } } },
     doubled: { findings: { ...findings, orders: { ...orders, doubled: 1 } } },
     "safe-failed": { findings: { ...findings, requests: { ...requests, safeFailed: 1 } } },
-    overlap: { findings: { ...findings, writers: { ...writers, overlapMs: 0.001 } } },
+    overlap: { findings: { ...findings, writers: { ...writers, overlapUnexplainedMs: 0.001 } } },
     other: { findings: { ...findings, violated: { torn: 1 } } },
     proof: { findings: { ...findings, problems: ["too little traffic"] } },
   };
@@ -178,7 +178,7 @@ test("a run without anything still makes a page: nothing sent, nothing reached, 
     findings: {
       ...request.findings,
       windows: [],
-      writers: { overlapMs: 0, overlapProvenMs: 0, terms: [] },
+      writers: { overlapMs: 0, overlapProvenMs: 0, overlapUnexplainedMs: 0, lateResponses: 0, terms: [] },
     },
   });
   const page = renderReportPage(empty);

@@ -10,13 +10,15 @@ import { type Demo, startDemo, writeReport } from "../../lab/demo.ts";
 import { archiveIn } from "../../lab/dropped-table.ts";
 import { showEventual } from "../../lab/eventual-demo.ts";
 import { type FaultName, faultTexts, isFault } from "../../lab/faults.ts";
+import { keepEvidence } from "../../lab/kept-evidence.ts";
 import { LiveView } from "../../lab/live.ts";
 import { isLabState, runningDemoOf } from "../../lab/net/state-file.ts";
 import { prepareEnvironment } from "../../lab/own-environment.ts";
-import type { DrillReport } from "../../lab/report.ts";
+import { brokeSafety } from "../../lab/report.ts";
 import { renderReportPage } from "../../lab/report-page.ts";
 import { complain, demoStateFile } from "../connect.ts";
 import { exit, exitWith } from "../exit.ts";
+import { summarizeReport } from "../lab/report-summary.ts";
 import { paintFor } from "../paint.ts";
 import { parseRpo, parseSpan } from "../span.ts";
 
@@ -269,40 +271,15 @@ async function rehearseOnce(demo: Demo, options: Options, say: (text: string) =>
   });
   if (options.json) writeReport(resolve(options.json), `${JSON.stringify(report, null, 2)}\n`);
   if (options.html) writeReport(resolve(options.html), renderReportPage(report));
-  process.stdout.write(summarize(report));
+  process.stdout.write(summarizeReport(report, paintFor(process.stdout)));
   if (demo.nameClient)
     process.stdout.write(
       `    a client that knows only the name waited for a region at most ${Math.round(demo.nameClient.longestMs)} ms; resolvers keep the name for 1000 ms\n`,
     );
   for (const file of [options.json, options.html]) if (file) say(`written: ${file}`);
+  if (brokeSafety(report))
+    say(`the report, every request and all logs are kept in ${keepEvidence(demo.world.layout.root, report)}`);
   exitWith(report.objectivesMet ? exit.ok : exit.objectivesNotMet);
-}
-
-function summarize(report: DrillReport): string {
-  const paint = paintFor(process.stdout);
-  const ms = (value: number | null) => (value === null ? "not measured" : `${Math.round(value)} ms`);
-  const rows = report.objectives.map(({ label, unit, atMost, measured, met, required }) => {
-    const shown = unit === "ms" ? ms(measured) : String(measured ?? "not measured");
-    const mark = met ? paint("green", "✓") : paint(required ? "red" : "yellow", "✗");
-    return `  ${mark} ${label.padEnd(36)} ${shown.padStart(12)}   (at most ${atMost}${unit === "ms" ? " ms" : ""})`;
-  });
-  const { chronicle, orders, requests, failback } = report;
-  return [
-    "",
-    paint(
-      "bold",
-      `${report.fault} with profile ${report.profile}: ${report.objectivesMet ? "objectives met" : "OBJECTIVES NOT MET"}`,
-    ),
-    ...rows,
-    `    chronicle: ${Object.entries(chronicle)
-      .filter(([, at]) => at !== null)
-      .map(([mark, at]) => `${mark} ${Math.round(at as number)}`)
-      .join(", ")} ms`,
-    `    ${orders.acknowledged} orders acknowledged in ${requests.total} requests, ${orders.lost} lost; edges held ${requests.held} requests for at most ${ms(requests.longestWaitMs)}; ${requests.unsafeFailed} that are not safe to repeat failed`,
-    `    epoch ${report.epoch.before} -> ${report.epoch.after}; standby again after ${ms(report.rejoin.asStandbyMs)}; failback paused writes for ${ms(failback.writeGapMs)}, ${failback.requestsFailed ?? 0} requests failed`,
-    ...report.problems.map((problem) => `    ${paint("red", "this run proves nothing:")} ${problem}`),
-    "",
-  ].join("\n");
 }
 
 const keys: Readonly<Record<string, FaultName>> = {

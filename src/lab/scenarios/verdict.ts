@@ -174,7 +174,7 @@ export function judge(evidence: Evidence): Verdict {
     ),
     count(
       "safe-failed",
-      "Repeatable requests failed",
+      "Idempotent requests failed",
       expect.safeFailedMax,
       sum(({ requests }) => requests.safeFailed, outside),
     ),
@@ -230,7 +230,7 @@ export function judge(evidence: Evidence): Verdict {
     ...(asked.length === 0
       ? []
       : [count("requests", "Requests that did not end as expected", 0, unexpected.length)]),
-    count("proof", "Reasons why the run proves nothing", 0, problems.length),
+    count("proof", "Problems with the measurement", 0, problems.length),
   ];
   return {
     scenario: scenario.name,
