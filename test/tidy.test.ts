@@ -120,9 +120,17 @@ test("the core knows no clock, no chance, no timer, no promise and no process", 
 test("no decision hangs on the words of a reason of ours", () => {
   // Adapters and the lab read what other programs say.
   const deciding = house.filter(({ file }) => /^src\/(core|agent|edge|fencer|cli|console)\//.test(file));
-  const byWords =
-    /\b(because|why|holding|problem)\??\.(includes|startsWith|endsWith)\(\s*(["`]|$)|[a-z]\/i?\.test\((\w+\.)*(because|why|holding|problem)\)/;
-  assert.deepEqual(found(deciding, byWords), []);
+  const byWords = [
+    /\b(because|why|holding|problem)\??\.(includes|startsWith|endsWith)\(\s*(["`]|$)/,
+    /[a-z]\/i?\.test\((\w+\.)*(because|why|holding|problem)\)/,
+    // A phrase of several words, looked for in a sentence or compared with one.
+    /\b(text|detail|message|measured|advice)\??\.(includes|startsWith|endsWith)\(["`][a-z]+ [a-z]/,
+    /\b(because|why|holding|problem|text|detail|measured|what) [!=]== ["`][a-z:]+ [a-z$]/,
+  ];
+  assert.deepEqual(
+    byWords.flatMap((pattern) => found(deciding, pattern)),
+    [],
+  );
 });
 
 test("the simulator has no clock, chance or timer but its world's", () => {

@@ -80,7 +80,12 @@ export const memberReport = z.object({
   connections: z.object({ taken: whole, max: whole }).optional(),
   damaged: z.object({ failures: whole, since: z.number() }).optional(),
   replay: z
-    .object({ behindBytes: whole, behindMs: z.number().nonnegative().nullable(), heldBy: z.string() })
+    .object({
+      behindBytes: whole,
+      behindMs: z.number().nonnegative().nullable(),
+      heldBy: z.string(),
+      isPausedByUser: z.literal(true).optional(),
+    })
     .optional(),
   refused: z.string().optional(),
   because: z.string().optional(),
@@ -110,6 +115,7 @@ export const memberReport = z.object({
     .array(
       z.object({
         key: z.string(),
+        code: z.string().optional(),
         urgency: z.enum(["page", "look", "note"]).nullable().catch("look"),
         text: z.string(),
         isLostByChange: z.literal(true).optional(),

@@ -29,18 +29,24 @@ export interface MemberFacts {
 
 export function remarksOn(facts: MemberFacts): readonly Remark[] {
   const { report } = facts;
-  const own = remarksFrom({
-    "old-primary": oldPrimaryText(facts),
-    damaged: damageText(facts),
-    disk: diskText(facts),
-    connections: connectionsText(facts),
-    "replay-held": report?.replay?.heldBy ? `replay is blocked by ${report.replay.heldBy}` : "",
-    refused: report?.refused ?? "",
-    slots: slotsText(report, facts.leader, facts.reports),
-    pending: pendingText(facts),
-    because: becauseText(facts) || keptText(facts),
-    adoption: adoptionText(report),
-  });
+  const own = remarksFrom(
+    {
+      "old-primary": oldPrimaryText(facts),
+      damaged: damageText(facts),
+      disk: diskText(facts),
+      connections: connectionsText(facts),
+      "replay-held": report?.replay?.heldBy ? `replay is blocked by ${report.replay.heldBy}` : "",
+      refused: report?.refused ?? "",
+      slots: slotsText(report, facts.leader, facts.reports),
+      pending: pendingText(facts),
+      because: becauseText(facts) || keptText(facts),
+      adoption: adoptionText(report),
+    },
+    {
+      disk: report?.full ? "disk-full" : undefined,
+      "replay-held": report?.replay?.isPausedByUser ? "replay-paused" : undefined,
+    },
+  );
   return [...own, ...(report?.remarks ?? [])];
 }
 

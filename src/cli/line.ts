@@ -8,6 +8,8 @@ export interface DoctorLine {
   /** Such as `commits to the store`. */
   readonly what: string;
   readonly fit: Fit;
+  /** `store-unreachable` decides the exit code. */
+  readonly code?: "store-unreachable";
   readonly measured: string;
   readonly fits: string;
   readonly advice: string;

@@ -60,7 +60,7 @@ export function planUpgrade(
   const [next] = regions.filter(({ state }) => state !== "upgraded").toSorted((a, b) => rank(a) - rank(b));
   if (!next) return { to, regions, next: null, waitsFor: [], lacks: [] };
   const needs = needsFor(view, next.region).filter(
-    ({ because }) => !next.leads.some((store) => because === `the primary of ${store} is there`),
+    ({ primaryOf }) => !next.leads.some((store) => store === primaryOf),
   );
   const texts = (isLasting: boolean) =>
     needs.filter((need) => need.isLasting === isLasting).map(({ because }) => because);

@@ -283,6 +283,8 @@ test("a disk that is full or nearly is told, with what is left, and measured", (
     central?.disk ?? "",
     /^disk full: it cannot take over; make room on the disk of \/srv\/wal, on the host of central$/,
   );
+  const codes = [west, central].map((member) => member?.remarks?.find(({ key }) => key === "disk")?.code);
+  assert.deepEqual(codes, [undefined, "disk-full"]);
   assert.deepEqual([east?.disk, east?.freePercent], [undefined, null]);
   const text = agentMetrics(state, 1010, { transitions: 0, commands: 0 });
   assert.match(text, /^holdfast_member_disk_free_ratio\{data_store="orders-db",member="pg-west"\} 0\.09$/m);

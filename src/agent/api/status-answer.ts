@@ -21,7 +21,14 @@ const member = z.looseObject({
   connectionsTaken: whole.optional(),
   connectionsMax: whole.optional().describe("for clients; superusers have some more"),
   remarks: z
-    .array(z.looseObject({ key: text, urgency: word("page", "look", "note").nullable(), text }))
+    .array(
+      z.looseObject({
+        key: text,
+        code: text.optional(),
+        urgency: word("page", "look", "note").nullable(),
+        text,
+      }),
+    )
     .optional()
     .describe(
       "all that people should know of it, the most important first; some have a field of their own too",

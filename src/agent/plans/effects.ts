@@ -6,7 +6,7 @@ import type { PlanStep, StepAct } from "../../core/model/plan.ts";
 import type { Run } from "../../core/model/run.ts";
 import type { Problem, StatusView } from "../../core/model/status.ts";
 import { isDrained, whyNotDone } from "../../core/plan/measure.ts";
-import { alreadySo, type Effect, isRepeatable } from "../../core/plan/run.ts";
+import { alreadyDone, type Effect, isRepeatable } from "../../core/plan/run.ts";
 import { answerText } from "../../host/answer-text.ts";
 import { sayWhy, wasNeverSent } from "../../host/failure.ts";
 import { readToken } from "../../host/token.ts";
@@ -54,8 +54,7 @@ export async function perform(parts: EffectParts, run: Run, step: PlanStep, key:
       case "drain":
       case "undrain": {
         // Nothing is left to order: the edges may still have to follow.
-        if (act.kind === "undrain" && !isDrained(act, parts.view()))
-          return { kind: "done", because: alreadySo };
+        if (act.kind === "undrain" && !isDrained(act, parts.view())) return { kind: "done", ...alreadyDone };
         const body = {
           ...wholeDrain,
           percent: act.kind === "drain" ? (act.percent ?? 100) : 0,
@@ -117,7 +116,8 @@ async function change(
   const { dataStore } = act;
   let refusal = "";
   for (const until = performance.now() + tryForMs; performance.now() < until && !signal.aborted; ) {
-    if (whyNotDone(act, view()) === "") return { kind: "done", because: refusal === "" ? alreadySo : "" };
+    if (whyNotDone(act, view()) === "")
+      return { kind: "done", ...(refusal === "" ? alreadyDone : { because: "" }) };
     const ifEpoch = state().dataStores[dataStore]?.lease?.record.epoch;
     if (ifEpoch === undefined) return { kind: "failed", because: `${dataStore} has no primary yet` };
     const id = digest(`${key} ${ifEpoch} ${refusal === "" ? "" : Math.floor(performance.now())}`).slice(

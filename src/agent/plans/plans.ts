@@ -13,7 +13,7 @@ import { majorityOf, votersOf } from "../../core/model/voters.ts";
 import { type ExpandedPlan, expandPlan, planNames } from "../../core/plan/expand.ts";
 import { planMarkdown } from "../../core/plan/page.ts";
 import type { PlanFacts } from "../../core/plan/region-plans.ts";
-import { alreadySo } from "../../core/plan/run.ts";
+import { wasAlreadyDone } from "../../core/plan/run.ts";
 import { pastKey, viewPlan, whyStuck } from "../../core/plan/view.ts";
 import { type IncidentRecord, measured } from "../../core/review/incident.ts";
 import { readIncidents } from "../incidents.ts";
@@ -134,12 +134,12 @@ export function stepTimes(runs: readonly Run[]): Readonly<Record<string, PastTim
   const spans: Record<string, SpanMs[]> = {};
   for (const { steps, progress } of runs)
     for (const { id, act } of steps) {
-      const { state, at, endedAt, because } = progress[id] ?? {};
-      if (state !== "done" || at === undefined || endedAt === undefined) continue;
+      const step = progress[id];
+      if (step?.state !== "done" || step.endedAt === undefined) continue;
       // How long something took that was so before would be believed once.
-      if (because === alreadySo || (act.kind === "wait" && act.for.kind !== "served")) continue;
+      if (wasAlreadyDone(step) || (act.kind === "wait" && act.for.kind !== "served")) continue;
       const key = pastKey(act);
-      spans[key] = [...(spans[key] ?? []), Math.max(0, endedAt - at)];
+      spans[key] = [...(spans[key] ?? []), Math.max(0, step.endedAt - step.at)];
     }
   return Object.fromEntries(Object.entries(spans).map(([name, all]) => [name, pastTimeOf(all)]));
 }

@@ -17,6 +17,7 @@ const progress = z.looseObject({
   at: z.number(),
   endedAt: z.number().optional(),
   because: z.string(),
+  code: z.string().optional(),
   waitsFor: z.looseObject({ because: z.string(), at: z.number() }).optional(),
   question: z.string().optional(),
 });

@@ -166,9 +166,7 @@ function tell(file: string, topology: Topology, lines: readonly DoctorLine[], is
       `${JSON.stringify({ file, profile: topology.profile.name, fit, lines }, null, 2)}\n`,
     );
   else process.stdout.write(`${table(lines, paintFor(process.stdout))}\n`);
-  const silent = lines.some(
-    ({ what, measured }) => what === "store: commits" && measured.startsWith("no answer"),
-  );
+  const silent = lines.some(({ code }) => code === "store-unreachable");
   exitWith(silent ? exit.unreachable : fit === "problem" ? exit.objectivesNotMet : exit.ok);
 }
 

@@ -64,10 +64,10 @@ async function commitLines({
       await store.close();
     }
   } catch (error) {
-    return [unanswered(what, (error as Error).message)];
+    return [{ ...unanswered(what, (error as Error).message), code: "store-unreachable" }];
   }
   const found = summarize(timings.ms);
-  if (!found) return [unanswered(what, timings.because)];
+  if (!found) return [{ ...unanswered(what, timings.because), code: "store-unreachable" }];
   const { kind } = topology.store;
   const verdict = fitCommit(profile, kind, found.p99Ms);
   const failed = timings.failed > 0 ? `; ${timings.failed} without an answer: ${timings.because}` : "";

@@ -15,6 +15,8 @@ export interface Need {
   readonly isLasting: boolean;
   /** True: a primary would go on without a copy, if a person allows that. */
   readonly isCopy?: true;
+  /** The data store whose primary is in the region: a switchover removes this need. */
+  readonly primaryOf?: string;
 }
 
 type Known = Pick<StatusView, "dataStores" | "regions">;
@@ -90,7 +92,8 @@ function needOf(
   // The other regions take its writes.
   if (partOf !== undefined) return [];
   if (primary === null) return [{ because: `${name} has no primary`, isLasting: false }];
-  if (primary.region === region) return [{ because: `the primary of ${name} is there`, isLasting: false }];
+  if (primary.region === region)
+    return [{ because: `the primary of ${name} is there`, isLasting: false, primaryOf: name }];
   if (away.has(primary.region))
     return [
       {

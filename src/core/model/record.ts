@@ -261,6 +261,8 @@ export interface ReplayLag {
   readonly behindMs: SpanMs | null;
   /** Who or what holds replay up: a reader, a setting, a pause; empty: nothing, it is busy. */
   readonly heldBy: string;
+  /** A user called `pg_wal_replay_pause()`, so the replay does not continue by itself. */
+  readonly isPausedByUser?: true | undefined;
 }
 
 /** Of a member's disk: with less left, people get a warning. */

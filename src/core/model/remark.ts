@@ -4,6 +4,8 @@ import type { Urgency } from "./notice.ts";
 export interface Remark {
   /** Stays the same for as long as the remark stands: `disk`. */
   readonly key: string;
+  /** Which case of its key it is, where rules treat them differently: `disk-full`, `replay-paused`. */
+  readonly code?: string | undefined;
   /** Of its alarm; null: it is only shown beside the member. */
   readonly urgency: Urgency | null;
   /** A sentence, with what to do. */
@@ -50,12 +52,14 @@ export function lacksGateText(member: string): string {
   return `the gate of ${member} does not answer`;
 }
 
+type ByRemark = Readonly<Partial<Record<KnownRemark, string | undefined>>>;
+
 /** `texts`: of those that stand. */
-export function remarksFrom(texts: Readonly<Partial<Record<KnownRemark, string>>>): readonly Remark[] {
+export function remarksFrom(texts: ByRemark, codes: ByRemark = {}): readonly Remark[] {
   return known.flatMap((key) => {
     const { field: _, ...kind } = withField[key];
-    const text = texts[key];
-    return text ? [{ key, ...kind, text }] : [];
+    const [text, code] = [texts[key], codes[key]];
+    return text ? [{ key, ...(code && { code }), ...kind, text }] : [];
   });
 }
 
@@ -72,7 +76,10 @@ export function fieldsOf(remarks: readonly Remark[]): RemarkFields {
 export function remarksOf(
   member: RemarkFields & { readonly remarks?: readonly Remark[] },
 ): readonly Remark[] {
-  return (
-    member.remarks ?? remarksFrom(Object.fromEntries(known.map((key) => [key, member[withField[key].field]])))
-  );
+  if (member.remarks) return member.remarks;
+  // Those agents send only these sentences, which can no longer change.
+  return remarksFrom(Object.fromEntries(known.map((key) => [key, member[withField[key].field]])), {
+    disk: member.disk?.startsWith("disk full") ? "disk-full" : undefined,
+    "replay-held": member.replayHeldBy?.includes("manual pause") ? "replay-paused" : undefined,
+  });
 }

@@ -52,6 +52,8 @@ export interface StepProgress {
   readonly endedAt?: WallMs | undefined;
   /** What came of it, or what is asked. */
   readonly because: string;
+  /** `already-done`: the step changed nothing, so a rollback skips it. Agents before 0.4.0 write no code. */
+  readonly code?: string | undefined;
   /** Of an `ordered` step: why it is not done yet, and when that was written. Absent: no agent has said so. */
   readonly waitsFor?: { readonly because: string; readonly at: WallMs } | undefined;
   /** Absent: nobody is asked. `unknown`: nobody knows whether it was done. */

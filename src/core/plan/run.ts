@@ -44,7 +44,7 @@ export type RunMove =
   | { readonly kind: "perform"; readonly run: Run; readonly step: PlanStep };
 
 export type Effect =
-  | { readonly kind: "done" | "failed"; readonly because: string }
+  | { readonly kind: "done" | "failed"; readonly because: string; readonly code?: string }
   /** It certainly has not begun, and may. */
   | { readonly kind: "not-begun"; readonly because: string }
   /** It may have happened, and may not happen twice. */
@@ -59,7 +59,12 @@ const showsWithinMs: SpanMs = 30_000;
 /** People see what a step waits for. Each such word is a write to the control store. */
 const tellEveryMs: SpanMs = 10_000;
 
-export const alreadySo = "it was so already";
+/** The text is part of the stored format: agents before 0.4.0 write it without the code, and compare it. */
+export const alreadyDone = { code: "already-done", because: "it was so already" } as const;
+
+export function wasAlreadyDone({ code, because }: StepProgress): boolean {
+  return code === undefined ? because === alreadyDone.because : code === alreadyDone.code;
+}
 
 const beingMeasured = "it is being measured";
 
@@ -140,7 +145,7 @@ function beginning(run: Run, step: PlanStep, facts: RunFacts): RunMove | null {
   if (paused !== "") return isWanted ? null : write(run, step, { state: "ready", because: paused }, facts);
   if (act.kind === "wait") return write(run, step, { state: "ordered", because: "" }, facts);
   if (whyNotDone(act, facts.view) === "")
-    return write(run, step, { state: "ordered", because: alreadySo }, facts);
+    return write(run, step, { state: "ordered", ...alreadyDone }, facts);
   if (act.kind === "approve" && !isWanted)
     return asking(run, step, "approval", `the failover of ${act.dataStore}`, facts);
   return performing(run, step, facts);
@@ -194,12 +199,8 @@ export function withEffect(run: Run, step: PlanStep, by: string, effect: Effect,
   switch (effect.kind) {
     case "done": {
       const isMeasured = step.until !== undefined || !["command", "request"].includes(step.act.kind);
-      return withProgress(
-        run,
-        step.id,
-        { state: isMeasured ? "ordered" : "done", because: effect.because },
-        facts,
-      );
+      const { kind: _, ...outcome } = effect;
+      return withProgress(run, step.id, { state: isMeasured ? "ordered" : "done", ...outcome }, facts);
     }
     case "failed":
       return failed(run, step, effect.because, facts);
@@ -237,7 +238,7 @@ function asking(
   return write(run, step, { state: "asks", question, because }, facts);
 }
 
-type Told = Pick<StepProgress, "state" | "because" | "question">;
+type Told = Pick<StepProgress, "state" | "because" | "code" | "question">;
 
 function write(run: Run, step: PlanStep, told: Told, facts: RunFacts): RunMove {
   return { kind: "write", run: withProgress(run, step.id, told, facts) };
@@ -255,7 +256,9 @@ export function withProgress(
     // What is measured afterwards was found out by anybody, and done by one.
     ...(before && told.state !== "begun" && { by: before.by }),
     ...told,
-    ...(told.because === "" && before && told.state === "done" && { because: before.because }),
+    ...(told.because === "" &&
+      before &&
+      told.state === "done" && { because: before.because, ...(before.code && { code: before.code }) }),
     ...((told.state === "done" || told.state === "skipped") && { endedAt: wall }),
   };
   return { ...run, progress: { ...run.progress, [id]: next } };
@@ -267,13 +270,14 @@ export function takenBack(run: Run, said: string, wall: WallMs): Run {
   const back: PlanStep[] = [];
   let before = run.steps.filter(isDoing).map(({ id }) => id);
   for (const step of run.steps.toReversed()) {
-    const { state, because } = run.progress[step.id] ?? {};
+    const progress = run.progress[step.id];
+    const state = progress?.state;
     const act = undoOf(step, run);
     // A drain that was skipped may have been ordered, and it does no harm to end one that was not.
     const isSkipped = state === "skipped" && step.act.kind !== "drain";
     if (state === undefined || isSkipped || state === "ready" || act === null) continue;
     // Somebody else has done it.
-    if (because === alreadySo) continue;
+    if (progress && wasAlreadyDone(progress)) continue;
     const id = `undo/${step.id}`;
     back.push({ id, act, after: before });
     before = [id];

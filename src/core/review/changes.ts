@@ -56,7 +56,8 @@ export function watch(
   for (const condition of conditionsOf(view)) {
     const isTold = before?.open?.some(({ key }) => key === condition.key) === true;
     const known = before?.standing.get(condition.key) ?? { condition, since: at, isTold };
-    const isFilled = isFullDisk(condition) && !isFullDisk(known.condition);
+    // A full disk is as urgent as one that is nearly full, but has its own beginning.
+    const isFilled = condition.code === "disk-full" && known.condition.code !== "disk-full";
     const isRisen = isFilled || isMoreUrgent(condition, known.condition);
     // The clock may have been set back.
     const since = isRisen ? at : Math.min(known.since, at);
@@ -71,11 +72,6 @@ export function watch(
   const open = gone.filter(({ key }) => isUnmeasured(view, key) || isCovered(view, key));
   for (const condition of gone) if (!open.includes(condition)) changes.push(changeOf("ended", condition, at));
   return { next: { view, standing, open, led }, changes };
-}
-
-/** It is as urgent as one that is nearly full, and has a beginning of its own. */
-function isFullDisk({ key, text }: Condition): boolean {
-  return key.startsWith("disk/") && text.includes("disk full");
 }
 
 export function isUnmeasured({ dataStores, isStoreLost }: StatusView, key: string): boolean {

@@ -27,7 +27,7 @@ test("a region that is not drained has nothing to end, also while edges elsewher
   };
   const outcomeOf = (sights: Seen) =>
     perform({ view: () => seen(sights), ordering: { drain } } as unknown as EffectParts, run, undrain, "k");
-  assert.deepEqual(await outcomeOf({}), { kind: "done", because: "it was so already" });
+  assert.deepEqual(await outcomeOf({}), { kind: "done", code: "already-done", because: "it was so already" });
   assert.deepEqual(ordered, []);
   assert.deepEqual(await outcomeOf({ drained: { west: 1 } }), { kind: "done", because: "" });
   assert.deepEqual(ordered, ["west"]);

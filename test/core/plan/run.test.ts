@@ -6,7 +6,14 @@ import type { PlanStep, StepAct } from "../../../src/core/model/plan.ts";
 import type { Run, RunAnswer } from "../../../src/core/model/run.ts";
 import { answered, answersTo } from "../../../src/core/plan/answers.ts";
 import { inSequence } from "../../../src/core/plan/region-plans.ts";
-import { isOver, nextMove, type RunFacts, undoOf, withEffect } from "../../../src/core/plan/run.ts";
+import {
+  isOver,
+  nextMove,
+  type RunFacts,
+  takenBack,
+  undoOf,
+  withEffect,
+} from "../../../src/core/plan/run.ts";
 import { storeName } from "../../../src/sim/shapes.ts";
 import { type Seen, seen } from "./seen.ts";
 
@@ -341,4 +348,14 @@ test("a step that fails takes everything back if its author wants that", () => {
     ["deploy", "undo/deploy", "undo/served"],
   );
   assert.equal(world.run.ended?.how, "taken-back");
+});
+
+test("a rollback skips a step that changed nothing, by its code or by the text that 0.3.0 stored", () => {
+  const undone = (outcome: { because: string; code?: string }) => {
+    const progress = { requests: { state: "done", by: "west/1", tries: 1, at: 1, ...outcome } } as const;
+    return takenBack({ ...runOf(), progress }, "lead", 2).steps.some(({ id }) => id === "undo/requests");
+  };
+  assert.equal(undone({ because: "" }), true);
+  assert.equal(undone({ because: "any other wording", code: "already-done" }), false);
+  assert.equal(undone({ because: "it was so already" }), false);
 });

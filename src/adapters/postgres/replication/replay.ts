@@ -67,20 +67,25 @@ const lookAtHold: Prepared = {
   from (select 1) as one left join pg_stat_activity s on s.backend_type = 'startup'`,
 };
 
-/** One sentence that names what blocks the replay; empty: nothing does, it is only busy. */
-export async function whyHeld(server: Server, timeoutMs: number): Promise<string> {
+type Hold = Pick<ReplayLag, "heldBy" | "isPausedByUser">;
+
+/** What blocks the replay; `heldBy` is empty if it is only busy. */
+async function whyHeld(server: Server, timeoutMs: number): Promise<Hold> {
   const [row] = await server.watch<HoldRow>(lookAtHold, timeoutMs);
-  return row === undefined ? "" : describe(row, server);
+  if (!row?.standby) return { heldBy: "" };
+  if (!isPaused(row)) return { heldBy: describe(row) };
+  const low = tooLow(row.coupled, readNeeded(server.dataDir));
+  if (low.length > 0)
+    return {
+      heldBy: `settings that are lower than its primary's: ${low.map(({ name, is, needed }) => `${name} = ${is}, ${needed} there`).join("; ")}`,
+    };
+  return {
+    heldBy: `a manual pause; to end it, ${byHand(server, "select pg_wal_replay_resume()")}`,
+    isPausedByUser: true,
+  };
 }
 
-function describe(row: HoldRow, server: Server): string {
-  if (!row.standby) return "";
-  if (isPaused(row)) {
-    const low = tooLow(row.coupled, readNeeded(server.dataDir));
-    if (low.length > 0)
-      return `settings that are lower than its primary's: ${low.map(({ name, is, needed }) => `${name} = ${is}, ${needed} there`).join("; ")}`;
-    return `a manual pause; to end it, ${byHand(server, "select pg_wal_replay_resume()")}`;
-  }
+function describe(row: HoldRow): string {
   if (row.waits === "RecoveryApplyDelay") return `the setting recovery_min_apply_delay = ${row.delay}`;
   const [reader, ...more] = row.readers ?? [];
   if (!reader) return "";
@@ -202,7 +207,7 @@ export class ReplayWatch {
   readonly #server: Server;
   /** When a standby that lags in replay is next asked for the cause; null: it has replayed everything. */
   #askAt: number | null = null;
-  #heldBy = "";
+  #hold: Hold = { heldBy: "" };
   /** When it was last seen to have replayed all that it had received. */
   #wholeAt = Number.NEGATIVE_INFINITY;
 
@@ -219,18 +224,18 @@ export class ReplayWatch {
     if (behindBytes <= 0) this.#wholeAt = now;
     if (behindBytes <= 0 && !isPaused) {
       this.#askAt = null;
-      this.#heldBy = "";
+      this.#hold = { heldBy: "" };
       return undefined;
     }
     this.#askAt ??= now + holdEveryMs;
     if (this.#askAt <= now) {
-      this.#heldBy = await whyHeld(this.#server, timeoutMs);
+      this.#hold = await whyHeld(this.#server, timeoutMs);
       this.#askAt = now + holdEveryMs;
     }
     // After a time without writes the last transaction is old, although nothing has waited.
     const ageMs = replayedMsAgo === null ? null : Math.min(replayedMsAgo, Math.round(now - this.#wholeAt));
     const behindMs = behindBytes <= 0 ? 0 : ageMs;
-    return { behindBytes, behindMs, heldBy: this.#heldBy };
+    return { behindBytes, behindMs, ...this.#hold };
   }
 }
 

@@ -9,6 +9,8 @@ import { majorityOf } from "../../model/voters.ts";
 export interface Condition {
   /** Kind and subject: `writes-stopped/orders`. */
   readonly key: string;
+  /** The code of the remark that it was made from. */
+  readonly code?: string;
   readonly urgency: Urgency;
   readonly text: string;
   /** What to do; empty: wait, or the text says it. */

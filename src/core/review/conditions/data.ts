@@ -118,11 +118,13 @@ export function ofMember(
 ): readonly Condition[] {
   const { name, region } = member;
   const found: Condition[] = [];
-  for (const { key, urgency, text } of remarksOf(member))
+  for (const { key, code, urgency, text } of remarksOf(member))
     if (urgency !== null)
       found.push({
-        ...condition(`${key}/${name}`, urgency, ...apart(name, { key, text })),
-        ...(((key === "connections" && isFull(member)) || isPaused(key, text)) && { hurtsInMs: 0 }),
+        ...condition(`${key}/${name}`, urgency, ...apart(name, { key, code, text })),
+        ...(code && { code }),
+        // Unlike a reader or a delay, a pause blocks the replay without limit.
+        ...(((key === "connections" && isFull(member)) || code === "replay-paused") && { hurtsInMs: 0 }),
       });
   const isCopy = member.role === "standby" || member.state === "hung";
   // Without a primary there is nothing to stream from, and another condition says so. A new one was a standby when its agent spoke last.
@@ -142,16 +144,14 @@ export function ofMember(
   return found;
 }
 
-/** Unlike a reader it holds the replay for ever, and unlike a delay it has no bound. */
-function isPaused(key: string, text: string): boolean {
-  return key === "replay-held" && text.includes("manual pause");
-}
-
 /** The replay that it lets go on may cancel the statement itself. */
 const resumeMayFail = 'a "conflict with recovery" in answer to the next command does no harm';
 
 /** What is wrong, which is the title of an alarm, and what to do about it. */
-function apart(name: string, { key, text }: Pick<Remark, "key" | "text">): readonly [string, string] {
+function apart(
+  name: string,
+  { key, code, text }: Pick<Remark, "key" | "code" | "text">,
+): readonly [string, string] {
   const [wrong = text, ...remedy] = text.split(/; (?=to end it, |make room |start its consumer)/);
   // Whether a service reads from a standby on its own is not known here.
   return key === "replay-held"
@@ -159,7 +159,7 @@ function apart(name: string, { key, text }: Pick<Remark, "key" | "text">): reado
         `${name}: reads from it return old data: ${wrong}`,
         [
           "do not wait if a service reads from it",
-          ...(isPaused(key, text) ? [resumeMayFail] : []),
+          ...(code === "replay-paused" ? [resumeMayFail] : []),
           ...remedy,
         ].join("; "),
       ]
