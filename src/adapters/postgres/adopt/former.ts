@@ -10,15 +10,16 @@ import { existsSync, readFileSync, statSync } from "node:fs";
 import { readdir, realpath, rm, stat } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { promisify } from "node:util";
-import { Client } from "pg";
+import type { Client } from "pg";
 import { loadFileIfAny } from "../../../host/atomic-file.ts";
 import { DatabaseError } from "../database-error.ts";
 import { adoptedDatabase } from "../server/adopted-settings.ts";
 import type { FormerCluster } from "../server/adoption.ts";
+import { agentOptions, privilegedClient } from "../server/client.ts";
 import { writeDurable } from "../server/durable-file.ts";
 import type { OsUser } from "../server/os-user.ts";
 import { findPostmaster, readLogTail } from "../server/postmaster.ts";
-import { agentOptions, destroy, ownDefaults } from "../server/session.ts";
+import { destroy } from "../server/session.ts";
 import { until } from "../until.ts";
 
 const run = promisify(execFile);
@@ -96,8 +97,8 @@ export async function connectToFormer(
   account: OsUser,
   database: string,
 ): Promise<Client> {
-  const client = new Client({
-    ...ownDefaults,
+  const client = privilegedClient({
+    major,
     host: socketDir === "" ? "127.0.0.1" : socketDir,
     port,
     user: superuser,
@@ -107,7 +108,6 @@ export async function connectToFormer(
     // Nothing here pauses clients, so it may wait for a backup that holds a lock.
     options: `${agentOptions(major)} -c lock_timeout=0`,
   });
-  client.on("error", () => undefined);
   if (account.switches) process.seteuid?.(account.uid);
   let connected: Promise<unknown>;
   try {

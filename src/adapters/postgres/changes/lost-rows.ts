@@ -9,7 +9,7 @@
 import { open } from "node:fs/promises";
 import { join } from "node:path";
 import type { OsUser } from "../server/os-user.ts";
-import { quoteIdentifier } from "../server/quote.ts";
+import { quoteBody, quoteIdentifier, quoteText } from "../server/quote.ts";
 import type { Session } from "../server/session.ts";
 
 export interface ChangedTable {
@@ -55,8 +55,6 @@ export async function saveLostRows(
     await file.write(text);
   };
   try {
-    // A database may write dates so that another session reads another day.
-    await session.query("set datestyle = 'ISO'; set intervalstyle = 'postgres'", [], answerWithinMs);
     if (place.account.switches) await file.chown(place.account.uid, place.account.gid);
     await write(
       `-- Rows that this member had, and the next primary had not; not all of them need have been acknowledged.\n-- As a role that may write these tables: psql "$DATABASE_URL" -f THIS-FILE\n-- Nothing that is there by now changes: rows whose key is taken are listed. Rows that were deleted are not in here.\nbegin;\n`,
@@ -80,8 +78,9 @@ export async function saveLostRows(
           await write(`-- ${table.path} has more, which only the WAL beside this file holds.\n`);
           break;
         }
+        // `format` uses the type's output function. A cast to text could be a user's function.
         const found = await session.query<{ line: string }>(
-          `select ${names.map((name) => `quote_nullable(${name}::text)`).join(" || ', ' || ")} as line from ${table.path}
+          `select ${names.map((name) => `format('%L', ${name})`).join(" || ', ' || ")} as line from only ${table.path}
            where xmin = any($1::xid[]) and ctid = any(array(select format('(%s,%s)', page, place)::tid
              from unnest($2::int8[]) as page, generate_series(1, current_setting('block_size')::int / 28) as place))`,
           [transactions, pages.slice(at, at + pagesAtOnce)],
@@ -111,7 +110,7 @@ function ifMissing(path: string, columns: readonly Column[]): string {
     ({ name, type, notNull }) => `${quoteIdentifier(name)} ${type}${notNull ? " not null" : ""}`,
   );
   if (keys.length > 0) parts.push(`primary key (${keys.join(", ")})`);
-  return `do $do$ begin if to_regclass($path$${path}$path$) is null then create table ${path} (${parts.join(", ")}); end if; end $do$;`;
+  return `do ${quoteBody(`begin if to_regclass(${quoteText(path)}) is null then create table ${path} (${parts.join(", ")}); end if; end`)};`;
 }
 
 function enter(path: string, lost: string, names: readonly string[], columns: readonly Column[]): string {
@@ -120,20 +119,20 @@ function enter(path: string, lost: string, names: readonly string[], columns: re
   const keys = columns.filter(({ isKey }) => isKey).map(({ name }) => quoteIdentifier(name));
   if (keys.length === 0) return insert;
   const of = (alias: string) => names.map((name) => `${alias}.${name}`).join(", ");
-  return `${insert}select $path$${path}$path$ as "has another row for this key", l.* from ${lost} l join ${path} r on ${keys
+  return `${insert}select ${quoteText(path)} as "has another row for this key", l.* from ${lost} l join ${path} r on ${keys
     .map((key) => `r.${key} = l.${key}`)
     .join(" and ")} where row(${of("r")})::text <> row(${of("l")})::text;\n`;
 }
 
 /** With `nextval`: `setval` could move a sequence back while others use it. */
 function advance(path: string, lost: string, column: string): string {
-  return `do $do$ declare s regclass := pg_get_serial_sequence($path$${path}$path$, $path$${column}$path$); n numeric; begin
+  return `do ${quoteBody(`declare s regclass := pg_get_serial_sequence(${quoteText(path)}, ${quoteText(column)}); n numeric; begin
   select ((select max(l.${quoteIdentifier(column)}) from ${lost} l)::numeric - nextval(s)) / seqincrement into n from pg_sequence where seqrelid = s and seqincrement > 0;
   if n > ${skippedMax} then raise program_limit_exceeded; end if;
   perform nextval(s) from generate_series(1, ceil(n));
 exception when insufficient_privilege or program_limit_exceeded or sequence_generator_limit_exceeded then
   raise warning 'sequence % may be behind the entered rows: move it with setval, as its owner', s;
-end $do$;\n`;
+end`)};\n`;
 }
 
 /** Rows that others refer to are entered before those. */

@@ -4,6 +4,7 @@ import type { Credentials } from "../../../host/trust/credentials.ts";
 import type { Upstream } from "../../../ports/database.ts";
 import { DatabaseError } from "../database-error.ts";
 import { adoptedDatabase, homes, isElsewhere } from "../server/adopted-settings.ts";
+import { requireOwnSchema } from "../server/own-schema.ts";
 import { isRefusedLogin } from "../server/passwords.ts";
 import { ReplicationConnection } from "./replication.ts";
 
@@ -85,7 +86,7 @@ async function openDatabase(
 async function requireLeader(connection: ReplicationConnection, upstream: Upstream): Promise<void> {
   let missing: unknown;
   const told = await connection
-    .sql("select pg_is_in_recovery() as standby, epoch, member from holdfast.epoch")
+    .sql(`${requireOwnSchema} select pg_is_in_recovery() as standby, epoch, member from holdfast.epoch`)
     .then((rows) => rows[0])
     .catch((error: unknown) => {
       if (!isElsewhere(error)) throw error;

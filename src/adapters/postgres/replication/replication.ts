@@ -1,13 +1,14 @@
 /** A client for PostgreSQL's replication protocol: a member's identity, its history, its WAL, a base backup. */
 import { randomBytes } from "node:crypto";
 import type { ConnectionOptions } from "node:tls";
-import { Client } from "pg";
+import type { Client } from "pg";
 import { formatLsn, type Lsn, parseLsn } from "../../../core/model/lsn.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import type { Address } from "../../../core/model/topology.ts";
 import type { Credentials } from "../../../host/trust/credentials.ts";
 import { DatabaseError } from "../database-error.ts";
-import { destroy, ownDefaults } from "../server/session.ts";
+import { privilegedClient } from "../server/client.ts";
+import { destroy } from "../server/session.ts";
 import { keepAliveAfterMs } from "../server/settings.ts";
 
 export interface ReplicationTarget {
@@ -48,8 +49,7 @@ export function replicationClient(
   kind: "database" | "physical",
   name: string,
 ): Client {
-  const client = new Client({
-    ...ownDefaults,
+  return privilegedClient({
     host: address.host,
     port: address.port,
     user,
@@ -65,8 +65,6 @@ export function replicationClient(
     // `pg` passes this on to the server, but its types lack it.
     ...({ replication: kind === "database" ? "database" : "true" } as object),
   });
-  client.on("error", () => undefined);
-  return client;
 }
 
 export class ReplicationConnection {
@@ -154,7 +152,8 @@ export class ReplicationConnection {
       destroy(this.#client);
     }, timeoutMs);
     try {
-      return (await this.#client.query<Record<string, unknown>>(text)).rows;
+      // Several statements give one result each.
+      return [await this.#client.query<Record<string, unknown>>(text)].flat().at(-1)?.rows ?? [];
     } catch (error) {
       this.#signal.throwIfAborted();
       throw isLate ? new Error(`no answer within ${timeoutMs / 1000} s to ${text}`, { cause: error }) : error;

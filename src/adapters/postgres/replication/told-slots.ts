@@ -5,6 +5,7 @@
  */
 import type { Epoch, MemberName } from "../../../core/model/id.ts";
 import { type Ask, alsoInCopy, readCanary } from "../server/canary.ts";
+import { hasOwnSchema } from "../server/own-schema.ts";
 import { quoteText } from "../server/quote.ts";
 import type { Server } from "../server/server.ts";
 
@@ -39,7 +40,8 @@ export function readToldHere(server: Server): Promise<ToldSlots | null> {
 
 async function read(ask: Ask): Promise<ToldSlots | null> {
   const [row] = await ask<{ database: string; text: string | null }>(
-    `select current_database() as database, obj_description(to_regclass('${table}'), 'pg_class') as text`,
+    `select current_database() as database,
+       case when ${hasOwnSchema} then obj_description(to_regclass('${table}'), 'pg_class') end as text`,
   );
   try {
     const { epoch, slots, physical = [] } = JSON.parse(row?.text ?? "") as Partial<ToldSlots>;

@@ -9,7 +9,8 @@
 import type { QueryResultRow } from "pg";
 import type { Epoch, MemberName } from "../../../core/model/id.ts";
 import { adoptedDatabase } from "./adopted-settings.ts";
-import { quoteText } from "./quote.ts";
+import { hasOwnSchema, requireOwnSchema } from "./own-schema.ts";
+import { quoteBody, quoteText } from "./quote.ts";
 import type { Server } from "./server.ts";
 import type { Session } from "./session.ts";
 
@@ -33,6 +34,7 @@ const forRewind = `
 export function canarySchema(appRole: string | null): string {
   return `set session_replication_role = replica;
     create schema if not exists holdfast;
+    ${requireOwnSchema}
     create table if not exists holdfast.epoch (
       singleton boolean primary key default true check (singleton),
       epoch bigint not null,
@@ -41,7 +43,7 @@ export function canarySchema(appRole: string | null): string {
     );
     revoke all on schema holdfast from public;
     ${forRewind}
-    do $holdfast$
+    do ${quoteBody(`
     declare reader name;
     begin
       execute format('grant connect on database %I to replicator', current_database());
@@ -49,7 +51,7 @@ export function canarySchema(appRole: string | null): string {
         execute format('grant usage on schema holdfast to %I', reader);
         execute format('grant select on holdfast.epoch to %I', reader);
       end loop;
-    end $holdfast$;
+    end`)};
     reset session_replication_role;`;
 }
 
@@ -93,10 +95,10 @@ export async function writeCanary(
   const { appRole } = server.place.conf;
   const write = (ask: Ask) =>
     ask(
-      `insert into holdfast.epoch (epoch, member) values ($1, $2)
+      `${requireOwnSchema}
+       insert into holdfast.epoch (epoch, member) values (${epoch}, ${quoteText(member)})
        on conflict (singleton) do update set epoch = excluded.epoch, member = excluded.member, at = clock_timestamp()
        where holdfast.epoch.epoch < excluded.epoch or holdfast.epoch.member = excluded.member`,
-      [epoch, member],
     );
   const ensure = (ask: Ask) =>
     write(ask).catch(async (error: unknown) => {
@@ -114,14 +116,18 @@ interface Canary {
 
 /** Writes the row of a running primary if it is missing: an earlier version has led so far (CANARY-2). */
 export async function completeCanary(server: Server, epoch: Epoch, member: MemberName): Promise<void> {
-  const [row] = await server.query("select where to_regclass('holdfast.epoch') is null");
+  const [row] = await server.query(
+    `select where to_regclass('holdfast.epoch') is null or not ${hasOwnSchema}`,
+  );
   if (row !== undefined) await writeCanary(server, epoch, member);
 }
 
 /** The row as far as the member has replayed; null: there is none yet. `atLeast`: an older one may be that of an earlier version. */
 export async function readCanary(server: Server, atLeast: Epoch = 0): Promise<Canary | null> {
   const read = async (ask: Ask): Promise<Canary | null> => {
-    const [row] = await ask<{ epoch: string; member: string }>("select epoch, member from holdfast.epoch");
+    const [row] = await ask<{ epoch: string; member: string }>(
+      `${requireOwnSchema} select epoch, member from holdfast.epoch`,
+    );
     return row === undefined ? null : { epoch: Number(row.epoch), member: row.member };
   };
   const own = await read((text) => server.query(text)).catch((error: unknown) => {

@@ -191,9 +191,15 @@ async function fill(
          revoke execute on function pg_terminate_backend(integer, bigint) from public`,
       );
     const there = await ask<{ name: string }>(session, "select extname as name from pg_extension");
+    const [hasPublic] = await ask(session, "select from pg_namespace where nspname = 'public'");
+    const schema = hasPublic ? "schema public" : "";
     for (const extension of extensions) {
       if (there.some(({ name }) => name === extension)) continue;
-      await ask(session, `create extension if not exists ${quoteIdentifier(extension)} cascade`).then(
+      // With `cascade`, an extension that requires another schema gets that one.
+      await ask(
+        session,
+        `create extension if not exists ${quoteIdentifier(extension)} ${schema} cascade`,
+      ).then(
         () => server.note(`created extension ${extension} in database ${database}`),
         (error: unknown) =>
           problems.push(

@@ -10,7 +10,7 @@ import { closeWork, dropUnfinished, exchange, isMountPoint, openWork } from "./d
 import { makePrivateFolder, writeDurable } from "./durable-file.ts";
 import { type MemberFile, newIncarnation } from "./member-file.ts";
 import { runTool } from "./postmaster.ts";
-import { quoteIdentifier, quoteText } from "./quote.ts";
+import { quoteBody, quoteIdentifier, quoteText } from "./quote.ts";
 import type { Server } from "./server.ts";
 import { type ConfPlace, frozenNames } from "./settings.ts";
 
@@ -112,11 +112,11 @@ export const outsideOwnSchema = "alter role holdfast set search_path = public;";
 
 /** A login trigger that writes would refuse the standbys' role, which owns nothing and may write nothing. */
 export const freeFromTriggers = `
-  do $$ begin
+  do ${quoteBody(`begin
     if 170000 <= current_setting('server_version_num')::int then
       alter role replicator set event_triggers = off;
     end if;
-  end $$;`;
+  end`)};`;
 
 async function createRoles(server: Server): Promise<void> {
   const { conf, secrets } = server.place;

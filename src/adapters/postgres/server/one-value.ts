@@ -5,7 +5,7 @@
 import { readerRole } from "../../../core/model/postgres.ts";
 import type { Question } from "../../../ports/database.ts";
 import { isRefusedLogin } from "./passwords.ts";
-import { quoteIdentifier } from "./quote.ts";
+import { quoteBody, quoteIdentifier } from "./quote.ts";
 import type { Server } from "./server.ts";
 import { Session } from "./session.ts";
 
@@ -27,12 +27,14 @@ async function askAsReader(server: Server, database: string, query: string, time
   const way = {
     ...server.wayTo(database, readerRole),
     application_name: "holdfast-plan",
-    options: `-c default_transaction_read_only=on -c statement_timeout=${timeoutMs} -c search_path=public`,
+    options: `-c default_transaction_read_only=on -c statement_timeout=${timeoutMs}`,
   };
   const session = new Session(() => [way]);
   // Only one value leaves the server, however many rows there are. The line break ends a comment.
   const text = `select left(value::text, ${lengthMax}) as value from (${query.replace(/;\s*$/, "")}\n) as answer(value) limit 1`;
   try {
+    // The query names the application's tables. The role may only read.
+    await session.query("set search_path = public", [], timeoutMs);
     // With a name it is prepared, and what is prepared is one statement.
     const [row] = await session.query<{ value: string | null }>({ name: "question", text }, [], timeoutMs);
     return row?.value ?? "";
@@ -46,7 +48,7 @@ async function admitReader(server: Server, database: string): Promise<boolean> {
   const [row] = await server.query<{ standby: boolean }>("select pg_is_in_recovery() as standby");
   if (row?.standby !== false) return false;
   await server.query(`
-    do $holdfast$ begin
+    do ${quoteBody(`begin
       if not exists (select from pg_roles where rolname = '${readerRole}') then
         create role ${readerRole} login connection limit 5 in role pg_read_all_data;
       end if;
@@ -54,7 +56,7 @@ async function admitReader(server: Server, database: string): Promise<boolean> {
       if 170000 <= current_setting('server_version_num')::int then
         alter role ${readerRole} set event_triggers = off;
       end if;
-    end $holdfast$;
+    end`)};
     grant connect on database ${quoteIdentifier(database)} to ${readerRole}`);
   return true;
 }

@@ -12,7 +12,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { sharingRole } from "../../../core/model/postgres.ts";
 import { type MemberLogins, secondOf } from "../../../core/model/secrets.ts";
-import { quoteIdentifier, quoteText } from "./quote.ts";
+import { quoteBody, quoteIdentifier, quoteText } from "./quote.ts";
 import type { Server } from "./server.ts";
 import type { Secrets } from "./server-files.ts";
 import type { Prepared } from "./session.ts";
@@ -103,9 +103,11 @@ export async function renewPasswords(server: Server): Promise<void> {
  */
 export function alike(first: string, second: string): string {
   const [role, other] = [first, second].map(quoteText);
-  return `do $do$
+  return `do ${quoteBody(`
   declare
     setting record;
+    own text;
+    statement text;
   begin
     if not exists (select from pg_roles where rolname = ${role}) then
       return;
@@ -126,14 +128,18 @@ export function alike(first: string, second: string): string {
       from pg_db_role_setting cross join unnest(setconfig) as text left join pg_database on pg_database.oid = setdatabase
       where setrole = (select oid from pg_roles where rolname = ${role})
     loop
-      perform set_config(setting.name, setting.value, true);
-      execute format('alter role %I %s set %s from current', ${other},
+      continue when setting.name = 'role';
+      own := current_setting(setting.name, true);
+      statement := format('alter role %I %s set %s from current', ${other},
         case when setting.datname is null then '' else format('in database %I', setting.datname) end,
         (select string_agg(quote_ident(part), '.') from unnest(string_to_array(setting.name, '.')) as part));
+      -- The role chose this value, which may be a search path: no unqualified name may be resolved until it is reset.
+      perform pg_catalog.set_config(setting.name, setting.value, true);
+      execute statement;
+      perform pg_catalog.set_config(setting.name, own, true);
     end loop;
     execute format('alter role %I set role = %L', ${other}, ${role});
-  end
-  $do$`;
+  end`)}`;
 }
 
 const lookAtSessions: Prepared = {

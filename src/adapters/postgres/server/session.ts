@@ -1,6 +1,7 @@
 /** One administrative connection that stays open. It is closed as a whole when an answer is late. */
-import { Client, type ClientConfig, type QueryResultRow } from "pg";
+import type { Client, ClientConfig, QueryResultRow } from "pg";
 import type { SpanMs } from "../../../core/model/time.ts";
+import { type PrivilegedConfig, privilegedClient } from "./client.ts";
 
 /**
  * A frequent query, planned once a session under a unique name. A query of PostgreSQL's activity views then takes 0.05 ms, and
@@ -12,7 +13,7 @@ export interface Prepared {
 }
 
 export class Session {
-  readonly #ways: () => readonly ClientConfig[];
+  readonly #ways: () => readonly PrivilegedConfig[];
   #client: Promise<Client> | null = null;
   #open: Client | null = null;
   readonly #onLost: () => void;
@@ -27,7 +28,7 @@ export class Session {
    * any answer, and would be late as well.
    */
   constructor(
-    ways: () => readonly ClientConfig[],
+    ways: () => readonly PrivilegedConfig[],
     onLost: () => void = () => undefined,
     patienceMs: SpanMs = 0,
   ) {
@@ -36,7 +37,7 @@ export class Session {
     this.#ways = ways;
   }
 
-  /** Rejects if there is no answer in time. After `patienceMs` the connection is closed too, because its state is unknown. */
+  /** Resolves with the rows of the last statement. Rejects if there is no answer in time. After `patienceMs` the connection is closed too, because its state is unknown. */
   async query<R extends QueryResultRow>(
     statement: string | Prepared,
     values: readonly unknown[],
@@ -65,7 +66,8 @@ export class Session {
       });
       // Queries run one at a time.
       this.#answered = answer.catch(() => undefined);
-      return (await answer).rows;
+      // Several statements give one result each.
+      return [await answer].flat().at(-1)?.rows ?? [];
     };
     try {
       return await Promise.race([ask(), late]);
@@ -88,9 +90,8 @@ export class Session {
   }
 
   async #connect(timeoutMs: number, [way, ...others] = this.#ways()): Promise<Client> {
-    const client = new Client({
+    const client = privilegedClient({
       application_name: "holdfast",
-      ...ownDefaults,
       ...way,
       keepAlive: true,
       connectionTimeoutMillis: timeoutMs,
@@ -146,43 +147,9 @@ export function destroy(client: Client): void {
   (client as unknown as { connection: { stream: { destroy(): void } } }).connection.stream.destroy();
 }
 
-/** What a connection of Holdfast never takes from variables of the shell, or from settings that people made for their own sessions. */
-
-/** `pg` would replace absent fields by PGSSLMODE, PGSSLNEGOTIATION and PGOPTIONS. */
+/** For clients that do not come from `privilegedClient` yet. */
 export const ownDefaults: ClientConfig = {
   ssl: false,
   sslnegotiation: "postgres",
   options: "-c statement_timeout=0 -c idle_session_timeout=0",
 };
-
-/**
- * Options of an agent's session, which override those of `alter database` and `alter role`: a database that is read-only for its
- * users must still have a new primary. The agent's own commits never wait for a standby.
- */
-export function agentOptions(major: number): string {
-  const settings = {
-    synchronous_commit: "local",
-    statement_timeout: 0,
-    lock_timeout: 2000,
-    ...(14 <= major && { idle_session_timeout: 0 }),
-    // Ten looks a second would fill the log where all statements are logged.
-    log_statement: "none",
-    log_min_duration_statement: -1,
-    log_duration: "off",
-    // A library that this host lacks would end the login.
-    session_preload_libraries: "",
-    local_preload_libraries: "",
-    role: "none",
-    default_transaction_read_only: "off",
-    default_transaction_isolation: "read\\ committed",
-    // With "off", which the owner of a database may set for it, a backslash in a text would end the text (`quote.ts`).
-    standard_conforming_strings: "on",
-    // An extension would otherwise land in the role's own schema, where clients do not find it.
-    search_path: "public",
-    // A login trigger that writes would lock the agent of a standby out.
-    ...(17 <= major && { event_triggers: "off", transaction_timeout: 0 }),
-  };
-  return Object.entries(settings)
-    .map(([name, value]) => `-c ${name}=${value}`)
-    .join(" ");
-}
