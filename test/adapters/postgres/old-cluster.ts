@@ -128,13 +128,15 @@ export class OldCluster implements AsyncDisposable {
   }
 
   /** As its superuser. */
-  admin(database = "postgres"): Promise<Client> {
+  async admin(database = "postgres"): Promise<Client> {
     const socketDir = this.name === null ? this.root : "/var/run/postgresql";
-    return connectToFormer(
+    const client = await connectToFormer(
       { major: this.binaries.major, socketDir, port: this.port, superuser: this.account.name },
       this.account,
       database,
     );
+    await client.query("set search_path = public");
+    return client;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
