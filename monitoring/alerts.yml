@@ -1,5 +1,5 @@
-# Alert rules for Prometheus, for those who let Alertmanager tell them. Agents tell people themselves too: docs/guide/messages-and-metrics.md.
-# Scrape every agent and every edge (docs/guide/messages-and-metrics.md). severity: critical wakes somebody, warning waits until morning.
+# Alert rules for Prometheus, for those who let Alertmanager tell them. Agents tell people themselves too: docs/guide/alerting.md.
+# Scrape every agent and every edge (docs/guide/monitoring.md). severity: critical wakes somebody, warning waits until morning.
 groups:
   - name: holdfast
     rules:

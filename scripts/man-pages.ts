@@ -22,7 +22,7 @@ export function manPages(program: Command): Readonly<Record<string, string>> {
     ...asIs(exitHelp.split("\n").slice(1).join("\n")),
     ".SH FILES",
     ".TP\n.I /etc/holdfast/holdfast.yaml\nThe topology: regions, data and services.",
-    ".TP\n.I /usr/share/doc/holdfast/docs\nThe manual, with a guide for the first evening: guide/run\\-it\\-for\\-real.md.",
+    ".TP\n.I /usr/share/doc/holdfast/docs\nThe manual. Its index is README.md.",
   ];
   return {
     holdfast: `${overview.join("\n")}\n`,

@@ -21,7 +21,7 @@ const examples = globSync("{README.md,docs/**/*.md}", { cwd: root })
     const blocks = readFileSync(join(root, page), "utf8").matchAll(/^ *```(\w+)\n([\s\S]*?)^ *```/gm);
     return [...blocks].map(([, language = "", text = ""]) => ({ page, language, text }));
   })
-  .filter(({ page }) => !["docs/guide/sdk.md", "docs/guide/what-your-service-must-do.md"].includes(page));
+  .filter(({ page }) => !["docs/guide/sdk.md", "docs/guide/application-requirements.md"].includes(page));
 
 let postgres: TestPostgres;
 

@@ -18,7 +18,7 @@ test("the guide names everything that the SDK exports but its listeners", () => 
 
 test("one page names each header that the edge gives a service, and each word of x-holdfast-retry", () => {
   const read = (file: string) => readFileSync(new URL(`../../${file}`, import.meta.url), "utf8");
-  const page = read("docs/guide/what-your-service-must-do.md");
+  const page = read("docs/guide/application-requirements.md");
   const sources = read("src/edge/requests/outgoing-request.ts") + read("src/sdk/context.ts");
   const headers = new Set(sources.match(/(?<=")x-holdfast-[a-z-]+(?=")/g));
   assert.ok(7 <= headers.size);

@@ -14,7 +14,7 @@ import { freePort, startPostgres, type TestPostgres } from "../examples/postgres
 
 const run = promisify(execFile);
 const root = fileURLToPath(new URL("../..", import.meta.url));
-const page = readFileSync(join(root, "docs/guide/what-your-service-must-do.md"), "utf8");
+const page = readFileSync(join(root, "docs/guide/application-requirements.md"), "utf8");
 const [, tables = ""] = /```sql\n([\s\S]*?)```/.exec(page) ?? [];
 
 let postgres: TestPostgres;

@@ -24,11 +24,13 @@ interface Example {
 
 const examples: readonly Example[] = globSync("{README.md,docs/**/*.md}", { cwd: root }).flatMap((file) => {
   const page = readFileSync(`${root}${file}`, "utf8");
-  return [...page.matchAll(/^( *)```ya?ml\n([\s\S]*?)^ *```/gm)].map(({ index, 2: text = "" }) => ({
-    place: `${file}:${page.slice(0, index).split("\n").length}`,
-    // `members: [...]` stands for what is shown elsewhere.
-    text: text.replace(/^.*\[\.\.\.\].*\n/gm, ""),
-  }));
+  return [...page.matchAll(/^( *)```ya?ml\n([\s\S]*?)^ *```/gm)].map(
+    ({ index, 1: indent, 2: text = "" }) => ({
+      place: `${file}:${page.slice(0, index).split("\n").length}`,
+      // `members: [...]` stands for what is shown elsewhere.
+      text: text.replace(new RegExp(`^${indent}`, "gm"), "").replace(/^.*\[\.\.\.\].*\n/gm, ""),
+    }),
+  );
 });
 
 /** Files of other programs say in their first line what they are. */

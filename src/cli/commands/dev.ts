@@ -223,7 +223,7 @@ function describe({ survived, headline, findings }: Verdict): string {
     note: paint("yellow", "!"),
     hurt: paint("red", "✗"),
   };
-  const page = join(packageFolder, "docs", "guide", "what-your-service-must-do.md");
+  const page = join(packageFolder, "docs", "guide", "application-requirements.md");
   return [
     "",
     paint("bold", paint(survived ? "green" : "red", headline)),

@@ -91,7 +91,7 @@ export function rescueSteps(view: PlansView): readonly string[] {
     "`sudo holdfast status` asks all agents. `--agent REGION` asks one.",
     `A failover needs ${view.majority} of ${voters} agents, and the control store. Start what can be started on each host: \`sudo systemctl start holdfast-etcd holdfast-agent holdfast-fencer holdfast-edge\`.`,
     "If a host is lost for good, give a new one its address. `sudo holdfast invite REGION` on a host that runs prints what to type there. Never run two agents for one region.",
-    "If the control store has lost its majority for good, restore it first: `docs/guide/etcd.md` and `docs/guide/at-3am.md` in the folder of the package say how.",
+    "If the control store has lost its majority for good, restore it first: see `docs/guide/etcd-recovery.md` in the package.",
   ];
 }
 

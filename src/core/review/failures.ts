@@ -151,7 +151,7 @@ export function rehearsedOf(drills: readonly DrillRecord[]): readonly Rehearsed[
     .sort((a, b) => (a.last?.at ?? 0) - (b.last?.at ?? 0));
 }
 
-/** "Rehearse a failover every month" (`docs/guide/rehearse.md`), and some days of grace. */
+/** One drill a month (`docs/guide/drills.md`), plus a few days of grace. */
 export const rehearsedForMs = 35 * 86_400_000;
 
 export function isDue({ last }: Rehearsed, now: WallMs): boolean {

@@ -179,7 +179,7 @@ export const serviceKind = object({
         weight: byDefault(amount(1_000_000, 1), "1", "Share of traffic relative to the others, 0 or more."),
         version: optional(
           { kind: "value", example: "2.1" },
-          "What runs there. A second endpoint of a region names another version, and gets requests only when a [plan](../guide/plans.md#a-new-version-region-by-region) or a person leads them there.",
+          "What runs there. A second endpoint of a region names another version, and gets requests only when a [plan](../guide/canary-releases.md) or a person leads them there.",
         ),
       }),
       1,

@@ -13,7 +13,7 @@ const root = mkdtempSync(join(tmpdir(), "hf-renewal-"));
 after(() => rmSync(root, { recursive: true }));
 
 test("a running agent shows the certificate that a client of ACME has renewed", async () => {
-  const page = readFileSync(new URL("../../../docs/guide/secrets-and-people.md", import.meta.url), "utf8");
+  const page = readFileSync(new URL("../../../docs/guide/tls.md", import.meta.url), "utf8");
   const [, commands] = /renewal\.test\.ts\. -->\n```sh\n([\s\S]+?)```/.exec(page) ?? [];
   assert.ok(commands);
   const folder = join(root, "trust");

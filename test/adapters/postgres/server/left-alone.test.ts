@@ -19,7 +19,7 @@ test("a primary whose commits were held, and whose secrets are gone, goes on wit
   for (const name of ["pgpass", "tls.pem", "socket"])
     rmSync(`${dataDir}.holdfast/${name}`, { recursive: true, force: true });
 
-  const guide = readFileSync(new URL("../../../../docs/guide/run-it-for-real.md", import.meta.url), "utf8");
+  const guide = readFileSync(new URL("../../../../docs/guide/uninstall.md", import.meta.url), "utf8");
   const [, typed = ""] = /```sh\n(cd \/var\/lib\/holdfast\/pg-REGION\n[^`]*)```/.exec(guide) ?? [];
   const script = typed
     .replace("/var/lib/holdfast/pg-REGION", dataDir)
