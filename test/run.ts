@@ -1,15 +1,14 @@
 /**
- * `npm test`: all tests, side by side where they do not disturb one another, with a word about what was left out.
+ * Runs the tests of a tier, side by side where they do not disturb one another. No test is retried.
  *
- * What tests leave running is ended, named, and a failure. Files that fail beside others run once more with nobody beside
- * them: what passes then is named, and no failure.
+ * Processes and files that a test leaves behind are removed, named, and count as a failure.
  */
 import { accessSync, constants, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join, relative } from "node:path";
 import { spec as Spec, type TestEvent } from "node:test/reporters";
 import { fileURLToPath } from "node:url";
-import { parseArgs } from "node:util";
 import { groupBy } from "../src/core/model/group-by.ts";
+import { readCommandLine } from "./runner/command-line.ts";
 import { watchIdle } from "./runner/idle.ts";
 import { endLeftBehind } from "./runner/left-behind.ts";
 import { addEvent, hasFailed, noOutcome, type Outcome, sumOf } from "./runner/outcome.ts";
@@ -17,35 +16,16 @@ import { giveOwnNetworks } from "./runner/own-network.ts";
 import { capacity, type Job, planOf } from "./runner/plan.ts";
 import { makeRunFolder } from "./runner/run-folder.ts";
 import { type Finished, runSideBySide } from "./runner/side-by-side.ts";
-
-const help = `usage: npm test [-- [--quick] [WORD...]]
-
-  WORD      only files whose path contains one of the words, such as "edge" or "lab/load"
-  --quick   for the daily loop: what only computes, fewer seeds of the simulator, and one real failover
-  --help    this text
-
-With CI=true a test that was left out is a failure.
-`;
+import { saveDurations } from "./runner/tiers.ts";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 process.chdir(root);
 
-const { options, words } = readArguments();
-if (options.help) {
-  process.stdout.write(help);
-  process.exit(0);
-}
-const jobs = planOf(root, words, options.quick === true);
-if (jobs.length === 0) {
-  console.error(
-    `no test file${options.quick ? " of --quick" : ""} has any of these in its path: ${words.join(", ")}`,
-  );
-  process.exit(2);
-}
+const { selection, title, allowsSkips, savesDurations } = readCommandLine(root);
+const jobs = planOf(root, selection);
 
 const folder = makeRunFolder();
 
-const inCi = process.env.CI === "true";
 const stopping = new AbortController();
 let interruptedBy: NodeJS.Signals | null = null;
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const)
@@ -60,7 +40,7 @@ for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const)
     stopping.abort();
   });
 
-/** By job: of its last run. */
+/** By job. */
 const outcomes = new Map<string, Outcome>();
 /** Of no job. */
 const whole = noOutcome();
@@ -71,23 +51,24 @@ const idleShare = watchIdle();
 
 const report = new Spec();
 report.pipe(process.stdout, { end: false });
+say(title);
 const whyNoNetworks = giveOwnNetworks(join(folder, "node"));
 if (whyNoNetworks !== null)
   say(`test files run one after the other: they can have no networks of their own here (${whyNoNetworks})`);
 else if (jobs.length > 1) say("test files run side by side, each in a network of its own");
 
 const compileCache = makeCompileCache();
-await runAll(jobs, whyNoNetworks === null ? capacity : 1);
-const failed = jobs.filter(({ name }) => hasFailed(outcomeOf(name)));
-// More of them are no accident of a busy machine.
-const accidentsMax = Math.max(4, jobs.length / 40);
-if (whyNoNetworks === null && jobs.length > 1 && failed.length <= accidentsMax && !stopping.signal.aborted) {
-  const before = new Map(failed.map(({ name }) => [name, outcomeOf(name)]));
-  for (const { name } of failed) outcomes.delete(name);
-  await runAll(failed, 1);
-  for (const [name, { failing, problems }] of before)
-    if (!hasFailed(outcomeOf(name)))
-      lines.push(`FAILED BESIDE OTHERS, passed alone: ${name}: ${[...failing, ...problems].join("; ")}`);
+const running = runSideBySide(jobs, {
+  folder,
+  capacity: whyNoNetworks === null ? capacity : 1,
+  compileCache,
+  evidence: join(root, "test-evidence"),
+  signal: stopping.signal,
+  tell,
+});
+for await (const { job, leftBehind, ...time } of running) {
+  times.set(job.name, time);
+  outcomeOf(job.name).problems.push(...leftBehind.map((what) => `left behind by ${job.name}, ${what}`));
 }
 if (interruptedBy) whole.problems.push(`interrupted by ${interruptedBy}: not all tests were run`);
 rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
@@ -100,8 +81,12 @@ const leftOut = groupBy(
 );
 for (const [because, { length }] of leftOut)
   lines.push(`LEFT OUT (${length} ${length === 1 ? "test" : "tests"}) ${because}`);
-if (inCi && leftOut.size > 0)
-  whole.problems.push("with CI=true nothing may be left out: run scripts/install-test-parts.sh");
+if (!allowsSkips && leftOut.size > 0)
+  whole.problems.push(
+    "no test may be skipped in the fast tier, or with CI=true (run scripts/install-test-parts.sh)",
+  );
+if (savesDurations)
+  saveDurations(root, new Map([...times].map(([name, { tookMs }]) => [name, tookMs / 1000])));
 lines.push(...all.flatMap(({ problems }) => problems.map((problem) => `✖ ${problem}`)));
 const byTime = [...times].sort(([, a], [, b]) => b.tookMs - a.tookMs);
 const seconds = (ms: number) => `${(ms / 1000).toFixed(1).padStart(7)} s`;
@@ -111,6 +96,8 @@ const timesFile = join(compileCache, "times.txt");
 const areTimesKept = existsSync(compileCache);
 if (areTimesKept)
   writeFileSync(timesFile, `${[...byTime.map(timeLine), ...timesBefore()].sort().reverse().join("\n")}\n`);
+const failed = [...outcomes].filter(([, outcome]) => hasFailed(outcome));
+lines.push(...failed.map(([name, { failing }]) => `FAILED ${name}: ${failing.join("; ")}`));
 lines.unshift(
   "",
   `slowest files, each with the time that it had a processor${areTimesKept ? ` (all: ${relative(root, timesFile)})` : ""}:`,
@@ -123,15 +110,6 @@ const closing = { ...sum, duration_ms: Math.round(performance.now() - startedAt)
 const word: Readonly<Record<string, string>> = { passed: "pass", failed: "fail" };
 for (const [name, count] of Object.entries(closing)) lines.push(`ℹ ${word[name] ?? name} ${count}`);
 process.stdout.write(`${lines.join("\n")}\n`, () => process.exit(sum.failed + sum.cancelled > 0 ? 1 : 0));
-
-async function runAll(these: readonly Job[], atATime: number): Promise<void> {
-  const { signal } = stopping;
-  const running = runSideBySide(these, { folder, capacity: atATime, compileCache, signal, tell });
-  for await (const { job, leftBehind, ...time } of running) {
-    times.set(job.name, time);
-    outcomeOf(job.name).problems.push(...leftBehind.map((what) => `left behind by ${job.name}, ${what}`));
-  }
-}
 
 function outcomeOf(name: string): Outcome {
   const known = outcomes.get(name) ?? noOutcome();
@@ -156,19 +134,6 @@ function makeCompileCache(): string {
 function timesBefore(): readonly string[] {
   const lines = existsSync(timesFile) ? readFileSync(timesFile, "utf8").trimEnd().split("\n") : [];
   return lines.filter((line) => !times.has(line.replace(/^.* s {2}/, "")));
-}
-
-function readArguments() {
-  try {
-    const { values, positionals } = parseArgs({
-      options: { quick: { type: "boolean" }, help: { type: "boolean", short: "h" } },
-      allowPositionals: true,
-    });
-    return { options: values, words: positionals };
-  } catch (error) {
-    console.error(`${(error as Error).message}\n\n${help}`);
-    process.exit(2);
-  }
 }
 
 function tell(job: Job, events: readonly TestEvent[]): void {

@@ -176,9 +176,9 @@ const tests = code.filter(({ file }) => file.endsWith(".test.ts"));
 
 test("every test bears a fact that could be false as its name, and a file has each once", () => {
   const bad = tests.flatMap(({ file, text }) => {
-    const names = [...text.matchAll(/^\s*(?:void |await )?(?:test|inCluster)\(\s*"((?:[^"\\]|\\.)+)"/gm)].map(
-      ([, name]) => name ?? "",
-    );
+    const names = [
+      ...text.matchAll(/^\s*(?:void |await )?(?:test|thoroughTest|inCluster)\(\s*"((?:[^"\\]|\\.)+)"/gm),
+    ].map(([, name]) => name ?? "");
     const vague = names.filter((name) => /\bshould\b|\bworks$/.test(name) || name.split(/\s+/).length < 3);
     const twice = names.filter((name, index) => names.indexOf(name) !== index);
     return [...vague, ...twice].map((name) => `${file}: ${name}`);

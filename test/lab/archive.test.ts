@@ -1,4 +1,5 @@
 /** An archive under load: a region dies, one stands still, a primary hands over, and every moment can still be restored, from each place. */
+
 import assert from "node:assert/strict";
 import { execFile, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -24,6 +25,7 @@ import { startDemo } from "../../src/lab/demo.ts";
 import { inject } from "../../src/lab/faults.ts";
 import { type S3Server, startS3, whyNoS3 } from "../adapters/objects/s3-server.ts";
 import { installations } from "../adapters/postgres/lab.ts";
+import { thoroughTest } from "../thorough.ts";
 
 /** From each place, besides the last moment; each takes some seconds. */
 const moments = Number(process.env.HOLDFAST_MOMENTS ?? 1);
@@ -85,58 +87,62 @@ async function write(url: string, rows: Row[], signal: AbortSignal): Promise<voi
 }
 
 for (const { name, binDir } of installed)
-  test(`${name}: with a region killed, one frozen and a switchover under load, any moment is restored from a folder and from a bucket, with all that was acknowledged and nothing later`, {
-    timeout: 600_000,
-  }, async (t) => {
-    const scratch = mkdtempSync(join(tmpdir(), "holdfast-moments-"));
-    // PostgreSQL runs as another user.
-    chmodSync(scratch, 0o755);
-    await using s3 = whyNoS3 === "" ? await startS3() : null;
-    if (!s3) t.diagnostic(`only from a folder: ${whyNoS3}`);
-    const signal = AbortSignal.timeout(580_000);
-    process.env.HOLDFAST_PG_BIN = binDir;
-    const demo = await demoIn(null, signal, s3);
-    const rows: Row[] = [];
-    const writing = new AbortController();
-    try {
-      const { world, topology } = demo;
-      const [store] = topology.dataStores;
-      const places = (store?.archive?.places ?? []).map((one) => openPlace(one, "orders-db"));
-      for (const place of places)
-        while ((await readCatalogue(place, signal)).backups.length === 0)
-          await sleep(200, undefined, { signal });
-      const from = Date.now();
-      const north = world.region("eu-north");
-      const written = write(world.databaseUrl(north.ports.edgeTcp, north.host), rows, writing.signal);
-      await sleep(4000);
-      await demo.rehearse({ fault: "region-kill", region: null, durationMs: 6000 });
-      await demo.rehearse({ fault: "region-freeze", region: null, durationMs: 4000 });
-      await demo.rehearse({ fault: "switchover", region: null, durationMs: null });
-      await sleep(3000);
-      const until = Date.now();
-      // Later commits show that everything before is there.
-      for (const place of places) await untilArchived(place, until, signal);
-      writing.abort();
-      await written;
-      assert.ok(rows.filter(({ done }) => done !== null).length > 1000);
-      for (const place of places) {
-        const { timelines } = await readCatalogue(place, signal);
-        t.diagnostic(`${place.title}: ${timelines.size} timelines`);
-        assert.ok(3 < timelines.size);
-        assert.ok([...timelines.values()].every(({ major }) => name.includes(` ${major} `)));
-        assert.deepEqual((await verifyArchive(place, () => undefined, signal)).damages, []);
-      }
-      for (const place of places)
-        for (let left = moments; left >= 0; left--) {
-          const to = left === 0 ? until : Math.round(from + Math.random() * (until - from));
-          t.diagnostic(await requireMoment(place, to, rows, scratch, signal));
+  thoroughTest(
+    `${name}: with a region killed, one frozen and a switchover under load, any moment is restored from a folder and from a bucket, with all that was acknowledged and nothing later`,
+    {
+      timeout: 600_000,
+    },
+    async (t) => {
+      const scratch = mkdtempSync(join(tmpdir(), "holdfast-moments-"));
+      // PostgreSQL runs as another user.
+      chmodSync(scratch, 0o755);
+      await using s3 = whyNoS3 === "" ? await startS3() : null;
+      if (!s3) t.diagnostic(`only from a folder: ${whyNoS3}`);
+      const signal = AbortSignal.timeout(580_000);
+      process.env.HOLDFAST_PG_BIN = binDir;
+      const demo = await demoIn(null, signal, s3);
+      const rows: Row[] = [];
+      const writing = new AbortController();
+      try {
+        const { world, topology } = demo;
+        const [store] = topology.dataStores;
+        const places = (store?.archive?.places ?? []).map((one) => openPlace(one, "orders-db"));
+        for (const place of places)
+          while ((await readCatalogue(place, signal)).backups.length === 0)
+            await sleep(200, undefined, { signal });
+        const from = Date.now();
+        const north = world.region("eu-north");
+        const written = write(world.databaseUrl(north.ports.edgeTcp, north.host), rows, writing.signal);
+        await sleep(4000);
+        await demo.rehearse({ fault: "region-kill", region: null, durationMs: 6000 });
+        await demo.rehearse({ fault: "region-freeze", region: null, durationMs: 4000 });
+        await demo.rehearse({ fault: "switchover", region: null, durationMs: null });
+        await sleep(3000);
+        const until = Date.now();
+        // Later commits show that everything before is there.
+        for (const place of places) await untilArchived(place, until, signal);
+        writing.abort();
+        await written;
+        assert.ok(rows.filter(({ done }) => done !== null).length > 1000);
+        for (const place of places) {
+          const { timelines } = await readCatalogue(place, signal);
+          t.diagnostic(`${place.title}: ${timelines.size} timelines`);
+          assert.ok(3 < timelines.size);
+          assert.ok([...timelines.values()].every(({ major }) => name.includes(` ${major} `)));
+          assert.deepEqual((await verifyArchive(place, () => undefined, signal)).damages, []);
         }
-    } finally {
-      writing.abort();
-      await demo.close();
-      rmSync(scratch, { recursive: true, force: true });
-    }
-  });
+        for (const place of places)
+          for (let left = moments; left >= 0; left--) {
+            const to = left === 0 ? until : Math.round(from + Math.random() * (until - from));
+            t.diagnostic(await requireMoment(place, to, rows, scratch, signal));
+          }
+      } finally {
+        writing.abort();
+        await demo.close();
+        rmSync(scratch, { recursive: true, force: true });
+      }
+    },
+  );
 
 async function untilArchived(
   place: ReturnType<typeof openPlace>,
@@ -159,58 +165,62 @@ const steps = [
   ["a trial restore", /^GET .*\/base\.tar\.000002/],
 ] as const;
 
-test("an agent that is killed in the middle of each step leaves no gap, and the archive is proven afterwards", {
-  skip: whyNoS3 || false,
-  timeout: 600_000,
-}, async (t) => {
-  await using s3 = await startS3();
-  const signal = AbortSignal.timeout(580_000);
-  const started = demoIn(null, signal, s3);
-  const sight = async () => {
-    const { topology, world } = await started;
-    const status = await statusOf(topology, join(world.layout.secretsDir, "token"));
-    return status?.archives?.find(({ place }) => place === "far");
-  };
-  const left = new Set(steps);
-  s3.disturb(async (method, path): Promise<"pass"> => {
-    const step = [...left].find(([, pattern]) => pattern.test(`${method} ${path}`));
-    const by = step && (await sight())?.by;
-    if (!step || !by || !left.delete(step)) return "pass";
-    t.diagnostic(`the agent of ${by} is killed at ${step[0]}`);
-    await inject((await started).world, "agent-kill", by, 0);
-    return "pass";
-  });
-  const demo = await started;
-  const rows: Row[] = [];
-  const writing = new AbortController();
-  const scratch = mkdtempSync(join(tmpdir(), "holdfast-kills-"));
-  chmodSync(scratch, 0o755);
-  try {
-    const { ports, host } = demo.world.region("eu-north");
-    const url = demo.world.databaseUrl(ports.edgeTcp, host);
-    const written = write(url, rows, writing.signal);
-    while (!(await sight())?.from) await sleep(500, undefined, { signal });
-    // For a second timeline. A kill may change the primary in the middle of the drill, which then ends early.
-    while (left.has(steps[1]) && !signal.aborted)
-      await demo
-        .rehearse({ fault: "switchover", region: null, durationMs: null })
-        .catch((error) => t.diagnostic(String(error)));
-    while (left.size > 0 || !(await sight())?.proof) await sleep(500, undefined, { signal });
-    assert.equal((await sight())?.proof?.problem, "");
-    const place = openPlace({ name: "far", to: s3.place }, "orders-db");
-    const to = Date.now();
-    await untilArchived(place, to, signal);
-    writing.abort();
-    await written;
-    assert.deepEqual((await verifyArchive(place, () => undefined, signal)).damages, []);
-    t.diagnostic(await requireMoment(place, to, rows, scratch, signal));
-  } finally {
-    writing.abort();
-    t.diagnostic(`steps that did not come: ${[...left].map(([step]) => step).join(", ") || "none"}`);
-    await demo.close();
-    rmSync(scratch, { recursive: true, force: true });
-  }
-});
+thoroughTest(
+  "an agent that is killed in the middle of each step leaves no gap, and the archive is proven afterwards",
+  {
+    skip: whyNoS3 || false,
+    timeout: 600_000,
+  },
+  async (t) => {
+    await using s3 = await startS3();
+    const signal = AbortSignal.timeout(580_000);
+    const started = demoIn(null, signal, s3);
+    const sight = async () => {
+      const { topology, world } = await started;
+      const status = await statusOf(topology, join(world.layout.secretsDir, "token"));
+      return status?.archives?.find(({ place }) => place === "far");
+    };
+    const left = new Set(steps);
+    s3.disturb(async (method, path): Promise<"pass"> => {
+      const step = [...left].find(([, pattern]) => pattern.test(`${method} ${path}`));
+      const by = step && (await sight())?.by;
+      if (!step || !by || !left.delete(step)) return "pass";
+      t.diagnostic(`the agent of ${by} is killed at ${step[0]}`);
+      await inject((await started).world, "agent-kill", by, 0);
+      return "pass";
+    });
+    const demo = await started;
+    const rows: Row[] = [];
+    const writing = new AbortController();
+    const scratch = mkdtempSync(join(tmpdir(), "holdfast-kills-"));
+    chmodSync(scratch, 0o755);
+    try {
+      const { ports, host } = demo.world.region("eu-north");
+      const url = demo.world.databaseUrl(ports.edgeTcp, host);
+      const written = write(url, rows, writing.signal);
+      while (!(await sight())?.from) await sleep(500, undefined, { signal });
+      // For a second timeline. A kill may change the primary in the middle of the drill, which then ends early.
+      while (left.has(steps[1]) && !signal.aborted)
+        await demo
+          .rehearse({ fault: "switchover", region: null, durationMs: null })
+          .catch((error) => t.diagnostic(String(error)));
+      while (left.size > 0 || !(await sight())?.proof) await sleep(500, undefined, { signal });
+      assert.equal((await sight())?.proof?.problem, "");
+      const place = openPlace({ name: "far", to: s3.place }, "orders-db");
+      const to = Date.now();
+      await untilArchived(place, to, signal);
+      writing.abort();
+      await written;
+      assert.deepEqual((await verifyArchive(place, () => undefined, signal)).damages, []);
+      t.diagnostic(await requireMoment(place, to, rows, scratch, signal));
+    } finally {
+      writing.abort();
+      t.diagnostic(`steps that did not come: ${[...left].map(([step]) => step).join(", ") || "none"}`);
+      await demo.close();
+      rmSync(scratch, { recursive: true, force: true });
+    }
+  },
+);
 
 /** Restores that moment, and holds it against what the client knows. Resolves with what it found, for people. */
 async function requireMoment(
@@ -344,112 +354,127 @@ test("under load, a data store begins again as of a moment in all regions, and t
   }
 });
 
-test("a region that is lost while it restores leaves the request to the next primary", {
-  timeout: 300_000,
-}, async () => {
-  const root = mkdtempSync(join(tmpdir(), "holdfast-in-place-"));
-  chmodSync(root, 0o755);
-  const signal = AbortSignal.timeout(280_000);
-  const demo = await demoIn(root, signal);
-  try {
-    const { world, topology } = demo;
-    const [place] = (topology.dataStores[0]?.archive?.places ?? []).map((one) => openPlace(one, "orders-db"));
-    assert.ok(place);
-    while ((await readCatalogue(place, signal)).backups.length === 0) await sleep(200, undefined, { signal });
-    const north = world.region("eu-north");
-    const url = world.databaseUrl(north.ports.edgeTcp, north.host);
-    const ask = async (text: string) => {
-      const client = new pg.Client({ connectionString: url, connectionTimeoutMillis: 30_000 });
-      await client.connect();
-      try {
-        return await client.query(text);
-      } finally {
-        await client.end();
-      }
-    };
-    await ask("create table kept as select 1 as n");
-    const to = Date.now() + 1;
-    while (Date.now() <= to) await sleep(1);
-    await ask("drop table kept");
-    await untilRestorable(place, signal);
-    const options = ["--topology", join(root, "holdfast.yaml"), "--secrets-dir", join(root, "secrets")];
-    const token = ["--token-file", join(root, "secrets", "token"), "--why", "a test"];
-    const moment = ["--to", new Date(to).toISOString(), "--in-place"];
-    const command = spawn(process.execPath, ["src/cli/cli.ts", "restore", ...moment, ...options, ...token], {
-      stdio: ["ignore", "pipe", "pipe"],
-    });
-    let said = "";
-    const ended = once(command, "close");
-    command.stdout.on("data", (text) => (said += text));
-    command.stderr.on("data", (text) => (said += text));
-    while (!said.includes("restoring from")) await sleep(10, undefined, { signal });
-    const lost = await inject(world, "region-kill", "eu-west", 10_000);
-    const [code] = await ended;
-    assert.equal(code, 0, said);
-    assert.doesNotMatch(said, /pg-eu-west begins|pg-west begins/, "it was lost before it was ready");
-    assert.equal((await ask("select n from kept")).rowCount, 1);
-    await lost.end(signal);
-  } finally {
-    await demo.close();
-    rmSync(root, { recursive: true, force: true });
-  }
-});
-
-test("after the loss of every member and of the control store, the data store begins anew from its archive alone", {
-  timeout: 300_000,
-}, async () => {
-  const root = mkdtempSync(join(tmpdir(), "holdfast-lost-"));
-  chmodSync(root, 0o755);
-  const signal = AbortSignal.timeout(280_000);
-  try {
-    const before = await demoIn(root, signal);
-    const urlOf = ({ world }: typeof before) => world.databaseUrl(world.region("eu-west").ports.edgeTcp);
+thoroughTest(
+  "a region that is lost while it restores leaves the request to the next primary",
+  {
+    timeout: 300_000,
+  },
+  async () => {
+    const root = mkdtempSync(join(tmpdir(), "holdfast-in-place-"));
+    chmodSync(root, 0o755);
+    const signal = AbortSignal.timeout(280_000);
+    const demo = await demoIn(root, signal);
     try {
-      const [place] = (before.topology.dataStores[0]?.archive?.places ?? []).map((one) =>
+      const { world, topology } = demo;
+      const [place] = (topology.dataStores[0]?.archive?.places ?? []).map((one) =>
         openPlace(one, "orders-db"),
       );
       assert.ok(place);
       while ((await readCatalogue(place, signal)).backups.length === 0)
         await sleep(200, undefined, { signal });
-      const client = new pg.Client({ connectionString: urlOf(before) });
-      await client.connect();
-      await client.query("create table kept as select n from generate_series(1, 1000) n");
-      const keptAt = Date.now();
-      // Once this commit is archived, the one before it is too.
-      await client.query("create table later (n integer)");
-      await client.end();
-      const isArchived = () =>
-        planRestore(place, null, signal).then(
-          ({ stop }) => keptAt <= Date.parse(stop.lastCommitAt ?? ""),
-          () => false,
-        );
-      while (!(await isArchived())) await sleep(200, undefined, { signal });
+      const north = world.region("eu-north");
+      const url = world.databaseUrl(north.ports.edgeTcp, north.host);
+      const ask = async (text: string) => {
+        const client = new pg.Client({ connectionString: url, connectionTimeoutMillis: 30_000 });
+        await client.connect();
+        try {
+          return await client.query(text);
+        } finally {
+          await client.end();
+        }
+      };
+      await ask("create table kept as select 1 as n");
+      const to = Date.now() + 1;
+      while (Date.now() <= to) await sleep(1);
+      await ask("drop table kept");
+      await untilRestorable(place, signal);
+      const options = ["--topology", join(root, "holdfast.yaml"), "--secrets-dir", join(root, "secrets")];
+      const token = ["--token-file", join(root, "secrets", "token"), "--why", "a test"];
+      const moment = ["--to", new Date(to).toISOString(), "--in-place"];
+      const command = spawn(
+        process.execPath,
+        ["src/cli/cli.ts", "restore", ...moment, ...options, ...token],
+        {
+          stdio: ["ignore", "pipe", "pipe"],
+        },
+      );
+      let said = "";
+      const ended = once(command, "close");
+      command.stdout.on("data", (text) => (said += text));
+      command.stderr.on("data", (text) => (said += text));
+      while (!said.includes("restoring from")) await sleep(10, undefined, { signal });
+      const lost = await inject(world, "region-kill", "eu-west", 10_000);
+      const [code] = await ended;
+      assert.equal(code, 0, said);
+      assert.doesNotMatch(said, /pg-eu-west begins|pg-west begins/, "it was lost before it was ready");
+      assert.equal((await ask("select n from kept")).rowCount, 1);
+      await lost.end(signal);
     } finally {
-      await before.close();
+      await demo.close();
+      rmSync(root, { recursive: true, force: true });
     }
-    for (const name of readdirSync(root))
-      if (!["archive", "secrets", "holdfast.yaml"].includes(name))
-        rmSync(join(root, name), { recursive: true });
-    const options = ["--topology", join(root, "holdfast.yaml"), "--secrets-dir", join(root, "secrets")];
-    execFileSync(
-      process.execPath,
-      ["src/cli/cli.ts", "restore", "--to", "latest", "--as-first", ...options],
-      {
-        stdio: ["ignore", "pipe", "pipe"],
-      },
-    );
-    const after = await demoIn(root, signal);
+  },
+);
+
+thoroughTest(
+  "after the loss of every member and of the control store, the data store begins anew from its archive alone",
+  {
+    timeout: 300_000,
+  },
+  async () => {
+    const root = mkdtempSync(join(tmpdir(), "holdfast-lost-"));
+    chmodSync(root, 0o755);
+    const signal = AbortSignal.timeout(280_000);
     try {
-      const client = new pg.Client({ connectionString: urlOf(after) });
-      await client.connect();
-      const { rows } = await client.query("select count(*)::int as n from kept");
-      assert.equal(rows[0]?.n, 1000);
-      await client.query("insert into kept values (0)");
-      await client.end();
+      const before = await demoIn(root, signal);
+      const urlOf = ({ world }: typeof before) => world.databaseUrl(world.region("eu-west").ports.edgeTcp);
+      try {
+        const [place] = (before.topology.dataStores[0]?.archive?.places ?? []).map((one) =>
+          openPlace(one, "orders-db"),
+        );
+        assert.ok(place);
+        while ((await readCatalogue(place, signal)).backups.length === 0)
+          await sleep(200, undefined, { signal });
+        const client = new pg.Client({ connectionString: urlOf(before) });
+        await client.connect();
+        await client.query("create table kept as select n from generate_series(1, 1000) n");
+        const keptAt = Date.now();
+        // Once this commit is archived, the one before it is too.
+        await client.query("create table later (n integer)");
+        await client.end();
+        const isArchived = () =>
+          planRestore(place, null, signal).then(
+            ({ stop }) => keptAt <= Date.parse(stop.lastCommitAt ?? ""),
+            () => false,
+          );
+        while (!(await isArchived())) await sleep(200, undefined, { signal });
+      } finally {
+        await before.close();
+      }
+      for (const name of readdirSync(root))
+        if (!["archive", "secrets", "holdfast.yaml"].includes(name))
+          rmSync(join(root, name), { recursive: true });
+      const options = ["--topology", join(root, "holdfast.yaml"), "--secrets-dir", join(root, "secrets")];
+      execFileSync(
+        process.execPath,
+        ["src/cli/cli.ts", "restore", "--to", "latest", "--as-first", ...options],
+        {
+          stdio: ["ignore", "pipe", "pipe"],
+        },
+      );
+      const after = await demoIn(root, signal);
+      try {
+        const client = new pg.Client({ connectionString: urlOf(after) });
+        await client.connect();
+        const { rows } = await client.query("select count(*)::int as n from kept");
+        assert.equal(rows[0]?.n, 1000);
+        await client.query("insert into kept values (0)");
+        await client.end();
+      } finally {
+        await after.close();
+      }
     } finally {
-      await after.close();
+      rmSync(root, { recursive: true, force: true });
     }
-  } finally {
-    rmSync(root, { recursive: true, force: true });
-  }
-});
+  },
+);

@@ -1,4 +1,5 @@
 /** A region is drained under load, stays so whatever fails, is taken out for maintenance, and comes back. */
+
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -10,6 +11,7 @@ import { startLoad } from "../../src/lab/load.ts";
 import { judgeRun } from "../../src/lab/oracle.ts";
 import { readOrders } from "../../src/lab/oracle-rows.ts";
 import { holdfast } from "../cli/run.ts";
+import { thoroughTest } from "../thorough.ts";
 import { DemoProcess, eventually } from "./demo-process.ts";
 
 let demo: DemoProcess;
@@ -115,47 +117,51 @@ test("under load a region is drained, taken out, and brought back: nothing is lo
   if (problems.length === 0) assert.deepEqual(requests.failures.safe, {});
 });
 
-test("a drained region gets no requests again through restarts, a failover and a new topology", {
-  timeout: 300_000,
-}, async () => {
-  const first = await leader();
-  const region = demo.state.regions.map(({ name }) => name).find((name) => name !== first) ?? "";
-  await done("drain", region, "--reason", "a test");
-  const stays = async (after: string) => {
-    const { regions } = await status();
-    assert.equal(regions.find(({ name }) => name === region)?.state, "drained", after);
-    assert.equal((await answering()).has(region), false, after);
-  };
-  const own = () =>
-    demo.state.processes.filter((one) => one.region === region && ["agent", "edge"].includes(one.role));
-  const killed = own().map(({ pid }) => pid);
-  for (const pid of killed) process.kill(pid, "SIGKILL");
-  await eventually("both are back", 60_000, () => {
-    const now = own();
-    return now.length === killed.length && now.every(({ pid }) => !killed.includes(pid));
-  });
-  await stays("a restart of its agent and its edge");
+thoroughTest(
+  "a drained region gets no requests again through restarts, a failover and a new topology",
+  {
+    timeout: 300_000,
+  },
+  async () => {
+    const first = await leader();
+    const region = demo.state.regions.map(({ name }) => name).find((name) => name !== first) ?? "";
+    await done("drain", region, "--reason", "a test");
+    const stays = async (after: string) => {
+      const { regions } = await status();
+      assert.equal(regions.find(({ name }) => name === region)?.state, "drained", after);
+      assert.equal((await answering()).has(region), false, after);
+    };
+    const own = () =>
+      demo.state.processes.filter((one) => one.region === region && ["agent", "edge"].includes(one.role));
+    const killed = own().map(({ pid }) => pid);
+    for (const pid of killed) process.kill(pid, "SIGKILL");
+    await eventually("both are back", 60_000, () => {
+      const now = own();
+      return now.length === killed.length && now.every(({ pid }) => !killed.includes(pid));
+    });
+    await stays("a restart of its agent and its edge");
 
-  const { epoch = 0 } = (await status()).dataStores[0] ?? {};
-  const agent = demo.state.processes.find((one) => one.region === first && one.role === "agent");
-  const dataDir = demo.state.members.find((member) => member.region === first)?.dataDir ?? "";
-  if (agent) process.kill(agent.pid, "SIGKILL");
-  await endTree({ dataDir, pidFile: join(dataDir, "postmaster.pid") }, AbortSignal.timeout(10_000));
-  await eventually("another primary", 60_000, async () => {
-    const [store] = (await status()).dataStores;
-    return store !== undefined && epoch < store.epoch && store.primary !== null;
-  });
-  await stays("a failover");
-  const next = join(records, "next.yaml");
-  writeFileSync(
-    next,
-    readFileSync(demo.state.topologyFile, "utf8").replace(
-      "healthPath: /healthz\n",
-      "healthPath: /healthz\n      weight: 2\n",
-    ),
-  );
-  await done("apply", next);
-  await stays("a new topology");
-  await done("undrain", region);
-  await eventually("it serves again", 20_000, async () => (await answering()).has(region));
-});
+    const { epoch = 0 } = (await status()).dataStores[0] ?? {};
+    const agent = demo.state.processes.find((one) => one.region === first && one.role === "agent");
+    const dataDir = demo.state.members.find((member) => member.region === first)?.dataDir ?? "";
+    if (agent) process.kill(agent.pid, "SIGKILL");
+    await endTree({ dataDir, pidFile: join(dataDir, "postmaster.pid") }, AbortSignal.timeout(10_000));
+    await eventually("another primary", 60_000, async () => {
+      const [store] = (await status()).dataStores;
+      return store !== undefined && epoch < store.epoch && store.primary !== null;
+    });
+    await stays("a failover");
+    const next = join(records, "next.yaml");
+    writeFileSync(
+      next,
+      readFileSync(demo.state.topologyFile, "utf8").replace(
+        "healthPath: /healthz\n",
+        "healthPath: /healthz\n      weight: 2\n",
+      ),
+    );
+    await done("apply", next);
+    await stays("a new topology");
+    await done("undrain", region);
+    await eventually("it serves again", 20_000, async () => (await answering()).has(region));
+  },
+);

@@ -1,4 +1,5 @@
 /** Data that every region writes, with real agents, edges and PostgreSQL: each region takes writes by itself, whatever becomes of the others. */
+
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { chmodSync, mkdtempSync, rmSync } from "node:fs";
@@ -16,6 +17,7 @@ import type { StatusView } from "../../src/core/model/status.ts";
 import { inject } from "../../src/lab/faults.ts";
 import { type LabLayout, layOut } from "../../src/lab/layout.ts";
 import type { World } from "../../src/lab/world.ts";
+import { thoroughTest } from "../thorough.ts";
 import { eventually } from "./demo-process.ts";
 import { newWorld } from "./world.ts";
 
@@ -203,27 +205,31 @@ test("a region without the others and without the control store goes on, and is 
   await eventually("another system has all steps", 60_000, async () => followed.get("alone") === added);
 });
 
-test("a region that has lost its data begins anew, and its clients write in another one meanwhile", {
-  timeout: 120_000,
-}, async () => {
-  // It returned last, and may not have all rows yet.
-  const before = await ask("eu-west", cart);
-  const startAgent = world.one("eu-central", "agent").stop();
-  await world.endPostgres("eu-central");
-  const { member } = world.region("eu-central");
-  assert.ok(member);
-  rmSync(member.dataDir, { recursive: true });
-  rmSync(`${member.dataDir}.holdfast`, { recursive: true });
-  startAgent();
-  const served = new Set<unknown>();
-  await eventually("eu-central takes writes again", 60_000, async () => {
-    const rows = await ask("eu-central", where).catch(() => []);
-    if (rows[0]) served.add(rows[0].name);
-    return served.has("pg-central");
-  });
-  assert.ok(1 < served.size, "another region took them while it had no data");
-  await sameEverywhere(before);
-  await add("eu-central", "tea");
-  await sameEverywhere(before.map((row) => (row.product === "tea" ? { ...row, quantity: 4 } : row)));
-  assert.doesNotMatch(await askAgent("eu-west", "/v1/status"), /rows differed/);
-});
+thoroughTest(
+  "a region that has lost its data begins anew, and its clients write in another one meanwhile",
+  {
+    timeout: 120_000,
+  },
+  async () => {
+    // It returned last, and may not have all rows yet.
+    const before = await ask("eu-west", cart);
+    const startAgent = world.one("eu-central", "agent").stop();
+    await world.endPostgres("eu-central");
+    const { member } = world.region("eu-central");
+    assert.ok(member);
+    rmSync(member.dataDir, { recursive: true });
+    rmSync(`${member.dataDir}.holdfast`, { recursive: true });
+    startAgent();
+    const served = new Set<unknown>();
+    await eventually("eu-central takes writes again", 60_000, async () => {
+      const rows = await ask("eu-central", where).catch(() => []);
+      if (rows[0]) served.add(rows[0].name);
+      return served.has("pg-central");
+    });
+    assert.ok(1 < served.size, "another region took them while it had no data");
+    await sameEverywhere(before);
+    await add("eu-central", "tea");
+    await sameEverywhere(before.map((row) => (row.product === "tea" ? { ...row, quantity: 4 } : row)));
+    assert.doesNotMatch(await askAgent("eu-west", "/v1/status"), /rows differed/);
+  },
+);

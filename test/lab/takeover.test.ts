@@ -1,4 +1,5 @@
 /** One world of three regions, asked, drilled and hurt from outside: what must hold while somebody takes over. */
+
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import pg from "pg";
@@ -9,6 +10,7 @@ import type { Topology } from "../../src/core/model/topology.ts";
 import { Observer } from "../../src/lab/observer.ts";
 import { untilRedundant } from "../../src/lab/rehearsal.ts";
 import { holdfast } from "../cli/run.ts";
+import { thoroughTest } from "../thorough.ts";
 import { DemoProcess, eventually } from "./demo-process.ts";
 
 let demo: DemoProcess;
@@ -168,45 +170,53 @@ test("with its agent frozen PostgreSQL is gone before the lease ends, and anothe
 const offsets = (process.env.HOLDFAST_KILL_OFFSETS ?? "0,150,400").split(",").map(Number);
 
 for (const [index, afterMs] of offsets.entries())
-  test(`an agent that is killed ${afterMs} ms into a failover does not stop the others from completing it`, {
-    timeout: 120_000,
-  }, async () => {
-    const { holder, epoch } = lease();
-    const others = demo.state.regions.map(({ name }) => name).filter((name) => name !== regionOf(holder));
-    // Transition by turn the one that would take over, and the one that would vote.
-    const victim = others[index % 2] as string;
-    await endTree(placeOf(dataDirOf(holder)), AbortSignal.timeout(5000));
-    await new Promise((resolve) => setTimeout(resolve, afterMs));
-    process.kill(pidOf(victim, "agent"), "SIGKILL");
-    const successor = await newEpoch(epoch);
-    await acknowledged(gateOf(successor.holder), successor.epoch);
-    await whole();
-  });
+  thoroughTest(
+    `an agent that is killed ${afterMs} ms into a failover does not stop the others from completing it`,
+    {
+      timeout: 120_000,
+    },
+    async () => {
+      const { holder, epoch } = lease();
+      const others = demo.state.regions.map(({ name }) => name).filter((name) => name !== regionOf(holder));
+      // Transition by turn the one that would take over, and the one that would vote.
+      const victim = others[index % 2] as string;
+      await endTree(placeOf(dataDirOf(holder)), AbortSignal.timeout(5000));
+      await new Promise((resolve) => setTimeout(resolve, afterMs));
+      process.kill(pidOf(victim, "agent"), "SIGKILL");
+      const successor = await newEpoch(epoch);
+      await acknowledged(gateOf(successor.holder), successor.epoch);
+      await whole();
+    },
+  );
 
-test("with the control store lost for a while nobody is promoted, reads and writes go on, and all is as before", {
-  timeout: 120_000,
-}, async () => {
-  const { holder, epoch } = lease();
-  const drill = command("drill", "run", "store-loss", "--for", "10s");
-  const session = await client(gateOf(holder));
-  let writes = 0;
-  let over = false;
-  void drill.then(() => {
-    over = true;
-  });
-  for (let id = 10_000; !over; id++) {
-    await session.query("insert into takeover values ($1, $2)", [id, epoch]);
-    const { rows } = await session.query("select epoch from takeover where id = $1", [id]);
-    assert.deepEqual(rows, [{ epoch }]);
-    writes++;
-    await new Promise((resolve) => setTimeout(resolve, 50));
-  }
-  await session.end();
-  assert.equal((await drill).code, 0, (await drill).stderr);
-  assert.ok(100 < writes, `${writes} writes were acknowledged`);
-  await whole();
-  assert.deepEqual([lease().holder, lease().epoch], [holder, epoch]);
-});
+thoroughTest(
+  "with the control store lost for a while nobody is promoted, reads and writes go on, and all is as before",
+  {
+    timeout: 120_000,
+  },
+  async () => {
+    const { holder, epoch } = lease();
+    const drill = command("drill", "run", "store-loss", "--for", "10s");
+    const session = await client(gateOf(holder));
+    let writes = 0;
+    let over = false;
+    void drill.then(() => {
+      over = true;
+    });
+    for (let id = 10_000; !over; id++) {
+      await session.query("insert into takeover values ($1, $2)", [id, epoch]);
+      const { rows } = await session.query("select epoch from takeover where id = $1", [id]);
+      assert.deepEqual(rows, [{ epoch }]);
+      writes++;
+      await new Promise((resolve) => setTimeout(resolve, 50));
+    }
+    await session.end();
+    assert.equal((await drill).code, 0, (await drill).stderr);
+    assert.ok(100 < writes, `${writes} writes were acknowledged`);
+    await whole();
+    assert.deepEqual([lease().holder, lease().epoch], [holder, epoch]);
+  },
+);
 
 function command(...args: readonly string[]) {
   return holdfast([...args, "--state", demo.stateFile], { timeoutMs: 90_000 });

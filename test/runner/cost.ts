@@ -28,5 +28,5 @@ if (file && isMainThread && existsSync(stat))
   });
 
 function isOwn(argument: string | undefined): boolean {
-  return argument === import.meta.url;
+  return argument === import.meta.url || argument === new URL("seed.ts", import.meta.url).href;
 }

@@ -1,7 +1,7 @@
-/** Which test files there are, which are run in one process, and how much of the machine each of them needs. */
-import { globSync } from "node:fs";
+/** Turns test files into jobs: which run in one process, in which order, and how much of the machine each needs. */
 import { availableParallelism } from "node:os";
-import { onlyComputes } from "./computing.ts";
+import { mentions, onlyComputes } from "./mentions.ts";
+import { type Selection, secondsOf } from "./tiers.ts";
 
 /** What is run at a time by one process of Node. */
 export interface Job {
@@ -9,22 +9,17 @@ export interface Job {
   readonly files: readonly string[];
   /** How much of the machine: jobs run side by side while the sum is at most `capacity`. */
   readonly load: number;
-  /** Whoever talks to a registry needs the machine's; everybody else gets a network of their own. */
+  /** A job that uses a package registry needs the machine's network; every other job gets its own. */
   readonly network: "own" | "machine";
-  /** One that hangs fails, and the run goes on. */
+  /** A job that hangs fails, and the run continues. */
   readonly timeoutMs: number;
   /** Processes that load the same files: compiled once, they start in two thirds of the time. */
   readonly startsPrograms: boolean;
-  /** Each test may do less of the same, such as fewer seeds. */
-  readonly isQuick: boolean;
-  /** Only tests whose name it finds; default: all. */
-  readonly only?: RegExp;
+  readonly hasProperties: boolean;
+  readonly isThorough: boolean;
 }
 
-/**
- * Most tests wait most of the time, for leases to end and servers to start: four at a time keep two processors busy,
- * and more of them starve one another, also where processors are idle at times.
- */
+/** A light job waits about half of the time, so two of them fill a core. More would starve the tests that run real leases. */
 export const capacity = 2 * Math.max(2, availableParallelism());
 
 /** Whether a job may begin beside `others`. */
@@ -33,111 +28,48 @@ export function mayBegin(job: Job, others: readonly Job[], atATime: number): boo
   return others.length === 0 || others.reduce((sum, { load }) => sum + load, job.load) <= atATime;
 }
 
-/** Whether a small job may begin beyond that, because processors are idle. */
-export function mayJoin(job: Job, others: readonly Job[], atATime: number): boolean {
-  const isSmall = job.load === 1 && job.network === "own";
-  return isSmall && others.length < 2 * atATime && others.every(({ load }) => load < atATime);
-}
-
 /** The core has no clock and no process: its tests compute only, whatever they name. */
 const pure = /^test\/core\//;
 
 /** What is mutated and run in memory would be written down as compiled code, hundreds of megabytes of it. */
-const mutated = /^test\/sim\//;
+const simulated = /^test\/(integration\/|full\/)?sim\//;
 
-const withRegistry = /^test\/(sdk\/package|cli\/debian-package)/;
+const withRegistry = /\/(sdk\/package|cli\/debian-package)/;
 
-/** Some fifteen processes each, or a processor for itself. */
-const heavy = [
-  /^test\/lab\/(apply|archive|certificates|demo|dev\/dev|followed|paged|drain|load|plans|power-cut|restored-store|takeover|history\/(postgres|workload))/,
-  /^test\/lab\/net\/(disk|enclosure|lab|network|wall-clock)/,
-  /^test\/cli\/(join|store)/,
-  /^test\/sim\//,
-  /^test\/(sdk\/package|cli\/debian-package)/,
-];
+/** Promises of 50 ms by a real clock. */
+const alone = /\/fencer\/(fencer|postgres)\./;
 
-/** Promises of 50 ms by a real clock: with nobody beside them. */
-const alone = [/^test\/fencer\/(fencer|postgres)\./];
+/** Starts the agents of several regions. On two cores only one such deployment runs at a time, beside one light job. */
+const deployment =
+  /\bDemoProcess\.start\(|new DemoProcess\(\[|\bstartDemo\(|= newWorld\(|\bnew (Hosts|PagedRegions)\b|\/(adopting-region|copying-regions|lab-process)\.ts"|\[(cli, )?"(demo|dev|practice)",/;
 
-/** What takes longest begins first, so that nobody waits for it at the end. */
-const longFirst = [
-  "test/lab/demo.",
-  "test/adapters/postgres/coming-back.",
-  "test/cli/doctor.",
-  "test/lab/net/lab.",
-  "test/adapters/etcd/faults.",
-  "test/lab/certificates.",
-  "test/lab/takeover.",
-  "test/lab/adopted-by-hand.",
-  "test/lab/drain.",
-  "test/lab/net/disk.",
-  "test/adapters/postgres/backup.",
-  "test/cli/store.",
-  "test/cli/join.",
-  "test/adapters/postgres/contract.",
-  "test/adapters/postgres/heard-timeline.",
-  "test/sim/swarm.",
-  "test/sim/mutants.",
-];
-
-/** What `--quick` runs: whatever needs seconds at most, and a region that is really killed. */
-const quick = [
-  /^test\/(core|stories|host|bench)\//,
-  /^test\/[^/]*$/,
-  /^test\/sim\/(queue|determinism|recording|swarm)/,
-  /^test\/agent\/[^/]*$/,
-  /^test\/adapters\/system\//,
-  /^test\/cli\/(paint|rows|span|reference)/,
-  /^test\/lab\/(demo|report|oracle\.|history\/(accepted|rejected|search))/,
-  /^test\/edge\/(table|telemetry)\//,
-];
-const quickOnly: Readonly<Record<string, RegExp>> = {
-  "test/lab/demo.test.ts": /^demo --once with region-kill, synchronous/,
-};
-
-/** `words`: only files whose path contains one of them; none: all. */
-export function planOf(root: string, words: readonly string[], isQuick: boolean): readonly Job[] {
-  const files = globSync("test/**/*.test.ts", { cwd: root })
-    .map((file) => file.replaceAll("\\", "/"))
-    .filter((file) => words.length === 0 || words.some((word) => file.includes(word)))
-    .filter((file) => !isQuick || isAny(quick, file))
-    .sort();
-  const together = files.filter(
-    (file) => pure.test(file) || (!mutated.test(file) && onlyComputes(root, file)),
-  );
-  const jobs = files
-    .filter((file) => !together.includes(file))
-    .map((file) => {
-      const only = isQuick ? quickOnly[file] : undefined;
-      return { ...jobOf(file, isQuick), ...(only && { only }) };
-    });
-  const rank = ({ name }: Job) => {
-    const at = longFirst.findIndex((start) => name.startsWith(start));
-    return at < 0 ? longFirst.length : at;
-  };
-  // Whole worlds follow one another beside smaller files, and are not all left for the end.
-  jobs.sort((a, b) => rank(a) - rank(b) || b.load - a.load);
-  const [first, ...others] = together;
-  if (first !== undefined) {
-    const name = others.length === 0 ? first : "files that only compute, in one process";
-    // It takes a minute of one processor, which would be waited for at the end.
-    jobs.splice(longFirst.length, 0, { ...jobOf(first, isQuick), name, files: together });
-  }
-  return jobs;
-}
-
-function jobOf(file: string, isQuick: boolean): Job {
-  return {
+export function planOf(root: string, { files, isThorough }: Selection): readonly Job[] {
+  const jobOf = (file: string): Job => ({
     name: file,
     files: [file],
-    load: isAny(alone, file) ? capacity : isAny(heavy, file) ? 2 : 1,
+    load: loadOf(root, file),
     network: withRegistry.test(file) ? "machine" : "own",
     timeoutMs: 900_000,
-    isQuick,
-    startsPrograms: !mutated.test(file),
-  };
+    startsPrograms: !simulated.test(file),
+    hasProperties: mentions(root, file, /"fast-check"/),
+    isThorough,
+  });
+  const together = files.filter(
+    (file) => pure.test(file) || (!simulated.test(file) && onlyComputes(root, file)),
+  );
+  // Deployments follow one another, so they begin first; and no long job is left for the end.
+  const jobs = files
+    .filter((file) => !together.includes(file))
+    .map(jobOf)
+    .sort((a, b) => b.load - a.load || secondsOf(b.name) - secondsOf(a.name));
+  const [first, ...others] = together;
+  if (first === undefined) return jobs;
+  const name = others.length === 0 ? first : "files that only compute, in one process";
+  return [{ ...jobOf(first), name, files: together, load: 1, hasProperties: true }, ...jobs];
 }
 
-function isAny(patterns: readonly RegExp[], file: string): boolean {
-  return patterns.some((pattern) => pattern.test(file));
+function loadOf(root: string, file: string): number {
+  if (alone.test(file)) return capacity;
+  if (simulated.test(file) || withRegistry.test(file)) return 2;
+  return mentions(root, file, deployment) ? 3 : 1;
 }

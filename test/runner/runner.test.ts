@@ -7,17 +7,30 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { giveOwnNetworks } from "./own-network.ts";
-import { type Job, mayBegin, mayJoin, planOf } from "./plan.ts";
+import { type Job, mayBegin, planOf } from "./plan.ts";
+import { remainder, select, shardCount, shardsOf, tierOf } from "./tiers.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
 
-test("every test file is run once, and a quick run is a part of all", () => {
-  const filesOf = (words: readonly string[], isQuick: boolean) =>
-    planOf(root, words, isQuick).flatMap(({ files }) => files);
-  assert.deepEqual(filesOf([], false).sort(), globSync("test/**/*.test.ts", { cwd: root }).sort());
-  const quick = filesOf([], true);
-  assert.ok(quick.some((file) => file.startsWith("test/core/")) && quick.includes("test/lab/demo.test.ts"));
-  assert.deepEqual(filesOf(["lab/demo."], false), ["test/lab/demo.test.ts"]);
+test("every test file is in one tier, and the full tier runs each once", () => {
+  const all = globSync("test/**/*.test.ts", { cwd: root }).sort();
+  const planned = planOf(root, select(root, "full", [])).flatMap(({ files }) => files);
+  assert.deepEqual(planned.sort(), all);
+  const firstTwo = [...select(root, null, []).files, ...select(root, "integration", []).files];
+  const others = remainder(root).filter((file) => !firstTwo.includes(file));
+  assert.deepEqual([...firstTwo, ...others].sort(), all);
+  assert.deepEqual(select(root, null, ["runner/runner."]).files.map(tierOf), ["integration"]);
+});
+
+test("shards hold every remaining file once", () => {
+  const files = remainder(root);
+  for (const count of [1, 4, shardCount(files)])
+    assert.deepEqual(shardsOf(files, count).flat().sort(), files);
+});
+
+test("a file that starts a deployment is never planned as a light job", () => {
+  const [demo] = planOf(root, select(root, "fast", ["lab/failover."]));
+  assert.equal(demo?.load, 3);
 });
 
 test("jobs begin beside others up to what the machine can do, and one at a time in its own network", () => {
@@ -28,14 +41,12 @@ test("jobs begin beside others up to what the machine can do, and one at a time 
     network,
     timeoutMs: 1000,
     startsPrograms: false,
-    isQuick: false,
+    hasProperties: false,
+    isThorough: false,
   });
   assert.deepEqual([mayBegin(job(4), [], 2), mayBegin(job(2), [job(2)], 4)], [true, true]);
   assert.equal(mayBegin(job(1), [job(2), job(2)], 4), false);
   assert.equal(mayBegin(job(1, "machine"), [job(1, "machine")], 4), false);
-  const four = [job(1), job(1), job(2)];
-  assert.deepEqual([mayJoin(job(1), four, 4), mayJoin(job(2), four, 4)], [true, false]);
-  assert.equal(mayJoin(job(1), [job(4)], 4), false, "what measures a real clock has nobody beside it");
 });
 
 test("files side by side take the same port, one that hangs is ended, and what is left behind is named", (context) => {
@@ -64,13 +75,13 @@ test("files side by side take the same port, one that hangs is ended, and what i
     const folder = ${JSON.stringify(folder)};
     giveOwnNetworks(folder + "/node");
     const jobs = ["one", "other", "hangs"].map((name) => ({
-      name, files: [folder + "/" + name + ".mjs"], load: 1, network: "own", startsPrograms: false, isQuick: false,
+      name, files: [folder + "/" + name + ".mjs"], load: 1, network: "own", startsPrograms: false,
       timeoutMs: name === "hangs" ? 3000 : 60_000 }));
     const told = {};
     const tell = ({ name }, events) => {
       told[name] = { ...told[name], failed: events.filter(({ type }) => type === "test:fail").length };
     };
-    const options = { folder, capacity: 3, compileCache: folder + "/compiled", signal: new AbortController().signal, tell };
+    const options = { folder, capacity: 3, compileCache: folder + "/compiled", evidence: folder + "/evidence", signal: new AbortController().signal, tell };
     for await (const { job, leftBehind, workedMs } of runSideBySide(jobs, options))
       Object.assign(told[job.name], { leftBehind, hasWorked: workedMs > 0 });
     console.log(JSON.stringify(told));`;

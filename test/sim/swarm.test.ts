@@ -1,4 +1,4 @@
-/** A bounded hunt for every change, a smaller one with `npm test -- --quick`; the long ones are run by `npm run sim`. */
+/** A bounded hunt for every change, a larger one with `npm run test:full`; the long ones are run by `npm run sim`. */
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { test } from "node:test";
@@ -9,11 +9,11 @@ import { run } from "../../src/sim/run.ts";
 import { scanPlan, scanSize } from "../../src/sim/scan.ts";
 import { sometimes } from "../../src/sim/sometimes.ts";
 import { planFor } from "../../src/sim/swarm.ts";
+import { isThorough } from "../thorough.ts";
 
-const isQuick = process.env.HOLDFAST_TEST_QUICK === "1";
-const seeds = isQuick ? 100 : 1500;
+const seeds = isThorough ? 1500 : 100;
 /** One of so many pairs. */
-const pairsEvery = isQuick ? 150 : 10;
+const pairsEvery = isThorough ? 10 : 150;
 
 test(`${seeds} seeds break no invariant, and reach what they must reach`, (context) => {
   const report = hunt(
@@ -25,7 +25,7 @@ test(`${seeds} seeds break no invariant, and reach what they must reach`, (conte
   );
   assert.deepEqual(broken, []);
   // So few reach less.
-  if (isQuick) return;
+  if (!isThorough) return;
   const { reached, declared, missing } = report.coverage.summary();
   context.diagnostic(
     `${reached} of ${declared} states and transitions; not reached: ${missing.join(", ") || "none"}`,

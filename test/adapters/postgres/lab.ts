@@ -15,12 +15,21 @@ import type { sharingRole } from "../../../src/core/model/postgres.ts";
 import type { Address, DataStore, Member, WalCopy } from "../../../src/core/model/topology.ts";
 import type { Database, Upstream } from "../../../src/ports/database.ts";
 import { type DatabaseClient, ok, within } from "../../contract/database.ts";
+import { isThorough } from "../../thorough.ts";
 import { type ClusterPlace, keepCluster, keptPlaceOf, takeCluster } from "./kept-cluster.ts";
 
-/** Folders of PostgreSQL's programs on this machine, each under test. */
-export async function installations(): Promise<
-  readonly { readonly name: string; readonly binDir: string }[]
-> {
+interface Installation {
+  readonly name: string;
+  readonly binDir: string;
+}
+
+/** The PostgreSQL versions that a test is repeated for: the first on this machine, or in a thorough run all. */
+export async function installations(): Promise<readonly Installation[]> {
+  return (await allInstallations()).slice(0, isThorough ? undefined : 1);
+}
+
+/** For tests that need a particular version, or two different ones. */
+export async function allInstallations(): Promise<readonly Installation[]> {
   const account = findOsUser(undefined);
   const found: { name: string; binDir: string }[] = [];
   const system = await discover({ account }, { PATH: process.env.PATH });

@@ -1,4 +1,5 @@
 /** The lab as a user starts it: what it plays, what it leaves behind when it is killed, and what it refuses. */
+
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -12,6 +13,7 @@ import { processesIn } from "../../../src/lab/net/network.ts";
 import { labsFolder } from "../../../src/lab/scenarios/labs.ts";
 import type { Played } from "../../../src/lab/scenarios/verdict-text.ts";
 import { holdfast } from "../../cli/run.ts";
+import { thoroughTest } from "../../thorough.ts";
 import { eventually } from "../demo-process.ts";
 import { isAlive, reaperOf, running } from "./lab-process.ts";
 import { isLeftOut } from "./place-probe.ts";
@@ -77,23 +79,27 @@ test("a region vanishes: nothing is lost and another one leads; what is not met 
   }
 });
 
-test("a round of faults drawn from a seed is played and judged, and Ctrl-C counts to the very end", {
-  timeout: 300_000,
-}, async (context) => {
-  if (isLeftOut(context)) return;
-  const { code, stdout, stderr } = await holdfast(["lab", "chaos", "--for", "1s", "--seed", "1"], {
-    timeoutMs: 290_000,
-    interruptAt: "stopping all processes",
-  });
-  assert.match(stdout, /^1 round, 1 passed; \d faults: /m, stderr);
-  assert.equal(code, 130, stdout + stderr);
-});
+thoroughTest(
+  "a round of faults drawn from a seed is played and judged, and Ctrl-C counts to the very end",
+  {
+    timeout: 300_000,
+  },
+  async (context) => {
+    if (isLeftOut(context)) return;
+    const { code, stdout, stderr } = await holdfast(["lab", "chaos", "--for", "1s", "--seed", "1"], {
+      timeoutMs: 290_000,
+      interruptAt: "stopping all processes",
+    });
+    assert.match(stdout, /^1 round, 1 passed; \d faults: /m, stderr);
+    assert.equal(code, 130, stdout + stderr);
+  },
+);
 
 for (const [who, isReaperKilled] of [
   ["its reaper removes all of it", false],
   ["and its reaper too, `lab down` removes all of it", true],
 ] as const)
-  test(`when the lab is killed with SIGKILL, ${who}`, { timeout: 300_000 }, async (context) => {
+  thoroughTest(`when the lab is killed with SIGKILL, ${who}`, { timeout: 300_000 }, async (context) => {
     if (isLeftOut(context)) return;
     const lab = spawn(process.execPath, [cli, "lab", "up"], { stdio: ["ignore", "ignore", "inherit"] });
     const exited = once(lab, "exit");

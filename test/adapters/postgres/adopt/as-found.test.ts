@@ -22,7 +22,7 @@ import { releaseCluster } from "../../../../src/adapters/postgres/adopt/release.
 import { typedAs } from "../../../../src/adapters/postgres/server/os-user.ts";
 import { ok, within } from "../../../contract/database.ts";
 import { until } from "../../../edge/parts/edges.ts";
-import { installations, Lab } from "../lab.ts";
+import { allInstallations, Lab } from "../lab.ts";
 import { OldCluster } from "../old-cluster.ts";
 
 async function look(old: OldCluster, dataDir = old.dataDir) {
@@ -185,7 +185,7 @@ test("a cluster whose configuration names a link to its data is still one of its
 });
 
 test("rules of included files keep their place among the others", { timeout: 60_000 }, async (context) => {
-  const embedded = (await installations()).find(({ name }) => name.includes("embedded"));
+  const embedded = (await allInstallations()).find(({ name }) => name.includes("embedded"));
   await using old = await OldCluster.make("", embedded?.binDir);
   if (old.binaries.major < 16) return context.skip("PostgreSQL 15 has no included rules");
   writeFileSync(join(old.dataDir, "more.conf"), `${"#\n".repeat(9)}host all eve all reject\n`);

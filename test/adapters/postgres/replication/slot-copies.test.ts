@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ok, within } from "../../../contract/database.ts";
-import { installations, Lab } from "../lab.ts";
+import { allInstallations, Lab } from "../lab.ts";
 import { followThroughChanges, majorOf, onProgress, seen, settings } from "./consumers.ts";
 
-const old = (await installations()).filter((one) => majorOf(one) < 17);
+const old = (await allInstallations()).filter((one) => majorOf(one) < 17);
 
 for (const { name, binDir } of old) {
   test(

@@ -6,10 +6,10 @@ import { issueLeaf, makeAuthority } from "../../../../src/adapters/system/author
 import { Credentials } from "../../../../src/host/trust/credentials.ts";
 import { LiveTrust } from "../../../../src/host/trust/live-trust.ts";
 import { ok, within } from "../../../contract/database.ts";
-import { installations, Lab } from "../lab.ts";
+import { allInstallations, Lab } from "../lab.ts";
 import { followThroughChanges, majorOf, onProgress, seen, settings } from "./consumers.ts";
 
-const installed = await installations();
+const installed = await allInstallations();
 
 for (const { name, binDir } of installed.filter((one) => majorOf(one) < 17))
   test(`${name}: a logical slot without a copy stays behind when another leads, and is of use there or gone`, {

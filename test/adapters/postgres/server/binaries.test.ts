@@ -17,10 +17,10 @@ import { DatabaseError } from "../../../../src/adapters/postgres/database-error.
 import { discover, findBinaries, majorOf } from "../../../../src/adapters/postgres/server/binaries.ts";
 import { findOsUser } from "../../../../src/adapters/postgres/server/os-user.ts";
 import { ok, within } from "../../../contract/database.ts";
-import { installations, Lab } from "../lab.ts";
+import { allInstallations, Lab } from "../lab.ts";
 
 const account = findOsUser(undefined);
-const [one, other] = await installations();
+const [one, other] = await allInstallations();
 
 test("a version that is not there is told with its package, and where it was looked for", async (t) => {
   const majors = [15, 16, 17, 18];

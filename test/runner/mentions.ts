@@ -1,4 +1,4 @@
-/** Which test files only compute: they run in one process, which loads what they share once. */
+/** What the runner can tell from the text of a test file and of the test modules that it imports. */
 import { existsSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 
@@ -6,14 +6,18 @@ import { dirname, join } from "node:path";
 const ownProcess =
   /child_process|worker_threads|node:(net|http|dgram)|\bspawn|\bmock\b|\bprocess\.(?!execPath)|\bperformance\.|globalThis|\b(before|after)(Each)?\(|\blisten\(|createServer|\bfetch\(|setTimeout|\bsleep\b|\bpause\(|HOLDFAST_/;
 
-/** Whether neither the file nor what it uses of the tests names anything of the kind. */
-export function onlyComputes(root: string, file: string, seen = new Set<string>()): boolean {
-  if (seen.has(file)) return true;
+/** Whether the file only computes. Such files run in one process, which loads what they share once. */
+export function onlyComputes(root: string, file: string): boolean {
+  return !mentions(root, file, ownProcess);
+}
+
+export function mentions(root: string, file: string, pattern: RegExp, seen = new Set<string>()): boolean {
+  if (seen.has(file)) return false;
   seen.add(file);
   const path = join(root, file);
   const text = existsSync(path) ? readFileSync(path, "utf8") : "";
-  if (ownProcess.test(text)) return false;
+  if (pattern.test(text)) return true;
   return [...text.matchAll(/"(\.{1,2}\/[^"]+\.ts)"/g)]
     .map(([, to = ""]) => join(dirname(file), to))
-    .every((to) => !to.startsWith("test/") || onlyComputes(root, to, seen));
+    .some((to) => to.startsWith("test/") && mentions(root, to, pattern, seen));
 }

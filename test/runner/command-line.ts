@@ -1,0 +1,88 @@
+/** The options of the test commands, and the files that they select. */
+import { execFileSync } from "node:child_process";
+import { parseArgs } from "node:util";
+import { remainder, type Selection, select, shardCount, shardsOf, tiers } from "./tiers.ts";
+
+const help = `usage: npm test [-- WORD...]                  the fast tier; with words, matching files of any tier
+       npm run test:integration [-- WORD...]  adapters against the real parts, and one end-to-end path for each feature
+       npm run test:full [-- WORD...]         every file, with every PostgreSQL version and all simulator seeds
+
+  WORD              only files whose path contains one of the words, such as "edge" or "lab/load"
+  --shard K/N       with test:full: the K-th of N parts of what the first two tiers leave out
+  --shard commit    the same in parts of about five minutes, of which the current commit chooses one
+  --list            print the files and run nothing
+  --save-durations  record how long each file took; the runner orders and shards files by that
+  --help            this text
+
+A skipped test is a failure in the fast tier, and in every tier with CI=true.
+`;
+
+export interface CommandLine {
+  readonly selection: Selection;
+  readonly title: string;
+  readonly allowsSkips: boolean;
+  readonly savesDurations: boolean;
+}
+
+/** Exits after `--help` and `--list`, and with 2 if the options are wrong or select no file. */
+export function readCommandLine(root: string): CommandLine {
+  const { values, positionals: words } = parse();
+  if (values.help) print(help);
+  const tier = tiers.find((each) => each === values.tier) ?? null;
+  if (values.tier !== undefined && tier === null) refuse(`--tier takes ${tiers.join(", ")}`);
+  if (values.shard !== undefined && (tier !== "full" || words.length > 0))
+    refuse("--shard works with test:full only, and without words");
+  const shard = values.shard === undefined ? null : shardOf(root, values.shard);
+  const selection = shard ? { files: shard.files, isThorough: true } : select(root, tier, words);
+  if (selection.files.length === 0) refuse(`no test file matches ${values.shard ?? words.join(", ")}`);
+  if (values.list) print(`${selection.files.join("\n")}\n`);
+  const name = tier ?? (words.length === 0 ? "fast" : null);
+  return {
+    selection,
+    title: shard?.title ?? `${name === null ? "" : `${name} tier: `}${selection.files.length} files`,
+    allowsSkips: process.env.CI !== "true" && name !== "fast",
+    savesDurations: values["save-durations"] === true,
+  };
+}
+
+function shardOf(root: string, text: string): { readonly files: readonly string[]; readonly title: string } {
+  const all = remainder(root);
+  const [, k, n] = /^(\d+)\/(\d+)$/.exec(text) ?? [];
+  const count = text === "commit" ? shardCount(all) : Number(n);
+  const number = text === "commit" ? (commitNumber(root) % count) + 1 : Number(k);
+  if (!(1 <= number && number <= count)) refuse(`--shard takes K/N, such as 2/4, or "commit"; not "${text}"`);
+  const files = shardsOf(all, count)[number - 1] ?? [];
+  return { files, title: [`npm run test:full -- --shard ${number}/${count}`, ...files].join("\n  ") };
+}
+
+function commitNumber(root: string): number {
+  const hash = execFileSync("git", ["rev-parse", "HEAD"], { cwd: root, encoding: "utf8" });
+  return Number.parseInt(hash.slice(0, 8), 16);
+}
+
+function parse() {
+  try {
+    return parseArgs({
+      options: {
+        tier: { type: "string" },
+        shard: { type: "string" },
+        list: { type: "boolean" },
+        "save-durations": { type: "boolean" },
+        help: { type: "boolean", short: "h" },
+      },
+      allowPositionals: true,
+    });
+  } catch (error) {
+    return refuse((error as Error).message);
+  }
+}
+
+function print(text: string): never {
+  process.stdout.write(text);
+  process.exit(0);
+}
+
+function refuse(reason: string): never {
+  console.error(`${reason}\n\n${help}`);
+  process.exit(2);
+}
