@@ -7,18 +7,18 @@ set -eu
 # etcd-server and postgresql: also test/cli/join (hosts that are set up with them)
 # openssl: test/adapters/etcd (certificates); git: test/tidy.test.ts
 # iproute2, nftables, util-linux (nsenter, unshare, setpriv), perl-base: test/lab/net, `holdfast lab`
-# postgresql: a version beside the one that npm brings (test/adapters/postgres/server/binaries.test.ts)
-# systemd: judges the units (test/cli/units.test.ts); man-db: reads those of test/cli/debian-package.test.ts
+# postgresql: a version beside the one that npm brings (test/full/adapters/postgres/server/binaries.test.ts)
+# systemd: judges the units (test/integration/cli/units.test.ts); man-db: reads those of test/full/cli/debian-package.test.ts
 # libfaketime: wall clocks that are wrong in test/lab/net and in scenarios
 # haproxy: test/adapters/haproxy; haproxy, nginx and wrk: bench/edge.ts; nginx: bench/cache.ts, bench/smuggling.ts
 # knot and bind9 (secondaries), knot-dnsutils (kdig), bind9-dnsutils (dig, nsupdate), unbound (a resolver that validates): test/edge/dns
 # chromium: test/console; prometheus-alertmanager: test/adapters/notify; prometheus (promtool): test/monitoring
-# pgbouncer, python3-psycopg2: test/edge/sql/pools.test.ts
-# caddy: an authority that speaks ACME (test/edge/acme/authority.test.ts)
-# tcpdump: what passes between regions (test/lab/net/traffic.test.ts)
-# golang-go, golang-github-lib-pq-dev, python3-psycopg2: the services of the guide (test/sdk/service-page.test.ts)
-# patroni, python3-etcd, with postgresql: test/adapters/postgres/adopt/from-patroni.test.ts
-# zsh, fish: complete the command line (test/cli/completion.test.ts)
+# pgbouncer, python3-psycopg2: test/full/edge/sql/pools.test.ts
+# caddy: an authority that speaks ACME (test/integration/edge/acme/authority.test.ts)
+# tcpdump: what passes between regions (test/full/lab/net/traffic.test.ts)
+# golang-go, golang-github-lib-pq-dev, python3-psycopg2: the services of the guide (test/full/sdk/service-page.test.ts)
+# patroni, python3-etcd, with postgresql: test/full/adapters/postgres/adopt/from-patroni.test.ts
+# zsh, fish: complete the command line (test/full/cli/completion.test.ts)
 # seaweedfs (a store that speaks S3: test/adapters/objects) and age (test/adapters/objects/age.test.ts) come from conda-forge, where
 #   micromamba is
 # --peers: what bench/peers.ts and bench/dns.ts compare with as well

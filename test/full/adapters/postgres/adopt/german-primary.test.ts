@@ -1,0 +1,68 @@
+/** An old primary that speaks German is copied as any other. */
+import assert from "node:assert/strict";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { beginCopy } from "../../../../../src/adapters/postgres/adopt/handover-steps.ts";
+import { lookFrom } from "../../../../../src/adapters/postgres/adopt/look-from.ts";
+import { endTree } from "../../../../../src/adapters/postgres/server/process-tree.ts";
+import { slotOf } from "../../../../../src/adapters/postgres/server/slot-settings.ts";
+import { until } from "../../../../../src/adapters/postgres/until.ts";
+import { makeOldPrimary, untilCopied } from "../../../../adapters/postgres/adopt/old-primary.ts";
+import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
+import { translated } from "../../../../adapters/postgres/translated.ts";
+import { within } from "../../../../contract/database.ts";
+
+const [installation] = await installations();
+const binDir = (installation as { binDir: string }).binDir;
+/** `pg_ctl` hands it on to the old primary. The members of Holdfast get an environment of their own. */
+process.env.LANGUAGE = "de";
+const conf = `lc_messages = '${translated.lc_messages}'\nwal_keep_size = 0\n`;
+
+test("a copy that lacks WAL which the primary has removed is made anew (COPY-2)", {
+  timeout: 120_000,
+}, async () => {
+  const { old, from } = await makeOldPrimary(conf, binDir);
+  await using _old = old;
+  await using lab = await Lab.make(binDir, ["pg-a"]);
+  const member = lab.member("pg-a");
+  await beginCopy(member, await lookFrom({ member, from }));
+  const copy = await lab.open("pg-a");
+  await untilCopied(copy);
+  const { incarnation } = await copy.inspect(500);
+
+  await endTree(lab.treePlace("pg-a"), within(5000));
+  const admin = await old.admin();
+  // Its sender may not have seen the end of the connection yet.
+  const isFree = async () =>
+    (await admin.query("select from pg_replication_slots where active")).rows.length === 0 || undefined;
+  await until(isFree, 50, within(60_000));
+  await admin.query("select pg_drop_replication_slot($1)", [slotOf("pg-a")]);
+  for (let segments = 0; segments < 3; segments++) {
+    await admin.query("insert into kept (note) values ('after')");
+    await admin.query("select pg_switch_wal()");
+    await admin.query("checkpoint");
+  }
+  await admin.end();
+  const isReplaced = async () => (await copy.inspect(500)).incarnation !== incarnation || undefined;
+  await until(isReplaced, 50, within(60_000));
+  await untilCopied(copy);
+});
+
+test("the line that its pg_hba.conf lacks names the address of this host", {
+  timeout: 60_000,
+}, async () => {
+  const { old, from } = await makeOldPrimary(conf, binDir);
+  await using _old = old;
+  const rules = join(old.dataDir, "pg_hba.conf");
+  writeFileSync(rules, readFileSync(rules, "utf8").replaceAll(/^host +replication.*\n/gm, ""));
+  const admin = await old.admin();
+  await admin.query("select pg_reload_conf()");
+  await admin.end();
+  await using lab = await Lab.make(binDir, ["pg-a"]);
+  const { survey } = await lookFrom({ member: lab.member("pg-a"), from });
+  assert.deepEqual(
+    survey.obstacles.map(({ what }) => what),
+    [`its pg_hba.conf does not let ${from.user} replicate from 127.0.0.1`],
+  );
+});

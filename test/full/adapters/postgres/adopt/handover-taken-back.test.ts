@@ -1,0 +1,176 @@
+/** A handover that is taken back or given up: one of the two accepts writes, never both, and never neither. */
+import assert from "node:assert/strict";
+import { existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { stateFolderOf } from "../../../../../src/adapters/postgres/adopt/adopt.ts";
+import { withWriter } from "../../../../../src/adapters/postgres/adopt/copy-of-old.ts";
+import {
+  beginCopy,
+  handoverOf,
+  orderHandover,
+  reportStopFailure,
+  takeOrderBack,
+} from "../../../../../src/adapters/postgres/adopt/handover-steps.ts";
+import { lookFrom } from "../../../../../src/adapters/postgres/adopt/look-from.ts";
+import { lookAtOld, runThere } from "../../../../../src/adapters/postgres/adopt/old-primary.ts";
+import {
+  type Handover,
+  type OldPrimary,
+  writeHandover,
+} from "../../../../../src/adapters/postgres/server/handover.ts";
+import { findPostmaster, treePlace } from "../../../../../src/adapters/postgres/server/postmaster.ts";
+import { endTree } from "../../../../../src/adapters/postgres/server/process-tree.ts";
+import { until } from "../../../../../src/adapters/postgres/until.ts";
+import { connect, makeOldPrimary, untilCopied } from "../../../../adapters/postgres/adopt/old-primary.ts";
+import { Lab } from "../../../../adapters/postgres/lab.ts";
+import type { OldCluster } from "../../../../adapters/postgres/old-cluster.ts";
+import { ok, within } from "../../../../contract/database.ts";
+
+/** In order, so that its WAL ends with the record of a shutdown. */
+async function restart(old: OldCluster): Promise<void> {
+  process.kill(findPostmaster(old.dataDir)?.pid as number, "SIGINT");
+  await until(() => (findPostmaster(old.dataDir) === null ? true : undefined), 20, within(20_000));
+  old.start();
+}
+
+async function run(old: OldCluster, { user }: OldPrimary, text: string): Promise<void> {
+  const client = await connect(old.port, user);
+  try {
+    await client.query(text);
+  } finally {
+    await client.end();
+  }
+}
+
+const write = (old: OldCluster, from: OldPrimary) =>
+  run(old, from, "insert into kept (note) values ('kept')");
+
+test("an old primary is stopped only by an order that stands, and only for a copy that follows it", {
+  timeout: 180_000,
+}, async () => {
+  const { old, from } = await makeOldPrimary();
+  await using _old = old;
+  await using lab = await Lab.make(old.binaries.binDir, ["pg-a"]);
+  const member = lab.member("pg-a");
+  await beginCopy(member, await lookFrom({ member, from: { ...from, tls: { sslmode: "prefer" } } }));
+  const a = await lab.open("pg-a");
+  await untilCopied(a);
+
+  // The copy has received an earlier shutdown, and nothing since.
+  await run(old, from, "alter system set max_wal_senders = 0");
+  await restart(old);
+  await write(old, from);
+  await orderHandover(member, "agent");
+  assert.notEqual((await a.initialize({ epoch: 1 }, within(3000))).kind, "succeeded");
+  await write(old, from);
+
+  assert.equal(await takeOrderBack(member), true);
+  assert.equal((await a.initialize({ epoch: 1 }, within(20_000))).kind, "failed");
+  await write(old, from);
+
+  // A server that refuses a login is not gone.
+  assert.equal((await lookAtOld({ ...from, password: "wrong" })).kind, "refuses");
+
+  // It was lost while it was being stopped, a person gave it up, and its service has started it again.
+  await run(old, from, "alter system reset max_wal_senders");
+  await withWriter(from, (client) => runThere(client, "refuse"));
+  await restart(old);
+  const handover = { ...(handoverOf(member) as Handover), fencedAt: from.addresses[0] ?? null };
+  await writeHandover(stateFolderOf(member), { ...handover, phase: "fenced" }, old.account);
+  await orderHandover(member, "gone");
+  ok(await a.initialize({ epoch: 1 }, within(60_000)));
+  ok(await a.promote({ epoch: 1, acknowledgements: 0, standbys: [] }, within(5000)));
+  const admin = await lab.admin("pg-a", "postgres");
+  const { rows } = await admin.query("select count(*)::int as rows from kept where note = 'kept'");
+  await admin.end();
+  assert.equal(rows[0].rows, 3);
+});
+
+test("a copy whose agent ended before its first start is not taken for one that was promoted", {
+  timeout: 120_000,
+}, async () => {
+  const { old, from } = await makeOldPrimary();
+  await using _old = old;
+  await using lab = await Lab.make(old.binaries.binDir, ["pg-a"]);
+  const member = lab.member("pg-a");
+  await beginCopy(member, await lookFrom({ member, from }));
+  const before = await lab.open("pg-a");
+  await untilCopied(before);
+  await before.close();
+  await endTree(treePlace(member.dataDir), within(5000));
+  renameSync(join(member.dataDir, "backup_label.old"), join(member.dataDir, "backup_label"));
+  rmSync(join(member.dataDir, "standby.signal"));
+  await orderHandover(member, "agent");
+  const a = await lab.open("pg-a");
+  const { kind } = await a.initialize({ epoch: 1 }, within(30_000));
+  if (kind === "succeeded") await assert.rejects(write(old, from), "both accept writes");
+  else await write(old, from);
+});
+
+test("an order that comes late changes nothing: an earlier one is carried out, or the copy is cancelled", {
+  timeout: 120_000,
+}, async () => {
+  const { old, from } = await makeOldPrimary();
+  await using _old = old;
+  await using lab = await Lab.make(old.binaries.binDir, ["pg-a"]);
+  const member = lab.member("pg-a");
+  const stateDir = stateFolderOf(member);
+  const looked = await lookFrom({ member, from });
+  await beginCopy(member, looked);
+  const before = handoverOf(member) as Handover;
+  const pid = findPostmaster(old.dataDir)?.pid as number;
+  for (const first of ["following", "ready"] as const)
+    for (const phase of ["taken", "fenced", "adopted", "cancelled"] as const) {
+      await writeHandover(stateDir, { ...before, phase: first }, old.account);
+      // The checkpoint of the order takes long.
+      process.kill(pid, "SIGSTOP");
+      const ordered = orderHandover(member, "agent");
+      await writeHandover(stateDir, { ...before, phase }, old.account);
+      process.kill(pid, "SIGCONT");
+      await ordered;
+      assert.equal(handoverOf(member)?.phase, phase);
+    }
+  // The copy was inspected once more before the handover began.
+  await writeHandover(stateDir, { ...before, phase: "taken" }, old.account);
+  await assert.rejects(beginCopy(member, looked), /takes over the writes of .* already/);
+  assert.equal(handoverOf(member)?.phase, "taken");
+});
+
+test("an old primary that goes on as before is never marked as one that cannot write", {
+  timeout: 120_000,
+}, async () => {
+  const { old, from } = await makeOldPrimary();
+  await using _old = old;
+  await using lab = await Lab.make(old.binaries.binDir, ["pg-a"]);
+  const member = lab.member("pg-a");
+  await beginCopy(member, await lookFrom({ member, from }));
+  const a = await lab.open("pg-a");
+  await untilCopied(a);
+  const signal = join(old.dataDir, "standby.signal");
+  const isMarked = () => handoverOf(member)?.phase === "fenced";
+
+  // The person's command could not stop it.
+  await orderHandover(member, "person");
+  const given = a.initialize({ epoch: 1 }, within(60_000));
+  await until(() => (isMarked() ? true : undefined), 1, within(60_000));
+  await reportStopFailure(member, "no such host");
+  const wrong = await until(
+    () => (isMarked() && !existsSync(signal) ? "marked" : isMarked() ? undefined : "given back"),
+    0,
+    within(60_000),
+  );
+  assert.equal(wrong, "given back");
+  assert.equal((await given).kind, "failed");
+  await write(old, from);
+
+  // Nothing can be made of a file that is a folder.
+  mkdirSync(signal);
+  await orderHandover(member, "person");
+  const refused = await a.initialize({ epoch: 1 }, within(60_000));
+  assert.ok(refused.kind === "failed");
+  assert.match(refused.because, /leads as before: it cannot be made to refuse writes/);
+  assert.equal(handoverOf(member)?.phase, "following");
+  rmSync(signal, { recursive: true });
+  await write(old, from);
+});

@@ -1,0 +1,100 @@
+/** Commands that people give to recovery, such as one that fetches WAL from an archive: none keeps a copy from taking over. */
+import assert from "node:assert/strict";
+import { chmodSync, existsSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, test } from "node:test";
+import { findNamedPostmaster } from "../../../../../src/adapters/postgres/server/process-tree.ts";
+import { until } from "../../../../../src/adapters/postgres/until.ts";
+import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
+import { ok, within } from "../../../../contract/database.ts";
+
+/** What a program does whose server is away: ssh says 255 at once, or waits for the network. */
+const troubles = { refuses: "exit 255", hangs: "sleep 600" };
+
+for (const { name, binDir } of await installations())
+  describe(name, () => {
+    for (const [how, trouble] of Object.entries(troubles))
+      test(`a standby takes over while its archive ${how}`, async () => {
+        await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
+        const at = (file: string) => join(lab.root, file);
+        const script = at("archive");
+        // Its first word names the file that shows that it was asked.
+        writeFileSync(script, `#!/bin/sh\n[ -e ${at("away")} ] || exit 1\ntouch $1\n${trouble}\n`);
+        chmodSync(script, 0o755);
+        chmodSync(lab.root, 0o777);
+        const settings = {
+          restore_command: `${script} ${at("asked")} %f "%p" # as the guide of a backup tool says`,
+          archive_cleanup_command: `${script} ${at("cleaned")} %r`,
+          recovery_end_command: `sleep 4; touch ${at("ended")}`,
+        };
+        const a = await lab.open("pg-a", { settings });
+        const b = await lab.open("pg-b", { settings });
+        ok(await a.initialize({ epoch: 1 }, within(30_000)));
+        ok(await a.promote({ epoch: 1, acknowledgements: 0, standbys: [] }, within(5000)));
+        const upstream = lab.upstream("pg-a", 1);
+        ok(await b.rejoin({ upstream, onProgress: () => undefined }, within(60_000)));
+        ok(await a.setQuorum({ epoch: 1, acknowledgements: 1, standbys: ["pg-b"] }, within(5000)));
+        const writer = await lab.writer("pg-a");
+        await writer.write("acknowledged");
+        const running = findNamedPostmaster(lab.treePlace("pg-b"));
+        assert.ok(running);
+
+        writeFileSync(at("away"), "");
+        const [admin, reader] = [await lab.admin("pg-a"), await lab.admin("pg-b")];
+        await admin.query("checkpoint");
+        await admin.end();
+        // It ends with the server, or when the command does.
+        const cleaning = reader.query("checkpoint").catch(() => undefined);
+        const isThere = (file: string) =>
+          until(() => existsSync(at(file)) || undefined, 10, within(20_000)).catch(() => assert.fail(file));
+        await isThere("cleaned");
+        ok(await a.end(within(5000)));
+        writer.close();
+        await isThere("asked");
+        const beganAt = performance.now();
+        ok(await b.seal({ basis: 1 }, within(5000)));
+        ok(await b.promote({ epoch: 2, acknowledgements: 1, standbys: ["pg-a"] }, within(5000)));
+        const tookMs = performance.now() - beganAt;
+        ok(await b.setQuorum({ epoch: 2, acknowledgements: 0, standbys: [] }, within(5000)));
+        assert.deepEqual(findNamedPostmaster(lab.treePlace("pg-b")), running, "it went on all the time");
+        const next = await lab.writer("pg-b");
+        await next.write("after");
+        assert.deepEqual(await next.keys(), new Set(["acknowledged", "after"]));
+        next.close();
+        await cleaning;
+        await reader.end();
+        await isThere("ended");
+        assert.ok(tookMs < 3000, `it took ${Math.round(tookMs)} ms`);
+      });
+
+    test("a planned change waits a second for an archive that hangs, and loses nothing", async () => {
+      await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
+      const settings = {
+        archive_mode: "on",
+        archive_command: "sleep 600",
+      };
+      const [a, b] = [await lab.open("pg-a", { settings }), await lab.open("pg-b", { settings })];
+      ok(await a.initialize({ epoch: 1 }, within(30_000)));
+      ok(await a.promote({ epoch: 1, acknowledgements: 0, standbys: [] }, within(5000)));
+      ok(await b.rejoin({ upstream: lab.upstream("pg-a", 1), onProgress: () => undefined }, within(60_000)));
+      ok(await a.setQuorum({ epoch: 1, acknowledgements: 1, standbys: ["pg-b"] }, within(5000)));
+      const writer = await lab.writer("pg-a");
+      await writer.write("acknowledged");
+      writer.close();
+      const admin = await lab.admin("pg-a");
+      await admin.query("select pg_switch_wal()");
+      const archives = async () => {
+        const { rows } = await admin.query(
+          "select from pg_stat_activity where wait_event = 'ArchiveCommand'",
+        );
+        return rows.length > 0 || undefined;
+      };
+      await until(archives, 20, within(20_000));
+      await admin.end();
+      const beganAt = performance.now();
+      const { position } = ok(await a.stopInOrder(within(10_000)));
+      const tookMs = performance.now() - beganAt;
+      assert.ok(position <= ok(await b.seal({ basis: 1 }, within(5000))).position);
+      assert.ok(tookMs < 4000, `it took ${Math.round(tookMs)} ms`);
+    });
+  });

@@ -1,0 +1,64 @@
+/** A tablespace is made in a folder that the primary's host alone has: its standbys follow all the same. */
+import assert from "node:assert/strict";
+import { chownSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { startStandby } from "../../../../../src/adapters/postgres/changes/new-tablespaces.ts";
+import { DatabaseError } from "../../../../../src/adapters/postgres/database-error.ts";
+import { findOsUser } from "../../../../../src/adapters/postgres/server/os-user.ts";
+import type { Server } from "../../../../../src/adapters/postgres/server/server.ts";
+import { until } from "../../../../../src/adapters/postgres/until.ts";
+import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
+import { ok, within } from "../../../../contract/database.ts";
+
+for (const [at, { name, binDir }] of (await installations()).entries()) {
+  const isMade = at === 0;
+  test(`${name}: a standby gets the folder of a new tablespace that its host ${isMade ? "has for another user" : "lacks"}`, {
+    timeout: 120_000,
+  }, async () => {
+    await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
+    const [, b] = await lab.cluster(0);
+    assert.ok(b);
+    ok(await b.end(within(5000)));
+    const { uid, gid } = findOsUser(undefined);
+    const folder = join(lab.root, "fast", "disk");
+    mkdirSync(folder, { recursive: true });
+    chownSync(folder, uid, gid);
+    const admin = await lab.admin("pg-a");
+    await admin.query(`create tablespace fast location '${folder}'`);
+    await admin.query("create table hot (n int) tablespace fast");
+    // Both members are on this host: what the primary has there would hide that the standby lacks it.
+    await admin.query("drop table hot");
+    await admin.query("drop tablespace fast");
+    await admin.query("create table after (n int)");
+    rmSync(join(lab.root, "fast"), { recursive: true });
+    // Its administrator has begun to mend it, and forgotten whom the folder has to belong to.
+    if (isMade) mkdirSync(folder, { recursive: true });
+    const said: string[] = [];
+    const upstream = lab.upstream("pg-a", 1);
+    // As its agent does, it joins again each time that it has ended: also when that happens only after it had streamed.
+    const hasCaughtUp = async () => {
+      const outcome = await b.rejoin({ upstream, onProgress: () => undefined }, within(20_000));
+      if (outcome.kind !== "succeeded") return void said.push(outcome.because);
+      const copy = await lab.admin("pg-b").catch(() => null);
+      const found = await copy?.query("select to_regclass('after') is not null as yes").catch(() => null);
+      await copy?.end().catch(() => undefined);
+      return found?.rows[0].yes || undefined;
+    };
+    await until(hasCaughtUp, 100, within(90_000)).catch(() => assert.fail(said.join("\n")));
+    assert.ok(existsSync(folder));
+    await admin.end();
+  });
+}
+
+test("a standby whose WAL is gone fails with PostgreSQL's reason", async () => {
+  const dataDir = mkdtempSync(join(tmpdir(), "holdfast-wal-"));
+  mkdirSync(join(dataDir, "global"));
+  writeFileSync(join(dataDir, "global", "pg_control"), Buffer.alloc(8192));
+  const refusal = new DatabaseError("HOLDFAST_PG_START", "could not locate a valid checkpoint record");
+  const place = { account: findOsUser(undefined), conf: { member: { name: "pg-a" } } };
+  const server = { dataDir, place, start: () => Promise.reject(refusal) } as unknown as Server;
+  await assert.rejects(startStandby(server, within(5000)), refusal);
+  rmSync(dataDir, { recursive: true });
+});

@@ -1,0 +1,42 @@
+/** The commands of the guide start what a purge has left of a primary, and it takes writes. */
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { readFileSync, rmSync } from "node:fs";
+import { test } from "node:test";
+import { endForGood } from "../../../../../src/adapters/postgres/server/end-for-good.ts";
+import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
+import { ok, within } from "../../../../contract/database.ts";
+
+test("a primary whose commits were held, and whose secrets are gone, goes on without Holdfast", async () => {
+  const [installation] = await installations();
+  assert.ok(installation);
+  await using lab = await Lab.make(installation.binDir, ["pg-a", "pg-b"]);
+  const [a, b] = await lab.cluster(1);
+  assert.ok(a && b);
+  ok(await a.freeze(within(5000)));
+  for (const member of [a, b]) ok(await member.end(within(5000)));
+  const { dataDir, address } = lab.member("pg-a");
+  for (const name of ["pgpass", "tls.pem", "socket"])
+    rmSync(`${dataDir}.holdfast/${name}`, { recursive: true, force: true });
+
+  const guide = readFileSync(new URL("../../../../../docs/guide/uninstall.md", import.meta.url), "utf8");
+  const [, typed = ""] = /```sh\n(cd \/var\/lib\/holdfast\/pg-REGION\n[^`]*)```/.exec(guide) ?? [];
+  const script = typed
+    .replace("/var/lib/holdfast/pg-REGION", dataDir)
+    .replace("/usr/lib/postgresql/$(cat PG_VERSION)/bin", installation.binDir)
+    .replaceAll(/(?<=['\s])\/tmp\b/g, dataDir)
+    .replaceAll("runuser -u postgres -- ", (as) => (process.getuid?.() === 0 ? as : ""));
+  const env = { ...process.env, PATH: `${installation.binDir}:${process.env.PATH}`, PGPASSWORD: "new" };
+  try {
+    // Without a terminal of its own, psql reads the password from its input.
+    execFileSync("setsid", ["-w", "sh", "-ec", script], { env, input: "new\nnew\n", stdio: "pipe" });
+    const login = ["-h", address.host, "-p", String(address.port), "-U", "app", "orders"];
+    const said = execFileSync("psql", [...login, "-c", "create table alone (n int)"], {
+      env,
+      timeout: 30_000,
+    });
+    assert.equal(String(said), "CREATE TABLE\n");
+  } finally {
+    await endForGood(dataDir);
+  }
+});

@@ -1,0 +1,75 @@
+/** PostgreSQL gets memory by the size of its host, and starts also where it is given less. */
+import assert from "node:assert/strict";
+import { chmodSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { type ConfPlace, staticConf } from "../../../../../src/adapters/postgres/server/settings.ts";
+import { memoryFor, sizedFor } from "../../../../../src/adapters/postgres/server/sized-settings.ts";
+import type { Member, Topology } from "../../../../../src/core/model/topology.ts";
+import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
+import { ok, within } from "../../../../contract/database.ts";
+
+const gibibyte = 1024 ** 3;
+
+test("shared_buffers is about a quarter of the memory, and the same with a kernel that keeps more", () => {
+  for (const [gibibytes, buffers, wal] of [
+    [0.1, "32MB", "512MB"],
+    [1.9, "512MB", "512MB"],
+    [7.6, "2048MB", "2048MB"],
+    [15.3, "4096MB", "4096MB"],
+    [15.7, "4096MB", "4096MB"],
+    [500, "8192MB", "4096MB"],
+  ] as const)
+    assert.deepEqual(sizedFor(gibibytes * gibibyte), { shared_buffers: buffers, max_wal_size: wal });
+});
+
+test("members on one host share its memory", () => {
+  const at = (host: string) => ({ address: { host, port: 5432 } }) as Member;
+  const [west, north] = [at("10.1.0.7"), at("10.3.0.7")];
+  const topology = (kind: string, ...members: Member[]) =>
+    ({ store: { kind }, dataStores: [{ members }] }) as unknown as Topology;
+  const whole = memoryFor(topology("etcd", west, north), west);
+  assert.equal(memoryFor(topology("etcd", west, north, west), west), whole / 2);
+  assert.equal(memoryFor(topology("embedded", west, north), west), whole / 2);
+});
+
+test("settings of people and of adopted data come before those of the host", () => {
+  const member = { name: "pg-west", dataDir: "/data", address: { host: "10.1.0.7", port: 5432 } };
+  const place = {
+    member,
+    store: { members: [] },
+    socketDir: "/run",
+    overrides: {},
+    sized: sizedFor(8 * gibibyte),
+  };
+  const buffersOf = (more: object) =>
+    /^shared_buffers = '(.*)'$/m.exec(staticConf({ ...place, ...more } as unknown as ConfPlace))?.[1];
+  assert.equal(buffersOf({}), "2048MB");
+  assert.equal(buffersOf({ adopted: { settings: { shared_buffers: "3GB" } } }), "3GB");
+  assert.equal(buffersOf({ overrides: { shared_buffers: "4GB" } }), "4GB");
+});
+
+test("a host that gives one process less than it has gets a member all the same", {
+  timeout: 60_000,
+}, async (t) => {
+  const [installation] = await installations();
+  assert.ok(installation);
+  const folder = mkdtempSync(join(tmpdir(), "holdfast-small-"));
+  t.after(() => rmSync(folder, { recursive: true, force: true }));
+  chmodSync(folder, 0o755);
+  const postgres = join(installation.binDir, "postgres");
+  for (const program of readdirSync(installation.binDir))
+    if (program !== "postgres") symlinkSync(join(installation.binDir, program), join(folder, program));
+  writeFileSync(join(folder, "postgres"), `#!/bin/sh\nulimit -v 2000000\nexec '${postgres}' "$@"\n`, {
+    mode: 0o755,
+  });
+  await using lab = await Lab.make(folder, ["pg-a"]);
+  const told: string[] = [];
+  const one = await lab.open("pg-a", { memoryBytes: 16 * gibibyte, note: (text) => told.push(text) });
+  ok(await one.initialize({ epoch: 1 }, within(30_000)));
+  assert.match(
+    told.join("\n"),
+    /pg-a starts with little memory, because this host gives it no more: .*allocate/s,
+  );
+});

@@ -1,0 +1,102 @@
+/** A running process and its trust folder: it takes what changes there, and remembers that every process speaks TLS. */
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { appendFileSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { makeAuthority } from "../../../../src/adapters/system/authority.ts";
+import { HostTrust } from "../../../../src/adapters/system/host-trust.ts";
+import { makeTrust } from "../../../../src/adapters/system/trust-folder.ts";
+import { agentOf } from "../../../../src/host/trust/identity.ts";
+
+const root = mkdtempSync(join(tmpdir(), "holdfast-host-trust-"));
+after(() => rmSync(root, { recursive: true }));
+
+test("a process gets its certificate when its host has an authority, and keeps it while a file is damaged", async () => {
+  const folder = join(root, "trust");
+  const notes: string[] = [];
+  const wish = { identity: agentOf("orders", "eu-west"), hosts: [] };
+  const trust = await HostTrust.open(folder, wish, (text) => notes.push(text));
+  const shown = () => trust.live.credentials;
+  assert.equal(shown(), null);
+  trust.require(true);
+  assert.equal(trust.live.isRequired, false);
+
+  await makeTrust(folder, "orders");
+  await trust.look();
+  const first = shown();
+  assert.deepEqual(first?.identity, wish.identity);
+
+  writeFileSync(join(folder, "authority.pem"), "no certificate\n");
+  await trust.look();
+  await trust.look();
+  assert.equal(shown() === first, true);
+  assert.deepEqual([notes.length, /authority\.pem\) holds no/.test(notes[0] ?? "")], [1, true]);
+});
+
+test("a file that changes while a certificate is made is seen with the next look", async () => {
+  const folder = join(root, "meanwhile");
+  const authority = await makeTrust(folder, "orders");
+  const wish = { identity: agentOf("orders", "eu-west"), hosts: [] };
+  const other = (await makeAuthority("orders")).certificate;
+  const opening = HostTrust.open(folder, wish, () => undefined);
+  // Making it takes hundreds of milliseconds.
+  await new Promise((done) => setTimeout(done, 20));
+  writeFileSync(join(folder, "authority.pem"), authority.certificate + other);
+  const trust = await opening;
+  await trust.look();
+  assert.equal(trust.live.credentials?.texts.authorities, authority.certificate + other);
+});
+
+test("a damaged certificate of ours is made again, and keeps no agent from its start", async () => {
+  const folder = join(root, "damaged");
+  await makeTrust(folder, "orders");
+  writeFileSync(join(folder, "agent-eu-west.pem"), "\0\0\0");
+  const wish = { identity: agentOf("orders", "eu-west"), hosts: [] };
+  const trust = await HostTrust.open(folder, wish, () => undefined);
+  assert.deepEqual(trust.live.credentials?.identity, wish.identity);
+});
+
+test("a process that starts again insists on TLS, if every process spoke it", async () => {
+  const folder = join(root, "required");
+  await makeTrust(folder, "orders");
+  const wish = { identity: agentOf("orders", "eu-west"), hosts: [] };
+  const open = () => HostTrust.open(folder, wish, () => undefined);
+  const trust = await open();
+  trust.require(true);
+  assert.equal((await open()).live.isRequired, true);
+  trust.require(false);
+  assert.equal(existsSync(join(folder, "required")), false);
+});
+
+test("a full disk delays only what a restart needs to know: it is written once there is room", async (context) => {
+  const folder = join(root, "full");
+  mkdirSync(folder);
+  try {
+    execFileSync("mount", ["-t", "tmpfs", "-o", "size=64k", "tmpfs", folder], { stdio: "pipe" });
+  } catch (error) {
+    if (process.env.CI === "true") throw error;
+    return context.skip(`LEFT OUT: needs root and the right to mount a tmpfs (${(error as Error).message})`);
+  }
+  try {
+    await makeTrust(folder, "orders");
+    const wish = { identity: agentOf("orders", "eu-west"), hosts: [] };
+    const notes: string[] = [];
+    const open = () => HostTrust.open(folder, wish, (text) => notes.push(text));
+    const trust = await open();
+    const ballast = join(folder, "ballast");
+    assert.throws(() => {
+      for (let n = 0; n < 100; n++) appendFileSync(ballast, Buffer.alloc(4096, 1));
+    }, /ENOSPC/);
+    trust.require(true);
+    trust.require(true);
+    assert.equal(trust.live.isRequired, true);
+    assert.deepEqual([notes.length, /a restart would forget that: .*ENOSPC/.test(notes[0] ?? "")], [1, true]);
+    rmSync(ballast);
+    trust.require(true);
+    assert.equal((await open()).live.isRequired, true);
+  } finally {
+    execFileSync("umount", ["-l", folder]);
+  }
+});

@@ -1,0 +1,43 @@
+/** The program that is installed: it finds its Node, and keeps what it has compiled where only its user writes. */
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { chownSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { transform } from "esbuild";
+import manifest from "../../../package.json" with { type: "json" };
+
+const program = fileURLToPath(new URL("../../../bin/holdfast.mjs", import.meta.url));
+
+function versionWith(environment: NodeJS.ProcessEnv): string {
+  const env = { PATH: process.env.PATH, ...environment };
+  return execFileSync(process.execPath, [program, "--version"], { env, encoding: "utf8" }).trim();
+}
+
+test("it keeps compiled sources in its user's cache, and does without where there is none", () => {
+  const home = mkdtempSync(join(tmpdir(), "holdfast-home-"));
+  try {
+    assert.equal(versionWith({ HOME: home }), manifest.version);
+    assert.notDeepEqual(readdirSync(join(home, ".cache", "holdfast")), []);
+    assert.equal(versionWith({ HOME: "/dev/null" }), manifest.version);
+    assert.equal(versionWith({}), manifest.version);
+    // Another user could put there what this one would run.
+    rmSync(join(home, ".cache"), { recursive: true });
+    const isRoot = process.getuid?.() === 0;
+    if (isRoot) chownSync(home, 1, 1);
+    const foreign = isRoot ? home : "/";
+    assert.equal(versionWith({ HOME: foreign }), manifest.version);
+    assert.equal(existsSync(join(foreign, ".cache", "holdfast")), false);
+  } finally {
+    rmSync(home, { recursive: true, force: true });
+  }
+});
+
+test("an old Node reads the program to its end, and can say what is missing", async () => {
+  const text = readFileSync(program, "utf8");
+  const written = async (target: string) => (await transform(text, { target })).code;
+  // Nothing in it has to be written otherwise for Node 12.
+  assert.equal(await written("node12.22"), await written("esnext"));
+});

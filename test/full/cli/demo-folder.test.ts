@@ -1,0 +1,74 @@
+/** A demo begins nowhere where anybody's files are. */
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { holdfast } from "../../cli/run.ts";
+import { exampleText } from "../../core/spec/text.ts";
+
+test("a folder or a state file that is somebody's is refused, and left as it is", async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), "holdfast-demo-"));
+  t.after(() => rmSync(folder, { recursive: true, force: true }));
+  const documents = join(folder, "documents");
+  mkdirSync(documents);
+  const mine = join(documents, "state.json");
+  writeFileSync(mine, '{"mine":true}');
+  const cases = [
+    [
+      ["--folder", documents],
+      /documents already contains files \(state\.json\); choose an empty or new folder/,
+    ],
+    [["--folder", mine], /state\.json is not a folder/],
+    [["--state", mine], /state\.json already exists and was not written by a demo/],
+  ] as const;
+  for (const [args, told] of cases) {
+    const run = await holdfast(["demo", "--once", ...args], { cwd: folder });
+    assert.equal(run.code, 3);
+    assert.match(run.stderr, told);
+  }
+  assert.deepEqual(readdirSync(documents), ["state.json"]);
+  assert.equal(readFileSync(mine, "utf8"), '{"mine":true}');
+});
+
+test("a second demo in a folder names the first one, and leaves its state file alone", async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), "holdfast-demo-"));
+  // All that a demo is to another one: a process of this name, and its state file.
+  const first = spawn(process.execPath, ["-e", "setInterval(() => undefined, 1000)", "demo"], {
+    stdio: "ignore",
+  });
+  t.after(() => {
+    first.kill();
+    rmSync(folder, { recursive: true, force: true });
+  });
+  mkdirSync(join(folder, ".holdfast"));
+  const file = join(folder, ".holdfast", "demo.json");
+  const state = JSON.stringify({ schema: 1, pid: first.pid, processes: [], members: [] });
+  writeFileSync(file, state);
+  const second = await holdfast(["demo"], { cwd: folder });
+  assert.equal(second.code, 5);
+  assert.match(
+    second.stderr,
+    new RegExp(
+      `^a demo runs here already \\(process ${first.pid}\\), .*: end it, or name another file with --state\n$`,
+    ),
+  );
+  assert.equal(readFileSync(file, "utf8"), state);
+});
+
+test("the state file of a demo that was killed does not lead commands away from the topology", async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), "holdfast-demo-"));
+  t.after(() => rmSync(folder, { recursive: true, force: true }));
+  const gone = spawn(process.execPath, ["-e", "", "demo"], { stdio: "ignore" });
+  await once(gone, "close");
+  mkdirSync(join(folder, ".holdfast"));
+  const regions = [{ name: "eu-demo", agent: "http://127.0.0.1:1" }];
+  const state = { schema: 1, pid: gone.pid, processes: [], members: [], regions, tokenFile: "token" };
+  writeFileSync(join(folder, ".holdfast", "demo.json"), JSON.stringify(state));
+  writeFileSync(join(folder, "holdfast.yaml"), exampleText("three-regions.yaml"));
+  writeFileSync(join(folder, "token"), "a-token-of-this-test-alone\n");
+  const run = await holdfast(["status", "--agent", "nowhere", "--token-file", "token"], { cwd: folder });
+  assert.match(run.stderr, /known regions: eu-west, eu-central, eu-north$/m);
+});

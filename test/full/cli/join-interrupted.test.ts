@@ -1,0 +1,144 @@
+/** "holdfast join" is killed at each step, and the next run completes it: never has etcd a vote and could start without its data. */
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
+import type { AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import { basename, join } from "node:path";
+import { text } from "node:stream/consumers";
+import { test } from "node:test";
+import { fileURLToPath } from "node:url";
+import {
+  findFreePorts,
+  knock,
+  loadOrMakeSecrets,
+  makeTrust,
+  trustFolderOf,
+} from "../../../src/adapters/adapters.ts";
+import {
+  invitationsIn,
+  invitedForMs,
+  writeInvitation,
+} from "../../../src/agent/process/guests/invitations.ts";
+import { inviterCertificate } from "../../../src/agent/process/guests/inviter-certificate.ts";
+import { welcomeGuests } from "../../../src/agent/process/guests/welcome.ts";
+import { endRunning, runInBackground, runningIn } from "../../../src/cli/setup/background.ts";
+import { makeEtcdAuthority } from "../../../src/cli/setup/etcd-certificates.ts";
+import { filesIn } from "../../../src/cli/setup/host.ts";
+import { pinIn } from "../../../src/cli/setup/inviter.ts";
+import { makeSecret, writeToken } from "../../../src/cli/setup/token.ts";
+import { compileOrComplain } from "../../../src/cli/topology-file.ts";
+import { starterText } from "../../../src/core/spec/starter.ts";
+import { hasEtcd, leaveOut, startCluster } from "../../adapters/etcd/cluster.ts";
+import { until } from "../../edge/parts/edges.ts";
+
+const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
+/** Linux has all addresses of 127.0.0.0/8 on its loopback interface, so each can be a host. */
+const [inviter, guest] = ["127.0.23.1", "127.0.23.3"];
+
+/** What becomes known of the guest's progress elsewhere, in this order. */
+const steps = ["taken", "before add", "after add", "before promote", "after promote"] as const;
+
+test("a join that is killed at any step is completed by the next one", {
+  timeout: 240_000,
+}, async (context) => {
+  if (!hasEtcd) return leaveOut(context);
+  const home = mkdtempSync(join(tmpdir(), "join-cut-"));
+  chmodSync(home, 0o755);
+  const there = { stateDir: join(home, "west"), secretsDir: join(home, "west", "secrets") };
+  const host = { configDir: join(home, "etc"), stateDir: join(home, "state") };
+  const etcdFile = filesIn(host.configDir).etcd;
+  mkdirSync(there.secretsDir, { recursive: true });
+  await using etcd = await startCluster({ size: 1 });
+  await etcd.ready();
+
+  /** true: the host that asks has been killed. */
+  let reached: (step: string) => boolean = () => false;
+  const pass = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
+    const what = basename(request.url ?? "");
+    const body = await text(request);
+    if (reached(`before ${what}`)) return void response.destroy();
+    const answer = await fetch(`${etcd.endpoints[0]}${request.url}`, { method: "POST", body });
+    const said = await answer.text();
+    if (answer.ok) reached(`after ${what}`);
+    response.writeHead(answer.status).end(said);
+  };
+  const relay = createServer((request, response) => {
+    // Who asked may be gone.
+    pass(request, response).catch(() => response.destroy());
+  });
+  relay.listen(0, inviter);
+  await once(relay, "listening");
+
+  const regions = ["west", "east", "north"].map((name, index) => ({
+    name,
+    host: `127.0.23.${index + 1}`,
+    votesOnly: name === "north",
+  }));
+  const topologyText = starterText({
+    ...{ name: "shop", mode: "auto", regions, servicePort: null, stateDir: host.stateDir },
+    etcd: [`http://${inviter}:${(relay.address() as AddressInfo).port}`, `http://${guest}:2379`],
+  });
+  const topology = compileOrComplain(topologyText, "shop.yaml");
+  assert.ok(topology);
+  loadOrMakeSecrets(there.secretsDir);
+  await makeTrust(trustFolderOf(there.secretsDir), topology.name);
+  await makeEtcdAuthority(there.secretsDir, topology);
+  const [port = 0] = await findFreePorts(1);
+  const address = { host: inviter, port };
+  const secret = makeSecret();
+  writeInvitation(invitationsIn(there.stateDir), secret, {
+    ...{ region: "north", listen: address, until: Date.now() + invitedForMs },
+  });
+  const pin = pinIn(await inviterCertificate(there.stateDir, "shop", "west"));
+  const endWelcome = welcomeGuests({
+    ...{ ...there, topology, topologyText, region: "west" },
+    log: (_, said) => void reached(/has joined/.test(said) ? "taken" : said),
+  });
+
+  /** Resolves when it has been killed at this step. */
+  const joinUntil = async (step: string) => {
+    const place = ["--config-dir", host.configDir, "--state-dir", host.stateDir];
+    const user = process.getuid?.() === 0 ? ["--user", "root"] : [];
+    const token = writeToken({ address, secret, pin });
+    const child = spawn(process.execPath, [cli, "join", token, ...place, ...user], {
+      stdio: ["ignore", "ignore", "inherit"],
+    });
+    let isReached = false;
+    reached = (now) => {
+      if (now !== step) return false;
+      isReached = true;
+      return child.kill("SIGKILL");
+    };
+    await once(child, "exit");
+    reached = () => false;
+    assert.ok(isReached, `it ended before the step "${step}"`);
+  };
+  const hasVote = async () => {
+    const members = await etcd.control(["member", "list"], etcd.members[0]);
+    const own = members.split("\n").find((line) => line.includes(guest));
+    return own?.includes("started") === true && own.trim().endsWith("false");
+  };
+  const isBound = () =>
+    existsSync(etcdFile) && /^ETCD_INITIAL_CLUSTER=north=[^,\n]+$/m.test(readFileSync(etcdFile, "utf8"));
+
+  try {
+    await until(async () => (await knock(address, "tcp", 1000)).ok, "it answers guests", 20_000);
+    for (const step of steps) {
+      await joinUntil(step);
+      assert.ok(isBound() || !(await hasVote()), `killed at "${step}", etcd could start without its data`);
+      // As a container does, whose command is "holdfast run".
+      if (step === "after add") runInBackground(host);
+    }
+    assert.ok(await hasVote());
+  } finally {
+    endWelcome();
+    relay.close();
+    relay.closeAllConnections();
+    const pid = runningIn(host.stateDir);
+    if (pid !== null) await endRunning(pid);
+    rmSync(home, { recursive: true, force: true });
+  }
+});

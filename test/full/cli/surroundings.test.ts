@@ -1,0 +1,138 @@
+/** Commands on hosts of other people: a full disk for their output, a user without a name, readers that are gone. */
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { chmodSync, closeSync, existsSync, openSync, statSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
+import { test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { findFreePorts } from "../../../src/adapters/adapters.ts";
+import { until } from "../../../src/adapters/postgres/until.ts";
+import { meantCommand } from "../../../src/cli/other-words.ts";
+import { prepareHost } from "../../../src/cli/setup/host.ts";
+import { writeOneRegion } from "../../cli/one-region.ts";
+import { holdfast } from "../../cli/run.ts";
+import { folder } from "../../edge/parts/edges.ts";
+
+const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
+const onlyRoot = { skip: process.getuid?.() !== 0 && "only root can become another user" };
+const hasFullDevice = existsSync("/dev/full") ? false : "needs /dev/full";
+
+async function writeTopology(folder: string): Promise<number> {
+  const [agent = 0, origin, http, admin] = await findFreePorts(4);
+  writeOneRegion(folder, { name: "here", leaseProfile: "balanced", ports: { agent, origin, http, admin } });
+  return agent;
+}
+
+test("a command under its name elsewhere is found", async () => {
+  const run = await holdfast(["promote", "pg-west"]);
+  assert.match(run.stderr, /unknown command 'promote'\n\(Did you mean switchover, or failover if/);
+  assert.equal(run.code, 2);
+  const known = (await holdfast(["--help"])).stdout;
+  for (const word of ["logs", "reinit", "certs", "start", "restore"]) {
+    const [command = ""] = meantCommand(word)?.split(" ") ?? [];
+    assert.match(known, new RegExp(`^  ${command} \\[`, "m"), word);
+  }
+});
+
+test("folders of a host can be entered by the user who runs everything, whatever the umask", (t) => {
+  using home = folder();
+  const before = process.umask(0o077);
+  t.after(() => process.umask(before));
+  const above = join(home.path, "srv");
+  const user = process.getuid?.() === 0 ? "nobody" : "";
+  prepareHost({ configDir: join(above, "etc"), stateDir: join(above, "state"), user });
+  for (const path of [above, join(above, "etc"), join(above, "state")])
+    assert.equal(statSync(path).mode & 0o777, 0o755, path);
+});
+
+test("sessions that nobody could ask for are unknown, not none", async () => {
+  using home = folder();
+  await writeTopology(home.path);
+  writeFileSync(join(home.path, "token"), "t");
+  const run = await holdfast(["sessions", "--token-file", "token"], { cwd: home.path });
+  assert.equal(run.stdout, "");
+  assert.match(run.stderr, /^the sessions in west are unknown: .* no process listens there$/m);
+  assert.equal(run.code, 4);
+});
+
+test("output that finds no room is told in a line", { skip: hasFullDevice }, async () => {
+  using home = folder();
+  await writeTopology(home.path);
+  const full = openSync("/dev/full", "w");
+  const child = spawn(process.execPath, [cli, "validate"], {
+    cwd: home.path,
+    stdio: ["ignore", full, "pipe"],
+  });
+  closeSync(full);
+  const [said, [code]] = await Promise.all([
+    text(child.stderr as NonNullable<typeof child.stderr>),
+    once(child, "close"),
+  ]);
+  assert.match(said, /^error: cannot write the output: ENOSPC.*\n$/m);
+  assert.doesNotMatch(said, / at /);
+  assert.equal(code, 1);
+});
+
+test("an agent serves although the disk of its log is full", { skip: hasFullDevice }, async () => {
+  using home = folder();
+  const port = await writeTopology(home.path);
+  const full = openSync("/dev/full", "w");
+  const args = [
+    "agent",
+    "--topology",
+    "holdfast.yaml",
+    "--region",
+    "west",
+    "--state-dir",
+    "state",
+    "--secrets-dir",
+    "secrets",
+  ];
+  const child = spawn(process.execPath, [cli, ...args], { cwd: home.path, stdio: ["ignore", full, full] });
+  closeSync(full);
+  const ended = once(child, "exit");
+  try {
+    const asks = async () => {
+      assert.equal(child.exitCode, null, "it has ended");
+      const answer = await fetch(`http://127.0.0.1:${port}/v1/status`).catch(() => null);
+      return answer?.status;
+    };
+    assert.equal(await until(asks, 100, AbortSignal.timeout(20_000)), 401);
+  } finally {
+    child.kill("SIGKILL");
+    await ended;
+  }
+});
+
+test("a user without a name and a home folder gets an answer", onlyRoot, async () => {
+  using home = folder();
+  await writeTopology(home.path);
+  chmodSync(home.path, 0o755);
+  assert.match(await statusAsNobody(home.path, "none"), /^cannot read the agents' token from none/);
+});
+
+test("who may not read the token is told how to ask all the same", onlyRoot, async () => {
+  using home = folder();
+  await writeTopology(home.path);
+  chmodSync(home.path, 0o755);
+  writeFileSync(join(home.path, "token"), "t", { mode: 0o600 });
+  assert.match(
+    await statusAsNobody(home.path, "token"),
+    /^you may not read the agents' token in token: use sudo, or log in/,
+  );
+});
+
+/** What `holdfast status` tells a user whom the system has no name for. */
+async function statusAsNobody(cwd: string, tokenFile: string): Promise<string> {
+  const child = spawn(process.execPath, [cli, "status", "--token-file", tokenFile], {
+    cwd,
+    env: { PATH: process.env.PATH },
+    uid: 54_321,
+    gid: 54_321,
+    stdio: ["ignore", "ignore", "pipe"],
+  });
+  const [said] = await Promise.all([text(child.stderr), once(child, "close")]);
+  return said;
+}

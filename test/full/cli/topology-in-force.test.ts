@@ -1,0 +1,138 @@
+/** Which topology a process starts with: the file of its host, or the last one that was applied. */
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { Command } from "commander";
+import { compileFor, keepApplied } from "../../../src/agent/process/kept-topology.ts";
+import { takeHostFolders } from "../../../src/cli/host-folders.ts";
+import { secretsDir, stateDir } from "../../../src/cli/place.ts";
+import { writeRegion } from "../../../src/cli/setup/host.ts";
+import { inForceOrComplain, runningOrComplain } from "../../../src/cli/topology-in-force.ts";
+import { composed } from "../../agent/three-regions.ts";
+import { holdfast } from "../../cli/run.ts";
+
+const [file1, applied, file2] = (["fast", "balanced", "cautious"] as const).map((profile) =>
+  composed(profile),
+) as [string, string, string];
+
+test("the applied topology counts until a person changes the file", (context) => {
+  const folder = mkdtempSync(join(tmpdir(), "holdfast-in-force-"));
+  context.after(() => rmSync(folder, { recursive: true, force: true }));
+  const file = join(folder, "holdfast.yaml");
+  const started = () => {
+    const found = inForceOrComplain(file, folder);
+    return found && [found.topology.profile.name, found.number, found.overrides];
+  };
+  writeFileSync(file, file1);
+  const first = inForceOrComplain(file, folder);
+  assert.ok(first);
+  assert.deepEqual(started(), ["fast", 0, null], "nothing was applied");
+  keepApplied(folder, file, first);
+  writeFileSync(file, "kind: [");
+  assert.deepEqual(started(), ["fast", 0, null], "the last that ran");
+  writeFileSync(file, file2);
+  assert.deepEqual(started(), ["cautious", 0, null], "there is no rollout that it could override");
+  writeFileSync(file, file1);
+  const topology = compileFor(file, applied);
+  assert.ok(typeof topology !== "string", "the topology is not valid");
+  keepApplied(folder, file, { topology, text: applied, number: 3, overrides: null });
+  assert.deepEqual(started(), ["balanced", 3, null]);
+  writeFileSync(file, file2);
+  assert.deepEqual(started(), ["cautious", 0, 3], "the file was changed since");
+  writeFileSync(file, "kind: [");
+  assert.deepEqual(started(), ["balanced", 3, null], "a file that cannot be used replaces nothing");
+  keepApplied(folder, file, { topology, text: applied, number: 3, overrides: null });
+  writeFileSync(file, file1);
+  assert.deepEqual(started(), ["balanced", 3, null], "it is mended, and as it was");
+  writeFileSync(file, file2);
+  const changed = inForceOrComplain(file, folder);
+  assert.ok(changed);
+  keepApplied(folder, file, changed);
+  assert.deepEqual(started(), ["cautious", 0, 3], "it ran");
+  writeFileSync(file, "kind: [");
+  assert.deepEqual(started(), ["cautious", 0, 3], "the last that ran, and not the last that was applied");
+  keepApplied(folder, file, { topology, text: applied, number: 4, overrides: null });
+  assert.deepEqual(started(), ["balanced", 4, null]);
+  rmSync(file);
+  assert.deepEqual(started(), ["balanced", 4, null], "nor does one that is gone");
+  writeFileSync(join(folder, "topology.json"), "{");
+  writeFileSync(file, file1);
+  assert.deepEqual(started(), ["fast", 0, null], "a damaged copy counts for nothing");
+});
+
+test("commands on a host work on the topology that was applied, and on another file as it is", (context) => {
+  const stateDir = mkdtempSync(join(tmpdir(), "holdfast-running-"));
+  context.after(() => rmSync(stateDir, { recursive: true, force: true }));
+  const host = { file: join(stateDir, "holdfast.yaml"), stateDir };
+  writeRegion({ configDir: stateDir, stateDir }, "eu-west");
+  const other = join(stateDir, "other.yaml");
+  for (const file of [host.file, other]) writeFileSync(file, file1);
+  const topology = compileFor(host.file, applied);
+  assert.ok(typeof topology !== "string", "the topology is not valid");
+  keepApplied(stateDir, host.file, { topology, text: applied, number: 3, overrides: null });
+  const found = [host.file, other].map((file) => runningOrComplain(file)?.topology.profile.name);
+  assert.deepEqual(found, ["balanced", "fast"]);
+});
+
+test("a command that acts by a file says so if the host runs something else", async (context) => {
+  const stateDir = mkdtempSync(join(tmpdir(), "holdfast-outdated-"));
+  context.after(() => rmSync(stateDir, { recursive: true, force: true }));
+  const file = join(stateDir, "holdfast.yaml");
+  writeRegion({ configDir: stateDir, stateDir }, "eu-west");
+  writeFileSync(file, file1);
+  const topology = compileFor(file, applied);
+  assert.ok(typeof topology !== "string", "the topology is not valid");
+  keepApplied(stateDir, file, { topology, text: applied, number: 3, overrides: null });
+  const warns = async (...command: readonly string[]) =>
+    /warning: .*holdfast\.yaml differs from the topology that this host runs/.test(
+      (await holdfast([...command, "--topology", file])).stderr,
+    );
+  assert.equal(await warns("restore", "--verify"), false);
+  writeFileSync(file, `${applied}\n# the same in other words\n`);
+  assert.equal(await warns("restore", "--verify"), false);
+  writeFileSync(file, file2);
+  assert.equal(await warns("restore", "--verify"), true);
+  assert.equal(await warns("backup", "list"), true);
+});
+
+test("check judges what was applied, unless somebody has edited the file of the host since", async (context) => {
+  const stateDir = mkdtempSync(join(tmpdir(), "holdfast-checked-"));
+  context.after(() => rmSync(stateDir, { recursive: true, force: true }));
+  const file = join(stateDir, "holdfast.yaml");
+  writeRegion({ configDir: stateDir, stateDir }, "eu-west");
+  writeFileSync(file, file1);
+  const topology = compileFor(file, applied);
+  assert.ok(typeof topology !== "string", "the topology is not valid");
+  keepApplied(stateDir, file, { topology, text: applied, number: 3, overrides: null });
+  const verdict = async (...named: readonly string[]) =>
+    (await holdfast(["check", ...named], { cwd: stateDir })).stdout.trimEnd().split("\n").at(-1) ?? "";
+  assert.match(await verdict(), /^the topology that runs can/);
+  assert.match(await verdict("holdfast.yaml"), /^holdfast\.yaml can/);
+  assert.match(await verdict(file), /holdfast\.yaml can/);
+  writeFileSync(file, file2);
+  assert.match(await verdict(), /^holdfast\.yaml can/);
+});
+
+test("a command finds the folders that its host was set up with, unless it is given others", (context) => {
+  const configDir = mkdtempSync(join(tmpdir(), "holdfast-folders-"));
+  context.after(() => rmSync(configDir, { recursive: true, force: true }));
+  const foldersWith = (...args: readonly string[]) => {
+    const command = new Command()
+      .option("--topology <file>")
+      .addOption(stateDir(""))
+      .addOption(secretsDir(""));
+    takeHostFolders(
+      command.parse(["--topology", join(configDir, "holdfast.yaml"), ...args], { from: "user" }),
+    );
+    return [command.opts().stateDir, command.opts().secretsDir];
+  };
+  assert.deepEqual(foldersWith(), ["/var/lib/holdfast", "/etc/holdfast/secrets"]);
+  writeRegion({ configDir, stateDir: "/srv/my state" }, "eu-west");
+  assert.deepEqual(foldersWith(), ["/srv/my state", join(configDir, "secrets")]);
+  const doctor = new Command().argument("[file]", "", "holdfast.yaml").addOption(secretsDir(""));
+  takeHostFolders(doctor.parse([join(configDir, "holdfast.yaml")], { from: "user" }));
+  assert.equal(doctor.opts().secretsDir, join(configDir, "secrets"));
+  assert.deepEqual(foldersWith("--state-dir", "/other"), ["/other", join(configDir, "secrets")]);
+});

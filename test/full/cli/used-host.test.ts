@@ -1,0 +1,182 @@
+/** "init" and "join" on a host that is not empty: they say what is in their way, and leave it as it is. */
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import {
+  chmodSync,
+  chownSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { discover } from "../../../src/adapters/adapters.ts";
+import { exit } from "../../../src/cli/exit.ts";
+import { withRootPrograms } from "../../../src/cli/root-path.ts";
+import { isUnused } from "../../../src/cli/setup/survey.ts";
+import { makeSecret, writeToken } from "../../../src/cli/setup/token.ts";
+import { composed } from "../../agent/three-regions.ts";
+import { holdfast } from "../../cli/run.ts";
+import { runHere } from "../../cli/run-here.ts";
+
+const home = mkdtempSync(join(tmpdir(), "holdfast-used-"));
+after(() => rmSync(home, { recursive: true, force: true }));
+const [configDir, stateDir] = [join(home, "etc"), join(home, "state")];
+const place = ["--config-dir", configDir, "--state-dir", stateDir, "--no-start"];
+
+test("init does not begin with the control store of an earlier installation", async () => {
+  mkdirSync(join(stateDir, "etcd", "member"), { recursive: true });
+  const regions = [
+    "--region",
+    "west=127.0.23.1",
+    "--region",
+    "east=127.0.23.2",
+    "--witness",
+    "north=127.0.23.3",
+  ];
+  const { code, stderr } = await runHere(["init", "--name", "shop", ...regions, "--here", "west", ...place]);
+  assert.equal(code, exit.refused, stderr);
+  assert.match(stderr, /has the control store of an earlier installation: move the folder away/);
+  assert.ok(!existsSync(configDir));
+});
+
+test("a root without a login shell has the programs of root too", () => {
+  assert.equal(withRootPrograms("/usr/bin:/bin"), "/usr/bin:/bin:/usr/local/sbin:/usr/sbin:/sbin");
+  assert.equal(withRootPrograms("/sbin:/usr/bin"), "/sbin:/usr/bin:/usr/local/sbin:/usr/sbin");
+});
+
+const skip = process.getuid?.() !== 0 && "needs root";
+
+test("a state folder from a disk of another host goes to the user who runs it here", { skip }, async () => {
+  const [config, state] = [join(home, "moved", "etc"), join(home, "moved", "state")];
+  const journal = join(state, "journal.jsonl");
+  mkdirSync(state, { recursive: true });
+  writeFileSync(journal, "");
+  // There the number was that of PostgreSQL's user; here it is that of "daemon".
+  for (const path of [state, journal]) chownSync(path, 1, 1);
+  const regions = ["--region=west=127.0.23.1", "--region=east=127.0.23.2", "--witness=north=127.0.23.3"];
+  const folders = ["--config-dir", config, "--state-dir", state, "--no-start"];
+  const { code, stderr } = await runHere([
+    "init",
+    "--name",
+    "shop",
+    ...regions,
+    "--here",
+    "west",
+    ...folders,
+  ]);
+  assert.equal(code, exit.ok, stderr);
+  assert.notEqual(statSync(journal).uid, 1);
+  assert.equal(statSync(journal).uid, statSync(join(config, "secrets", "token")).uid);
+});
+
+test("init does not begin beside the database of an earlier installation", async () => {
+  const [config, state] = [join(home, "purged", "etc"), join(home, "purged", "state")];
+  mkdirSync(join(state, "pg-west"), { recursive: true });
+  writeFileSync(join(state, "pg-west", "PG_VERSION"), "15\n");
+  const regions = ["--region=west=127.0.23.1", "--region=east=127.0.23.2", "--witness=north=127.0.23.3"];
+  const folders = ["--config-dir", config, "--state-dir", state, "--no-start"];
+  const { code, stderr } = await runHere([
+    "init",
+    "--name",
+    "shop",
+    ...regions,
+    "--here",
+    "west",
+    ...folders,
+  ]);
+  assert.equal(code, exit.refused, stderr);
+  assert.match(
+    stderr,
+    /pg-west has the database of an earlier installation.* move it and .*pg-west\.holdfast/,
+  );
+  assert.ok(!existsSync(config));
+});
+
+test("a cluster that its package made is empty until somebody creates something in it", async () => {
+  const account = { name: "", uid: -1, gid: -1, switches: false };
+  const { found } = await discover({ account });
+  assert.ok(found);
+  const folder = join(home, "cluster");
+  mkdirSync(folder, { mode: 0o700 });
+  // PostgreSQL refuses to run as root.
+  const nobody = process.getuid?.() === 0 ? { uid: 65_534, gid: 65_534 } : {};
+  if (nobody.uid !== undefined) {
+    chmodSync(home, 0o755);
+    chownSync(folder, nobody.uid, nobody.gid);
+  }
+  const run = (program: string, ...args: readonly string[]) =>
+    execFileSync(join(found.binDir, program), args, { ...nobody, cwd: "/", stdio: "ignore" });
+  run("initdb", "--no-sync", "--username=me", "--pgdata", folder);
+  assert.equal(isUnused(folder), true);
+  run("pg_ctl", "start", "-w", "-D", folder, "-l", join(folder, "log"), "-o", `-k ${folder} -h ""`);
+  try {
+    run("psql", "-h", folder, "-U", "me", "-c", "create table orders (id int)", "postgres");
+  } finally {
+    run("pg_ctl", "stop", "-w", "-D", folder);
+  }
+  assert.equal(isUnused(folder), false);
+});
+
+test("init installs what is missing when it is asked to, and says how when it is not", async () => {
+  // The distribution's part is played: what counts is what the command makes of it.
+  const programs = join(home, "programs");
+  mkdirSync(programs);
+  const install = `#!/bin/sh\necho "$@" >> ${programs}/asked\n[ $1 = update ] || /bin/ln -s /bin/true ${programs}/etcd\n`;
+  writeFileSync(join(programs, "apt-get"), install, { mode: 0o755 });
+  const place = ["--config-dir", join(home, "new", "etc"), "--state-dir", join(home, "new", "state")];
+  const regions = ["--region=a=127.0.23.4", "--region=b=127.0.23.5", "--witness=c=127.0.23.6", "--here=c"];
+  const init = (...more: readonly string[]) =>
+    holdfast(["init", "--name", "shop", ...regions, ...place, "--no-start", ...more], {
+      env: { PATH: programs },
+      timeoutMs: 120_000,
+    });
+  const first = await init();
+  assert.equal(first.code, exit.refused, first.stderr);
+  assert.match(first.stderr, /lacks etcd: apt-get install -y etcd-server/);
+  const second = await init("--install");
+  assert.equal(second.code, exit.ok, second.stderr);
+  assert.match(second.stdout, /found {4}etcd in/);
+  assert.equal(
+    readFileSync(join(programs, "asked"), "utf8"),
+    "update\ninstall -y etcd-server -o DPkg::Lock::Timeout=300\n",
+  );
+});
+
+test("join says why it does not go on with a topology whose region is not known", async () => {
+  mkdirSync(configDir);
+  writeFileSync(join(configDir, "holdfast.yaml"), composed());
+  const address = { host: "127.0.0.1", port: 1 };
+  const token = writeToken({ address, secret: makeSecret(), pin: "00".repeat(16) });
+  const { code, stderr } = await runHere(["join", token, ...place]);
+  assert.equal(code, exit.refused, stderr);
+  assert.match(stderr, /etc\/region does not name the region of this host: write REGION=NAME there/);
+  assert.deepEqual(readdirSync(configDir), ["holdfast.yaml"]);
+});
+
+test("a host whose state folder is gone says so, and a join makes it again", async () => {
+  const kept = join(home, "kept");
+  mkdirSync(kept);
+  writeFileSync(join(kept, "holdfast.yaml"), composed());
+  writeFileSync(join(kept, "region"), "REGION=west\n");
+  const gone = join(home, "gone");
+  const folders = ["--config-dir", kept, "--state-dir", gone];
+  for (const command of [["run"], ["invite", "central"]]) {
+    const { stderr } = await runHere([...command, ...folders]);
+    assert.match(stderr, /^the state folder .*gone is missing: mount its disk.*"holdfast join"/);
+    assert.ok(!existsSync(gone));
+  }
+  const token = writeToken({
+    ...{ address: { host: "127.0.0.1", port: 1 }, secret: makeSecret(), pin: "00".repeat(16) },
+  });
+  const user = process.getuid?.() === 0 ? ["--user", "root"] : [];
+  const { code, stderr } = await runHere(["join", token, ...folders, ...user, "--no-start"]);
+  assert.equal(code, exit.ok, stderr);
+  assert.ok(existsSync(gone));
+});

@@ -1,0 +1,70 @@
+/** Long lists in a real browser: what is on the screen is drawn first, and the rest is there for those who ask. */
+import assert from "node:assert/strict";
+import { after, test } from "node:test";
+import { chromium } from "playwright-core";
+import { createApi } from "../../../src/agent/api/api.ts";
+import { createConsole } from "../../../src/agent/api/console.ts";
+import type { ApiEvent } from "../../../src/agent/api/handlers.ts";
+import type { RegionView, ServiceView, StatusView } from "../../../src/core/model/status.ts";
+import { fakeHandlers, statusView } from "../../agent/api/fake-handlers.ts";
+import { told } from "../../console/told.ts";
+
+const region = (name: string, agentAlive: boolean): RegionView => ({
+  ...{ name, state: "active", agentAlive, beatMsAgo: 1, sees: {} },
+});
+const services = Array.from(
+  { length: 60 },
+  (_, index): ServiceView => ({
+    ...{ name: `shop-${index + 1}`, mode: "rw", level: 0, levelName: "", levels: 0, order: null },
+    ...{ targets: ["eu-west"], isDown: false, down: [{ region: "eu-central", seenBy: ["eu-west"] }] },
+  }),
+);
+const status: StatusView = {
+  ...statusView,
+  regions: [region("eu-west", true), region("eu-central", false)],
+  services,
+};
+const api = createApi({
+  token: "a-test",
+  logger: () => undefined,
+  otherwise: createConsole(),
+  handlers: fakeHandlers({
+    async *events(signal): AsyncGenerator<ApiEvent> {
+      yield { id: "1", kind: "status", data: told(status) };
+      await new Promise((resolve) => signal.addEventListener("abort", resolve, { once: true }));
+    },
+  }),
+});
+const browser = await chromium.launch({
+  executablePath: "/usr/bin/chromium",
+  args: ["--no-sandbox", "--disable-gpu"],
+});
+
+after(async () => {
+  await browser.close();
+  await api.close();
+});
+
+test("what a region took with it, and services that are not on the screen, are shown when somebody asks", {
+  timeout: 60_000,
+}, async () => {
+  const { port } = await api.listen({ host: "127.0.0.1", port: 0 });
+  const page = await browser.newPage();
+  await page.goto(`http://127.0.0.1:${port}/console/#/now&token=a-test`);
+  await page.getByText("eu-central is lost").waitFor();
+  const last = page.getByText("shop-60 is down in eu-central, reported by eu-west");
+  assert.equal(await last.count(), 0);
+  await page.getByText("and 54 more").click();
+  await last.waitFor();
+
+  await page.getByRole("link", { name: "Services" }).click();
+  await page.getByText("60 of 60").waitFor();
+  const rows = page.locator("tbody tr");
+  assert.equal(await rows.count(), 50);
+  await page.getByRole("searchbox").fill("shop-60");
+  await page.getByText("1 of 60").waitFor();
+  await page.getByRole("searchbox").fill("");
+  await page.getByRole("button", { name: "Show all 60" }).click();
+  await page.getByText("shop-60", { exact: true }).waitFor();
+  assert.equal(await rows.count(), 60);
+});

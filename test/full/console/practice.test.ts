@@ -1,0 +1,68 @@
+/** Somebody who is new plays an outage from the first word to the review, with the console alone. */
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { chmodSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { chromium } from "playwright-core";
+import { drillsIn } from "../../../src/cli/drill-file.ts";
+import { eventually } from "../../lab/demo-process.ts";
+
+const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
+
+test("a region never returns and its neighbour hangs: a person approves, and reads their times", async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), "holdfast-practice-"));
+  // PostgreSQL runs as another user when we are root.
+  chmodSync(folder, 0o755);
+  const practice = spawn(process.execPath, [cli, "practice", "2", "--json", "practice.json"], {
+    cwd: folder,
+    env: { ...process.env, TMPDIR: folder },
+  });
+  const ended = once(practice, "close");
+  let said = "";
+  for (const stream of [practice.stdout, practice.stderr])
+    stream.on("data", (text) => {
+      said += String(text);
+    });
+  const says = async (pattern: RegExp, withinMs: number) => {
+    await eventually(`it says ${pattern}`, withinMs, () => pattern.test(said)).catch((error: Error) =>
+      assert.fail(`${error.message}:\n${said}`),
+    );
+    return pattern.exec(said)?.[1] ?? "";
+  };
+  const browser = await chromium.launch({
+    executablePath: "/usr/bin/chromium",
+    args: ["--no-sandbox", "--disable-gpu"],
+  });
+  t.after(async () => {
+    await browser.close();
+    practice.kill("SIGINT");
+    await ended;
+    rmSync(folder, { recursive: true, force: true, maxRetries: 10, retryDelay: 100 });
+  });
+  const page = await browser.newPage();
+  page.setDefaultTimeout(120_000);
+  await page.goto(await says(/console +(http\S+)/, 180_000));
+  await page.getByRole("heading", { name: "Customers are served" }).waitFor();
+  await says(/nobody can order/, 120_000);
+  assert.doesNotMatch(said, /fire|gone for good/, "the cause is not told");
+  practice.stdin.write("2\n");
+  await says(/(a fire)/, 10_000);
+  await page
+    .getByRole("region", { name: "Decisions" })
+    .getByRole("button", { name: "Approve the failover" })
+    .click();
+  const dialog = page.getByRole("dialog");
+  await dialog.getByLabel("Reason").fill("the first region burns");
+  await dialog.getByLabel("Your name").fill("ada");
+  await dialog.getByRole("button", { name: "Approve" }).click();
+  await says(/Customers could order again after: +(\d.*)/, 180_000);
+  assert.match(said, /you called the data centres/);
+  assert.match(said, /you ordered: approve orders-db/);
+  await ended;
+  const drills = drillsIn(readFileSync(join(folder, "practice.json"), "utf8"));
+  assert.equal(typeof drills !== "string" && drills[0]?.outcome, "met");
+});

@@ -1,0 +1,74 @@
+/** An agent that serves the page, and then says nothing: in a real browser. */
+import assert from "node:assert/strict";
+import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
+import { after, test } from "node:test";
+import { chromium } from "playwright-core";
+import { createApi } from "../../../src/agent/api/api.ts";
+import { createConsole } from "../../../src/agent/api/console.ts";
+import type { ApiEvent } from "../../../src/agent/api/handlers.ts";
+import type { RegionView, StatusView } from "../../../src/core/model/status.ts";
+import { fakeHandlers, statusView } from "../../agent/api/fake-handlers.ts";
+import { told } from "../../console/told.ts";
+
+const files = createConsole();
+const region = (name: string, agent: string): RegionView => ({
+  ...{ name, agent, state: "active", agentAlive: true, beatMsAgo: 1, sees: {} },
+});
+const status: StatusView = {
+  ...statusView,
+  regions: [region("eu-west", "http://127.0.0.1:1"), region("eu-central", "http://127.0.0.1:2")],
+};
+const talking = createApi({
+  token: "a-test",
+  logger: () => undefined,
+  otherwise: files,
+  handlers: fakeHandlers({
+    async *events(signal): AsyncGenerator<ApiEvent> {
+      yield { id: "1", kind: "status", data: told(status) };
+      await new Promise((resolve) => signal.addEventListener("abort", resolve, { once: true }));
+    },
+  }),
+});
+/** What it is asked beside the page stays without an answer. */
+const silent = createServer((request, answer) => void serve(request, answer));
+const browser = await chromium.launch({
+  executablePath: "/usr/bin/chromium",
+  args: ["--no-sandbox", "--disable-gpu"],
+});
+
+after(async () => {
+  await browser.close();
+  await talking.close();
+  silent.closeAllConnections();
+  silent.close();
+});
+
+test("after a login the page says at once whom it waits for, and leads to the other regions", {
+  timeout: 60_000,
+}, async () => {
+  const context = await browser.newContext();
+  const before = await context.newPage();
+  const { port } = await talking.listen({ host: "127.0.0.1", port: 0 });
+  const address = `http://127.0.0.1:${port}/console/`;
+  await before.goto(`${address}#/now&token=a-test`);
+  await before.getByText("live from eu-west").waitFor();
+  await before.close();
+  await talking.close();
+  await new Promise<void>((resolve) => silent.listen(port, "127.0.0.1", resolve));
+
+  const page = await context.newPage();
+  await page.goto(`${address}?code=a&state=b`, { waitUntil: "commit" });
+  await page.getByRole("heading", { name: `Asking the agent at 127.0.0.1:${port}` }).waitFor();
+  await page.getByText("It checks your login").waitFor();
+  await page.getByText(/No answer for \d+ s/).waitFor();
+  const other = page.getByRole("link", { name: "eu-central" });
+  assert.equal(await other.getAttribute("href"), "http://127.0.0.1:2/console/#/now");
+  await page.getByText("holdfast console --agent eu-central").waitFor();
+});
+
+async function serve({ url, method = "GET" }: IncomingMessage, answer: ServerResponse): Promise<void> {
+  const file = await files(new Request(new URL(url ?? "", "http://127.0.0.1"), { method }));
+  if (file === null) return;
+  answer.writeHead(file.status, Object.fromEntries(file.headers));
+  answer.end(Buffer.from(await file.arrayBuffer()));
+}

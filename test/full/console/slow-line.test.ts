@@ -1,0 +1,67 @@
+/** A line that carries less than the agent tells: in a real browser. */
+import assert from "node:assert/strict";
+import { after, test } from "node:test";
+import { chromium } from "playwright-core";
+import { createApi } from "../../../src/agent/api/api.ts";
+import { createConsole } from "../../../src/agent/api/console.ts";
+import type { ApiEvent } from "../../../src/agent/api/handlers.ts";
+import type { StatusView } from "../../../src/core/model/status.ts";
+import { fakeHandlers } from "../../agent/api/fake-handlers.ts";
+import { told } from "../../console/told.ts";
+import { led, whole } from "../../core/review/worlds.ts";
+
+let status: StatusView = whole;
+let isSlow = false;
+let clockAheadMs = 0;
+let connections = 0;
+const api = createApi({
+  token: "a-test",
+  logger: () => undefined,
+  otherwise: createConsole(),
+  handlers: fakeHandlers({
+    async *events(signal): AsyncGenerator<ApiEvent> {
+      connections += 1;
+      // What waits on the line: each status arrives in good time after the last, and is older.
+      let queued: StatusView | null = null;
+      for (let id = 1; !signal.aborted; id++) {
+        queued = isSlow && queued ? queued : { ...status, saidAt: Date.now() + clockAheadMs };
+        yield { id: String(id), kind: "status", data: told(queued) };
+        await new Promise((resolve) => setTimeout(resolve, 100));
+      }
+    },
+  }),
+});
+const browser = await chromium.launch({
+  executablePath: "/usr/bin/chromium",
+  args: ["--no-sandbox", "--disable-gpu"],
+});
+
+after(async () => {
+  await browser.close();
+  await api.close();
+});
+
+test("a status that has waited on a slow line is not called live, and a new one is fetched", {
+  timeout: 90_000,
+}, async () => {
+  const { port } = await api.listen({ host: "127.0.0.1", port: 0 });
+  const page = await browser.newPage();
+  page.setDefaultTimeout(20_000);
+  await page.goto(`http://127.0.0.1:${port}/console/#/now&token=a-test`);
+  const live = page.getByText("live from eu-west");
+  await live.waitFor();
+  isSlow = true;
+  status = { ...whole, dataStores: [{ ...led, primary: null, asks: { kind: "approval", awaits: [] } }] };
+  await page.getByText(/slow line: \d+ s old/).waitFor();
+  await page.getByRole("heading", { name: "Writes to orders are not served" }).waitFor();
+  // The agent answers, so a person can act.
+  await page.getByRole("button", { name: "Approve the failover" }).waitFor();
+  assert.ok(1 < connections);
+
+  // A clock that is set back looks the same, and must not make the page old for as long.
+  isSlow = false;
+  clockAheadMs = -3_600_000;
+  status = whole;
+  await page.getByRole("heading", { name: "Customers are served", exact: true }).waitFor();
+  await live.waitFor();
+});

@@ -1,0 +1,277 @@
+/** Text of people, of their services and of others stays text: on every page of the console, and in every export. */
+import assert from "node:assert/strict";
+import { after, before, test } from "node:test";
+import { type Browser, chromium } from "playwright-core";
+import { createApi } from "../../../src/agent/api/api.ts";
+import { createConsole } from "../../../src/agent/api/console.ts";
+import type { ApiEvent } from "../../../src/agent/api/handlers.ts";
+import { reviewPage } from "../../../src/cli/review-page.ts";
+import type { DrillRecord } from "../../../src/core/model/drill.ts";
+import type { RoutersView } from "../../../src/core/model/plane.ts";
+import type { RecentView } from "../../../src/core/model/recent.ts";
+import type { ReviewView } from "../../../src/core/model/review.ts";
+import type { StatusView } from "../../../src/core/model/status.ts";
+import { emptyChronicle, type IncidentRecord } from "../../../src/core/review/incident.ts";
+import { reviewMarkdown } from "../../../src/core/review/review.ts";
+import { fakeHandlers, statusView } from "../../agent/api/fake-handlers.ts";
+import { told } from "../../console/told.ts";
+
+/** What was given, each time with the place where it stands. */
+const given = new Set<string>();
+function hostile(place: string): string {
+  const text = `<img src=x onerror=alert(1)>'"&amp;${place}`;
+  given.add(text);
+  return text;
+}
+
+const at = Date.now() - 60_000;
+const order = (place: string) => ({
+  number: 1,
+  by: hostile(`${place} by`),
+  why: hostile(`${place} why`),
+  at,
+  forMs: 0,
+});
+
+function status(): StatusView {
+  const member = {
+    region: "west",
+    state: "standby",
+    role: "standby",
+    lagBytes: 0,
+    position: 1,
+    epoch: 1,
+    streaming: true,
+    sealed: false,
+    freePercent: 50,
+  } as const;
+  const request = {
+    schema: 1,
+    id: "r1",
+    kind: "switchover",
+    dataStore: "orders",
+    toRegion: "west",
+    ifEpoch: 1,
+    at,
+    status: "running",
+  } as const;
+  return {
+    ...statusView,
+    topology: hostile("topology"),
+    region: "west",
+    routing: { generation: 1, epoch: 1, because: hostile("table") },
+    unpublished: hostile("unpublished"),
+    unsent: [hostile("unsent")],
+    alarm: { id: "alarm-1", openedAt: at, acknowledgedBy: hostile("alarm") },
+    breakGlass: [{ id: "g1", by: hostile("glass by"), why: hostile("glass why"), until: at }],
+    proposals: [
+      {
+        ...{ id: "p1", on: {}, at, until: at },
+        ...{ act: hostile("proposal act"), by: hostile("proposal by"), why: hostile("proposal why") },
+      },
+    ],
+    requests: [{ ...request, by: hostile("request by"), why: "", detail: hostile("request detail") }],
+    archives: [
+      {
+        ...{
+          dataStore: "orders",
+          place: "far",
+          by: "west",
+          from: at,
+          completeAt: at,
+          behindMs: 1,
+          problem: "",
+        },
+        ...{
+          restoreMs: 1,
+          restoreWithinMs: null,
+          note: hostile("archive"),
+          proof: { at, problem: hostile("trial") },
+        },
+      },
+    ],
+    journeys: [{ service: "shop", name: "buy", at, tookMs: 1, failed: 2, problem: hostile("journey") }],
+    dependencies: [
+      {
+        ...{ service: "shop", url: "https://a.example/", at, tookMs: 1, failed: 1, certificateEndsAt: null },
+        ...{ name: "cards", problem: hostile("dependency") },
+      },
+    ],
+    regions: [
+      {
+        ...{ name: "west", state: "active", agentAlive: true, beatMsAgo: 1, sees: {} },
+        drains: [{ ...order("drain"), percent: 50, service: null, staying: [] }],
+      },
+    ],
+    services: [
+      {
+        ...{ name: "shop", mode: "rw", level: 1, levels: 2, targets: ["west"] },
+        ...{ levelName: hostile("level"), order: { ...order("level"), level: 1, ended: null } },
+      },
+    ],
+    dataStores: [
+      {
+        ...{ name: "orders", epoch: 1, phase: "committed", holder: null, leaseLeftMs: null, frozen: false },
+        ...{ primary: { member: "pg-west", region: "west" }, durable: { acknowledgements: 0, standbys: [] } },
+        takeover: { region: null, needs: "repair", text: hostile("takeover") },
+        passwords: hostile("passwords"),
+        holding: hostile("holding"),
+        members: [
+          {
+            ...{ ...member, name: "pg-a", damaged: hostile("damaged"), disk: hostile("disk") },
+            ...{ replayHeldBy: hostile("replay"), refused: hostile("refused"), slots: hostile("slots") },
+            ...{ adoption: hostile("adoption"), pending: hostile("pending") },
+          },
+        ],
+      },
+    ],
+  };
+}
+
+const recent: RecentView = {
+  since: at,
+  samples: [],
+  changes: [{ at, kind: "began", key: "a", urgency: "look", text: hostile("change") }],
+};
+
+const drill: DrillRecord = {
+  ...{ schema: 1, id: "drill-1", at, failure: "region-kill", outcome: "missed", report: "" },
+  ...{ detectedMs: null, recoveredMs: null },
+  by: hostile("drill by"),
+  text: hostile("drill text"),
+  version: hostile("drill version"),
+  problems: [hostile("drill problem")],
+  objectives: [{ label: hostile("objective"), unit: "ms", atMost: 1, measured: null, met: false }],
+  events: [{ atMs: 1, who: hostile("event who"), what: hostile("event what") }],
+};
+
+const incident: IncidentRecord = {
+  ...{ schema: 1, id: "i1", kind: "failover", dataStore: "orders", epochBefore: 1, epoch: 2, from: "pg-a" },
+  ...{
+    to: "pg-b",
+    writtenBy: "west",
+    impactAt: at,
+    chronicle: emptyChronicle,
+    status: "declared",
+    redundancy: 1,
+  },
+  because: hostile("incident"),
+  steps: [{ at: 1, name: hostile("step"), outcome: "failed", because: hostile("step because") }],
+};
+
+const review: ReviewView = {
+  ...{ id: "i1", beganAt: at, endedAt: null, acknowledgedAfterMs: 1, withoutWritesMs: null, requests: null },
+  title: hostile("review"),
+  acknowledgedBy: hostile("acknowledged"),
+  timeline: [{ at, text: hostile("timeline"), kind: "began", seenBy: [hostile("seen by")] }],
+  silent: [hostile("silent")],
+  notes: [{ at, by: hostile("note by"), text: hostile("note") }],
+  actions: [
+    {
+      ...{ number: 1, at, by: "x", text: hostile("action"), owner: hostile("owner"), due: "2027-01-31" },
+      done: { at, by: hostile("done by"), how: hostile("done how") },
+    },
+  ],
+  roles: [{ at, by: "x", role: hostile("role"), person: hostile("person") }],
+};
+
+const planes: RoutersView = {
+  ...{ region: "west", wanted: null, tookMs: 1 },
+  planes: [
+    {
+      ...{ name: "edge-west", kind: "edge", state: "refused", table: null, mended: 0, mendedLast: "" },
+      drift: [hostile("drift")],
+      because: hostile("plane"),
+      abilities: { hold: { can: "no", how: hostile("ability") } } as never,
+    },
+  ],
+};
+
+const title = hostile("incident title");
+const effect = hostile("outlook");
+const handlers = fakeHandlers({
+  status,
+  recent: () => recent,
+  outlook: () => ({
+    regions: [{ region: "west", severity: "down", writesWithinMs: null, effects: [effect] }],
+  }),
+  drills: async () => [drill],
+  incidents: () => [{ id: "i1", title, beganAt: new Date(at).toISOString(), status: "closed" }],
+  incident: async (id) => (id === "i1" ? incident : null),
+  review: async (id) => (id === "alarm-1" ? review : null),
+  routers: async () => planes,
+  async *events(signal): AsyncGenerator<ApiEvent> {
+    yield { id: "1", kind: "status", data: told(status()) };
+    await new Promise((resolve) => signal.addEventListener("abort", resolve, { once: true }));
+  },
+});
+const api = createApi({
+  handlers,
+  token: "a-test",
+  logger: () => undefined,
+  otherwise: createConsole(),
+});
+let browser: Browser;
+let url = "";
+
+before(async () => {
+  const { port } = await api.listen({ host: "127.0.0.1", port: 0 });
+  url = `http://127.0.0.1:${port}/console/`;
+  browser = await chromium.launch({
+    executablePath: "/usr/bin/chromium",
+    args: ["--no-sandbox", "--disable-gpu"],
+  });
+});
+
+after(async () => {
+  await browser?.close();
+  await api.close();
+});
+
+test("every text that an agent can tell is shown as it is, and none becomes markup", {
+  timeout: 60_000,
+}, async () => {
+  const page = await browser.newPage();
+  const faults: string[] = [];
+  page.on("pageerror", ({ message }) => faults.push(message));
+  page.on("dialog", (dialog) => void dialog.dismiss().then(() => faults.push("a script ran")));
+  await page.goto(`${url}#/now&token=a-test`);
+  let seen = "";
+  const places = [
+    "now",
+    "services",
+    "data",
+    "traffic",
+    "incidents",
+    "incidents/i1",
+    "incidents/alarm-1",
+    "drills",
+    "drills/drill-1",
+  ];
+  for (const place of places) {
+    await page.evaluate(`location.hash = "#/${place}"`);
+    await page.locator("main section").first().waitFor();
+    await page
+      .getByText(/^(Counting)?\u2026$/)
+      .first()
+      .waitFor({ state: "detached" });
+    // The review comes with an answer of its own.
+    if (place === "incidents/alarm-1") await page.getByRole("heading", { name: "Actions" }).waitFor();
+    seen += await page.evaluate("document.body.textContent");
+    assert.equal(await page.locator("img").count(), 0, place);
+  }
+  assert.match(seen, /Standbys that commits then waited for\s*1/);
+  assert.deepEqual(faults, []);
+  assert.deepEqual(
+    [...given].filter((text) => !seen.includes(text)),
+    [],
+  );
+  await page.close();
+});
+
+test("a review stays text as a page and as Markdown", () => {
+  const page = reviewPage(review);
+  assert.doesNotMatch(page, /<img/);
+  assert.ok(page.includes("&lt;img src=x onerror=alert(1)&gt;"));
+  assert.doesNotMatch(reviewMarkdown(review, String), /(?<!\\)<img/);
+});

@@ -1,0 +1,170 @@
+/** PgBouncer on either side of an edge, and psycopg: nobody sees an error when the primary changes as planned. */
+import assert from "node:assert/strict";
+import { execFile, execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
+import { chmodSync, chownSync, existsSync, writeFileSync } from "node:fs";
+import { type AddressInfo, createServer } from "node:net";
+import { dirname, join } from "node:path";
+import { test } from "node:test";
+import { findBinaries } from "../../../../src/adapters/postgres/server/binaries.ts";
+import { findOsUser } from "../../../../src/adapters/postgres/server/os-user.ts";
+import { makeCertificate } from "../../../edge/parts/certificates.ts";
+import { folder, until } from "../../../edge/parts/edges.ts";
+import { clientOf, password } from "../../../edge/parts/postgres.ts";
+import { SqlWorld } from "../../../edge/parts/sql-world.ts";
+
+const account = findOsUser(undefined);
+const programs = dirname((await findBinaries({ account })).postgres);
+const bouncer = "/usr/sbin/pgbouncer";
+const skip =
+  (!existsSync(bouncer) && "there is no PgBouncer here") ||
+  (!existsSync(join(programs, "pgbench")) && "there is no pgbench here");
+const python = "/usr/bin/python3";
+
+async function freePort(): Promise<number> {
+  const server = createServer().listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const { port } = server.address() as AddressInfo;
+  await new Promise((resolve) => server.close(resolve));
+  return port;
+}
+
+/** As the guide says, for one address. */
+async function startPgBouncer(path: string, to: number, lines: readonly string[]) {
+  const port = await freePort();
+  const users = join(path, "users.txt");
+  const file = join(path, "pgbouncer.ini");
+  writeFileSync(users, `"app" "${password}"\n"test" "${password}"\n`);
+  const settings = [
+    ...["[databases]", `* = host=localhost port=${to}`, "[pgbouncer]", `listen_port = ${port}`],
+    ...["listen_addr = 127.0.0.1", "unix_socket_dir =", "auth_type = scram-sha-256", `auth_file = ${users}`],
+    ...["pool_mode = transaction", "server_login_retry = 1", ...lines],
+  ];
+  writeFileSync(file, `${settings.join("\n")}\n`);
+  chmodSync(path, 0o755);
+  if (account.switches) for (const one of [users, file]) chownSync(one, account.uid, account.gid);
+  const identity = account.switches ? { uid: account.uid, gid: account.gid } : {};
+  const child = spawn(bouncer, [file], { ...identity, stdio: "ignore" });
+  const answers = async () => {
+    const client = clientOf(port);
+    return client.connect().then(
+      () => client.end().then(() => true),
+      () => false,
+    );
+  };
+  return {
+    port,
+    answers,
+    [Symbol.asyncDispose]: async () => {
+      const gone = once(child, "exit");
+      child.kill("SIGKILL");
+      await gone;
+    },
+  };
+}
+
+const pgbench = (port: number, ...args: readonly string[]) =>
+  new Promise<string>((resolve) => {
+    const env = { ...process.env, PGPASSWORD: password, LC_ALL: "C" };
+    const conninfo = `host=127.0.0.1 port=${port} user=app dbname=postgres`;
+    execFile(join(programs, "pgbench"), [...args, conninfo], { env }, (error, stdout, stderr) =>
+      resolve(`${error?.code ?? 0}\n${stdout}${stderr}`),
+    );
+  });
+
+test("clients of a PgBouncer before an edge, over TLS, see no error in planned changes", {
+  skip,
+}, async () => {
+  using state = folder();
+  await using stack = new AsyncDisposableStack();
+  const made = makeCertificate(state.path, "a", ["localhost"]);
+  chmodSync(made.certFile, 0o644);
+  const world = new SqlWorld();
+  stack.defer(() => world.end());
+  await world.start({
+    tcpTls: { certificates: [made], minVersion: "TLSv1.2", reloadEveryMs: 60_000, required: true },
+  });
+  const tls = ["server_tls_sslmode = verify-full", `server_tls_ca_file = ${made.certFile}`];
+  const before = stack.use(await startPgBouncer(state.path, world.edge.tcp["orders-db"]?.port ?? 0, tls));
+  await until(before.answers, "PgBouncer lets clients in", 10_000);
+  assert.match(await pgbench(before.port, "-i", "-q"), /^0\n/);
+  const benched = pgbench(before.port, "-n", "-N", "-c", "30", "-T", "5", "--rate=200");
+  for (let change = 0; change < 4; change++) {
+    await new Promise((resolve) => setTimeout(resolve, 900));
+    await world.change();
+  }
+  const said = await benched;
+  assert.match(said, /^0\n/);
+  assert.doesNotMatch(said, /error|abort/i);
+});
+
+test("a PgBouncer between gate and PostgreSQL serves as PostgreSQL does", { skip }, async () => {
+  using state = folder();
+  await using stack = new AsyncDisposableStack();
+  const world = new SqlWorld();
+  stack.defer(() => world.end());
+  // What edges add to a start-up is PostgreSQL's to keep.
+  const ignored = "ignore_startup_parameters = holdfast.client_address, holdfast.client_region";
+  await world.start({
+    behind: async (port) => {
+      const behind = stack.use(await startPgBouncer(state.path, port, [ignored]));
+      await until(behind.answers, "PgBouncer lets clients in", 10_000);
+      return behind.port;
+    },
+  });
+  const port = world.edge.tcp["orders-db"]?.port ?? 0;
+  assert.match(await pgbench(port, "-i", "-q"), /^0\n/);
+  assert.match(await pgbench(port, "-n", "-N", "-c", "20", "-t", "50"), /processed: 1000\/1000/);
+});
+
+const program = `
+import psycopg2, sys, time
+connection = psycopg2.connect(sys.argv[1])
+connection.autocommit = True
+cursor = connection.cursor()
+cursor.execute("set application_name = 'from python'")
+print("in", flush=True)
+end = time.time() + float(sys.argv[2])
+count = 0
+while time.time() < end:
+    cursor.execute("select %s + 1, current_setting('application_name')", (count,))
+    count, name = cursor.fetchone()
+    assert name == "from python"
+print(count, flush=True)
+`;
+
+function hasPsycopg(): boolean {
+  try {
+    execFileSync(python, ["-c", "import psycopg2"], { stdio: "ignore" });
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+test("psycopg goes on through planned changes, over TLS", {
+  skip: !hasPsycopg() && "there is no psycopg2 here",
+}, async () => {
+  using state = folder();
+  await using stack = new AsyncDisposableStack();
+  const made = makeCertificate(state.path, "a", ["localhost"]);
+  const world = new SqlWorld();
+  stack.defer(() => world.end());
+  await world.start({
+    tcpTls: { certificates: [made], minVersion: "TLSv1.2", reloadEveryMs: 60_000, required: true },
+  });
+  const port = world.edge.tcp["orders-db"]?.port;
+  const conninfo = `host=localhost port=${port} user=app password=${password} dbname=postgres sslmode=verify-full sslrootcert=${made.certFile}`;
+  const child = spawn(python, ["-c", program, conninfo, "2"], { stdio: ["ignore", "pipe", "pipe"] });
+  let said = "";
+  for (const stream of [child.stdout, child.stderr])
+    stream.on("data", (chunk: Buffer) => {
+      said += chunk.toString();
+    });
+  const gone = once(child, "exit");
+  await until(() => said.startsWith("in"), "it is in", 10_000);
+  await world.change();
+  await world.change();
+  assert.deepEqual(await gone, [0, null], said);
+  assert.match(said, /^in\n\d+\n$/);
+});

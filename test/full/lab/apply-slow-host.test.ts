@@ -1,0 +1,47 @@
+/** A host on which a program takes seconds to start, as on a busy one, takes another topology. */
+import assert from "node:assert/strict";
+import {
+  chmodSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { findBinaries } from "../../../src/adapters/postgres/server/binaries.ts";
+import { findOsUser } from "../../../src/adapters/postgres/server/os-user.ts";
+import { holdfast } from "../../cli/run.ts";
+import { DemoProcess } from "../../lab/demo-process.ts";
+
+test("the primary stays, although to ask PostgreSQL for its version or a setting takes longer than a lease", {
+  timeout: 300_000,
+}, async (context) => {
+  const { binDir, postgres } = await findBinaries({ account: findOsUser(undefined) });
+  const folder = mkdtempSync(join(tmpdir(), "holdfast-slow-"));
+  context.after(() => rmSync(folder, { recursive: true, force: true }));
+  chmodSync(folder, 0o755);
+  for (const name of readdirSync(binDir))
+    if (name !== "postgres") symlinkSync(join(binDir, name), join(folder, name));
+  const slow = `[ -e ${folder}/slow ] && case " $* " in *" --version "*|*" -C "*) sleep 2;; esac`;
+  writeFileSync(join(folder, "postgres"), `#!/bin/sh\n${slow}\nexec ${postgres} "$@"\n`, { mode: 0o755 });
+  process.env.HOLDFAST_PG_BIN = folder;
+  const demo = await DemoProcess.start(["--no-load"]);
+  try {
+    const command = (...args: string[]) =>
+      holdfast([...args, "--state", demo.stateFile], { timeoutMs: 150_000 });
+    const epoch = async () => JSON.parse((await command("status", "--json")).stdout).dataStores[0].epoch;
+    const before = await epoch();
+    const file = join(folder, "next.yaml");
+    const text = readFileSync(demo.state.topologyFile, "utf8");
+    writeFileSync(file, text.replace("  settings:\n", "  settings:\n    work_mem: 8MB\n"));
+    writeFileSync(join(folder, "slow"), "");
+    const run = await command("apply", file);
+    assert.deepEqual([run.code, await epoch()], [0, before], run.stdout + run.stderr);
+  } finally {
+    await demo.end();
+  }
+});

@@ -1,0 +1,107 @@
+/** One request and one change of primary, followed through three regions: a collector and the logs tell of them by the same ids. */
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { after, before, test } from "node:test";
+import { setTimeout as pause } from "node:timers/promises";
+import { holdfast } from "../../cli/run.ts";
+import { Collector } from "../../host/collector.ts";
+import { PagedRegions } from "../../lab/paging.ts";
+
+let collector: Collector;
+let regions: PagedRegions;
+
+before(
+  async () => {
+    collector = await Collector.start();
+    const settings = {
+      tracing: { collector: collector.url, share: "0%" },
+      metrics: { collector: collector.url, every: "1s" },
+    };
+    regions = await PagedRegions.start("balanced", AbortSignal.timeout(100_000), settings);
+  },
+  { timeout: 120_000 },
+);
+
+after(async () => {
+  await regions?.close();
+  collector?.[Symbol.dispose]();
+});
+
+async function eventually<T>(find: () => T | undefined, what: string): Promise<T> {
+  for (let tries = 0; tries < 200; tries++) {
+    const found = find();
+    if (found !== undefined) return found;
+    await pause(100);
+  }
+  throw new Error(`never: ${what}`);
+}
+
+type Line = Readonly<Record<string, unknown>>;
+
+function logOf(region: string, role: "agent" | "edge" | "fencer"): readonly Line[] {
+  const text = readFileSync(join(regions.world.region(region).dir, "logs", `${role}.log`), "utf8");
+  return text
+    .split("\n")
+    .filter((line) => line.startsWith("{"))
+    .map((line) => JSON.parse(line) as Line);
+}
+
+test("a request that another region answers is found by its id, its region and its version", async () => {
+  const { edgeHost, ports, name } = regions.world.region("eu-north");
+  const traceId = "0af7651916cd43dd8448eb211c80319c";
+  const headers = { traceparent: `00-${traceId}-b7ad6b7169203331-01`, "x-request-id": "request-0001" };
+  const answer = await fetch(`http://${edgeHost}:${ports.edge}/orders?limit=1`, { headers });
+  assert.equal(answer.status, 200, await answer.text());
+  const span = await eventually(() => collector.spans.find((one) => one.traceId === traceId), "its span");
+  assert.equal(span.attributes["holdfast.request_id"], "request-0001");
+  assert.notEqual(span.attributes["holdfast.answered_by"], name);
+  assert.equal(span.resource["holdfast.region"], name);
+  assert.match(String(span.resource["service.version"]), /^\d+\.\d+/);
+});
+
+test("a change of primary is one trace of three regions, and the logs of their agents, fencers and edges have its id", async () => {
+  const [from = "", to = "", witness = ""] = regions.world.layout.regions.map(({ name }) => name);
+  const order = ["switchover", "--to", to, "--why", "a test", "--state", regions.world.ownStateFile];
+  const run = await holdfast(order, { timeoutMs: 60_000 });
+  assert.equal(run.code, 0, `${run.stdout}${run.stderr}`);
+  const root = await eventually(
+    () =>
+      collector.spans.find(({ name, parentSpanId }) => parentSpanId === undefined && /switchover/.test(name)),
+    "the trace begins",
+  );
+  const { traceId } = root;
+  await eventually(() => {
+    const seen = collector.spans.filter((span) => span.traceId === traceId);
+    return new Set(seen.map(({ resource }) => resource["holdfast.region"])).size === 3 ? seen : undefined;
+  }, "spans of three regions");
+  const places = [
+    ...[from, to, witness].flatMap((region) => [[region, "agent"] as const, [region, "edge"] as const]),
+    [to, "fencer"] as const,
+  ];
+  for (const [region, role] of places) {
+    const line = await eventually(
+      () => logOf(region, role).find(({ trace_id }) => trace_id === traceId),
+      `${role} of ${region} logs it`,
+    );
+    assert.deepEqual([line["holdfast.region"], line["service.name"]], [region, `holdfast-${role}`]);
+  }
+});
+
+test("a collector gets the metrics of agents and edges by the names of /metrics", async () => {
+  const { host, ports } = regions.world.region("eu-west");
+  for (const [role, port] of [["agent", ports.agent] as const, ["edge", ports.edgeAdmin] as const]) {
+    const shown = await (await fetch(`http://${host}:${port}/metrics`)).text();
+    const names = [...shown.matchAll(/^# TYPE (\S+) .*\n(?!#|$)/gm)].map(([, name]) => name);
+    assert.ok(names.length > 10, shown);
+    const isThere = (name: string | undefined) =>
+      collector.metrics.some(
+        (metric) =>
+          metric.name === name &&
+          metric.resource["service.name"] === `holdfast-${role}` &&
+          metric.resource["holdfast.region"] === "eu-west",
+      );
+    await eventually(() => (names.every(isThere) ? true : undefined), `all of ${names.join(", ")}`);
+  }
+  assert.deepEqual(collector.problems, []);
+});

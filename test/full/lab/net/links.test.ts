@@ -1,0 +1,66 @@
+/** Links that are really cut: which are named, by whom, and how soon; and who accuses nobody. */
+import assert from "node:assert/strict";
+import { type ChildProcess, spawn } from "node:child_process";
+import { createInterface } from "node:readline";
+import type { Readable } from "node:stream";
+import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
+import { swallow } from "../../../../src/lab/net/filter.ts";
+import { describeNetwork, makeNetwork, removeNetwork, takeSlot } from "../../../../src/lab/net/network.ts";
+import { until } from "../../../edge/parts/edges.ts";
+import { isLeftOut } from "../../../lab/net/place-probe.ts";
+
+const main = fileURLToPath(new URL("../../../lab/net/beacons.ts", import.meta.url));
+const everything = { kind: "all", port: null } as const;
+
+test("every region names a cut and a lossy link, and one that was cut off accuses nobody", {
+  timeout: 90_000,
+}, async (context) => {
+  if (isLeftOut(context)) return;
+  const network = describeNetwork(takeSlot(), ["a", "b", "c", "d"]);
+  const children: ChildProcess[] = [];
+  try {
+    makeNetwork(network);
+    const agents = Object.fromEntries(
+      network.regions.map(({ name, address }) => [name, { host: address, port: 7078 }]),
+    );
+    const told = network.regions.map(({ name, prefix }) => {
+      const [command, ...args] = [...prefix, process.execPath, main, name, JSON.stringify(agents)];
+      const child = spawn(command as string, args, { stdio: ["ignore", "pipe", "inherit"] });
+      children.push(child);
+      const lines: string[] = [];
+      createInterface(child.stdout as Readable).on("line", (line) => lines.push(line));
+      return lines;
+    });
+    const [a, b, c, d] = network.regions;
+    assert.ok(a && b && c && d);
+    const all = (line: string) => () => told.every((lines) => lines.at(-1) === line);
+    await until(all("12"), "every region knows all links");
+
+    swallow(
+      [a, b, c].map((from) => ({ from, to: d })),
+      everything,
+      4000,
+    );
+    // Until its losses have left the window of ten seconds.
+    await sleep(15_000);
+    assert.deepEqual(
+      told.flat().filter((line) => line.includes("->")),
+      [],
+    );
+
+    const cutAt = performance.now();
+    swallow([{ from: a, to: b }], everything, 60_000);
+    swallow([{ from: c, to: d }], { kind: "loss", percent: 50 }, 60_000);
+    // How many links b knows depends on when it forgets what a has heard.
+    const areNamed = () => told.every((lines) => lines.at(-1)?.endsWith(" a -> b, c -> d"));
+    await until(areNamed, "both links are named").catch((error: Error) => {
+      throw new Error(`${error.message}: ${JSON.stringify(told)}`);
+    });
+    context.diagnostic(`named after ${Math.round(performance.now() - cutAt)} ms`);
+  } finally {
+    for (const child of children) child.kill("SIGKILL");
+    removeNetwork(network.record);
+  }
+});

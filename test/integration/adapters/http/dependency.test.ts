@@ -1,0 +1,72 @@
+/** What a service needs of others: an answer that wants a login is a sign of life, and a fault of its own is none. */
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { createServer, type Server } from "node:http";
+import { createServer as createTlsServer } from "node:https";
+import type { AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { lookAtDependency } from "../../../../src/adapters/http/dependency.ts";
+import { HttpProber } from "../../../../src/adapters/http/prober.ts";
+import { makeCertificate } from "../../../edge/parts/certificates.ts";
+
+async function portOf(server: Server): Promise<number> {
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  return (server.address() as AddressInfo).port;
+}
+
+test("any status below 500 is a sign of life, and silence has a reason", async (t) => {
+  const server = createServer(({ url }, response) => {
+    if (url !== "/silent") response.writeHead(Number(url?.slice(1))).end();
+  });
+  const port = await portOf(server);
+  t.after(() => server.closeAllConnections());
+  const look = (path: string) => lookAtDependency(`http://127.0.0.1:${port}${path}`, 2000);
+  const found = await Promise.all(["/204", "/302", "/401", "/503"].map(look));
+  assert.deepEqual(
+    found.map(({ ok }) => ok),
+    [true, true, true, false],
+  );
+  assert.match(found[3]?.problem ?? "", /: status 503$/);
+  assert.match(
+    (await lookAtDependency(`http://127.0.0.1:${port}/silent`, 50)).problem,
+    /no answer within 50 ms/,
+  );
+  server.closeAllConnections();
+  await new Promise((closed) => server.close(closed));
+  assert.match((await look("/204")).problem, /no process listens there/);
+});
+
+test("the end of a certificate is known, and one that nobody vouches for is a fault", async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), "hf-"));
+  t.after(() => rmSync(folder, { recursive: true, force: true }));
+  const { pem, keyFile, certFile } = makeCertificate(folder, "others", ["localhost"]);
+  const server = createTlsServer({ cert: pem, key: readFileSync(keyFile) }, (_, response) => response.end());
+  const port = await portOf(server);
+  t.after(() => server.close());
+  const look = () => lookAtDependency(`https://localhost:${port}/`, 2000);
+  const prober = new HttpProber();
+  t.after(() => prober.close());
+  const step = { method: "GET", path: "/", headers: {}, body: null, expectStatus: 200 } as const;
+  const base = `https://localhost:${port}`;
+  const problems = async () =>
+    (await Promise.all([look(), prober.http(base, 5000), prober.journey(base, [step], 5000)])).map(
+      ({ problem }) => problem,
+    );
+  for (const one of await problems())
+    assert.match(one, /does not trust its authority .*update-ca-certificates/);
+  // Stands for the file that update-ca-certificates writes, which Node does not read.
+  const before = process.env;
+  t.after(() => {
+    process.env = before;
+  });
+  process.env = { ...before, SSL_CERT_FILE: certFile };
+  assert.deepEqual(await problems(), ["", "", ""]);
+  const { ok, problem, certificateEndsAt } = await look();
+  assert.equal(ok, true, problem);
+  // It is made for one day.
+  const leftMs = (certificateEndsAt ?? 0) - Date.now();
+  assert.ok(80_000_000 < leftMs && leftMs <= 86_400_000, String(leftMs));
+});

@@ -1,0 +1,98 @@
+/** A member copies a primary that others run, and takes its writes over: nothing is missing, and the old one writes no more. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import {
+  beginCopy,
+  findHandoverNotes,
+  handoverOf,
+  orderHandover,
+} from "../../../../../src/adapters/postgres/adopt/handover-steps.ts";
+import { lookFrom } from "../../../../../src/adapters/postgres/adopt/look-from.ts";
+import {
+  makeOldPrimary,
+  missingOf,
+  untilCopied,
+  Writer,
+} from "../../../../adapters/postgres/adopt/old-primary.ts";
+import { Lab } from "../../../../adapters/postgres/lab.ts";
+import { ok, within } from "../../../../contract/database.ts";
+
+test("a copy of a primary that others run takes over with every acknowledged write", {
+  timeout: 120_000,
+}, async () => {
+  const { old, from } = await makeOldPrimary();
+  await using _old = old;
+  await using lab = await Lab.make(old.binaries.binDir, ["pg-a"]);
+  const member = lab.member("pg-a");
+  const looked = await lookFrom({ member, from });
+  assert.deepEqual([looked.survey.obstacles, looked.later], [[], []]);
+  assert.doesNotMatch(looked.survey.notes.join(), /logical/);
+  await beginCopy(member, looked);
+  const a = await lab.open("pg-a");
+  await untilCopied(a);
+  const seen = await a.inspect(500);
+  assert.deepEqual([seen.state, seen.adoptable, seen.epoch, seen.floor], ["standby", undefined, 0, 0]);
+  const writer = new Writer([old.port], from.user);
+  await orderHandover(member, "agent");
+  const ready = await a.inspect(500);
+  assert.deepEqual([ready.state, ready.adoptable, ready.incarnation], ["stopped", true, null]);
+  ok(await a.initialize({ epoch: 1 }, within(60_000)));
+  ok(await a.promote({ epoch: 1, acknowledgements: 0, standbys: [] }, within(5000)));
+  await writer.stop();
+  assert.equal(handoverOf(member)?.phase, "adopted");
+  const admin = await lab.admin("pg-a", "postgres");
+  assert.ok(0 < writer.acknowledged.length);
+  assert.deepEqual(await missingOf(writer, admin), []);
+  await admin.end();
+});
+
+test("what prevents a copy is found before anything is changed, each with the command that removes it", {
+  timeout: 60_000,
+}, async () => {
+  const { old, from } = await makeOldPrimary(
+    "wal_level = minimal\nmax_wal_senders = 0\nmax_replication_slots = 0\n",
+  );
+  await using _old = old;
+  const admin = await old.admin();
+  await admin.query("create role holdfast");
+  await admin.end();
+  await using lab = await Lab.make(old.binaries.binDir, ["pg-a"]);
+  const member = lab.member("pg-a");
+  const { survey } = await lookFrom({ member, from });
+  const commands = survey.obstacles.map(({ command }) => command.replace(/^psql \S+ -c /, ""));
+  assert.deepEqual(commands, [
+    '"alter system set wal_level = replica", and restart it',
+    '"alter system set max_wal_senders = 8", and restart it',
+    '"alter system set max_replication_slots = 6", and restart it',
+    "'alter role holdfast rename to holdfast_before'",
+  ]);
+  assert.equal(handoverOf(member), null);
+  await assert.rejects(
+    lookFrom({ member, from: { ...from, password: "wrong" } }),
+    /give the password in the URL/,
+  );
+});
+
+test("logical replication slots do not go along, and the report says so", { timeout: 60_000 }, async () => {
+  const { old, from } = await makeOldPrimary("wal_level = logical\n");
+  await using _old = old;
+  const admin = await old.admin();
+  await admin.query("select pg_create_logical_replication_slot('warehouse', 'pgoutput')");
+  await admin.end();
+  await using lab = await Lab.make(old.binaries.binDir, ["pg-a"]);
+  const { survey, handover } = await lookFrom({ member: lab.member("pg-a"), from });
+  const notes = survey.notes.join("\n");
+  const again = await findHandoverNotes(handover);
+  assert.deepEqual(
+    [again.length, again.every((note) => notes.includes(note))],
+    [2, true],
+    "and --finish too",
+  );
+  assert.match(notes, /logical replication slots do not go along \(warehouse\)/);
+  // A consumer that only began anew would silently lack what was written in between.
+  assert.match(notes, /a new copy of its tables/);
+  assert.match(
+    notes,
+    /slot warehouse \(database postgres, pgoutput\): nobody reads it now; .* drop subscription "warehouse"/,
+  );
+});

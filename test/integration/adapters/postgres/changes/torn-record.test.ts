@@ -1,0 +1,37 @@
+/** A primary that is killed leaves its standbys a part of its last record. Nobody replays that, and it keeps nobody from the next primary. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
+import { eventually, ok, within } from "../../../../contract/database.ts";
+
+const pageBytes = 8192;
+
+for (const { name, binDir } of await installations())
+  for (const way of ["unseen", "after a comparison"])
+    void test(`${name}: a standby with a part of a record follows the next primary ${way}`, {
+      timeout: 90_000,
+    }, async () => {
+      await using lab = await Lab.make(binDir);
+      const [a, b, c] = await lab.cluster(1);
+      assert.ok(a && b && c);
+      const client = await lab.client("pg-a");
+      const { rows } = await client.query(
+        "select pg_logical_emit_message(false, 'half', repeat('x', 20000)) - '0/0' as end",
+      );
+      // No commit waits for it, so that only its whole pages are written and sent.
+      const torn = Number(rows[0].end) - (Number(rows[0].end) % pageBytes);
+      for (const each of [b, c]) await eventually(each, ({ position }) => position === torn);
+      await client.end().catch(() => undefined);
+      ok(await a.end(within(5000)));
+
+      const upstream = lab.upstream("pg-b", 2);
+      for (const each of [b, c]) ok(await each.seal({ basis: 1 }, within(5000)));
+      const { position, fork } = ok(
+        await b.promote({ epoch: 2, acknowledgements: 1, standbys: ["pg-c"] }, within(5000)),
+      );
+      assert.ok(fork && position < torn);
+      const told = way === "unseen" ? { promotedAt: position, fork } : { promotedAt: null };
+      ok(await c.follow({ upstream, ...told }, within(5000)));
+      const { timeline, streaming } = await c.inspect(1000);
+      assert.deepEqual({ timeline, streaming }, { timeline: fork.timeline, streaming: true });
+    });

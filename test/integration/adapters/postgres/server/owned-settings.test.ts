@@ -1,0 +1,87 @@
+/** What Holdfast's promises rest on stays as it was set, and what people may set against them is named for as long as it stands. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { until } from "../../../../../src/adapters/postgres/until.ts";
+import type { MemberInspection } from "../../../../../src/core/model/inspection.ts";
+import type { Database } from "../../../../../src/ports/database.ts";
+import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
+import { ok, within } from "../../../../contract/database.ts";
+
+const seen = (member: Database, isSo: (now: MemberInspection) => boolean) =>
+  until(
+    async () => {
+      const now = await member.inspect(500);
+      return isSo(now) ? now : undefined;
+    },
+    50,
+    within(20_000),
+  );
+
+for (const { name, binDir } of await installations()) {
+  test(`${name}: Holdfast's own settings are set back when somebody changes them, and others stay`, {
+    timeout: 120_000,
+  }, async () => {
+    await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
+    await Promise.all((await lab.cluster(1)).map((member) => member.close()));
+    const said: string[] = [];
+    const a = await lab.open("pg-a", { note: (text) => void said.push(text) });
+    const admin = await lab.admin("pg-a");
+    const now = async () => {
+      const { rows } = await admin.query(
+        `select name, setting from pg_settings where name in
+         ('synchronous_standby_names', 'synchronous_commit', 'fsync', 'work_mem') order by name`,
+      );
+      return Object.fromEntries(rows.map((row) => [row.name, row.setting]));
+    };
+    const before = await now();
+    const waits = { acknowledgements: 1, standbys: ["pg-b"] };
+    assert.deepEqual((await a.inspect(500)).waitsFor, waits);
+    const wanted = {
+      synchronous_standby_names: "''",
+      synchronous_commit: "off",
+      fsync: "off",
+      work_mem: "'7MB'",
+    };
+    for (const [setting, value] of Object.entries(wanted))
+      await admin.query(`alter system set ${setting} = ${value}`);
+    await admin.query("select pg_reload_conf()");
+    await until(async () => ((await now()).fsync === "off" ? true : undefined), 1, within(5000));
+    await seen(a, ({ waitsFor }) => waitsFor?.acknowledgements === 1);
+    assert.deepEqual(await now(), { ...before, work_mem: "7168" });
+    const { refused } = await seen(a, (found) => found.refused !== undefined);
+    assert.match(
+      refused ?? "",
+      /ALTER SYSTEM has set work_mem = 7MB on pg-a alone, until its next start: .*spec.settings/,
+    );
+    assert.match(said.join("\n"), /somebody has changed .* of pg-a .*synchronous_standby_names/);
+
+    // A freeze that comes first takes effect all the same.
+    await admin.query("alter system set synchronous_standby_names = ''");
+    ok(await a.freeze(within(5000)));
+    assert.equal((await a.inspect(500)).frozen, true);
+    await admin.end();
+  });
+
+  test(`${name}: whose commits wait for no standby is named until no session is left that does so`, {
+    timeout: 120_000,
+  }, async () => {
+    await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
+    const [a] = (await lab.cluster(1)) as [Database];
+    const admin = await lab.admin("pg-a");
+    await admin.query("alter role app set synchronous_commit = off");
+    await admin.query("alter database orders set synchronous_commit = 'Local'");
+    const { early } = await seen(a, (now) => now.early !== undefined);
+    const mends = early?.map(({ who, mend }) => [who, /-U holdfast orders -c '(.*)'$/.exec(mend)?.[1]]);
+    assert.deepEqual(mends, [
+      ["database orders", 'alter database "orders" reset synchronous_commit'],
+      ["role app", 'alter role "app" reset synchronous_commit'],
+    ]);
+    const client = await lab.client("pg-a");
+    for (const [, statement = ""] of mends ?? []) await admin.query(statement);
+    const left = await seen(a, (now) => now.early?.length === 2 && /before/.test(now.early[0]?.who ?? ""));
+    assert.match(left.early?.[1]?.who ?? "", /^role app in sessions from before/);
+    await client.end();
+    await admin.end();
+    await seen(a, (now) => now.early === undefined);
+  });
+}

@@ -1,0 +1,127 @@
+/** A revoked certificate stays refused in every region, while the authority that issued it gives way to another. OpenSSL judges. */
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { X509Certificate } from "node:crypto";
+import { cpSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { SecretsFolder } from "../../../../src/adapters/adapters.ts";
+import { issueLeaf, makeAuthority, revocationList } from "../../../../src/adapters/system/authority.ts";
+import {
+  makeTrust,
+  openCredentials,
+  readAuthority,
+  readTrust,
+} from "../../../../src/adapters/system/trust-folder.ts";
+import { changeSecrets } from "../../../../src/agent/rotation.ts";
+import type { SecretsBody } from "../../../../src/core/model/secrets.ts";
+import { agentOf } from "../../../../src/host/trust/identity.ts";
+
+const root = mkdtempSync(join(tmpdir(), "hf-revocation-"));
+after(() => rmSync(root, { recursive: true, force: true }));
+const wish = { identity: agentOf("orders", "eu-west"), hosts: [] };
+
+test("every authority that counts has a list, and a process makes another certificate for itself", async () => {
+  const west = new SecretsFolder(join(root, "west"));
+  await makeTrust(join(west.folder, "trust"), "orders");
+  cpSync(west.folder, join(root, "north"), { recursive: true });
+  const north = new SecretsFolder(join(root, "north"));
+  cpSync(west.folder, join(root, "late"), { recursive: true });
+  const late = new SecretsFolder(join(root, "late"));
+  const trust = join(north.folder, "trust");
+  const order = async (ask: Pick<SecretsBody, "act" | "certificates">) => {
+    const number = west.number + 1;
+    const told = { number, did: `${ask.act} authority`, by: "ann" };
+    const change = await west.change(
+      (contents, make, at) => changeSecrets(contents, { ...ask, name: "authority" }, make, number, at),
+      told,
+      "orders",
+    );
+    if (change.kind === "unchanged") return change.because;
+    await west.take(change.record);
+    await north.take(change.record);
+    return "";
+  };
+  const issue = async () => {
+    const authority = readAuthority(trust);
+    assert.ok(authority);
+    return (await issueLeaf(authority, wish)).certificate;
+  };
+  /** Empty: it is believed. */
+  const whyNot = (certificate: string) => {
+    const file = join(root, "leaf.pem");
+    writeFileSync(file, certificate);
+    const files = ["-CAfile", join(trust, "authority.pem"), "-CRLfile", join(trust, "revoked.pem")];
+    const { status, stderr } = spawnSync("openssl", ["verify", "-crl_check", ...files, file], {
+      encoding: "utf8",
+    });
+    return status === 0 ? "" : stderr;
+  };
+  const own = await openCredentials(trust, wish);
+  assert.ok(own);
+  const good = await issue();
+  const bad = await issue();
+  const serials = [own.certificate.serialNumber, new X509Certificate(bad).serialNumber];
+  const certificates = serials.map((serial) => ({ serial, process: "agent eu-west" }));
+  assert.equal(await order({ act: "revoke", certificates }), "");
+  assert.match(await order({ act: "revoke", certificates }), /refuses it already/);
+  assert.deepEqual([whyNot(good), /revoked/.test(whyNot(bad))], ["", true]);
+  // A region that was away gets the newest change alone.
+  const password = { number: west.number + 1, did: "rotate app", by: "ann" };
+  const later = await west.change(
+    (contents, make, at) =>
+      changeSecrets(contents, { act: "rotate", name: "app" }, make, password.number, at),
+    password,
+    "orders",
+  );
+  assert.ok(later.kind === "changed");
+  await late.take(later.record);
+  await west.take(later.record);
+  assert.deepEqual(readTrust(join(late.folder, "trust")), readTrust(trust));
+  const next = await openCredentials(trust, wish);
+  assert.notEqual(next?.certificate.serialNumber, own.certificate.serialNumber);
+
+  // The next authority is believed, then issues, and then alone counts.
+  for (const step of ["believed", "issues"]) {
+    assert.equal(await order({ act: "rotate" }), "");
+    assert.deepEqual(
+      [whyNot(good), whyNot(await issue()), /revoked/.test(whyNot(bad))],
+      ["", "", true],
+      step,
+    );
+  }
+  assert.match(
+    await order({ act: "revoke", certificates: [{ serial: "4A", process: "x" }] }),
+    /trust retire/,
+  );
+  assert.equal(await order({ act: "retire" }), "");
+  const newest = await openCredentials(trust, wish);
+  assert.equal(newest?.texts.revoked, "");
+  assert.equal(
+    newest?.certificate.checkIssued(new X509Certificate(readAuthority(trust)?.certificate ?? "")),
+    true,
+  );
+});
+
+test("a host whose clock is a day behind still believes the others after a revocation", async () => {
+  const dayMs = 24 * 3_600_000;
+  const made = Date.now() - 5 * dayMs;
+  const authority = await makeAuthority("orders", made);
+  const files = {
+    authority: authority.certificate,
+    list: await revocationList(authority, ["4A"]),
+    leaf: (await issueLeaf(authority, wish, made)).certificate,
+  };
+  const pathOf = (name: keyof typeof files) => join(root, `behind-${name}.pem`);
+  for (const name of ["authority", "list", "leaf"] as const) writeFileSync(pathOf(name), files[name]);
+  const { status, stderr } = spawnSync(
+    "openssl",
+    [
+      ...["verify", "-crl_check", "-attime", String(Math.floor((Date.now() - dayMs) / 1000))],
+      ...["-CAfile", pathOf("authority"), "-CRLfile", pathOf("list"), pathOf("leaf")],
+    ],
+    { encoding: "utf8" },
+  );
+  assert.equal(status, 0, stderr);
+});

@@ -1,0 +1,120 @@
+/** What the steps of plans need, tried against a real Prometheus and real files, and told to all agents once a day. */
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { systemClock } from "../../../../src/adapters/adapters.ts";
+import { findFreePorts } from "../../../../src/adapters/system/free-port.ts";
+import { openHostCommands } from "../../../../src/adapters/system/host-commands.ts";
+import { checkPlans } from "../../../../src/agent/plans/checks.ts";
+import { createDailyChecks } from "../../../../src/agent/plans/daily-checks.ts";
+import { createGauge } from "../../../../src/agent/plans/gauge.ts";
+import type { Condition, WrittenAct } from "../../../../src/core/model/plan.ts";
+import type { Topology } from "../../../../src/core/model/topology.ts";
+import { expandPlan } from "../../../../src/core/plan/expand.ts";
+import { openSharedStore } from "../../../agent/people/region.ts";
+import { topology as plain, seen } from "../../../core/plan/seen.ts";
+import { eventually } from "../../../lab/demo-process.ts";
+
+const root = mkdtempSync(join(tmpdir(), "holdfast-plan-checks-"));
+after(() => rmSync(root, { recursive: true, force: true }));
+
+const view = () => seen({});
+const commandsOf = (region: string) => join(root, `${region}.yaml`);
+
+function withSteps(acts: Readonly<Record<string, WrittenAct>>): Topology {
+  const steps = Object.entries(acts).map(([name, act]) => ({ name, together: false, do: act }));
+  return { ...plain, plans: [{ name: "own", about: "", steps }] };
+}
+
+function hostOf(topology: Topology, region: string) {
+  const parts = { clock: systemClock, plans: { commands: openHostCommands(commandsOf(region)) } };
+  const gauge = createGauge({ topology, region, view, parts } as unknown as Parameters<
+    typeof createGauge
+  >[0]);
+  const facts = () => ({ topology, view: view(), past: {}, whyNoDrain: () => "" });
+  const plans = { facts, expand: (name: string) => expandPlan(facts(), name) };
+  const options = { topology, region, parts, plans, gauge } as unknown as Parameters<typeof checkPlans>[0];
+  return { gauge, check: () => checkPlans(options) };
+}
+
+test("a real Prometheus is asked: a number beyond its bounds is waited for, and only a query without an answer would fail", {
+  timeout: 120_000,
+}, async (t) => {
+  const [port] = await findFreePorts(1);
+  const url = `http://127.0.0.1:${port}`;
+  writeFileSync(join(root, "prometheus.yml"), "{}");
+  const flags = [`--web.listen-address=127.0.0.1:${port}`, "--config.file=prometheus.yml"];
+  const server = spawn("prometheus", [...flags, "--storage.tsdb.path=data"], { cwd: root, stdio: "ignore" });
+  t.after(async () => {
+    if (server.kill("SIGKILL")) await once(server, "exit");
+  });
+  await eventually("it is ready", 90_000, () =>
+    fetch(`${url}/-/ready`).then(
+      ({ ok }) => ok,
+      () => false,
+    ),
+  );
+  const table = {
+    enough: ["vector(12)", /^$/],
+    scalar: ["6 + 6", /^$/],
+    few: ["vector(3)", /^vector\(3\) is 3$/],
+    several: ['vector(12) or label_replace(vector(0), "job", "b", "", "")', /has 2 values/],
+    empty: ["no_such_metric", /has no value/],
+    wrong: ["sum(", /refuses sum\(: .*parse error/],
+  } as const;
+  const asking = (query: string): Condition => ({
+    kind: "prometheus",
+    url,
+    query,
+    atLeast: 12,
+    atMost: null,
+  });
+  const acts = Object.entries(table).map(([name, [query]]) => [name, { kind: "wait", for: asking(query) }]);
+  const { gauge, check } = hostOf(withSteps(Object.fromEntries(acts)), "west");
+  for (const [query, expected] of Object.values(table))
+    await eventually(`${query} gives ${expected}`, 30_000, () =>
+      expected.test(gauge.whyNot(asking(query)) ?? "not yet"),
+    );
+  const failing = (await check()).flatMap(({ step, because }) => (because === "" ? [] : [step]));
+  assert.deepEqual(failing, ["several", "empty", "wrong"]);
+});
+
+test("each day every agent learns of a command that no host allows, or not the one that has to run it", async (t) => {
+  const store = await openSharedStore(root);
+  t.after(() => store.close());
+  const command = (run: string, region: string | null): WrittenAct => ({
+    ...{ kind: "command", run, region, repeatable: false },
+  });
+  const topology = withSteps({ anywhere: command("scale", null), there: command("stop", "east") });
+  const allow = (region: string, ...names: readonly string[]) => {
+    const as = process.getuid?.() === 0 ? ", as: nobody" : "";
+    const lines = names.map((name) => `${name}: { run: [/bin/true]${as} }\n`);
+    writeFileSync(commandsOf(region), lines.join(""), { mode: 0o644 });
+  };
+  let now = 0;
+  const parts = { store, clock: { ...systemClock, now: () => now }, log: () => assert.fail("a warning") };
+  const agents = ["west", "central", "east"].map((region) =>
+    createDailyChecks({ topology, region, parts, view, check: hostOf(topology, region).check }),
+  );
+  /** As west knows them, which has nothing to do with either step. */
+  const troublesAfter = async (minutes: number) => {
+    now += minutes * 60_000;
+    for (const agent of [...agents, ...agents]) await agent.look();
+    return agents[0]?.troubles().map(({ step, because }) => `${step}: ${because}`);
+  };
+  allow("central", "scale");
+  allow("east", "stop");
+  assert.deepEqual(await troublesAfter(5), []);
+  allow("central", "other");
+  allow("east", "other");
+  assert.deepEqual(await troublesAfter(23 * 60), [], "it is not time yet");
+  const [anywhere = "", there = ""] = ((await troublesAfter(60)) ?? []).toSorted();
+  assert.match(anywhere, /^anywhere: .*central\.yaml has no command scale \(central\)/);
+  assert.match(there, /^there: .*east\.yaml has no command stop \(east\)$/);
+  allow("east", "stop", "scale");
+  assert.deepEqual(await troublesAfter(5), [], "the mend is known at the next look");
+});

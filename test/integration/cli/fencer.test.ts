@@ -1,0 +1,41 @@
+/** `holdfast fencer` as a person types it: folders from where he stands, and regions by their names. */
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { copyFileSync } from "node:fs";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { holdfast } from "../../cli/run.ts";
+import { folder } from "../../edge/parts/edges.ts";
+
+const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
+const example = fileURLToPath(new URL("../../../examples/topologies/three-regions.yaml", import.meta.url));
+
+test("a relative state folder begins where the command is typed, as that of agents and edges does", async () => {
+  using home = folder();
+  copyFileSync(example, join(home.path, "holdfast.yaml"));
+  const args = ["fencer", "--topology", "holdfast.yaml", "--region", "eu-west", "--state-dir", "state"];
+  const child = spawn(process.execPath, [cli, ...args], {
+    cwd: home.path,
+    stdio: ["ignore", "pipe", "inherit"],
+  });
+  try {
+    const [line] = (await once(createInterface(child.stdout), "line", {
+      signal: AbortSignal.timeout(30_000),
+    })) as [string];
+    assert.equal((JSON.parse(line) as { ready: boolean }).ready, true);
+  } finally {
+    const gone = once(child, "exit");
+    child.kill("SIGKILL");
+    await gone;
+  }
+});
+
+test("agent, fencer and edge tell a region that there is not in the same words", async () => {
+  for (const command of [["agent"], ["fencer"], ["edge", "run"]]) {
+    const run = await holdfast([...command, "--topology", example, "--region", "eu-wset"]);
+    assert.deepEqual([run.code, run.stderr.includes("no region eu-wset in")], [3, true], run.stderr);
+  }
+});

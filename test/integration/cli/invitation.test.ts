@@ -1,0 +1,161 @@
+/** Invitations, between a host that invites and one that is invited, over real sockets. */
+import assert from "node:assert/strict";
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { request } from "node:https";
+import { connect, createServer, type Socket } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, before, test } from "node:test";
+import { findFreePorts } from "../../../src/adapters/adapters.ts";
+import { writeBaggage } from "../../../src/agent/process/guests/baggage.ts";
+import {
+  idOf,
+  invitationsIn,
+  invitedForMs,
+  writeInvitation,
+} from "../../../src/agent/process/guests/invitations.ts";
+import { inviterCertificate } from "../../../src/agent/process/guests/inviter-certificate.ts";
+import type { Answer } from "../../../src/agent/process/guests/question.ts";
+import { welcomeGuests } from "../../../src/agent/process/guests/welcome.ts";
+import { askInviter, pinIn } from "../../../src/cli/setup/inviter.ts";
+import { makeSecret, readToken, type Token, writeToken } from "../../../src/cli/setup/token.ts";
+import type { Topology } from "../../../src/core/model/topology.ts";
+import { until } from "../../edge/parts/edges.ts";
+
+const home = mkdtempSync(join(tmpdir(), "holdfast-invite-"));
+const secretsDir = join(home, "secrets");
+const topology = { name: "shop" } as Topology;
+const guest = "a-host-of-its-own";
+let address = { host: "127.0.0.1", port: 0 };
+let pin = "";
+let end = () => {};
+const logged: string[] = [];
+
+/** A token whose invitation is valid for `forMs`. */
+function invite(forMs = invitedForMs): Token {
+  const secret = makeSecret();
+  const until = Date.now() + forMs;
+  writeInvitation(invitationsIn(home), secret, { region: "east", listen: address, until });
+  return { address, secret, pin };
+}
+
+function becauseOf(answer: Answer): string {
+  return answer.kind === "refused" ? answer.because : assert.fail(`it was let in: ${answer.kind}`);
+}
+
+before(async () => {
+  const [port = 0] = await findFreePorts(1);
+  address = { host: "127.0.0.1", port };
+  mkdirSync(join(secretsDir, "trust"), { recursive: true });
+  for (const name of ["token", "etcd-ca.key", "etcd-cert.pem", "trust/authority.pem", "trust/agent-west.pem"])
+    writeFileSync(join(secretsDir, name), `text of ${name}`);
+  pin = pinIn(await inviterCertificate(home, "shop", "west"));
+  end = welcomeGuests({
+    topology,
+    topologyText: "the topology",
+    region: "west",
+    stateDir: home,
+    secretsDir,
+    log: (_level, text) => void logged.push(text),
+    needs: () => Promise.reject(new Error("the control store does not answer")),
+  });
+  const first = invite();
+  const answers = () => askInviter(first, { guest, step: "look" }).then(Boolean, () => false);
+  await until(answers, "the host answers those whom it invited", 20_000);
+});
+after(() => {
+  end();
+  rmSync(home, { recursive: true });
+});
+
+test("a host that was invited sees the topology, and gets the secrets without the certificates of the other's processes", async () => {
+  const token = invite();
+  const seen = await askInviter(token, { guest, step: "look" });
+  assert.deepEqual(seen.kind === "seen" && [seen.region, seen.topology], ["east", "the topology"]);
+  const welcome = await askInviter(token, { guest, step: "take" });
+  assert.ok(welcome.kind === "welcome");
+  assert.deepEqual(Object.keys(welcome.secrets).sort(), ["etcd-ca.key", "token", "trust/authority.pem"]);
+  const there = join(home, "there");
+  writeBaggage(there, welcome.secrets);
+  assert.equal(readFileSync(join(there, "trust/authority.pem"), "utf8"), "text of trust/authority.pem");
+  assert.throws(() => writeBaggage(there, { "../outside": "" }), /outside of the secrets folder/);
+});
+
+test("an invitation works for one host, which may ask again, and for nobody after its time", async () => {
+  const token = invite();
+  assert.equal((await askInviter(token, { guest, step: "take" })).kind, "welcome");
+  assert.equal((await askInviter(token, { guest, step: "take" })).kind, "welcome");
+  const other = { guest: "another-host", step: "take" } as const;
+  assert.match(
+    becauseOf(await askInviter(token, other)),
+    /used at \d\d:\d\d UTC, and works once; .*holdfast invite east/,
+  );
+  assert.match(becauseOf(await askInviter(invite(-1), other)), /was valid until \d\d:\d\d UTC/);
+  assert.match(
+    becauseOf(await askInviter({ ...token, secret: makeSecret() }, other)),
+    /does not know this invitation/,
+  );
+});
+
+test("of two hosts that use an invitation at the same moment one gets in", async () => {
+  const token = invite();
+  const guests = Array.from({ length: 8 }, (_, index) => `host-number-${index}`);
+  const answers = await Promise.all(guests.map((one) => askInviter(token, { guest: one, step: "take" })));
+  assert.equal(answers.filter(({ kind }) => kind === "welcome").length, 1);
+});
+
+test("somebody in between reads nothing, and somebody else at the address is told nothing", async () => {
+  const token = invite();
+  const heard: Buffer[] = [];
+  const sockets = new Set<Socket>();
+  const between = createServer((client) => {
+    const server = connect(address);
+    for (const socket of [client, server]) sockets.add(socket.on("error", () => undefined));
+    client.on("data", (bytes) => heard.push(bytes)).pipe(server);
+    server.on("data", (bytes) => heard.push(bytes)).pipe(client);
+  });
+  const port = await new Promise<number>((resolve) => {
+    between.listen(0, "127.0.0.1", () => resolve((between.address() as { port: number }).port));
+  });
+  try {
+    const there = { ...token, address: { host: "127.0.0.1", port } };
+    assert.equal((await askInviter(there, { guest, step: "take" })).kind, "welcome");
+    const all = Buffer.concat(heard).toString("latin1");
+    assert.ok(1000 < all.length);
+    for (const secret of [token.secret, "text of token"]) assert.ok(!all.includes(secret));
+    const wrong = askInviter({ ...there, pin: "00".repeat(16) }, { guest, step: "take" });
+    await assert.rejects(wrong, { code: "HOLDFAST_INVITER_UNKNOWN" });
+  } finally {
+    for (const socket of sockets) socket.destroy();
+    between.close();
+  }
+});
+
+test("a host that goes away while its link is measured does not end the agent that invited it", async () => {
+  const { secret } = invite();
+  const body = JSON.stringify({ secret, guest, step: "load" });
+  const headers = { "content-type": "application/json", "content-length": body.length };
+  const sent = request({ ...address, method: "POST", headers, rejectUnauthorized: false });
+  // It stops reading first, so that the other side waits for it.
+  sent.on("response", (response) => response.once("readable", () => setTimeout(() => sent.destroy(), 100)));
+  sent.on("error", () => undefined).end(body);
+  await until(async () => logged.includes("an invited host got no answer"), "it has noticed", 20_000);
+  assert.equal((await askInviter(invite(), { guest, step: "look" })).kind, "seen");
+});
+
+test("a token is read whole or not at all, and its secret is in no file", () => {
+  const token = invite();
+  const text = writeToken(token);
+  assert.deepEqual(readToken(` ${text}\n`), token);
+  for (let at = 0; at < text.length; at++) {
+    const typed = text[at] === "A" ? "B" : "A";
+    // The last letter has bits that mean nothing.
+    if (at < text.length - 1)
+      assert.equal(readToken(text.slice(0, at) + typed + text.slice(at + 1)), null, text);
+    assert.equal(readToken(text.slice(0, at)), null);
+  }
+  const folder = invitationsIn(home);
+  assert.ok(readdirSync(folder).includes(`${idOf(token.secret)}.json`));
+  for (const file of readdirSync(folder))
+    assert.ok(!readFileSync(join(folder, file), "utf8").includes(token.secret));
+});

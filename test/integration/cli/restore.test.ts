@@ -1,0 +1,56 @@
+/** `holdfast restore` with options that do not go together: nothing is done, and the message says which. */
+import assert from "node:assert/strict";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { isMounted } from "../../../src/cli/restore/from-archive.ts";
+import type { ArchivePlace } from "../../../src/core/model/topology.ts";
+import { archiveIn } from "../../../src/lab/dropped-table.ts";
+import { layOut } from "../../../src/lab/layout.ts";
+import { holdfast } from "../../cli/run.ts";
+
+const root = mkdtempSync(join(tmpdir(), "holdfast-restore-cli-"));
+after(() => rmSync(root, { recursive: true, force: true }));
+
+test("a plan carries nothing out, two ways are refused, and a place that does not exist is not called whole", async () => {
+  const options = { root, profile: "fast", witness: false, store: "embedded", rtoMs: 5000 } as const;
+  const { topologyFile, topologyText } = await layOut({ ...options, archive: archiveIn(root) });
+  writeFileSync(topologyFile, topologyText);
+  for (const [args, said] of [
+    ["--back --plan --why test", /--plan goes with --to, and not with --back/],
+    ["--to 14:03 --beside --in-place", /--beside and --in-place do different things/],
+    ["--to 2999-01-01T10:00Z", /is in the future/],
+    ["--verify --from fra", /there is no place fra; the archive has near/],
+  ] as const) {
+    const { code, stderr } = await holdfast(["restore", ...args.split(" "), "--topology", topologyFile]);
+    assert.match(stderr, said);
+    assert.equal(code, 2);
+  }
+  // The archive is a folder on another host.
+  writeFileSync(join(root, "region"), "REGION=eu-west\n");
+  for (const args of [["--to", "latest", "--plan"], ["--verify"]]) {
+    const { stderr } = await holdfast(["restore", ...args, "--topology", topologyFile]);
+    assert.match(
+      stderr,
+      /near is the folder .* on the host of eu-north, and this is eu-west: run the command there/,
+    );
+  }
+  const own = { name: "own", to: { folder: { region: "eu-west", path: root } } };
+  const far = { name: "far", to: { folder: { region: "eu-north", path: "/no/such/folder" } } };
+  const both = `archive: ${JSON.stringify({ places: [far, own] })}`;
+  writeFileSync(topologyFile, topologyText.replace(/archive:.*(\n {4}.*)*/, both));
+  const { code, stdout, stderr } = await holdfast(["restore", "--verify", "--topology", topologyFile]);
+  assert.match(stderr, /^not read: the place far is the folder/);
+  assert.deepEqual([code, stdout.split(":")[0]], [0, "own"]);
+});
+
+test("a folder of another region is not taken for mounted where this host has a place of its own at that path", () => {
+  mkdirSync(join(root, "orders-db"), { recursive: true });
+  const [own, other] = ["west", "north"].map(
+    (region) => ({ name: region, to: { kind: "folder", region, path: root } }) as const,
+  );
+  const isThere = (...places: readonly unknown[]) =>
+    isMounted(other as ArchivePlace, { name: "orders-db", archive: { places } } as never, "west");
+  assert.deepEqual([isThere(other), isThere(own, other)], [true, false]);
+});

@@ -1,0 +1,132 @@
+/** The systemd units that Holdfast brings: systemd itself judges them, and what a person changed is kept. */
+import assert from "node:assert/strict";
+import { execFileSync, spawnSync } from "node:child_process";
+import {
+  appendFileSync,
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { fileURLToPath } from "node:url";
+import {
+  findInstalled,
+  installUnit,
+  makeUnits,
+  type UnitPlaces,
+  unitNames,
+} from "../../../src/cli/systemd-units.ts";
+import { holdfast } from "../../cli/run.ts";
+
+const places: UnitPlaces = {
+  region: "eu-west",
+  topology: "/etc/holdfast/holdfast.yaml",
+  stateDir: "/var/lib/holdfast",
+  user: "holdfast",
+};
+
+function folderFor(t: TestContext): string {
+  const folder = mkdtempSync(join(tmpdir(), "units-"));
+  t.after(() => rmSync(folder, { recursive: true }));
+  return folder;
+}
+
+/** Empty: it has nothing against them. */
+function objectionsOfSystemd(folder: string): string {
+  const files = readdirSync(folder).map((file) => join(folder, file));
+  const { status, stderr } = spawnSync("systemd-analyze", ["verify", ...files], { encoding: "utf8" });
+  return status === 0 ? stderr : `${status}: ${stderr}`;
+}
+
+test("systemd has nothing against any unit, whatever the paths in it are", async (t) => {
+  const folder = folderFor(t);
+  for (const unit of unitNames.flatMap((name) => makeUnits(name, { ...places, region: null })))
+    installUnit(unit, folder);
+  assert.equal(objectionsOfSystemd(folder), "");
+  const odd = { ...places, topology: "/etc/our shop/100 % $HOME.yaml", stateDir: "/srv/a;b" };
+  for (const unit of unitNames.flatMap((name) => makeUnits(name, odd))) installUnit(unit, folder);
+  assert.equal(objectionsOfSystemd(folder), "");
+  // That it would have said something.
+  const file = join(folder, "holdfast-edge.service");
+  writeFileSync(file, readFileSync(file, "utf8").replace("Restart=always", "Restart=perhaps"));
+  assert.match(objectionsOfSystemd(folder), /perhaps/);
+});
+
+test("what a unit starts is this holdfast", () => {
+  const [{ text } = { text: "" }] = makeUnits("edge", places);
+  const [, node = "", program = ""] = /^ExecStart=(\S+) (\S+) edge run /m.exec(text) ?? [];
+  assert.match(execFileSync(node, [program, "edge", "run", "--help"], { encoding: "utf8" }), /--region/);
+});
+
+test("a unit of an older version is replaced, one that was changed by hand only when told", async (t) => {
+  const folder = folderFor(t);
+  const install = (...args: readonly string[]) =>
+    holdfast(["units", "agent", "edge", "--install", "--folder", folder, ...args]);
+  const agent = join(folder, "holdfast-agent.service");
+  const edge = join(folder, "holdfast-edge.service");
+  const [older] = makeUnits("agent", { ...places, stateDir: "/srv/older" });
+  const [newer] = makeUnits("agent", places);
+  assert.ok(older && newer);
+  installUnit(older, folder);
+  assert.equal(findInstalled(newer, folder), "outdated");
+  assert.equal((await install()).code, 0);
+  // What the installed unit says of its host stays, unless an option says otherwise.
+  assert.match(readFileSync(agent, "utf8"), /^Environment=REGION=eu-west$/m);
+  assert.match(readFileSync(agent, "utf8"), /--state-dir \/srv\/older$/m);
+  assert.equal((await install("--state-dir", places.stateDir)).code, 0);
+  assert.doesNotMatch(readFileSync(agent, "utf8"), /older/);
+
+  appendFileSync(agent, "# mine\n");
+  rmSync(edge);
+  const refused = await install();
+  assert.equal(refused.code, 5);
+  assert.match(refused.stderr, /nothing was written, because .*holdfast-agent\.service .*--force/);
+  assert.match(readFileSync(agent, "utf8"), /# mine/);
+  assert.equal(existsSync(edge), false);
+
+  assert.equal((await install("--force")).code, 0);
+  assert.doesNotMatch(readFileSync(agent, "utf8"), /# mine/);
+  assert.match(readFileSync(`${agent}.old`, "utf8"), /# mine/);
+  assert.ok(existsSync(edge));
+});
+
+test("each day has the hour of the nightly backup, also where clocks go forward", () => {
+  const [, timer] = makeUnits("backup", places);
+  const [, calendar = ""] = /^OnCalendar=(.*)$/m.exec(timer?.text ?? "") ?? [];
+  // Before the nights in which an hour is left out: between midnight and one, one and two, two and three, three and four.
+  for (const [zone, day] of [
+    ["America/Havana", "2027-03-14"],
+    ["Atlantic/Canary", "2027-03-28"],
+    ["America/New_York", "2027-03-14"],
+    ["Europe/Athens", "2027-03-28"],
+  ] as const) {
+    const next = execFileSync("systemd-analyze", ["calendar", `--base-time=${day} 00:00 UTC`, calendar], {
+      env: { ...process.env, TZ: zone },
+      encoding: "utf8",
+    });
+    assert.match(next, new RegExp(`Next elapse: \\w+ ${day} `), `${zone}: ${next}`);
+  }
+});
+
+test("a witness gets the agent's unit only, and a region that is not in the file none", async () => {
+  const topology = fileURLToPath(
+    new URL("../../../examples/topologies/two-regions-and-witness.yaml", import.meta.url),
+  );
+  const unitsOf = (region: string) => holdfast(["units", "--topology", topology, "--region", region]);
+  const filesIn = (text: string) =>
+    [...text.matchAll(/^# (holdfast-\w+)\.service, written/gm)].map(([, name]) => name);
+  assert.deepEqual(filesIn((await unitsOf("eu-west")).stdout), [
+    "holdfast-fencer",
+    "holdfast-agent",
+    "holdfast-edge",
+  ]);
+  assert.deepEqual(filesIn((await unitsOf("eu-witness")).stdout), ["holdfast-agent"]);
+  const unknown = await unitsOf("eu-nowhere");
+  assert.equal(unknown.code, 3);
+  assert.match(unknown.stderr, /no region eu-nowhere .*eu-west, eu-central, eu-witness/);
+});

@@ -1,0 +1,159 @@
+/** The console in a real browser, used as a person on call would: a region dies, and somebody decides. */
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { after, before, test } from "node:test";
+import { type Browser, chromium, type Page } from "playwright-core";
+import { holdfast } from "../../cli/run.ts";
+import { DemoProcess } from "../../lab/demo-process.ts";
+
+const axe = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
+const executablePath = "/usr/bin/chromium";
+const slowMs = 60_000;
+
+let demo: DemoProcess;
+let browser: Browser;
+let page: Page;
+const errors: string[] = [];
+
+before(
+  async () => {
+    demo = await DemoProcess.start(["--no-load", "--mode", "approve"]);
+    browser = await chromium.launch({ executablePath, args: ["--no-sandbox", "--disable-gpu"] });
+    page = await open(await addressAt("eu-west"));
+  },
+  { timeout: 180_000 },
+);
+
+after(
+  async () => {
+    await browser?.close();
+    await demo?.end();
+  },
+  { timeout: 60_000 },
+);
+
+async function addressAt(region: string): Promise<string> {
+  const { stdout, stderr, code } = await holdfast(["console", "--state", demo.stateFile, "--agent", region]);
+  assert.equal(code, 0, stderr);
+  return stdout.trim();
+}
+
+async function open(address: string): Promise<Page> {
+  const opened = await browser.newPage();
+  opened.setDefaultTimeout(slowMs);
+  opened.on("pageerror", (error) => errors.push(error.message));
+  await opened.goto(address);
+  return opened;
+}
+
+/** Serious faults only: colours that are hard to read, and what a screen reader cannot name. */
+async function barriers(at: Page): Promise<readonly string[]> {
+  await at.evaluate(axe);
+  const { violations } = (await at.evaluate("axe.run()")) as {
+    readonly violations: readonly {
+      readonly id: string;
+      readonly nodes: readonly { readonly html: string }[];
+    }[];
+  };
+  return violations.map(({ id, nodes }) => `${id}: ${nodes[0]?.html}`);
+}
+
+test("the first page says who serves, and each page can be read by everybody", {
+  timeout: 120_000,
+}, async () => {
+  await page.getByRole("heading", { name: "Customers are served" }).waitFor();
+  await page.getByText("Writes to orders-db go to eu-west").waitFor();
+  assert.equal(new URL(page.url()).hash.includes("token"), false, "the token stays in the address");
+  for (const name of ["Services", "Data", "Traffic", "Incidents", "Drills", "Now"]) {
+    await page.getByRole("navigation").getByRole("link", { name }).click();
+    await page.locator("main section").first().waitFor();
+    assert.deepEqual(await barriers(page), [], name);
+  }
+});
+
+test("who has no token is asked for it, and a wrong one is refused", { timeout: 120_000 }, async () => {
+  const context = await browser.newContext();
+  const stranger = await context.newPage();
+  await stranger.goto(new URL("/", page.url()).href);
+  await stranger.getByLabel("Token").fill("wrong");
+  await stranger.getByRole("button", { name: "Open" }).click();
+  await stranger.getByRole("heading", { name: "does not let you in" }).waitFor();
+  await stranger.getByText("the bearer token is not the agent's").waitFor();
+  // The same tab, and only the part behind the # is new.
+  await stranger.goto(await addressAt("eu-west"));
+  await stranger.getByRole("heading", { name: "Customers are served" }).waitFor();
+  await context.close();
+});
+
+test("the outcome of one act is not shown for the next", { timeout: 120_000 }, async () => {
+  const there = await open(await addressAt("eu-west"));
+  const record = JSON.stringify({ id: "r1", kind: "switchover", status: "running", detail: "step 1" });
+  await there.route("**/v1/requests**", (route) =>
+    route.fulfill({ status: 200, contentType: "application/json", body: record }),
+  );
+  await there.getByRole("link", { name: "Data" }).click();
+  const move = there.getByRole("button", { name: /^Move here/ }).first();
+  const dialog = there.getByRole("dialog");
+  await move.click();
+  await dialog.getByLabel("Reason").fill("to see");
+  await dialog.getByLabel("Your name").fill("on call");
+  await dialog.getByRole("button", { name: "Switch over" }).click();
+  await dialog.getByText("Under way: step 1").waitFor();
+  await dialog.getByRole("button", { name: "Close" }).click();
+  await move.click();
+  await there.waitForTimeout(1000);
+  assert.equal(await dialog.getByText("Under way").count(), 0);
+  assert.equal(await dialog.getByRole("button", { name: "Switch over" }).count(), 1);
+  await there.close();
+});
+
+test("a person sees a region die, goes to another one, reads why, approves the failover, and files what is learnt", {
+  timeout: 180_000,
+}, async (t) => {
+  const beganAt = performance.now();
+  const killed = await holdfast([
+    ...["drill", "run", "region-kill", "--region", "eu-west", "--for", "50s"],
+    ...["--state", demo.stateFile, "--no-wait"],
+  ]);
+  assert.equal(killed.code, 0, killed.stderr);
+
+  // Her page is of the region that died: it says so, and leads to the others.
+  const banner = page.getByRole("alert").filter({ hasText: "No answer arrives from the agent of eu-west" });
+  await banner.getByRole("link", { name: "eu-central" }).click();
+  await page.getByText("live from eu-central").waitFor();
+
+  await page.getByRole("heading", { name: /Writes to orders-db are not served/ }).waitFor();
+  const decisions = page.getByRole("region", { name: "Decisions" });
+  await decisions.getByText(/writes wait for your approval/).waitFor();
+  await page.getByText("eu-west is lost: its agent is silent").waitFor();
+  assert.deepEqual(await barriers(page), []);
+  await decisions.getByRole("button", { name: "Approve the failover" }).click();
+  const dialog = page.getByRole("dialog");
+  await dialog.getByLabel("Reason").fill("<b>eu-west</b> is dead");
+  await dialog.getByLabel("Your name").fill("<i>on call</i>");
+  await dialog.getByRole("button", { name: "Approve" }).click();
+  await dialog.getByText("succeeded").waitFor();
+  await dialog.getByRole("button", { name: "Close" }).click();
+  await page.getByText(/Writes to orders-db go to eu-(central|north)/).waitFor();
+
+  // Who decides takes care of it.
+  await page.getByText("acknowledged by <i>on call</i>").waitFor();
+
+  await page.getByRole("link", { name: "Incidents" }).click();
+  await page.getByRole("link", { name: /failover of orders-db/ }).click();
+  await page.getByText("Writes were accepted again after").waitFor();
+  await page.getByRole("heading", { name: "What happened" }).waitFor();
+  await page.getByLabel("Role").fill("lead");
+  assert.equal(await page.getByLabel("Person").inputValue(), "<i>on call</i>");
+  await page.getByRole("button", { name: "Give the role" }).click();
+  await page.getByText("<i>on call</i> took the role lead").waitFor();
+  await page.getByRole("textbox", { name: "Action" }).fill("<i>two</i> power feeds for eu-west");
+  await page.getByLabel("Owner").fill("<b>dba</b>");
+  await page.getByRole("button", { name: "Add the action" }).click();
+  const action = page.getByRole("listitem").filter({ hasText: "<i>two</i> power feeds" });
+  await action.getByText("<b>dba</b>").waitFor();
+  t.diagnostic(`from the fault to the action: ${Math.round((performance.now() - beganAt) / 1000)} s`);
+  assert.deepEqual(await barriers(page), []);
+  assert.deepEqual(errors, []);
+});

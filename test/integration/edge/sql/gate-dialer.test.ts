@@ -1,0 +1,78 @@
+/** Connections from an edge to the gate of another region end when the certificate there counts no more. */
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { type AddressInfo, createServer, type Socket } from "node:net";
+import { after, before, test } from "node:test";
+import {
+  type Authority,
+  issueLeaf,
+  makeAuthority,
+  revocationList,
+} from "../../../../src/adapters/system/authority.ts";
+import { EdgeTls } from "../../../../src/edge/sql/edge-tls.ts";
+import { GateDialer } from "../../../../src/edge/sql/gate-dialer.ts";
+import { Credentials } from "../../../../src/host/trust/credentials.ts";
+import { LiveTrust } from "../../../../src/host/trust/live-trust.ts";
+
+let authority: Authority;
+const open: { destroy(): unknown }[] = [];
+
+before(async () => {
+  authority = await makeAuthority("t");
+});
+
+after(() => {
+  for (const one of open) one.destroy();
+});
+
+async function trustIn(region: string): Promise<LiveTrust> {
+  const identity = { topology: "t", region, role: "edge", name: `edge-${region}` } as const;
+  const { certificate, key } = await issueLeaf(authority, { identity, hosts: [] });
+  const texts = { leaf: key + certificate, authorities: authority.certificate, revoked: "" };
+  const trust = new LiveTrust(new Credentials(texts));
+  trust.isRequired = true;
+  return trust;
+}
+
+/** Only listens. */
+async function startGate(trust: LiveTrust) {
+  const edges = new EdgeTls(trust, (client) => void open.push(client.on("error", () => undefined).resume()));
+  const server = createServer((socket) => {
+    open.push(socket);
+    socket.once("data", (first) => edges.attend(socket, first));
+  }).listen(0, "127.0.0.1");
+  await once(server, "listening");
+  open.push({ destroy: () => server.close() });
+  return { host: "127.0.0.1", port: (server.address() as AddressInfo).port };
+}
+
+async function reach(gates: GateDialer, gate: { host: string; port: number }): Promise<Socket> {
+  const { promise: isReady, resolve } = Promise.withResolvers<void>();
+  const socket = gates.connect(gate, "west", () => undefined, resolve).on("error", () => undefined);
+  open.push(socket);
+  await isReady;
+  return socket;
+}
+
+test("connections to a gate whose certificate was revoked end, also resumed ones", async () => {
+  const [west, north] = [await trustIn("west"), await trustIn("north")];
+  const gate = await startGate(west);
+  const gates = new GateDialer(north, "north");
+  const first = await reach(gates, gate);
+  await once(first, "session");
+  const both = [first, await reach(gates, gate)];
+  const revoke = async (trust: LiveTrust) => {
+    const list = await revocationList(authority, [trust.credentials?.certificate.serialNumber ?? ""]);
+    north.replace(new Credentials({ ...(north.credentials?.texts ?? assert.fail()), revoked: list }));
+  };
+  await revoke(north);
+  assert.deepEqual(
+    both.map(({ destroyed }) => destroyed),
+    [false, false],
+  );
+  await revoke(west);
+  assert.deepEqual(
+    both.map(({ destroyed }) => destroyed),
+    [true, true],
+  );
+});

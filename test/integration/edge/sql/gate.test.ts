@@ -1,0 +1,341 @@
+/** The gate beside a member: what reaches a client, and above all what must not. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { EdgeGate } from "../../../../src/adapters/edge/edge-gate.ts";
+import { monotonicNow } from "../../../../src/host/monotonic.ts";
+import type { GateOrder } from "../../../../src/ports/router.ts";
+import {
+  edgeConfig,
+  folder,
+  startHere,
+  startProcess,
+  type TestEdge,
+  until,
+} from "../../../edge/parts/edges.ts";
+import { clientOf, startPostgres } from "../../../edge/parts/postgres.ts";
+import { adminToken, service, signed, table, target } from "../../../edge/parts/tables.ts";
+import {
+  done,
+  message,
+  query,
+  ready,
+  sslRequest,
+  startup,
+  startWireClient,
+  startWireServer,
+} from "../../../edge/parts/wire-server.ts";
+
+const NEVER = Number.POSITIVE_INFINITY;
+
+function gateConfig(stateDir: string, port: number) {
+  const listen = { host: "127.0.0.1", port: 0 };
+  const gate = { member: "pg-west", dataStore: "orders-db", listen, target: { host: "127.0.0.1", port } };
+  return edgeConfig(stateDir, { gates: [gate] });
+}
+
+function gateOf(edge: TestEdge): EdgeGate & AsyncDisposable {
+  const url = new URL(edge.admin);
+  const gate = new EdgeGate({ admin: { host: url.hostname, port: Number(url.port) }, token: adminToken });
+  return Object.assign(gate, { [Symbol.asyncDispose]: () => gate.close() });
+}
+
+function order(mode: GateOrder["mode"], epoch: number, holdAt = NEVER, cutAt = NEVER): GateOrder {
+  return { member: "pg-west", epoch, mode, holdAt, cutAt };
+}
+
+const portOf = (edge: TestEdge): number => edge.gates["pg-west"]!.port;
+
+test("a gate that nobody has opened lets nobody in", async () => {
+  using state = folder();
+  await using postgres = await startWireServer();
+  await using edge = await startHere(gateConfig(state.path, postgres.port));
+  using client = startWireClient(portOf(edge));
+  await until(() => client.isClosed, "the client is cut off");
+  assert.equal(client.received(), "");
+  assert.equal(postgres.sockets.size, 0);
+});
+
+test("an open gate refuses TLS, so that it can read, and passes everything else on", async () => {
+  using state = folder();
+  await using postgres = await startWireServer();
+  await using edge = await startHere(gateConfig(state.path, postgres.port));
+  await using gate = gateOf(edge);
+  assert.equal(await gate.order(order("open", 3)), true);
+  using client = startWireClient(portOf(edge), sslRequest);
+  await until(() => client.received() === "N", "TLS is refused");
+  client.socket.write(startup());
+  await until(() => client.received().endsWith("I"), "the session is ready");
+  client.socket.write(query("select 1"));
+  await until(() => postgres.queries.length === 1, "the query arrived");
+  postgres.queries[0]!.socket.write(Buffer.concat([done("SELECT 1"), ready("I")]));
+  await until(() => client.received().includes("SELECT 1"), "the answer arrived");
+});
+
+test("each kind of encryption is refused once: a client that asks again is cut off", async () => {
+  using state = folder();
+  await using postgres = await startWireServer();
+  await using edge = await startHere(gateConfig(state.path, postgres.port));
+  await using gate = gateOf(edge);
+  await gate.order(order("open", 1));
+  const gssRequest = Buffer.from([0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x30]);
+  using polite = startWireClient(portOf(edge), Buffer.concat([gssRequest, sslRequest, startup()]));
+  await until(() => /^NNR.*I$/s.test(polite.received()), "the session is ready");
+  for (const request of [sslRequest, gssRequest]) {
+    using greedy = startWireClient(portOf(edge), Buffer.concat([request, request, startup()]));
+    await until(() => greedy.isClosed, "it is cut off");
+  }
+});
+
+test("stopped past its deadline and woken, a gate passes not one byte of an acknowledgement", async () => {
+  using state = folder();
+  await using postgres = await startWireServer();
+  await using edge = await startProcess(gateConfig(state.path, postgres.port));
+  await using gate = gateOf(edge);
+  await gate.order(order("open", 1));
+  using client = startWireClient(portOf(edge));
+  await until(() => client.received().endsWith("I"), "the session is ready");
+  const now = monotonicNow();
+  assert.equal(await gate.order(order("open", 1, now + 800, now + 1000)), true);
+  const before = client.received();
+  client.socket.write(query("commit"));
+  await until(() => postgres.queries.length === 1, "the commit arrived");
+
+  edge.child.kill("SIGSTOP");
+  postgres.queries[0]!.socket.write(Buffer.concat([done("COMMIT"), ready("I")]));
+  await until(() => monotonicNow() > now + 1100, "the deadline has passed");
+  edge.child.kill("SIGCONT");
+
+  await until(() => client.isClosed, "the client is cut off");
+  assert.equal(client.received(), before);
+  using late = startWireClient(portOf(edge));
+  await until(() => late.isClosed, "nobody else is let in");
+  assert.equal(late.received(), "");
+});
+
+test("stopped past holdAt but not cutAt, it keeps the acknowledgement, and passes it once it may again", async () => {
+  using state = folder();
+  await using postgres = await startWireServer();
+  await using edge = await startProcess(gateConfig(state.path, postgres.port));
+  await using gate = gateOf(edge);
+  await gate.order(order("open", 1));
+  using client = startWireClient(portOf(edge));
+  await until(() => client.received().endsWith("I"), "the session is ready");
+  const now = monotonicNow();
+  await gate.order(order("open", 1, now + 800, now + 60_000));
+  const before = client.received();
+  client.socket.write(query("commit"));
+  await until(() => postgres.queries.length === 1, "the commit arrived");
+  edge.child.kill("SIGSTOP");
+  postgres.queries[0]!.socket.write(Buffer.concat([done("COMMIT"), ready("I")]));
+  await until(() => monotonicNow() > now + 900, "holdAt has passed");
+  edge.child.kill("SIGCONT");
+  const answered = await edge.state();
+  assert.equal((answered.gates as { verdict: string }[])[0]?.verdict, "hold");
+  assert.equal(client.received(), before);
+
+  await gate.order(order("open", 1));
+  await until(() => client.received().includes("COMMIT"), "what was kept is passed");
+  assert.equal(client.isClosed, false);
+});
+
+test("an order below the highest epoch seen is refused, a higher one ends the sessions of the lower", async () => {
+  using state = folder();
+  await using postgres = await startWireServer();
+  await using edge = await startHere(gateConfig(state.path, postgres.port));
+  await using gate = gateOf(edge);
+  await gate.order(order("open", 4));
+  using client = startWireClient(portOf(edge));
+  await until(() => client.received().endsWith("I"), "the session is ready");
+  assert.equal(await gate.order(order("open", 3)), false);
+  assert.equal(client.isClosed, false);
+  assert.equal(await gate.order(order("open", 5)), true);
+  await until(() => client.isClosed, "the session of epoch 4 ended");
+});
+
+test("a routing table with a higher epoch closes the gate of the lower", async () => {
+  using state = folder();
+  await using postgres = await startWireServer();
+  await using edge = await startHere(gateConfig(state.path, postgres.port));
+  await using gate = gateOf(edge);
+  await gate.order(order("open", 4));
+  using client = startWireClient(portOf(edge));
+  await until(() => client.received().endsWith("I"), "the session is ready");
+  const stores = { "orders-db": { epoch: 5, writer: null, changing: false } };
+  const services = { orders: service([target("west", 1)]) };
+  assert.equal((await edge.apply(signed(table(1, { epoch: 5, services, stores })))).kind, "applied");
+  await until(() => client.isClosed, "the session of epoch 4 ended");
+  assert.equal(await gate.order(order("open", 4)), false);
+});
+
+test("a drain lets a transaction finish, holds what is idle, and counts what is left", async () => {
+  using state = folder();
+  await using postgres = await startWireServer();
+  await using edge = await startHere(gateConfig(state.path, postgres.port));
+  await using gate = gateOf(edge);
+  await gate.order(order("open", 1));
+  using busy = startWireClient(portOf(edge));
+  using idle = startWireClient(portOf(edge));
+  await until(() => busy.received().endsWith("I") && idle.received().endsWith("I"), "both are ready");
+  busy.socket.write(query("begin"));
+  await until(() => postgres.queries.length === 1, "begin arrived");
+  const server = postgres.queries[0]!.socket;
+  server.write(Buffer.concat([done("BEGIN"), ready("T")]));
+  await until(() => busy.received().includes("BEGIN"), "the transaction is open");
+
+  await gate.order(order("hold", 1));
+  assert.equal(await gate.drain("pg-west", AbortSignal.timeout(50)), 1);
+  idle.socket.write(query("insert"));
+  busy.socket.write(query("commit"));
+  await until(() => postgres.queries.length === 2, "the busy session goes on");
+  assert.equal(postgres.queries[1]?.sql, "commit");
+  // The holder renews its lease meanwhile, which repeats the order.
+  await gate.order(order("hold", 1));
+  const drained = gate.drain("pg-west", AbortSignal.timeout(5000));
+  server.write(Buffer.concat([done("COMMIT"), ready("I")]));
+  assert.equal(await drained, 0);
+  await until(() => busy.received().includes("COMMIT"), "its commit is acknowledged");
+  busy.socket.write(query("select 2"));
+  assert.equal(await gate.drain("pg-west", AbortSignal.timeout(50)), 0);
+  assert.equal(postgres.queries.length, 2);
+
+  await gate.order(order("open", 1));
+  await until(() => postgres.queries.length === 4, "what was kept is passed on");
+  assert.deepEqual(
+    postgres.queries
+      .slice(2)
+      .map(({ sql }) => sql)
+      .sort(),
+    ["insert", "select 2"],
+  );
+});
+
+test("who waited for a writer connects one after another when the gate opens", async () => {
+  using state = folder();
+  await using postgres = await startWireServer();
+  await using edge = await startHere(gateConfig(state.path, postgres.port));
+  await using gate = gateOf(edge);
+  await gate.order(order("hold", 1));
+  using clients = new DisposableStack();
+  const waiting = Array.from({ length: 20 }, () => clients.use(startWireClient(portOf(edge))));
+  await until(async () => (await gate.drain("pg-west", AbortSignal.timeout(50))) === 0, "they wait");
+  await gate.order(order("open", 1));
+  await until(() => waiting.every((client) => client.received().endsWith("I")), "all are in");
+  // All 20 without the order; one with it, unless this process stood still for a turn.
+  assert.ok(postgres.mostStarting() < 10, `${postgres.mostStarting()} at once`);
+});
+
+test("a drain does not outrank the clock", async () => {
+  using state = folder();
+  await using postgres = await startWireServer();
+  await using edge = await startHere(gateConfig(state.path, postgres.port));
+  await using gate = gateOf(edge);
+  await gate.order(order("open", 1));
+  using client = startWireClient(portOf(edge));
+  await until(() => client.received().endsWith("I"), "the session is ready");
+  client.socket.write(query("commit"));
+  await until(() => postgres.queries.length === 1, "the commit arrived");
+  await gate.order(order("hold", 1, monotonicNow(), NEVER));
+  const before = client.received();
+  const drained = gate.drain("pg-west", AbortSignal.timeout(150));
+  postgres.queries[0]!.socket.write(Buffer.concat([done("COMMIT"), ready("I")]));
+  assert.equal(await drained, 1);
+  assert.equal(client.received(), before);
+});
+
+test("clients that a gate holds cost PostgreSQL no connection, until it is open", async () => {
+  using state = folder();
+  await using postgres = await startWireServer();
+  await using edge = await startHere(gateConfig(state.path, postgres.port));
+  await using gate = gateOf(edge);
+  await gate.order(order("hold", 1));
+  using asking = startWireClient(portOf(edge), sslRequest);
+  using starting = startWireClient(portOf(edge));
+  await until(
+    async () => ((await edge.state()).gates as { sessions: number }[])[0]?.sessions === 2,
+    "both wait",
+  );
+  assert.equal(postgres.sockets.size, 0);
+  await gate.order(order("open", 1));
+  await until(() => asking.received() === "N" && starting.received().endsWith("I"), "both go on");
+});
+
+test("before a commit clients may log in, and learn nothing of it", async () => {
+  using state = folder();
+  await using postgres = await startWireServer("new", { asksPassword: true });
+  await using edge = await startHere(gateConfig(state.path, postgres.port));
+  await using gate = gateOf(edge);
+  await gate.order(order("hold", 2));
+  using asking = startWireClient(portOf(edge), sslRequest);
+  using early = startWireClient(portOf(edge));
+  await gate.order(order("login", 2));
+  using late = startWireClient(portOf(edge));
+  const clients = [early, late];
+  const asked = message("R", Buffer.from([0, 0, 0, 3])).toString("latin1");
+  await until(() => clients.every((client) => client.received() === asked), "both are asked who they are");
+  for (const { socket } of clients) socket.write(message("p", "secret\0"));
+  await until(() => postgres.passwords.length === 2, "both are let in");
+  for (const { socket } of clients) socket.write(query("commit"));
+  // Longer than a turn: what was held by mistake would have come.
+  await new Promise((resolve) => setTimeout(resolve, 150));
+  assert.deepEqual(
+    [asking, early, late].map((client) => client.received()),
+    ["", asked, asked],
+  );
+  assert.deepEqual([postgres.queries.length, postgres.sockets.size], [0, 2]);
+
+  await gate.order(order("open", 2));
+  await until(() => clients.every((client) => client.received().endsWith("I")), "both hear that they are in");
+  await until(() => postgres.queries.length === 2 && asking.received() === "N", "all goes on");
+  await gate.order(order("login", 3));
+  await until(() => clients.every((client) => client.isClosed), "sessions of the lower epoch end");
+});
+
+test("a write whose wait for standbys was cancelled is not told as done, however it was sent, also to who hears no warnings", async () => {
+  using state = folder();
+  await using postgres = await startPostgres();
+  await using edge = await startHere(gateConfig(state.path, postgres.port));
+  await using gate = gateOf(edge);
+  await gate.order(order("open", 1));
+  const observer = clientOf(postgres.port);
+  await observer.connect();
+  try {
+    await observer.query("create table t (way text)");
+    await observer.query("alter system set synchronous_standby_names = 'nobody'");
+    await observer.query("select pg_reload_conf()");
+    await until(
+      async () => (await observer.query("show synchronous_standby_names")).rows[0].synchronous_standby_names,
+      "commits wait",
+    );
+    const prepared = (sql: string) => [message("P", `\0${sql}\0\0\0`), message("B", Buffer.alloc(8))];
+    const execute = [message("E", Buffer.alloc(5)), message("S")];
+    const ways: Readonly<Record<string, readonly Buffer[]>> = {
+      alone: [query("insert into t values ('alone')")],
+      committed: [query("begin"), query("insert into t values ('committed')"), query("commit")],
+      copied: [query("copy t from stdin"), message("d", "copied\n"), message("c")],
+      pipelined: [...prepared("insert into t values ('pipelined')"), ...execute, query("select 1")],
+    };
+    const hidden = "options\0-c client_min_messages=error\0";
+    const cases = Object.entries(ways).flatMap(([way, said]) =>
+      ["", hidden].map((more) => ({ way, said, more })),
+    );
+    for (const { way, said, more } of cases) {
+      const start = message("", Buffer.from(`\0\x03\0\0user\0test\0database\0postgres\0${more}\0`, "latin1"));
+      using client = startWireClient(portOf(edge), start.subarray(1));
+      await until(() => client.received().endsWith("I"), "the session is ready");
+      const before = client.received().length;
+      client.socket.write(Buffer.concat(said));
+      await until(async () => {
+        await observer.query(
+          "select pg_cancel_backend(pid) from pg_stat_activity where wait_event = 'SyncRep'",
+        );
+        return client.isClosed;
+      }, `${way}: the session ended`);
+      const told = client.received().slice(before);
+      assert.ok(!told.includes(ready("I").toString("latin1")), `${way}: ${JSON.stringify(told)}`);
+      const { rowCount } = await observer.query("select from t where way = $1", [way]);
+      assert.equal(rowCount, more === "" ? 1 : 2);
+    }
+  } finally {
+    await observer.end();
+  }
+});

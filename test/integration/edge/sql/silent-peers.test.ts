@@ -1,0 +1,43 @@
+/** A peer that has vanished is told from one that lives and reads nothing, by what Linux knows of the connection. */
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { silentPeersIn } from "../../../../src/edge/sql/silent-peers.ts";
+
+const program = fileURLToPath(new URL("../../../edge/parts/silent-process.ts", import.meta.url));
+const ownNetwork = ["--map-root-user", "--net"];
+const canHaveOne = spawnSync("unshare", [...ownNetwork, "ip", "link"]).status === 0;
+
+test("a reader that pauses stays, and one that is gone with an answer on its way is ended", {
+  skip: !canHaveOne && "no network of one's own can be had here",
+}, () => {
+  const { stdout, stderr } = spawnSync("unshare", [...ownNetwork, process.execPath, program], {
+    encoding: "utf8",
+    timeout: 60_000,
+  });
+  assert.deepEqual(JSON.parse(stdout || "null"), { livesWhilePaused: true, endedWhenGone: true }, stderr);
+});
+
+test("only unanswered tries of connections that stand count", () => {
+  const line = (state: string, timer: string, tries: string, probes: number) =>
+    `   0: 0100007F:1538 0302010A:C350 ${state} 00000010:00000000 ${timer}:00000014 ${tries}     0        ${probes} 4711 4`;
+  const found = [
+    line("01", "01", "00000007", 0),
+    line("01", "04", "00000000", 7),
+    line("01", "01", "00000006", 9),
+    line("01", "02", "00000000", 9),
+    line("04", "01", "0000000A", 0),
+  ].map((text) => silentPeersIn(text, 7));
+  assert.deepEqual(found, [["5432 10.1.2.3 50000"], ["5432 10.1.2.3 50000"], [], [], []]);
+});
+
+test("peers of IPv6 are named as Node names them", () => {
+  const line = (remote: string) =>
+    `   0: 00000000000000000000000001000000:1538 ${remote}:C350 01 00000010:00000000 01:00000014 0000000A     0        0 4711 4`;
+  const remotes = ["B80D0120000000000000000001000000", "0000000000000000FFFF00000302010A"];
+  assert.deepEqual(
+    remotes.map((remote) => silentPeersIn(line(remote), 7)),
+    [["5432 2001:db8::1 50000"], ["5432 10.1.2.3 50000"]],
+  );
+});

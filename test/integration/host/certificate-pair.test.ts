@@ -1,0 +1,111 @@
+/** Certificates and keys as authorities, mails and Windows hand them out. */
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { doubtsWithoutKey, pairOf } from "../../../src/host/certificate-pair.ts";
+
+const folder = mkdtempSync(join(tmpdir(), "holdfast-pair-"));
+after(() => rmSync(folder, { recursive: true, force: true }));
+
+const openssl = (...args: readonly string[]) => execFileSync("openssl", args, { cwd: folder, stdio: "pipe" });
+const read = (name: string) => readFileSync(join(folder, name));
+const curve = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes"];
+
+function authority(name: string): void {
+  openssl(
+    "req",
+    "-x509",
+    ...curve,
+    "-days",
+    "9",
+    "-subj",
+    `/CN=${name}`,
+    "-keyout",
+    `${name}.key`,
+    "-out",
+    `${name}.crt`,
+  );
+}
+
+/** Signed by `by`. */
+function signed(name: string, by: string, extensions: string, days = 9): void {
+  writeFileSync(join(folder, "extensions"), extensions);
+  openssl("req", "-new", ...curve, "-subj", `/CN=${name}`, "-keyout", `${name}.key`, "-out", `${name}.csr`);
+  openssl(
+    ...["x509", "-req", "-in", `${name}.csr`, "-CA", `${by}.crt`, "-CAkey", `${by}.key`, "-CAcreateserial"],
+    ...["-days", `${days}`, "-extfile", "extensions", "-out", `${name}.crt`],
+  );
+}
+
+authority("root");
+signed("middle", "root", "basicConstraints=critical,CA:TRUE");
+signed("shop.example", "middle", "subjectAltName=DNS:shop.example");
+const [root, middle, own, key] = ["root.crt", "middle.crt", "shop.example.crt", "shop.example.key"].map(
+  read,
+) as [Buffer, Buffer, Buffer, Buffer];
+const now = Date.now();
+const whole = pairOf(Buffer.concat([own, middle, root]), key);
+
+test("a chain is shown in its order, whatever the order of the file, its encoding and what stands between", () => {
+  assert.deepEqual(whole.doubts(now), []);
+  assert.equal(whole.certificate.subjectAltName, "DNS:shop.example");
+  const windows = Buffer.from(
+    `\uFEFF${Buffer.concat([root, own, middle]).toString().replaceAll("\n", "\r\n")}`,
+    "utf16le",
+  );
+  for (const file of [
+    Buffer.concat([root, middle, own]),
+    Buffer.concat([middle, Buffer.from("issuer: x\n"), root, own]),
+    windows,
+  ])
+    assert.equal(pairOf(file, key).cert, whole.cert);
+  // All in one file, as HAProxy wants it.
+  const one = Buffer.concat([key, own, middle, root]);
+  assert.equal(pairOf(one, one).cert, whole.cert);
+  openssl("x509", "-in", "shop.example.crt", "-outform", "der", "-out", "own.der");
+  assert.equal(pairOf(read("own.der"), key).certificate.fingerprint256, whole.certificate.fingerprint256);
+});
+
+test("what clients will refuse is told: a missing link, a time, a name that is nowhere", () => {
+  const [alone, ...more] = pairOf(own, key).doubts(now);
+  assert.deepEqual(more, []);
+  assert.match(alone?.message ?? "", /certificate of "middle", which signed it, is not in the file/);
+  assert.match(alone?.hint ?? "", /fullchain.pem/);
+  assert.deepEqual(pairOf(Buffer.concat([middle, own]), key).doubts(now), [], "a root is known or not");
+  assert.deepEqual(doubtsWithoutKey(own, now), [alone]);
+  const day = 86_400_000;
+  assert.match(whole.doubts(now + 10 * day)[0]?.message ?? "", /has expired, on /);
+  assert.match(whole.doubts(now - day)[0]?.message ?? "", /valid from .* on/);
+  assert.match(pairOf(root, read("root.key")).doubts(now)[0]?.message ?? "", /no host in subjectAltName/);
+});
+
+test("an intermediate certificate that ends before the one that it signed is named", () => {
+  signed("renewed.example", "middle", "subjectAltName=DNS:renewed.example", 90);
+  const renewed = pairOf(Buffer.concat([read("renewed.example.crt"), middle]), read("renewed.example.key"));
+  assert.deepEqual(renewed.doubts(Date.now()), []);
+  const [expired, ...more] = renewed.doubts(now + 20 * 86_400_000);
+  assert.deepEqual(more, []);
+  assert.match(expired?.message ?? "", /certificate of "middle" in the same file has expired, on /);
+});
+
+test("what cannot be used is told with its mend, and nothing of the key", () => {
+  openssl("pkey", "-in", "shop.example.key", "-aes256", "-passout", "pass:hush", "-out", "locked.key");
+  const rows: readonly (readonly [cert: Buffer, key: Buffer, because: RegExp])[] = [
+    [own, read("locked.key"), /has a passphrase.*openssl pkey -in/],
+    [own, read("middle.key"), /key is of another certificate than DNS:shop.example/],
+    [key, own, /holds a private key: the two may have been swapped/],
+    [own, own, /file for the private key holds a certificate/],
+    [read("shop.example.csr"), key, /a request for a certificate/],
+    [Buffer.from("hello"), key, /holds none in PEM.*openssl pkcs12/],
+    [own, Buffer.from(""), /private key holds none in PEM/],
+  ];
+  for (const [cert, secret, because] of rows)
+    assert.throws(
+      () => pairOf(cert, secret),
+      ({ message }: Error) => because.test(message) && !message.includes(key.toString().slice(40, 60)),
+      String(because),
+    );
+});

@@ -1,0 +1,54 @@
+/** Who comes first where the processor is short, and who does not come along. */
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { existsSync } from "node:fs";
+import { getPriority } from "node:os";
+import { test } from "node:test";
+import { findOsUser } from "../../../src/adapters/postgres/server/os-user.ts";
+import { runTool } from "../../../src/adapters/postgres/server/postmaster.ts";
+import { comeFirst } from "../../../src/host/priority.ts";
+
+const account = { ...findOsUser(undefined), switches: false };
+const binaries = { binDir: "/usr/bin" } as Parameters<typeof runTool>[0]["binaries"];
+
+test("an agent comes first where it may, and the PostgreSQL that it starts does not", async () => {
+  const before = getPriority();
+  comeFirst();
+  // An unprivileged process stays where it was.
+  assert.equal(getPriority(), process.getuid?.() === 0 ? Math.min(-10, before) : before);
+  const said = await runTool({
+    binaries,
+    account,
+    program: "/bin/sh",
+    args: ["-c", "sleep 0.2; nice"],
+    cwd: "/",
+    signal: AbortSignal.timeout(10_000),
+  });
+  assert.equal(said.trim(), String(before));
+});
+
+const skip = existsSync("/proc/self/autogroup")
+  ? false
+  : "this system does not share its processors among sessions";
+
+test("a session is put first by whoever leads it, and left alone by others", { skip }, async () => {
+  const module = new URL("../../../src/host/priority.ts", import.meta.url).href;
+  const script = `const { comeFirst } = await import("${module}"); comeFirst();
+    console.log(require("node:fs").readFileSync("/proc/self/autogroup", "utf8").trim().split(" ").at(-1));`;
+  const niceOf = async (detached: boolean) => {
+    const child = spawn(
+      process.execPath,
+      ["--input-type=commonjs", "-e", `void (async () => {${script}})()`],
+      {
+        detached,
+        stdio: ["ignore", "pipe", "inherit"],
+      },
+    );
+    const [said] = (await once(child.stdout, "data")) as [Buffer];
+    return Number(said.toString());
+  };
+  const before = await niceOf(false);
+  assert.equal(await niceOf(true), process.getuid?.() === 0 ? -10 : 0);
+  assert.equal(await niceOf(false), before);
+});

@@ -1,0 +1,103 @@
+/** The runner of these tests: every file is run once, those that run side by side do not meet, and each ends. */
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { globSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { giveOwnNetworks } from "../../runner/own-network.ts";
+import { type Job, mayBegin, planOf } from "../../runner/plan.ts";
+import { remainder, select, shardCount, shardsOf, tierOf } from "../../runner/tiers.ts";
+
+const root = fileURLToPath(new URL("../../..", import.meta.url));
+
+test("every test file is in one tier, and the full tier runs each once", () => {
+  const all = globSync("test/**/*.test.ts", { cwd: root }).sort();
+  const planned = planOf(root, select(root, "full", [])).flatMap(({ files }) => files);
+  assert.deepEqual(planned.sort(), all);
+  const firstTwo = [...select(root, null, []).files, ...select(root, "integration", []).files];
+  const others = remainder(root).filter((file) => !firstTwo.includes(file));
+  assert.deepEqual([...firstTwo, ...others].sort(), all);
+  assert.deepEqual(select(root, null, ["runner/runner."]).files.map(tierOf), ["integration"]);
+});
+
+test("shards hold every remaining file once", () => {
+  const files = remainder(root);
+  for (const count of [1, 4, shardCount(files)])
+    assert.deepEqual(shardsOf(files, count).flat().sort(), files);
+});
+
+test("a file that starts a deployment is never planned as a light job", () => {
+  const [demo] = planOf(root, select(root, "fast", ["lab/failover."]));
+  assert.equal(demo?.load, 3);
+});
+
+test("jobs begin beside others up to what the machine can do, and one at a time in its own network", () => {
+  const job = (load: number, network: Job["network"] = "own"): Job => ({
+    name: "some file",
+    files: [],
+    load,
+    network,
+    timeoutMs: 1000,
+    startsPrograms: false,
+    hasProperties: false,
+    isThorough: false,
+  });
+  assert.deepEqual([mayBegin(job(4), [], 2), mayBegin(job(2), [job(2)], 4)], [true, true]);
+  assert.equal(mayBegin(job(1), [job(2), job(2)], 4), false);
+  assert.equal(mayBegin(job(1, "machine"), [job(1, "machine")], 4), false);
+});
+
+test("files side by side take the same port, one that hangs is ended, and what is left behind is named", (context) => {
+  const folder = mkdtempSync(join(tmpdir(), "runner-"));
+  context.after(() => rmSync(folder, { recursive: true, force: true }));
+  const networks = join(folder, "networks");
+  mkdirSync(networks);
+  const { execPath } = process;
+  const why = giveOwnNetworks(join(networks, "node"));
+  process.execPath = execPath;
+  if (why !== null) return context.skip(`no network of one's own can be had here: ${why}`);
+
+  const listens = `import { once } from "node:events"; import { createServer } from "node:net"; import { test } from "node:test";
+    test("it has the port", async () => { const server = createServer().listen(7077); await once(server, "listening");
+      await new Promise((resolve) => setTimeout(resolve, 1500)); server.close(); });`;
+  const files = {
+    one: listens,
+    other: listens,
+    hangs: `import { spawn } from "node:child_process"; import { test } from "node:test";
+      test("it ends at once", () => { spawn("sleep", ["600"], { detached: true, stdio: "ignore" }).unref(); }); setInterval(() => {}, 1000);`,
+  };
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, `${name}.mjs`), text);
+  const script = `
+    import { giveOwnNetworks } from ${JSON.stringify(new URL("../../runner/own-network.ts", import.meta.url).href)};
+    import { runSideBySide } from ${JSON.stringify(new URL("../../runner/side-by-side.ts", import.meta.url).href)};
+    const folder = ${JSON.stringify(folder)};
+    giveOwnNetworks(folder + "/node");
+    const jobs = ["one", "other", "hangs"].map((name) => ({
+      name, files: [folder + "/" + name + ".mjs"], load: 1, network: "own", startsPrograms: false,
+      timeoutMs: name === "hangs" ? 3000 : 60_000 }));
+    const told = {};
+    const tell = ({ name }, events) => {
+      told[name] = { ...told[name], failed: events.filter(({ type }) => type === "test:fail").length };
+    };
+    const options = { folder, capacity: 3, compileCache: folder + "/compiled", evidence: folder + "/evidence", signal: new AbortController().signal, tell };
+    for await (const { job, leftBehind, workedMs } of runSideBySide(jobs, options))
+      Object.assign(told[job.name], { leftBehind, hasWorked: workedMs > 0 });
+    console.log(JSON.stringify(told));`;
+  // A file: what comes with `-e` is handed on to the tests.
+  writeFileSync(join(folder, "run.mjs"), script);
+  const { stdout, stderr } = spawnSync(execPath, [join(folder, "run.mjs")], {
+    encoding: "utf8",
+    env: { ...process.env, NODE_TEST_CONTEXT: undefined },
+    timeout: 90_000,
+  });
+  const told = JSON.parse(stdout || "{}");
+  assert.deepEqual(
+    [told.one, told.other],
+    Array(2).fill({ failed: 0, leftBehind: [], hasWorked: true }),
+    stderr,
+  );
+  assert.equal(told.hangs.failed, 1);
+  assert.match(told.hangs.leftBehind.join(), /^and ended now: process \d+: sleep 600$/);
+});

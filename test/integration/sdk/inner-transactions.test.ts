@@ -1,0 +1,248 @@
+/** What a work, or the ORM in it, does with transactions of its own: it never commits, nor undoes, what the SDK answers for. */
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { after, before, test } from "node:test";
+import pg from "pg";
+import { createIdempotency, idempotencyMigration, joinWork, type Work } from "../../../src/sdk/sdk.ts";
+import { startPostgres, type TestPostgres } from "../../examples/postgres.ts";
+
+let postgres: TestPostgres;
+let pool: pg.Pool;
+
+before(async () => {
+  postgres = await startPostgres();
+  await postgres.sql(idempotencyMigration());
+  await postgres.sql("CREATE TABLE things (name text NOT NULL)");
+  pool = new pg.Pool({ connectionString: postgres.url, max: 4 });
+  pool.on("error", () => {});
+});
+
+after(async () => {
+  await pool?.end();
+  await postgres?.[Symbol.asyncDispose]();
+});
+
+/** On a busy machine nothing may come too late. */
+const patient = { statementWithinMs: 30_000, commitWithinMs: 30_000 };
+
+function ask(key: string, work: Work<pg.PoolClient>) {
+  const idempotency = createIdempotency({ connect: () => pool.connect(), ...patient });
+  return idempotency.perform({ method: "POST", path: "/things", key, body: "", scope: "" }, work);
+}
+
+async function rowsOf(name: string): Promise<number> {
+  const [row] = await postgres.sql("SELECT count(*)::int AS rows FROM things WHERE name = $1", [name]);
+  return Number(row?.rows);
+}
+
+const add = "INSERT INTO things VALUES ($1)";
+const done = { status: 201 } as const;
+
+/** As Drizzle, TypeORM, Knex, Kysely and Prisma write them, and as people do. */
+const spellings = [
+  ["begin", "commit", "rollback"],
+  ["START TRANSACTION", "COMMIT", "ROLLBACK"],
+  ["BEGIN;", "COMMIT;", "ROLLBACK"],
+  ["begin isolation level read committed read write", "END", "ABORT"],
+  ["/* shop */ BEGIN", "-- done\n commit work", "rollback transaction;"],
+] as const;
+
+test("a transaction of the work's own is done once with the key, however often it is asked for", async () => {
+  for (const [begin, commit] of spellings) {
+    const [key, name] = [randomUUID(), randomUUID()];
+    const work: Work<pg.PoolClient> = async (session) => {
+      await session.query(begin);
+      await session.query(add, [name]);
+      await session.query(commit);
+      return done;
+    };
+    for (const _ of ["first", "again", "once more"]) assert.equal((await ask(key, work)).status, 201);
+    assert.equal(await rowsOf(name), 1, begin);
+  }
+});
+
+test("what comes after a transaction of the work's own can still undo it", async () => {
+  const name = randomUUID();
+  const failing = ask(randomUUID(), async (session) => {
+    await session.query("BEGIN");
+    await session.query(add, [name]);
+    await session.query("COMMIT");
+    throw new Error("out of luck");
+  });
+  await assert.rejects(failing, /out of luck/);
+  assert.equal(await rowsOf(name), 0);
+});
+
+test("a transaction that the work undoes takes only its own statements with it", async () => {
+  for (const [begin, , rollback] of spellings) {
+    const [kept, undone] = [randomUUID(), randomUUID()];
+    const reply = await ask(randomUUID(), async (session) => {
+      await session.query(add, [kept]);
+      await session.query(begin);
+      await session.query(add, [undone]);
+      await assert.rejects(session.query("SELECT 1/0"), /division by zero/);
+      await session.query(rollback);
+      return done;
+    });
+    assert.equal(reply.status, 201);
+    assert.deepEqual([await rowsOf(kept), await rowsOf(undone)], [1, 0]);
+  }
+});
+
+test("statements that are sent without a pause keep their order", async () => {
+  const name = randomUUID();
+  const reply = await ask(randomUUID(), async (session) => {
+    await Promise.all([session.query("BEGIN"), session.query(add, [name]), session.query("COMMIT")]);
+    return done;
+  });
+  assert.equal(reply.status, 201);
+  assert.equal(await rowsOf(name), 1);
+});
+
+test("transactions that are begun at once follow one another", async () => {
+  const names = Array.from({ length: 5 }, () => randomUUID());
+  const reply = await ask(randomUUID(), async (session) => {
+    const one = async (name: string, index: number) => {
+      await session.query("BEGIN");
+      await session.query(add, [name]);
+      await session.query(index === 2 ? "ROLLBACK" : "COMMIT");
+    };
+    await Promise.all(names.map(one));
+    return done;
+  });
+  assert.equal(reply.status, 201);
+  assert.deepEqual(await Promise.all(names.map(rowsOf)), [1, 1, 0, 1, 1]);
+});
+
+test("what would end the transaction of the SDK is refused before it is sent", async () => {
+  for (const text of [
+    "COMMIT",
+    "rollback;",
+    "end",
+    "INSERT INTO things VALUES ('x'); COMMIT",
+    "PREPARE TRANSACTION 'a'",
+  ]) {
+    const name = randomUUID();
+    const reply = await ask(randomUUID(), async (session) => {
+      await session.query(add, [name]);
+      await assert.rejects(async () => await session.query(text), /leave COMMIT and ROLLBACK to the SDK/);
+      return done;
+    });
+    // Nothing of it reached PostgreSQL: the work could go on.
+    assert.equal(reply.status, 201, text);
+    assert.equal(await rowsOf(name), 1);
+  }
+});
+
+test("an isolation that cannot be had is refused, and says what there is", async () => {
+  await ask(randomUUID(), async (session) => {
+    await assert.rejects(
+      async () => await session.query("BEGIN TRANSACTION ISOLATION LEVEL SERIALIZABLE"),
+      /READ COMMITTED/,
+    );
+    return done;
+  });
+});
+
+test("words of transactions in values, names and comments are no transactions", async () => {
+  const texts = [
+    "SELECT 'a; COMMIT; b' AS x, CASE WHEN true THEN 1 END AS \"end; rollback\" -- ; commit",
+    "SELECT $$; COMMIT;$$, $a$ ; ROLLBACK; $a$, E'\\'; COMMIT;' /* ; END; */; SELECT 2",
+    "SAVEPOINT begin_here; ROLLBACK TO SAVEPOINT begin_here; RELEASE begin_here",
+    "CREATE FUNCTION pg_temp.one() RETURNS int BEGIN ATOMIC SELECT 1; END",
+  ];
+  const reply = await ask(randomUUID(), async (session) => {
+    for (const text of texts) await session.query(text);
+    return done;
+  });
+  assert.equal(reply.status, 201);
+});
+
+test("a transaction that nobody ended, and a statement after the answer, are mistakes that are told", async () => {
+  const name = randomUUID();
+  const open = ask(randomUUID(), async (session) => {
+    await session.query("BEGIN");
+    await session.query(add, [name]);
+    return done;
+  });
+  await assert.rejects(open, /has not ended/);
+  assert.equal(await rowsOf(name), 0);
+
+  const late = Promise.withResolvers<pg.PoolClient>();
+  await ask(randomUUID(), (session) => {
+    late.resolve(session);
+    return done;
+  });
+  const session = await late.promise;
+  await assert.rejects(async () => await session.query(add, [name]), /await/);
+  assert.equal(await rowsOf(name), 0);
+});
+
+test("a work that gives its session back, as ORMs do, keeps it to the end", async () => {
+  const name = randomUUID();
+  const reply = await ask(randomUUID(), async (session) => {
+    session.release();
+    await session.query(add, [name]);
+    session.release();
+    return done;
+  });
+  assert.equal(reply.status, 201);
+  assert.equal(await rowsOf(name), 1);
+  assert.equal(pool.totalCount - pool.idleCount, 0);
+});
+
+test("a joined pool leads into the work, and elsewhere and afterwards is the pool", async () => {
+  const joined = joinWork(pool);
+  assert.ok(joined instanceof pg.Pool);
+  const [inside, undone, apart, after] = Array.from({ length: 4 }, () => randomUUID());
+  const inserting = async (name: string) => {
+    const session = await joined.connect();
+    try {
+      await session.query("BEGIN");
+      await session.query(add, [name]);
+      await session.query("COMMIT");
+    } finally {
+      session.release();
+    }
+    await joined.query(add, [name]);
+  };
+  const go = Promise.withResolvers<void>();
+  const background = Promise.withResolvers<void>();
+  await ask(randomUUID(), async () => {
+    await inserting(inside!);
+    go.promise.then(() => inserting(after!)).then(background.resolve, background.reject);
+    return done;
+  });
+  const failing = ask(randomUUID(), async () => {
+    await inserting(undone!);
+    await pool.query(add, [apart]);
+    throw new Error("out of luck");
+  });
+  await assert.rejects(failing, /out of luck/);
+  go.resolve();
+  await background.promise;
+  await inserting(inside!);
+  assert.deepEqual(
+    await Promise.all([inside, undone, apart, after].map((name) => rowsOf(name!))),
+    [4, 0, 1, 2],
+  );
+  assert.equal(pool.totalCount - pool.idleCount, 0);
+});
+
+test("an ORM's session that led to a standby is not used again, and one that ended is not missing", async () => {
+  const joined = joinWork(pool);
+  const [first] = (await joined.query("SELECT pg_backend_pid() AS pid")).rows;
+  const session = await joined.connect();
+  await session.query("BEGIN READ ONLY");
+  await assert.rejects(session.query(add, ["x"]), /read-only transaction/);
+  await session.query("ROLLBACK");
+  session.release();
+  session.release();
+  for (let times = 0; times < 2 * 4; times++) {
+    const lost = await joined.connect();
+    await assert.rejects(lost.query("SELECT pg_terminate_backend(pg_backend_pid())"), /terminating/);
+  }
+  const [last] = (await joined.query("SELECT pg_backend_pid() AS pid")).rows;
+  assert.notEqual(last.pid, first.pid);
+  assert.equal(pool.totalCount - pool.idleCount, 0);
+});
