@@ -1,4 +1,3 @@
-# SCENARIOS 14; S6.
 name: agent-freeze
 about: >
   The primary's agent stands still for 12 s: its fencer ends PostgreSQL in time; when it wakes it has nothing to lead.

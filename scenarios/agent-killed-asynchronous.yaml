@@ -1,4 +1,4 @@
-# P3: an agent that is started anew does not know how old that is which no copy has.
+# P3: a restarted agent does not know the age of unreplicated writes.
 name: agent-killed-asynchronous
 about: >
   The primary's agent is killed beside asynchronous data, and is back in a moment: writes are held until a copy has what was

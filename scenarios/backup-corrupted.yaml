@@ -1,4 +1,4 @@
-# SCENARIOS 51: the restore test finds what is wrong, and readiness is red until a backup passes.
+# The restore test finds the damage, and readiness fails until a backup passes.
 name: backup-corrupted
 about: >
   Backups are taken beside a busy primary and damaged: a byte is flipped, a table cut short, a WAL file gone. Each restore test

@@ -1,4 +1,3 @@
-# SCENARIOS 19 and 21: A is lost, B takes over, and B is lost right after.
 name: blackhole-new-primary
 about: >
   The primary crashes, another region takes over, and that one vanishes two seconds later: the old one may lead again only

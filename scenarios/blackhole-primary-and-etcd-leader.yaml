@@ -1,4 +1,4 @@
-# SCENARIOS 3 and 10; P1 and S8.
+# Checks P1.
 name: blackhole-primary-and-etcd-leader
 about: >
   The region of the primary vanishes, and etcd was led from there: the store elects while the lease runs out.

@@ -1,4 +1,4 @@
-# SCENARIOS 3; S2 where nothing but lease, gate and fencer stops the old primary: no commit waits for another region.
+# No commit waits for another region, so only the lease, gate and fencer stop the old primary.
 name: blackhole-primary-asynchronous
 about: >
   The region of the primary vanishes, and its data is replicated asynchronously: it could go on acknowledging to its own

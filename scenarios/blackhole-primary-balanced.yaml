@@ -1,7 +1,7 @@
-# SCENARIOS 3; P1 with the default profile.
+# Checks P1.
 name: blackhole-primary-balanced
 about: >
-  The region of the primary vanishes without a word, with the default profile.
+  The region of the primary vanishes without a word, with the profile balanced.
 topology: { profile: balanced }
 etcdLeader: standby
 faults:

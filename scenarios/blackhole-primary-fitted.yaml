@@ -1,4 +1,4 @@
-# P1, P3, P4: on a host that is known.
+# Checks P1, P3 and P4 after an hour without stalls.
 name: blackhole-primary-fitted
 about: >
   The region of the primary vanishes without a word, under write load, with a fitted lease. Its agents have been late by

@@ -1,4 +1,4 @@
-# SCENARIOS 2 and 3; P1, P3, P4: both ways, under write load.
+# Checks P1, P3 and P4.
 name: blackhole-primary
 about: >
   The region of the primary vanishes without a word, under write load; etcd is led from elsewhere.

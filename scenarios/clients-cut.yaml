@@ -1,4 +1,4 @@
-# SCENARIOS 9: clients reach the other edges, which reach the primary.
+# Clients reach the other edges, which reach the primary.
 name: clients-cut
 about: >
   Clients elsewhere do not reach the primary's region, regions reach one another: requests take another edge.

@@ -1,4 +1,4 @@
-# SCENARIOS 17: leases go by clocks that nobody can set.
+# Leases use monotonic clocks.
 name: clock-ahead-at-primary
 about: >
   Everything in the primary's region, PostgreSQL too, believes for 20 s that it is an hour later: writes go on, and nobody

@@ -1,4 +1,4 @@
-# SCENARIOS 17, and 1: whose clock is wrong may still take over.
+# A member with a wrong wall clock may still take over.
 name: clock-behind-at-standby-crash
 about: >
   Two of three regions are an hour behind when PostgreSQL of the primary is killed: one of them takes over as soon as ever.

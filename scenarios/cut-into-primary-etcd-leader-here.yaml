@@ -1,4 +1,4 @@
-# SCENARIOS 5 and 10: the store's leader speaks and hears nobody; its heartbeats keep followers from electing.
+# etcd's leader can send but not receive, so its heartbeats prevent an election.
 name: cut-into-primary-etcd-leader-here
 about: >
   The primary's region leads etcd and hears nobody, but all hear it: no livelock of elections, one change of primary at most.

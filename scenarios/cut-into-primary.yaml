@@ -1,4 +1,3 @@
-# SCENARIOS 5; S12.
 name: cut-into-primary
 about: >
   Nothing that is sent to the primary's region arrives, what it sends does: it speaks, and hears nobody.

@@ -1,4 +1,3 @@
-# SCENARIOS 4; S12.
 name: cut-out-of-primary
 about: >
   What the primary's region sends arrives nowhere, what is sent to it arrives: it hears, and nobody hears it.

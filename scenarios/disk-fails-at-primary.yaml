@@ -1,4 +1,4 @@
-# SCENARIOS 33: PostgreSQL panics, as it must (what a failed fsync left behind is unknown), and nobody starts it on that disk.
+# PostgreSQL must panic after a failed fsync, and the agent must not restart it on that disk.
 name: disk-fails-at-primary
 about: >
   Whoever reads or writes the disk of the primary's member is told of an I/O error, under write load: PostgreSQL panics,

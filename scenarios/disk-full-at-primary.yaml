@@ -1,4 +1,4 @@
-# SCENARIOS 31 (H7): PostgreSQL runs on, or panics once its WAL needs room; others have room either way.
+# PostgreSQL keeps running, or panics once its WAL needs space.
 name: disk-full-at-primary
 about: >
   The disk of the primary's member takes not a byte more, under write load: another region leads, nothing is lost.

@@ -1,4 +1,4 @@
-# SCENARIOS 32: no replication slot keeps WAL for it (wal_keep_size bounds what the primary keeps), so only the copy is lost.
+# wal_keep_size bounds the WAL that the primary keeps, so only the standby is lost.
 name: disk-full-at-standby
 about: >
   The disk of a standby's member takes not a byte more, under write load: it is no published copy any more, writes go on,

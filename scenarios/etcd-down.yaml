@@ -1,4 +1,4 @@
-# SCENARIOS 11 and 12; S9, P7: nobody is promoted, traffic goes on by the promises of the other agents (L6).
+# P7 and LEASE-6: no member is promoted, and the other agents extend the lease.
 name: etcd-down
 about: >
   Every member of etcd is killed and stays away for a minute. Traffic goes on, nobody is promoted, the status says so.

@@ -1,4 +1,4 @@
-# SCENARIOS 10: the leadership moves while the lease is being claimed.
+# etcd's leader changes while the lease is being claimed.
 name: etcd-leader-moves
 about: >
   The primary crashes, and the leadership of etcd moves while another region claims: one epoch, one winner.

@@ -1,4 +1,4 @@
-# SCENARIOS 13, L6, over distance: what the primary writes has some 0.1 s to spare, and its own member of etcd stands still.
+# LEASE-6 over distance: the primary's renewals have about 0.1 s to spare, and its own etcd member stalls.
 name: etcd-leader-stalls-far
 about: >
   40 ms each way between any two places. The member that leads etcd, beside the primary, stands still for 10 s: writes go to

@@ -1,4 +1,4 @@
-# SCENARIOS 13, L6: longer than an election, and nobody's lease may end by it.
+# LEASE-6: a stall longer than an election must not expire the lease.
 name: etcd-leader-stalls
 about: >
   The member that leads etcd stands still for 10 s, as on a disk that hangs; it is in a region of a standby. The store elects

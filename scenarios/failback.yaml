@@ -1,4 +1,4 @@
-# SCENARIOS 26; P6.
+# Checks P6.
 name: failback
 about: >
   The primary hands over, and is to have it back: refused while it lags behind a cut link, done without a loss once it streams.

@@ -1,4 +1,4 @@
-# SCENARIOS 6: the holder keeps its lease; the standby behind the broken link is taken from the published copies.
+# The holder keeps its lease, and unpublishes the standby behind the broken link.
 name: link-to-standby
 about: >
   Only the link between the primary's region and one standby's is cut; both see the third region. Nobody is promoted.

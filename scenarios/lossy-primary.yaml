@@ -1,4 +1,4 @@
-# Issue: a lossy link costs at most one change of primary; nobody is promoted on hearsay.
+# A lossy link causes at most one change of primary.
 name: lossy-primary
 about: >
   5 % of all packets to and from the primary's region get lost, for half a minute.

@@ -1,4 +1,4 @@
-# SCENARIOS 37 and 1: whom they have found once they find, as long as no name server answers.
+# Agents use cached addresses while DNS is down.
 name: names-lost-crash
 about: >
   The topology has names of regions for addresses, and for half a minute nobody finds one; meanwhile PostgreSQL of the

@@ -1,4 +1,4 @@
-# SCENARIOS 37: lookups take seconds and find nothing; what was found before is good enough.
+# DNS lookups take seconds and fail; cached addresses still work.
 name: names-lost
 about: >
   The topology has names of regions for addresses, and for half a minute nobody finds one: writes go on, nobody takes over.

@@ -1,4 +1,4 @@
-# SCENARIOS 34: who reads the page is refused, everybody else is served, and a person decides.
+# Only queries that read the page fail, and an operator decides what to do.
 name: page-corruption-at-primary
 about: >
   A page of the primary's copy is damaged on its disk and read: it goes on leading until a person hands over to a whole

@@ -1,4 +1,4 @@
-# SCENARIOS 34, and 2: of two standbys the one whose copy is damaged does not lead, though it is named first.
+# The damaged standby is not promoted, although it is listed first.
 name: page-corruption-then-region-kill
 about: >
   A page of a standby's copy is damaged on its disk and read; then every process of the primary's region is killed: the

@@ -1,4 +1,4 @@
-# SCENARIOS 34: checksums fail where a page is read; the copy is no published one any more, and a person has it made anew.
+# The damaged standby is unpublished, and an operator reseeds it.
 name: page-corruption
 about: >
   A page of a standby's copy is damaged on its disk and read, under write load: no commit waits for that copy any more,

@@ -1,4 +1,3 @@
-# SCENARIOS 15.
 name: postgres-freeze
 about: >
   PostgreSQL of the primary stands still for 12 s, its agent is well: it is told by its silence, and another leads.

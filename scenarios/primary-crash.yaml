@@ -1,4 +1,4 @@
-# SCENARIOS 1 and 2; P2.
+# Checks P2.
 name: primary-crash
 about: >
   PostgreSQL of the primary is killed, its agent lives: the lease is vacated, not waited for.

@@ -1,4 +1,4 @@
-# SCENARIOS 3 and 14, with clocks that go on: the region wakes and believes itself primary.
+# Clocks keep running, and the region wakes up believing that it is primary.
 name: region-freeze
 about: >
   Every process of the primary's region stands still for 10 s, and wakes up believing itself primary.

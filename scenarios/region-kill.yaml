@@ -1,4 +1,4 @@
-# SCENARIOS 2 and 22; P1.
+# Checks P1.
 name: region-kill
 about: >
   Every process of the primary's region is killed at once, the member of etcd too; after 10 s the region comes back.

@@ -1,4 +1,4 @@
-# SCENARIOS 7: health is green, the WAL does not arrive.
+# Health checks pass, but WAL does not arrive.
 name: replication-cut
 about: >
   The port of PostgreSQL in the primary's region is cut for all others, everything else passes. Nobody is promoted.

@@ -1,4 +1,3 @@
-# SCENARIOS 46, 47; S16.
 name: return-to-busy-machine
 about: >
   The primary's region is cut off and comes back while another program takes one processor: all who waited want in at once, and

@@ -1,4 +1,4 @@
-# SCENARIOS 24: a copy that was counted on is gone, and is made anew.
+# A synchronous standby loses its data, and is re-cloned.
 name: standby-wiped
 about: >
   The data folder of a standby is wiped while acknowledged writes count on it. Nobody is promoted, and it is seeded anew.

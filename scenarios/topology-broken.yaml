@@ -1,4 +1,4 @@
-# SCENARIOS 41: changed as the guide says, agents one by one and the primary's last: the first of them meets the mistake.
+# Agents restart one by one with a new file, the primary's last. The first one finds the error.
 name: topology-broken
 about: >
   A topology with a mistake is put in place, and a standby's agent restarted with it: nothing of it is applied, the agent

@@ -1,4 +1,4 @@
-# SCENARIOS 55: nothing changes, but a second loss would stop everything.
+# Nothing changes, but a second loss would stop writes.
 name: witness-lost
 about: >
   The region that only votes vanishes: nobody is promoted, no write waits.
