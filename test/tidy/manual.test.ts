@@ -1,0 +1,69 @@
+/** The manual's index, its references from other files, and the commands that it shows all match what exists. */
+import assert from "node:assert/strict";
+import { existsSync, globSync, readFileSync } from "node:fs";
+import { test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { Command } from "commander";
+import { registerIn } from "../../src/cli/command-groups.ts";
+
+const root = fileURLToPath(new URL("../../", import.meta.url));
+const read = (file: string) => readFileSync(`${root}${file}`, "utf8");
+const files = (pattern: string) => globSync(pattern, { cwd: root }).sort();
+
+const program = new Command("holdfast");
+await registerIn(program);
+
+/** Subcommands and options in a command line that the CLI does not have. */
+function unknownWords(line: string): string[] {
+  const [own = ""] = line.replace(/"[^"]*"|'[^']*'/g, "TEXT").split(/ (?:--|#|\||>|<|&&|\|\|)(?: |$)|[;)]/);
+  const words = own.split(/ +/).slice(1);
+  const child = (parent: Command, word = "") =>
+    parent.commands.find((each) => [each.name(), ...each.aliases()].includes(word));
+  const path = [program];
+  for (let next = child(program, words[0]); next; next = child(next, words[path.length - 1])) path.push(next);
+  const command = path.at(-1) ?? program;
+  const argument = words[path.length - 1] ?? "";
+  const takesArguments = path.length > 1 && command.registeredArguments.length > 0;
+  // Without a subcommand, a group runs its default one.
+  const options = [...path, ...command.commands].flatMap((each) => each.options.map(({ long }) => long));
+  const flags = words.flatMap((word) => /^--[a-z-]+/.exec(word) ?? []);
+  return [
+    ...(/^[a-z]/.test(argument) && !takesArguments ? [argument] : []),
+    ...flags.filter((flag) => !["--help", "--version", ...options].includes(flag)),
+  ];
+}
+
+function commandLines(page: string): string[] {
+  const blocks = [...page.matchAll(/^ *```sh\n([\s\S]*?)^ *```/gm)].map(([, block = ""]) => block);
+  const typed = blocks
+    .join("")
+    .replaceAll("\\\n", " ")
+    .matchAll(/(?<=^ *|sudo |&& |\| )holdfast [^\n]*?(?= +(?:&&|\|\|?) |$)/gm);
+  const inline = page.matchAll(/(?<=`(?:sudo )?)holdfast [^`\n]*(?=`)/g);
+  return [...typed, ...inline].map(([line]) => line);
+}
+
+test("every command and option that the manual shows exists", () => {
+  const shown = files("{README.md,docs/{guide,reference,concepts,benchmarks}/*.md}").flatMap((file) =>
+    commandLines(read(file)).map((line) => ({ file, line })),
+  );
+  assert.ok(300 < shown.length);
+  assert.deepEqual(
+    shown.flatMap(({ file, line }) => unknownWords(line).map((word) => `${file}: ${word} in "${line}"`)),
+    [],
+  );
+});
+
+test("a misspelt command, subcommand or option is found", () => {
+  const page = "`holdfast statsu`\n```sh\nsudo holdfast plan rum\nholdfast drain eu-west \\\n --fro 2h\n```";
+  assert.deepEqual(commandLines(page).flatMap(unknownWords), ["rum", "--fro", "statsu"]);
+});
+
+test("every page that source code, units or alert rules name exists", () => {
+  const missing = files("{src/**/*.{ts,txt},systemd/*,monitoring/*,scenarios/*}").flatMap((file) =>
+    [...read(file).matchAll(/(?<![\w.]\/)docs\/[\w/-]+\.md/g)]
+      .filter(([page]) => !existsSync(`${root}${page}`))
+      .map(([page]) => `${file}: ${page}`),
+  );
+  assert.deepEqual(missing, []);
+});
