@@ -52,7 +52,7 @@ export function pageOf(report: Report, page: string): string {
   const doubtful = report.runs.filter(({ problems }) => problems.length > 0);
   const loads = report.runs.map(({ loadAverage }) => loadAverage);
   const beside = Math.max(...report.runs.map(({ labsBeside }) => labsBeside));
-  return `# Beside Patroni and pg_auto_failover
+  return `# Comparison with Patroni and pg_auto_failover
 
 How long writes stand still, and what is lost, when the region of the primary has a fault: every system in the same three regions, with the same clients and the same faults. Written by \`npm run bench -- peers\`; do not edit by hand. Each run by itself: [${page}.json](${page}.json).
 
@@ -120,12 +120,6 @@ ${table(
 )}
 
 ${doubtful.length === 0 ? "No run was doubtful by its own checks." : `Of ${report.runs.length} runs ${doubtful.length} prove little, because ${[...new Set(doubtful.flatMap(({ problems }) => problems))].slice(0, 4).join("; ")}.`}
-
-## Targets
-
-${judgeTargets(rows)
-  .map(({ text, met }) => `- ${met ? "met" : "**missed**"}: ${text}`)
-  .join("\n")}
 
 ## Settings
 
