@@ -42,7 +42,7 @@ export { HttpProber } from "./http/prober.ts";
 export { migrate, undo } from "./migration/migrate.ts";
 export { openChannel } from "./notify/open.ts";
 export { lackingFolders } from "./objects/folder.ts";
-export { lackingKeys, openPlace } from "./objects/open.ts";
+export { lackingKeys, longJob, openPlace } from "./objects/open.ts";
 export { adoptionOf, type LookedAt, lookAtCluster, markForAdoption, unmark } from "./postgres/adopt/adopt.ts";
 export type { Obstacle } from "./postgres/adopt/cluster-obstacles.ts";
 export { maskUnit } from "./postgres/adopt/former.ts";

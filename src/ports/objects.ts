@@ -1,4 +1,5 @@
 /** Port to a place that keeps objects for good: each name is written once, and never gets another content. */
+import type { ArchiveKeys } from "../core/model/archive.ts";
 import type { WallMs } from "../core/model/time.ts";
 
 export interface ObjectSight {
@@ -20,10 +21,12 @@ export interface Objects {
   get(name: string, signal: AbortSignal): Promise<Buffer | null>;
   /** All whose names begin with `prefix`, in the order of their names. `after`: only those that come after this name. */
   list(prefix: string, signal: AbortSignal, after?: string): Promise<readonly ObjectSight[]>;
-  /** Whether the place puts another content under a name that is taken, although it is told not to. Absent: it does not. */
+  /** Whether the place puts another content under a name that is taken, because it ignores or refuses conditional writes. Absent: it does not. */
   replaces?(signal: AbortSignal): Promise<boolean>;
   /** Whether it takes objects, and refuses to list them. Absent: it does not. */
   isWriteOnly?(signal: AbortSignal): Promise<boolean>;
-  /** False: the place keeps it, as under a lock, or by a key that may only write. */
+  /** The keys that this host has now; null or absent: nothing is encrypted. */
+  keys?(): Promise<ArchiveKeys | null>;
+  /** False: the place refuses, as it does a key that may only write. Rejects if the place does not respond. */
   remove(name: string, signal: AbortSignal): Promise<boolean>;
 }

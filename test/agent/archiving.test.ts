@@ -1,9 +1,10 @@
 /** What an agent says of an archive that it writes to, beside a member that only tells its positions. */
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { type TestContext, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { startArchiving } from "../../src/agent/archive/archiving.ts";
 import type { ArchiveRecord } from "../../src/core/model/archive.ts";
+import { HoldfastError } from "../../src/core/model/error-code.ts";
 import { speaks } from "../../src/core/model/formats.ts";
 import type { BackUpOrder } from "../../src/ports/archive-tasks.ts";
 import type { Shipped, ShipRequest } from "../../src/ports/member-wal.ts";
@@ -12,7 +13,12 @@ const key = "archive/orders-db/far";
 const startedAt = 1_000_000;
 
 /** An agent of `west` beside a standby at `position`, whose primary in `east` is at 900. */
-function agentAt(position: number, meanwhile: () => void = () => undefined, more: object = {}) {
+function agentAt(
+  position: number,
+  meanwhile: () => void = () => undefined,
+  more: object = {},
+  loss = "a segment is gone",
+) {
   const records = new Map<string, { value: string; revision: number }>();
   const kept: (number | null)[] = [];
   const members = ["east", "west"].map((region) => ({ name: `pg-${region}`, region }));
@@ -37,7 +43,7 @@ function agentAt(position: number, meanwhile: () => void = () => undefined, more
     },
     keepFrom: async (from: number | null) => kept.push(from),
     mark: async () => "1",
-    findLoss: async () => "a segment is gone",
+    findLoss: async () => loss,
   };
   const store = {
     async compareAndSwap(name: string, expected: number, value: string) {
@@ -152,4 +158,88 @@ test("work that was cut short once is repeated soon, and only a second failure i
   };
   assert.deepEqual(await shownAfter(1), [undefined]);
   assert.deepEqual(await shownAfter(2), [undefined, "back-up"]);
+});
+
+/** Runs an agent with a fake clock. `round` lets it ship once. */
+function withRounds(t: TestContext, place: object, more: object = {}) {
+  t.mock.timers.enable({ apis: ["setTimeout"] });
+  const orders: BackUpOrder[] = [];
+  let wall = 9e7;
+  let backups: ArchiveRecord["backups"];
+  const runArchiveTask = async (order: BackUpOrder) => {
+    orders.push(order);
+    const last = { name: `at-${wall}`, takenAt: wall, endedAt: wall, bytes: 3, end: 4 };
+    backups = { first: backups?.first ?? last, last };
+    return { backups };
+  };
+  const clock = { now: () => startedAt, wall: () => wall };
+  const parts = { runArchiveTask, clock, openPlace: () => ({ title: "bucket", ...place }), ...more };
+  const agent = agentAt(900, undefined, parts, "");
+  t.after(() => {
+    t.mock.timers.reset();
+    return agent.end();
+  });
+  const record = () => JSON.parse(agent.records.get(key)?.value ?? "{}") as ArchiveRecord;
+  return {
+    orders,
+    record,
+    view: () => agent.archiving.view()[0],
+    async round() {
+      await new Promise(setImmediate);
+      wall += 5100;
+      t.mock.timers.tick(5100);
+      await new Promise(setImmediate);
+    },
+    rewrite(change: Partial<ArchiveRecord>) {
+      const next = { value: JSON.stringify({ ...record(), ...change }), revision: 1000 };
+      agent.records.set(key, next);
+      agent.archiving.hear({ key, ...next });
+    },
+  };
+}
+
+const keysOf = (...listed: string[]) => ({ recipients: listed.slice(0, 1), listed, canDecrypt: true });
+
+test("what no listed key opens is not called restorable, until that key is listed again", async (t) => {
+  let keys = keysOf("age1old");
+  const agent = withRounds(t, { keys: async () => keys });
+  await agent.round();
+  const from = agent.view()?.from ?? Number.NaN;
+  keys = keysOf("age1new", "age1old");
+  await agent.round();
+  assert.deepEqual([agent.view()?.from, agent.view()?.keyless, agent.orders.length], [from, undefined, 1]);
+  keys = keysOf("age1new");
+  await agent.round();
+  assert.deepEqual([agent.orders.length, agent.orders.at(-1)?.walFrom], [2, 900]);
+  assert.equal(agent.view()?.from, agent.record().backups?.last.endedAt);
+  assert.match(agent.view()?.keyless ?? "", /age1old/);
+  keys = keysOf("age1new", "age1old");
+  await agent.round();
+  assert.deepEqual([agent.view()?.from, agent.view()?.keyless], [from, undefined]);
+});
+
+test("a key that was replaced under 0.3.0, which kept no key history, is noticed", async (t) => {
+  const get = async () => {
+    throw new HoldfastError("HOLDFAST_ARCHIVE_KEY", "no key opens it");
+  };
+  const agent = withRounds(t, {
+    keys: async () => keysOf("age1new"),
+    list: async () => [{ name: "a" }],
+    get,
+  });
+  await agent.round();
+  const before = agent.view()?.from ?? Number.NaN;
+  agent.rewrite({ keys: undefined });
+  await agent.round();
+  assert.equal(agent.orders.length, 2);
+  assert.ok(before < (agent.view()?.from ?? 0));
+  assert.notEqual(agent.view()?.keyless, undefined);
+});
+
+test("no second base backup starts while another agent's is waiting for the bucket", async (t) => {
+  const agent = withRounds(t, {});
+  await agent.round();
+  agent.rewrite({ backups: undefined, backingUp: { by: "east", since: 9e7 } });
+  await agent.round();
+  assert.equal(agent.orders.length, 1);
 });

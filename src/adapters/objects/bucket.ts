@@ -1,189 +1,137 @@
-/** Objects in a bucket that speaks S3. */
-import { setTimeout as pause } from "node:timers/promises";
+/** Objects in an S3 bucket. */
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { ArchiveBucket } from "../../core/model/topology.ts";
-import { whyNotReached } from "../../host/authorities.ts";
-import { awsKeyIn, signForAws } from "../../host/aws-signature.ts";
-import { readTextFile } from "../../host/text-file.ts";
-import { request } from "../../host/undici.ts";
-import { wayOutTo } from "../../host/way-out.ts";
 import type { ObjectSight, Objects } from "../../ports/objects.ts";
+import { isNotImplemented, type OutagePolicy, S3Client, type S3Response } from "./s3-client.ts";
+import { elementsIn, fieldIn } from "./s3-xml.ts";
 
-interface Answer {
-  readonly status: number;
-  readonly body: Buffer;
-}
+const probe = Buffer.from("Whether this store keeps the first of two objects with one name.\n");
 
-interface Question {
-  readonly method: "GET" | "PUT" | "DELETE";
-  /** Below the bucket; empty: the bucket itself. */
-  readonly name?: string;
-  readonly query?: Readonly<Record<string, string>>;
-  readonly headers?: Readonly<Record<string, string>>;
-  readonly content?: Buffer;
-}
-
-/** An answer, besides the time that its content needs at `slowBytesPerSecond`. */
-const answerWithinMs = 15_000;
-const slowBytesPerSecond = 500_000;
-/** No object is larger. */
-const contentMaxBytes = 32 * 2 ** 20;
-/** Of a store that is busy, or was not reached. */
-const tries = 3;
-const againAfterMs = 200;
-
-const probe: Question = {
-  ...{ method: "PUT", name: "probe", headers: { "if-none-match": "*" } },
-  content: Buffer.from("Whether this store keeps the first of two objects with one name.\n"),
-};
+/** What the keys of a data store's objects begin with. */
+export const keyPrefix = ({ prefix }: ArchiveBucket, below: string) =>
+  prefix === "" ? `${below}/` : `${prefix}/${below}/`;
 
 export class BucketObjects implements Objects {
   readonly title: string;
-  readonly #place: ArchiveBucket;
+  readonly #client: S3Client;
   readonly #prefix: string;
+  /** Whether the store obeys `If-None-Match`; null: not probed yet. */
+  #isConditional: boolean | null = null;
 
-  constructor(place: ArchiveBucket, below: string) {
-    this.#place = place;
-    this.#prefix = place.prefix === "" ? `${below}/` : `${place.prefix}/${below}/`;
-    this.title = `bucket ${place.bucket} at ${new URL(place.endpoint).host}`;
+  constructor(bucket: ArchiveBucket, below: string, outage?: OutagePolicy) {
+    this.#client = new S3Client(bucket, outage);
+    this.#prefix = keyPrefix(bucket, below);
+    this.title = this.#client.title;
   }
 
   async put(name: string, content: Buffer, signal: AbortSignal): Promise<"stored" | "there" | "differs"> {
-    const question = { method: "PUT", name, headers: { "if-none-match": "*" }, content } as const;
-    const { status, body } = await this.#ask(question, signal);
-    if (status === 200) return "stored";
-    if (status !== 412) throw this.#refusal(`store ${name}`, status, body);
-    const there = await this.#ask({ method: "GET", name }, signal);
+    // With a small object: a store that refuses the condition may reset the connection in the middle of a large one.
+    const isConditional = this.#isConditional ?? !(await this.replaces(signal));
+    if (!isConditional) {
+      const found = await this.#compare(name, content, signal);
+      if (found === "there" || found === "differs") return found;
+    }
+    const response = await this.#put(name, content, isConditional, signal);
+    if (response.status === 200) return "stored";
     // A key that may only write cannot compare.
-    if (there.status === 403) return "there";
-    if (there.status !== 200) throw this.#refusal(`read ${name}`, there.status, there.body);
-    return there.body.equals(content) ? "there" : "differs";
+    const found = response.status === 412 ? await this.#compare(name, content, signal) : "absent";
+    if (found !== "absent") return found === "forbidden" ? "there" : found;
+    this.#isConditional = null;
+    throw this.#client.refusal({ what: `store ${name}` }, response);
   }
 
   async get(name: string, signal: AbortSignal): Promise<Buffer | null> {
-    const { status, body } = await this.#ask({ method: "GET", name }, signal);
-    if (status === 200) return body;
-    // The same status says that the bucket is gone.
-    if (status === 404 && /<Code>NoSuchKey<\/Code>/.test(body.toString("latin1"))) return null;
-    throw this.#refusal(`read ${name}`, status, body);
+    return this.#contentOf(name, await this.#get(name, signal));
   }
 
-  async list(prefix: string, signal: AbortSignal, from = ""): Promise<readonly ObjectSight[]> {
-    const found: ObjectSight[] = [];
-    for (let after: string | undefined; ; ) {
-      const query = {
-        "list-type": "2",
-        prefix: this.#prefix + prefix,
-        ...(from !== "" && { "start-after": this.#prefix + from }),
-        ...(after !== undefined && { "continuation-token": after }),
-      };
-      const { status, body } = await this.#ask({ method: "GET", query }, signal);
-      const text = body.toString("utf8");
-      if (status !== 200 || !text.includes("</ListBucketResult>"))
-        throw this.#refusal(`list ${prefix}`, status, body);
-      for (const [, each = ""] of text.matchAll(/<Contents>([\s\S]*?)<\/Contents>/g)) {
-        const name = fieldIn(each, "Key");
-        if (!name.startsWith(this.#prefix)) continue;
-        const [bytes, storedAt] = [Number(fieldIn(each, "Size")), Date.parse(fieldIn(each, "LastModified"))];
-        found.push({ name: name.slice(this.#prefix.length), bytes, storedAt });
+  async list(prefix: string, signal: AbortSignal, after = ""): Promise<readonly ObjectSight[]> {
+    const what = `list ${prefix}`;
+    const found = new Map<string, ObjectSight>();
+    const seenPages = new Set<string>();
+    let page: Record<string, string> = after === "" ? {} : { "start-after": this.#prefix + after };
+    for (;;) {
+      const query = { "list-type": "2", prefix: this.#prefix + prefix, ...page };
+      const response = await this.#client.send({ what, method: "GET", query }, signal);
+      const text = response.body.toString("utf8");
+      if (response.status !== 200 || !text.includes("</ListBucketResult>"))
+        throw this.#client.refusal({ what }, response);
+      const entries = elementsIn(text, "Contents");
+      for (const entry of entries) {
+        const sight = sightOf(entry, this.#prefix);
+        if (sight?.name.startsWith(prefix) && after < sight.name) found.set(sight.name, sight);
       }
-      after = fieldIn(text, "NextContinuationToken");
-      if (fieldIn(text, "IsTruncated") !== "true" || after === "") return found;
+      if (fieldIn(text, "IsTruncated") !== "true") return [...found.values()].sort(byName);
+      // A store that knows only the first version of the listing sends no token, and continues after `marker`.
+      const [token, last] = [fieldIn(text, "NextContinuationToken"), fieldIn(entries.at(-1) ?? "", "Key")];
+      page = token === "" ? { marker: last, "start-after": last } : { "continuation-token": token };
+      requireProgress(seenPages, token || last, this.title, prefix);
     }
   }
 
-  /** Some stores know no conditions, and answer as if they had kept them. */
+  /** Some stores ignore the condition, and others refuse it. There `put` reads before it writes, which is not atomic. */
   async replaces(signal: AbortSignal): Promise<boolean> {
-    await this.#ask(probe, signal);
-    const { status } = await this.#ask(probe, signal);
-    return status === 200;
+    const first = await this.#put("probe", probe, true, signal);
+    const second = first.status === 200 ? await this.#put("probe", probe, true, signal) : first;
+    this.#isConditional = second.status !== 200 && !isNotImplemented(second);
+    return !this.#isConditional;
   }
 
   async isWriteOnly(signal: AbortSignal): Promise<boolean> {
     const query = { "list-type": "2", prefix: `${this.#prefix}probe` };
-    if ((await this.#ask({ method: "GET", query }, signal)).status !== 403) return false;
-    return [200, 412].includes((await this.#ask(probe, signal)).status);
+    const listed = await this.#client.send({ what: "list probe", method: "GET", query }, signal);
+    if (listed.status !== 403) return false;
+    const isConditional = this.#isConditional ?? !(await this.replaces(signal));
+    return [200, 412].includes((await this.#put("probe", probe, isConditional, signal)).status);
   }
 
+  /** With versioning or Object Lock this adds a delete marker. The data stays until a lifecycle rule for noncurrent versions removes it. */
   async remove(name: string, signal: AbortSignal): Promise<boolean> {
-    const { status } = await this.#ask({ method: "DELETE", name }, signal);
+    const key = this.#prefix + name;
+    const { status } = await this.#client.send({ what: `remove ${name}`, method: "DELETE", key }, signal);
     return status === 204 || status === 200 || status === 404;
   }
 
-  /** Rejects if there is no answer, or the store goes on to say that it is busy. */
-  async #ask(question: Question, signal: AbortSignal): Promise<Answer> {
-    for (let left = tries - 1; ; left--) {
-      const answer = await this.#askOnce(question, signal).catch((error: Error) => error);
-      signal.throwIfAborted();
-      const isBusy = answer instanceof Error || answer.status >= 500 || [409, 429].includes(answer.status);
-      if (!isBusy) return answer;
-      if (left === 0) {
-        if (!(answer instanceof Error)) return answer;
-        const because = whyNotReached(answer.cause instanceof Error ? answer.cause : answer);
-        throw new HoldfastError("HOLDFAST_ARCHIVE_PLACE", `${this.title}: ${because}`, answer);
-      }
-      await pause(againAfterMs * 2 ** (tries - 1 - left), undefined, { signal });
-    }
+  #put(name: string, content: Buffer, isConditional: boolean, signal: AbortSignal): Promise<S3Response> {
+    const [key, headers] = [this.#prefix + name, isConditional ? { "if-none-match": "*" } : {}];
+    return this.#client.send({ what: `store ${name}`, method: "PUT", key, headers, content }, signal);
   }
 
-  async #askOnce(question: Question, signal: AbortSignal): Promise<Answer> {
-    const { endpoint, bucket, region, credentialsFile } = this.#place;
-    const { method, name, query = {}, headers: own = {}, content = Buffer.alloc(0) } = question;
-    const { url: origin, dispatcher } = wayOutTo(endpoint);
-    const path = name === undefined ? "" : `/${this.#prefix}${name}`;
-    const url = new URL(`${origin.replace(/\/$/, "")}/${bucket}${path}`);
-    for (const [field, value] of Object.entries(query)) url.searchParams.set(field, value);
-    // Beside the event loop: the agent that calls holds a lease.
-    const sum = Buffer.from(await crypto.subtle.digest("SHA-256", new Uint8Array(content)));
-    const payload = sum.toString("hex");
-    const headers = {
-      ...own,
-      "x-amz-content-sha256": payload,
-      // Buckets with a lock want one.
-      ...(method === "PUT" && { "x-amz-checksum-sha256": sum.toString("base64") }),
-    };
-    const key = awsKeyIn(readTextFile(credentialsFile), credentialsFile);
-    const seconds = Math.ceil((content.length || contentMaxBytes) / slowBytesPerSecond);
-    const within = AbortSignal.any([signal, AbortSignal.timeout(answerWithinMs + 1000 * seconds)]);
-    const answer = await request(url, {
-      method,
-      dispatcher,
-      signal: within,
-      // A store that has gone silent is not waited for as long as a slow one.
-      ...(method !== "PUT" && { headersTimeout: answerWithinMs, bodyTimeout: answerWithinMs }),
-      headers: signForAws({ method, url, headers, payload, region, service: "s3", at: new Date() }, key),
-      ...(method === "PUT" && { body: content }),
-    });
-    const body = Buffer.from(await answer.body.arrayBuffer());
-    const told = Number(answer.headers["content-length"] ?? body.length);
-    if (told !== body.length) throw new Error(`only ${body.length} of ${told} bytes arrived`);
-    return { status: answer.statusCode, body };
+  #get(name: string, signal: AbortSignal): Promise<S3Response> {
+    return this.#client.send({ what: `read ${name}`, method: "GET", key: this.#prefix + name }, signal);
   }
 
-  #refusal(what: string, status: number, body: Buffer): HoldfastError {
-    const text = body.toString("utf8");
-    const because = [fieldIn(text, "Code"), fieldIn(text, "Message")].filter(Boolean).join(": ");
-    return new HoldfastError(
-      "HOLDFAST_ARCHIVE_PLACE",
-      `${this.title} does not ${what}: ${status}${because && ` (${because})`}${this.#mendFor(fieldIn(text, "Code"))}`,
-    );
+  #contentOf(name: string, response: S3Response): Buffer | null {
+    if (response.status === 200) return response.body;
+    // A missing bucket has the same status.
+    if (response.status === 404 && response.code === "NoSuchKey") return null;
+    throw this.#client.refusal({ what: `read ${name}` }, response);
   }
 
-  /** Source: Amazon S3, "List of error codes". */
-  #mendFor(code: string): string {
-    const { credentialsFile, region } = this.#place;
-    if (/^(SignatureDoesNotMatch|InvalidAccessKeyId|ExpiredToken|InvalidToken)$/.test(code))
-      return `; correct the key in ${credentialsFile}`;
-    if (code === "AccessDenied") return `; allow it for the key in ${credentialsFile}`;
-    if (code === "NoSuchBucket") return "; create the bucket, or correct its name in the topology";
-    if (/^(AuthorizationHeaderMalformed|PermanentRedirect)$/.test(code))
-      return `; the topology has the region ${region}: name that of the bucket`;
-    return code === "RequestTimeTooSkewed" ? "; set the clock of this host" : "";
+  async #compare(name: string, content: Buffer, signal: AbortSignal) {
+    const response = await this.#get(name, signal);
+    if (response.status === 403) return "forbidden";
+    const stored = this.#contentOf(name, response);
+    if (stored === null) return "absent";
+    return stored.equals(content) ? "there" : "differs";
   }
 }
 
-function fieldIn(xml: string, name: string): string {
-  const text = new RegExp(`<${name}>([^<]*)</${name}>`).exec(xml)?.[1] ?? "";
-  const signs: Readonly<Record<string, string>> = { amp: "&", lt: "<", gt: ">", quot: '"', apos: "'" };
-  return text.replace(/&(amp|lt|gt|quot|apos);/g, (_, sign: string) => signs[sign] ?? "");
+/** null: the entry of a listing is not below `prefix`, or is a folder that a console or gateway has created. */
+export function sightOf(entry: string, prefix: string): ObjectSight | null {
+  const key = fieldIn(entry, "Key");
+  if (!key.startsWith(prefix) || key.endsWith("/")) return null;
+  const [bytes, storedAt] = [Number(fieldIn(entry, "Size")), Date.parse(fieldIn(entry, "LastModified"))];
+  return { name: key.slice(prefix.length), bytes, storedAt };
+}
+
+export const byName = (a: ObjectSight, b: ObjectSight) => (a.name < b.name ? -1 : 1);
+
+/** A listing that stops early must not look complete: a restore would end there. */
+export function requireProgress(seen: Set<string>, page: string, title: string, prefix: string): void {
+  if (page === "" || seen.has(page))
+    throw new HoldfastError(
+      "HOLDFAST_ARCHIVE_PLACE",
+      `${title} truncates the listing of ${prefix} and does not return its next page`,
+    );
+  seen.add(page);
 }

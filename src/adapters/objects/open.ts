@@ -6,15 +6,33 @@ import type { ArchivePlace, Topology } from "../../core/model/topology.ts";
 import { userName } from "../../host/accounts.ts";
 import { readTextFile } from "../../host/text-file.ts";
 import type { Objects } from "../../ports/objects.ts";
-import { readAgeKey } from "./age.ts";
+import { type AgeKeys, parseKeyFile } from "./age.ts";
 import { BucketObjects } from "./bucket.ts";
+import { OldestVersions } from "./bucket-versions.ts";
 import { FolderObjects } from "./folder.ts";
 import { PackedObjects } from "./packed.ts";
+import type { OutagePolicy } from "./s3-client.ts";
 
-/** `keyFile`: read at each use, so that a new one needs no restart; absent: nothing is encrypted. */
-export function openPlace({ to }: ArchivePlace, store: StoreName, keyFile?: string): Objects {
-  const place = to.kind === "folder" ? new FolderObjects(to.path, store) : new BucketObjects(to, store);
-  return new PackedObjects(place, () => (keyFile === undefined ? null : readKey(keyFile)));
+interface OpenOptions {
+  /** Absent: a request to a bucket fails after three attempts. */
+  readonly outage?: OutagePolicy;
+  /** Read-only, and with the objects of a versioned bucket that were deleted or overwritten. */
+  readonly includeDeleted?: boolean | undefined;
+}
+
+/** For base backups and restores, which lose hours of work if one request fails. */
+export const longJob: OutagePolicy = { retryForMs: 15 * 60_000 };
+
+/** `keyFile`: read at each use, so that a new key needs no restart; absent: nothing is encrypted. */
+export function openPlace(
+  { to }: ArchivePlace,
+  store: StoreName,
+  keyFile?: string,
+  { outage, includeDeleted }: OpenOptions = {},
+): Objects {
+  const Bucket = includeDeleted ? OldestVersions : BucketObjects;
+  const place = to.kind === "folder" ? new FolderObjects(to.path, store) : new Bucket(to, store, outage);
+  return new PackedObjects(place, keyFile === undefined ? undefined : keyReader(keyFile));
 }
 
 /** A sentence for each file with keys of an archive that this process, the agent of `region`, cannot read. */
@@ -36,11 +54,16 @@ export function lackingKeys({ dataStores }: Topology, region: RegionName): reado
   });
 }
 
-function readKey(path: string) {
-  try {
-    return readAgeKey(readTextFile(path));
-  } catch (cause) {
-    const because = cause instanceof Error ? cause.message : String(cause);
-    throw new HoldfastError("HOLDFAST_ARCHIVE_PLACE", `the key of the archive, ${path}: ${because}`, cause);
-  }
+function keyReader(path: string): () => Promise<AgeKeys> {
+  let parsed: { readonly text: string; readonly keys: Promise<AgeKeys> } | null = null;
+  return async () => {
+    try {
+      const text = readTextFile(path);
+      if (parsed?.text !== text) parsed = { text, keys: parseKeyFile(text) };
+      return await parsed.keys;
+    } catch (cause) {
+      const because = cause instanceof Error ? cause.message : String(cause);
+      throw new HoldfastError("HOLDFAST_ARCHIVE_PLACE", `the key of the archive, ${path}: ${because}`, cause);
+    }
+  };
 }

@@ -4,9 +4,10 @@
  */
 import { promisify } from "node:util";
 import * as zlib from "node:zlib";
+import type { ArchiveKeys } from "../../core/model/archive.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { ObjectSight, Objects } from "../../ports/objects.ts";
-import { type AgeKey, decrypt, encrypt } from "./age.ts";
+import { type AgeKeys, decrypt, encrypt, NoMatchingKey } from "./age.ts";
 
 type Packer = (
   content: Buffer,
@@ -35,25 +36,31 @@ const isPlain = (name: string) => /\.(json|history)$/.test(name);
 export class PackedObjects implements Objects {
   readonly title: string;
   readonly #place: Objects;
-  readonly #readKey: () => AgeKey | null;
+  readonly #readKeys: () => Promise<AgeKeys | null>;
 
-  /** `readKey`: null: nothing is encrypted. */
-  constructor(place: Objects, readKey: () => AgeKey | null = () => null) {
+  /** `readKeys`: null: nothing is encrypted. */
+  constructor(place: Objects, readKeys: () => Promise<AgeKeys | null> = async () => null) {
     this.#place = place;
-    this.#readKey = readKey;
+    this.#readKeys = readKeys;
     this.title = place.title;
   }
 
   async put(name: string, content: Buffer, signal: AbortSignal): Promise<"stored" | "there" | "differs"> {
     if (isPlain(name)) return this.#place.put(name, content, signal);
-    const key = this.#readKey();
+    const keys = await this.#readKeys();
     const packed = `${name}${zstd ? ".zst" : ".gz"}`;
-    const stored = key ? `${packed}.age` : packed;
+    const stored = keys ? `${packed}.age` : packed;
     const bytes = await pack(packed, content);
-    const outcome = await this.#place.put(stored, key ? await encrypt(stored, bytes, key) : bytes, signal);
+    const outcome = await this.#place.put(stored, keys ? await encrypt(bytes, keys) : bytes, signal);
     if (outcome !== "differs") return outcome;
-    // Another version may pack the same content otherwise.
-    return (await this.get(stored, signal))?.equals(content) ? "there" : "differs";
+    // Encryption is randomized, and another version may compress differently.
+    try {
+      return (await this.get(stored, signal))?.equals(content) ? "there" : "differs";
+    } catch (error) {
+      if ((error as HoldfastError).code !== "HOLDFAST_ARCHIVE_KEY") throw error;
+      // Agents store the same WAL under the same name. Two base backups with one name are never the same.
+      return name.startsWith("base/") ? "differs" : "there";
+    }
   }
 
   /** `stored`: with its ending, as `list` has it. */
@@ -62,11 +69,13 @@ export class PackedObjects implements Objects {
     if (bytes === null) return null;
     try {
       if (!stored.endsWith(".age")) return await unpack(stored, bytes);
-      const key = this.#readKey();
-      if (key === null) throw new Error("it is encrypted, and no key is given");
-      return await unpack(stored.slice(0, -".age".length), await decrypt(bytes, key));
+      const keys = await this.#readKeys();
+      if (keys === null) throw this.#keyless(stored, "the topology names no keyFile");
+      if (!keys.canDecrypt) throw this.#keyless(stored, "keyFile has only public keys on this host");
+      return await unpack(stored.slice(0, -".age".length), await decrypt(bytes, keys));
     } catch (cause) {
       if (cause instanceof HoldfastError) throw cause;
+      if (cause instanceof NoMatchingKey) throw this.#keyless(stored, "no key in keyFile opens it");
       const because = cause instanceof Error ? cause.message : String(cause);
       throw new HoldfastError(
         "HOLDFAST_ARCHIVE_DAMAGED",
@@ -74,6 +83,18 @@ export class PackedObjects implements Objects {
         cause,
       );
     }
+  }
+
+  #keyless(stored: string, because: string): HoldfastError {
+    return new HoldfastError(
+      "HOLDFAST_ARCHIVE_KEY",
+      `${stored} in ${this.title} is encrypted, and ${because}: add the secret key of that time to keyFile`,
+    );
+  }
+
+  async keys(): Promise<ArchiveKeys | null> {
+    const keys = await this.#readKeys();
+    return keys && { recipients: keys.recipients, listed: keys.listed, canDecrypt: keys.canDecrypt };
   }
 
   list(prefix: string, signal: AbortSignal, after?: string): Promise<readonly ObjectSight[]> {

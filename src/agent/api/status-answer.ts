@@ -273,6 +273,8 @@ export const statusAnswer = z.looseObject({
           .looseObject({ kind: word("back-up", "prove"), text })
           .optional()
           .describe("why the last base backup or trial restore could not be made"),
+        isPlaceFault: z.literal(true).optional().describe("the folder or bucket is the cause of `problem`"),
+        keyless: text.optional().describe("which part of the archive no listed key opens, and the fix"),
         note: text.optional().describe("what people should know of the place itself"),
         restoreMs: millis.nullable().describe("what a restore of everything would take now"),
         rates: z

@@ -2,7 +2,7 @@
  * Keeps the archives of the data stores: takes turns with the agents of other regions, by one record for each place in the control store.
  * Nothing is decided by it, and nobody waits for it.
  */
-import { z } from "zod";
+import { keylessUntil, missingKeys, withKeys } from "../../core/archive/keys.ts";
 import { timelineOf } from "../../core/archive/layout.ts";
 import {
   backupDueAfter,
@@ -16,10 +16,11 @@ import { completeUntil, givesAway, isOurTurn, type Source, sourceOf } from "../.
 import type { AgentState } from "../../core/machine/state.ts";
 import type { ArchiveRecord, ArchiveView } from "../../core/model/archive.ts";
 import { describeSize, describeSpan } from "../../core/model/describe.ts";
+import { HoldfastError } from "../../core/model/error-code.ts";
 import { everyAgentReads } from "../../core/model/formats.ts";
 import type { RegionName, Revision } from "../../core/model/id.ts";
 import { recordKeys } from "../../core/model/record.ts";
-import type { InstantMs, SpanMs } from "../../core/model/time.ts";
+import type { InstantMs, SpanMs, WallMs } from "../../core/model/time.ts";
 import { type ArchivePlace, type DataStore, type Member, regionOf } from "../../core/model/topology.ts";
 import type { MemberWal } from "../../ports/member-wal.ts";
 import type { Objects } from "../../ports/objects.ts";
@@ -27,6 +28,8 @@ import type { StoredRecord } from "../../ports/store.ts";
 import type { AgentParts } from "../parts.ts";
 import { startRound } from "../rounds.ts";
 import { wasHeard } from "../served-by.ts";
+import { findUnopened } from "./key-check.ts";
+import { parseArchiveRecord } from "./record.ts";
 
 /** How far behind the archive is while data is written: each time is one object in a bucket, which costs money. */
 const shipEveryMs: SpanMs = 5000;
@@ -41,42 +44,10 @@ const findLossEveryMs: SpanMs = 300_000;
 const markWithinMs: SpanMs = 5000;
 const shipWithinMs: SpanMs = 120_000;
 const writeWithinMs: SpanMs = 2000;
+/** How long another agent's base backup is waited for. An agent that was downgraded meanwhile never reports its end. */
+const backupWaitMs: SpanMs = 12 * 3_600_000;
 
-const backupSight = z.looseObject({
-  name: z.string(),
-  takenAt: z.number(),
-  endedAt: z.number(),
-  bytes: z.number(),
-  end: z.number(),
-});
-const mark = z.looseObject({ xid: z.string(), begunAt: z.number(), doneAt: z.number() });
-const proof = z.looseObject({
-  ...{ at: z.number(), to: z.number(), problem: z.string(), copyRate: z.number(), replayRate: z.number() },
-  ...{ tables: z.number(), rows: z.number() },
-});
-
-const archiveRecord = z.looseObject({
-  schema: z.literal(1),
-  by: z.string(),
-  of: z.string().optional(),
-  beat: z.number(),
-  upTo: z
-    .looseObject({
-      timeline: z.string(),
-      position: z.number(),
-      lineage: z.array(z.looseObject({ id: z.string(), begin: z.number() })).optional(),
-    })
-    .nullable(),
-  walFrom: z.number().optional(),
-  completeAt: z.number().nullable(),
-  problem: z.string(),
-  undone: z.looseObject({ kind: z.enum(["back-up", "prove"]), text: z.string() }).optional(),
-  replaces: z.literal(true).optional(),
-  gap: z.looseObject({ at: z.number(), from: z.number(), to: z.number() }).optional(),
-  backups: z.looseObject({ first: backupSight, last: backupSight }).optional(),
-  marks: z.array(mark).optional(),
-  proof: proof.optional(),
-});
+const placeCodes: readonly string[] = ["HOLDFAST_ARCHIVE_PLACE", "HOLDFAST_ARCHIVE_DAMAGED"];
 
 interface Seen {
   readonly record: ArchiveRecord;
@@ -108,7 +79,7 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
 
   const hear: Archiving["hear"] = ({ key, value, revision }) => {
     if (!key.startsWith(recordKeys.archive("", "").slice(0, -1))) return;
-    const record = parsed(value);
+    const record = parseArchiveRecord(value);
     if (record && (seen.get(key)?.revision ?? 0) < revision)
       seen.set(key, { record, revision, seenAt: clock.now() });
   };
@@ -155,6 +126,31 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
     let againAt: InstantMs = 0;
     let hasFailed = false;
     let findLossAt: InstantMs = 0;
+    /** The listed keys and the oldest backup for which `findUnopened` has run, and its result. */
+    let keyCheck: { readonly of: string; readonly until: WallMs | undefined } | null = null;
+    /** The key history after the WAL that was just shipped. */
+    const keysNow = async ({ keys: before, backups }: Partial<ArchiveRecord>, within: AbortSignal) => {
+      const own = (await objects.keys?.()) ?? null;
+      const keys = withKeys(before, own, clock.wall(), backups?.first.takenAt ?? 0);
+      if (!keys || !backups) return keys;
+      if (keys.since <= backups.first.takenAt) return { ...keys, unopenedUntil: undefined };
+      const of = `${keys.listed.join()} ${backups.first.name}`;
+      if (keyCheck?.of !== of && own?.canDecrypt !== false)
+        // A key that may only write cannot check, and any other failure is retried in the next round.
+        await findUnopened(objects, backups, keys.since, within).then(
+          (until) => {
+            keyCheck = { of, until };
+          },
+          async () => {
+            if (await objects.isWriteOnly?.(within)) keyCheck = { of, until: keys.unopenedUntil };
+          },
+        );
+      return keyCheck?.of === of ? { ...keys, unopenedUntil: keyCheck.until } : keys;
+    };
+    const isAlive = (other: RegionName) => {
+      const agent = state().agents[other];
+      return agent !== undefined && clock.now() - agent.seenAt < aliveMs;
+    };
     /** Adds to the record, whoever has written it meanwhile. */
     const add = async (change: (record: ArchiveRecord) => Partial<ArchiveRecord>) => {
       for (let left = 5; left > 0; left--) {
@@ -180,9 +176,13 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
       const dueAfter = backupDueAfter(record, now, archive);
       const proof = nextProof(record, now, archive, Math.random());
       const isBackupDue = (record.backups?.last.takenAt ?? 0) < dueAfter;
+      const { by = region, since = 0 } = record.backingUp ?? {};
+      // During an outage of the bucket the turn moves on, while the backup waits and then continues.
+      if (isBackupDue && by !== region && isAlive(by) && now < since + backupWaitMs) return;
       isBusy = true;
       try {
         if (isBackupDue) {
+          await add(() => ({ backingUp: { by: region, since: now } }));
           const { keepMs } = archive;
           const order = {
             ...common,
@@ -195,7 +195,7 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
           const { backups } = await runArchiveTask(order, signal);
           log("info", `${objects.title} has the base backup ${backups?.last.name} of ${dataStore.name}`);
           hasFailed = false;
-          await add(() => ({ backups, undone: undefined }));
+          await add(() => ({ backups, undone: undefined, backingUp: undefined }));
         } else if (record.backups && record.upTo && findLossAt <= clock.now()) {
           findLossAt = clock.now() + findLossEveryMs;
           const { position } = record.upTo;
@@ -244,6 +244,9 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
       }
     };
     const look = async () => {
+      // Its backup has failed, or this agent was restarted.
+      if (!isBusy && seen.get(key)?.record.backingUp?.by === region)
+        await add(() => ({ backingUp: undefined }));
       const own = dataStore.members.find((member) => member.region === region);
       const wal = own && members.get(own.name)?.database.wal;
       const source = sourceNow(dataStore);
@@ -251,11 +254,10 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
       const before = seen.get(key);
       const record = before?.record ?? null;
       const now = clock.now();
-      const by = state().agents[record?.by ?? ""];
       const isOurs = isOurTurn({
         ...{ self: region, record, isPrimary: source.isPrimary },
         unchangedMs: now - (before?.seenAt ?? startedAt),
-        isAlive: by !== undefined && now - by.seenAt < aliveMs,
+        isAlive: isAlive(record?.by ?? ""),
         gaveMs: gaveAt === null ? null : now - gaveAt,
       });
       if (!isOurs) return;
@@ -289,6 +291,13 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
           );
         const until = shipped.isComplete ? completeUntil(shipped.upTo.position, source.known, awaited) : null;
         if (until !== null) awaited = null;
+        const keys = await keysNow(known, within);
+        // The next base backup must not need WAL from before the change of keys, and the last trial restore says nothing about the new ones.
+        const isKeyless = keylessUntil(known.keys) < keylessUntil(keys);
+        const isRekeyed =
+          known.keys !== undefined && known.keys.recipients.join() !== keys?.recipients.join();
+        if (isKeyless)
+          log("alarm", `the archive of ${dataStore.name} in ${objects.title}: ${describeKeyless(keys)}`);
         if (!isStillOurs()) return;
         // What was noted of the time that the restore has undone is not in this history.
         const isOther = hasBegunAgain(dataStore) && shipped.upTo.timeline !== known.upTo?.timeline;
@@ -300,8 +309,12 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
           beat: next.beat + 1,
           upTo: shipped.upTo,
           ...(shipped.begins !== null && { walFrom: shipped.begins }),
+          keys,
+          ...((isKeyless || isRekeyed) && { walFrom: shipped.upTo.position }),
+          ...(isKeyless && { proof: undefined }),
           completeAt: until === null ? known.completeAt : clock.wall() - (clock.now() - until),
           problem: "",
+          isPlaceFault: undefined,
           replaces: replaces || undefined,
           ...(shipped.gap && { gap: { at, ...shipped.gap } }),
         });
@@ -324,6 +337,7 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
           beat: next.beat + 1,
           by: isGiven ? "" : region,
           problem,
+          isPlaceFault: (error instanceof HoldfastError && placeCodes.includes(error.code)) || undefined,
         });
       }
     };
@@ -384,7 +398,12 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
           const from = restorableFrom(record ?? null);
           return {
             ...{ dataStore, place, by: record?.by ?? "", from, completeAt, behindMs, problem },
+            ...(record?.problem && record.isPlaceFault && { isPlaceFault: true }),
             ...(record?.undone && { undone: record.undone }),
+            ...(record?.backups &&
+              record.backups.first.takenAt < keylessUntil(record.keys) && {
+                keyless: describeKeyless(record.keys),
+              }),
             ...(record?.replaces && { note: replacesNote }),
             restoreMs: restoreMsOf(record ?? null),
             ...(record?.proof && { rates: { copy: record.proof.copyRate, replay: record.proof.replayRate } }),
@@ -401,7 +420,14 @@ function addressOf({ to }: ArchivePlace): string {
 }
 
 const replacesNote =
-  "this store ignores If-None-Match, and so replaces what is there: only versions or a lock of the bucket keep an archive from everybody who has its key";
+  "this store ignores or refuses If-None-Match, so Holdfast reads before each write, which is not atomic: enable versioning on the bucket";
+
+function describeKeyless(keys: ArchiveRecord["keys"]): string {
+  const until = `${new Date(keylessUntil(keys)).toISOString().slice(0, 19)}Z`;
+  const names = missingKeys(keys).map(({ recipients }) => recipients[0]);
+  const which = names.length === 0 ? "the earlier secret key" : `the secret key for ${names.join(" and ")}`;
+  return `no key in keyFile opens what was archived before ${until}: add ${which} to that file on every host`;
+}
 
 /** A change of primary is over by then. */
 const stillMs: SpanMs = 30_000;
@@ -422,12 +448,4 @@ function tellStill(because: string, behindMs: SpanMs | null, keptBytes: number):
       ? ""
       : `; PostgreSQL keeps ${describeSize(keptBytes)} of WAL for it, up to max_slot_wal_keep_size or half of the free space, and then the archive gets a gap`;
   return `${because}; ${loss}${wal}`;
-}
-
-function parsed(value: string): ArchiveRecord | null {
-  try {
-    return (archiveRecord.safeParse(JSON.parse(value)).data as ArchiveRecord | undefined) ?? null;
-  } catch {
-    return null;
-  }
 }

@@ -4,6 +4,7 @@ import { setPriority } from "node:os";
 import { createInterface } from "node:readline";
 import {
   dropRestored,
+  longJob,
   openPlace,
   planRestore,
   proveArchive,
@@ -32,7 +33,7 @@ const ending = new AbortController();
 async function backUp(order: BackUpOrder, secretsDir: string): Promise<ArchiveOutcome> {
   const { signal } = ending;
   const { topology, region, store, dueAfter, walFrom } = order;
-  const place = openPlace(order.place, store.name, order.keyFile);
+  const place = openPlace(order.place, store.name, order.keyFile, { outage: longJob });
   const take = async () =>
     takeArchivedBase(
       {
@@ -64,9 +65,13 @@ function sightOf({ name, takenAt, endedAt, bytes, end }: ArchivedBackup) {
 
 async function prove(order: ProveOrder, { pgBin, pgUser }: TaskInput): Promise<ArchiveOutcome> {
   const { store, to, xids, folder, since } = order;
-  const place = openPlace(order.place, store.name, order.keyFile);
+  const place = openPlace(order.place, store.name, order.keyFile, { outage: longJob });
   if (await place.isWriteOnly?.(ending.signal))
     throw new Error('its key may only write: run "holdfast restore --verify" with one that reads');
+  if ((await place.keys?.())?.canDecrypt === false)
+    throw new Error(
+      'keyFile has only public keys: run "holdfast restore --verify" on a host with the secret key',
+    );
   const known = { to, copyRate: usualRates.copy, replayRate: usualRates.replay, tables: 0, rows: 0 };
   const request = { place, to, xids, folder, since, binDir: pgBin, runAs: pgUser, clock: systemClock };
   try {
@@ -78,7 +83,8 @@ async function prove(order: ProveOrder, { pgBin, pgUser }: TaskInput): Promise<A
   } catch (error) {
     const { code, message } = error as HoldfastError;
     // Its fault, and not that of this host.
-    if (code !== "HOLDFAST_ARCHIVE_DAMAGED" && code !== "HOLDFAST_RESTORE_FAILED") throw error;
+    if (!["HOLDFAST_ARCHIVE_DAMAGED", "HOLDFAST_ARCHIVE_KEY", "HOLDFAST_RESTORE_FAILED"].includes(code))
+      throw error;
     return { proof: { ...known, at: systemClock.wall(), problem: message } };
   }
 }
@@ -89,7 +95,7 @@ async function restore(
 ): Promise<ArchiveOutcome> {
   const { store, region, request, to } = order;
   const { signal } = ending;
-  const place = openPlace(order.place, store.name, order.keyFile);
+  const place = openPlace(order.place, store.name, order.keyFile, { outage: longJob });
   await restoreBeside(
     {
       ...{ member: memberIn(store, region), request, binDir: pgBin, runAs: pgUser, clock: systemClock },

@@ -3,6 +3,7 @@ import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import {
+  longJob,
   openPlace,
   planRestore,
   type RestorePlan,
@@ -78,7 +79,8 @@ export function whyNotHere(one: ArchivePlace, store: DataStore, options: Options
 export function openHere(one: ArchivePlace, store: DataStore, options: Options) {
   const because = whyNotHere(one, store, options);
   if (because !== "") throw new HoldfastError("HOLDFAST_RESTORE_IMPOSSIBLE", because);
-  return openPlace(one, store.name, store.archive?.keyFile);
+  const outage = { ...longJob, onWait: (reason: string) => say(`retrying: ${reason}`) };
+  return openPlace(one, store.name, store.archive?.keyFile, { outage });
 }
 
 /** The newest writes are archived within this time. */

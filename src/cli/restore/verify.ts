@@ -18,13 +18,19 @@ export async function verify(store: DataStore, options: Options, signal: AbortSi
       continue;
     }
     const place = openHere(one, store, options);
-    const { backups, bytes, segments, damages } = await verifyArchive(place, say, signal);
+    const { backups, bytes, segments, damages, keyless } = await verifyArchive(place, say, signal);
     const what = `${one.name}: ${backups} base backups (${describeSize(bytes)}) and ${segments} segments of WAL`;
-    process.stdout.write(
-      damages.length === 0
-        ? `${what}, all whole\n`
-        : `${what}, DAMAGED:\n${damages.map(({ file, because }) => `  ${file}: ${because}\n`).join("")}`,
-    );
-    if (damages.length > 0) exitWith(exit.damaged);
+    const verdict =
+      damages.length > 0
+        ? `DAMAGED:\n${damages.map(({ file, because }) => `  ${file}: ${because}`).join("\n")}`
+        : keyless.length > 0
+          ? "NOT FULLY CHECKED:"
+          : "all whole";
+    process.stdout.write(`${what}, ${verdict}\n`);
+    if (keyless[0])
+      process.stdout.write(
+        `  no listed key opens ${keyless.length} objects. The first: ${keyless[0].because}\n`,
+      );
+    if (damages.length + keyless.length > 0) exitWith(exit.damaged);
   }
 }

@@ -31,7 +31,7 @@ export interface Kit {
 export function makeKit(topology: Topology, text: string, secretsDir: string): Kit {
   const keys = topology.dataStores.flatMap(({ archive }) => [
     ...(archive?.keyFile === undefined ? [] : [archive.keyFile]),
-    ...(archive?.places ?? []).flatMap(({ to }) => (to.kind === "s3" ? [to.credentialsFile] : [])),
+    ...(archive?.places ?? []).flatMap(({ to }) => (to.kind === "s3" ? (to.credentialsFile ?? []) : [])),
   ]);
   const isElsewhere = (path: string) => !resolve(path).startsWith(`${resolve(secretsDir)}/`);
   return {

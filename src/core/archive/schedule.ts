@@ -3,6 +3,7 @@ import type { ArchiveMark, ArchiveRecord } from "../model/archive.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
 import type { ArchivePolicy } from "../model/topology.ts";
 import { restoreMs, usualRates } from "./estimate.ts";
+import { keylessUntil } from "./keys.ts";
 
 const hourMs = 3_600_000;
 
@@ -12,11 +13,16 @@ export function lastHour(now: WallMs, hour: number): WallMs {
   return today <= now ? today : today - 24 * hourMs;
 }
 
+/** A backup from before this time cannot be rolled forward to today: WAL is missing, or no listed key opens it. */
+function brokenAt(record: ArchiveRecord | null): WallMs {
+  return Math.max(record?.gap?.at ?? 0, keylessUntil(record?.keys));
+}
+
 /** Since when any moment can be restored; null: nothing can. After a gap, only the last backup is known to have none behind it. */
 export function restorableFrom(record: ArchiveRecord | null): WallMs | null {
   if (!record?.backups) return null;
   const { first, last } = record.backups;
-  const gapAt = record.gap?.at ?? 0;
+  const gapAt = brokenAt(record);
   if (gapAt <= first.takenAt) return first.endedAt;
   return gapAt <= last.takenAt ? last.endedAt : null;
 }
@@ -44,7 +50,7 @@ export function backupDueAfter(
   // Less WAL is all that a new one changes. Where the backup alone takes too long, one an hour would only fill the place.
   const isTooLong =
     restoreWithinMs < (restoreMsOf(record) ?? 0) && (restoreMsOf(record, 0) ?? 0) <= restoreWithinMs;
-  return Math.max(lastHour(now, backupHour), record?.gap?.at ?? 0, isTooLong ? now - hourMs : 0);
+  return Math.max(lastHour(now, backupHour), brokenAt(record), isTooLong ? now - hourMs : 0);
 }
 
 const marksMax = 48;

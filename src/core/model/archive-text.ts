@@ -17,12 +17,13 @@ export function describeArchive(
   now: WallMs,
   iso: (at: WallMs) => string,
 ): readonly ArchivePhrase[] {
-  const { place, from, behindMs, problem, restoreMs, restoreWithinMs, proof, undone } = archive;
+  const { place, from, behindMs, problem, restoreMs, restoreWithinMs, proof, undone, keyless } = archive;
+  const keys = keyless ? [{ text: keyless, isBad: true }] : [];
   if (problem !== "") return [{ text: `archive ${place} stands still: ${problem}`, isBad: true }];
   // A base backup counts once the WAL up to its end is there too.
   if (behindMs === null || from === null || now - behindMs < from) {
     const unknown = "not known yet from when it restores: the agents look for a base backup, or take one";
-    return [{ text: `archive ${place}: ${undone?.text ?? unknown}`, isBad: !!undone }];
+    return [{ text: `archive ${place}: ${undone?.text ?? unknown}`, isBad: !!undone }, ...keys];
   }
   const ago = describeSpan(Math.round(behindMs / 1000) * 1000);
   const objective = restoreWithinMs === null ? "" : `, objective ${formatDuration(restoreWithinMs)}`;
@@ -42,5 +43,6 @@ export function describeArchive(
     },
     { text: proven, isBad: Boolean(proof?.problem) },
     ...(undone ? [{ text: undone.text, isBad: undone.kind === "back-up" }] : []),
+    ...keys,
   ];
 }

@@ -32,6 +32,8 @@ export interface ArchiveRecord {
   readonly completeAt: WallMs | null;
   /** Why nothing more arrives; empty: it does. */
   readonly problem: string;
+  /** The folder or bucket is the cause of `problem`. Absent: a member is, as during a failover, or it is not known. */
+  readonly isPlaceFault?: true | undefined;
   /** Why the last base backup or trial restore could not be made. Absent: it could. */
   readonly undone?: Undone | undefined;
   /** The place replaces what is there, although it is told not to. Absent: it does not, or nobody has looked. */
@@ -44,6 +46,30 @@ export interface ArchiveRecord {
   readonly marks?: readonly ArchiveMark[] | undefined;
   /** Absent: it was never tried. */
   readonly proof?: ArchiveProof | undefined;
+  /** Absent: nothing was encrypted, or only by 0.3.0. */
+  readonly keys?: KeyHistory | undefined;
+  /** The agent that is taking a base backup, which goes on when another agent takes the turn. Absent: none is known to. */
+  readonly backingUp?: { readonly by: RegionName; readonly since: WallMs } | undefined;
+}
+
+/** The public keys (`age1...`) of a key file, sorted. */
+export interface ArchiveKeys {
+  /** New objects are encrypted to these. */
+  readonly recipients: readonly string[];
+  /** Of all its keys, including those that only decrypt. */
+  readonly listed: readonly string[];
+  /** Whether it has a secret key. */
+  readonly canDecrypt: boolean;
+}
+
+/** The keys on the host that wrote last, and those used before. See `core/archive/keys.ts`. */
+export interface KeyHistory extends Pick<ArchiveKeys, "recipients" | "listed"> {
+  /** The recipients of earlier objects are unknown. */
+  readonly since: WallMs;
+  /** Each earlier set of recipients, with the end of its last use. */
+  readonly retired: readonly { readonly recipients: readonly string[]; readonly until: WallMs }[];
+  /** Up to this time there are objects from before `since` that no listed key opened. Absent: none was found. */
+  readonly unopenedUntil?: WallMs | undefined;
 }
 
 export type BackupSight = Pick<ArchivedBackup, "name" | "takenAt" | "endedAt" | "bytes" | "end">;
@@ -140,8 +166,12 @@ export interface ArchiveView {
   readonly behindMs: SpanMs | null;
   /** Why it stands still, and what follows; empty: it does not. */
   readonly problem: string;
+  /** See `ArchiveRecord`. */
+  readonly isPlaceFault?: true;
   /** Why the last base backup or trial restore could not be made. Absent: it was. */
   readonly undone?: Undone;
+  /** Which part of the archive no listed key opens, and the fix. Absent: none. */
+  readonly keyless?: string;
   /** What people should know of the place itself. Absent: nothing. */
   readonly note?: string;
   /** What a restore of everything would take now; null: nothing can be restored yet. */

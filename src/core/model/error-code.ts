@@ -39,6 +39,12 @@ export const errorCodes = {
     advice:
       "Restore from another place of the archive, or to a moment that does not need the object. Keep the damaged one until you know the cause.",
   },
+  HOLDFAST_ARCHIVE_KEY: {
+    means: "An object of the archive is encrypted, and no secret key in `keyFile` on this host opens it.",
+    retryable: false,
+    advice:
+      "Add the secret key that was in use at that time to `keyFile`, on a line of its own. An older recovery kit may have it.",
+  },
   HOLDFAST_ARCHIVE_PLACE: {
     means: "A place of the archive does not answer, or refuses.",
     retryable: true,

@@ -202,8 +202,8 @@ export interface ArchiveBucket {
   /** Of the store of objects, for which requests are signed. */
   readonly region: string;
   readonly jurisdiction: string;
-  /** Absolute path. */
-  readonly credentialsFile: string;
+  /** Absolute path. Absent: the default credential chain of the AWS SDK. */
+  readonly credentialsFile?: string;
 }
 
 /** Whether `place` is a folder of another region, and what `region` has at that path is a place of its own. */

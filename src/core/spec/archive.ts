@@ -56,9 +56,9 @@ export const archiveKind = object({
                 '""',
                 "What the names of all objects begin with.",
               ),
-              credentialsFile: required(
+              credentialsFile: optional(
                 path("secrets/archive-s3"),
-                "File on the agents' hosts with `aws_access_key_id` and `aws_secret_access_key`, as `~/.aws/credentials` has them.",
+                "File on the agents' hosts with `aws_access_key_id` and `aws_secret_access_key`, as `~/.aws/credentials` has them. Absent: the default credential chain of the AWS SDK, which includes web identity, container and instance roles.",
               ),
             }),
           }),
@@ -90,7 +90,7 @@ export const archiveKind = object({
   ),
   keyFile: optional(
     path("secrets/archive.key"),
-    "Key that encrypts all rows there, on each host of a member: a file as `age-keygen` writes it. Without it nothing can be restored. Absent: they are not encrypted.",
+    "File with age keys, one a line, on each host of a member. Objects are encrypted to its first secret key and to each public key (`age1...`); further secret keys only decrypt. Nothing can be restored without a secret key. Absent: objects are not encrypted.",
   ),
 });
 
@@ -109,7 +109,7 @@ export function assembleArchive(spec: ValueOf<typeof archiveKind>, baseDir: stri
         to: {
           ...bucket,
           endpoint: endpoint ?? `https://s3.${bucket.region}.amazonaws.com`,
-          credentialsFile: absolutePath(baseDir, credentialsFile),
+          ...(credentialsFile !== null && { credentialsFile: absolutePath(baseDir, credentialsFile) }),
         },
       };
     }),

@@ -79,11 +79,13 @@ function pathsOf(drafts: Drafts): readonly Written[] {
       [draft, ["spec", "archive", "keyFile"], draft.spec.archive?.keyFile ?? undefined],
       ...(draft.spec.archive?.places ?? []).map((place, at): Written => {
         const below = ["spec", "archive", "places", at, "to"];
-        const { path, credentialsFile }: Partial<Record<"path" | "credentialsFile", string | undefined>> =
-          place?.to ?? {};
+        const {
+          path,
+          credentialsFile,
+        }: Partial<Record<"path" | "credentialsFile", string | null | undefined>> = place?.to ?? {};
         return path === undefined
-          ? [draft, [...below, "s3", "credentialsFile"], credentialsFile]
-          : [draft, [...below, "folder", "path"], path];
+          ? [draft, [...below, "s3", "credentialsFile"], credentialsFile ?? undefined]
+          : [draft, [...below, "folder", "path"], path ?? undefined];
       }),
     ]),
     ...drafts.Edge.flatMap((draft): readonly Written[] => [

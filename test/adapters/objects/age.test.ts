@@ -1,55 +1,128 @@
-/** Encrypted objects: what the program `age` opens and makes, and what is altered. */
+/** Encrypted objects: key files, key rotation, release 0.3.0, and the program `age`. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { test } from "node:test";
-import { ageKeyText, decrypt, encrypt, readAgeKey } from "../../../src/adapters/objects/age.ts";
+import { after, test } from "node:test";
+import { generateX25519Identity, identityToRecipient } from "age-encryption";
+import { decrypt, encrypt, NoMatchingKey, parseKeyFile } from "../../../src/adapters/objects/age.ts";
+import { FolderObjects } from "../../../src/adapters/objects/folder.ts";
+import { openPlace } from "../../../src/adapters/objects/open.ts";
+import * as released from "./released/age-0.3.0.ts";
 
 const age = ["/opt/holdfast-parts/bin/age", "/usr/bin/age"].find((path) => existsSync(path));
-const secret = randomBytes(32);
-const key = readAgeKey(`# a comment\n${ageKeyText(secret)}`);
-const sizes = [0, 1, 65_535, 65_536, 65_537, 3_000_000];
+const [oldKey, newKey] = [await generateX25519Identity(), await generateX25519Identity()];
+const [oldPublic, newPublic] = [await identityToRecipient(oldKey), await identityToRecipient(newKey)];
+const keys = await parseKeyFile(`# a comment\n${oldKey}\n`);
+const sizes = [0, 1, 65_535, 65_536, 65_537, 262_144, 1_000_000];
+const signal = new AbortController().signal;
+const root = mkdtempSync(join(tmpdir(), "holdfast-age-"));
+after(() => rmSync(root, { recursive: true, force: true }));
 
-test("what is encrypted can be opened, is the same each time, and shows each altered byte", async () => {
-  assert.deepEqual(key.secret, secret);
+function encryptedFolder() {
+  const path = mkdtempSync(join(root, "place-"));
+  const keyFile = join(path, "key");
+  return {
+    place: openPlace({ name: "near", to: { kind: "folder", region: "west", path } }, "db", keyFile),
+    raw: new FolderObjects(path, "db"),
+    list: (...lines: string[]) => writeFileSync(keyFile, lines.join("\n")),
+  };
+}
+
+test("encryption is randomized, and an altered or truncated object never decrypts", async () => {
   for (const size of sizes) {
     const content = randomBytes(size);
-    const sealed = await encrypt("a/wal", content, key);
-    assert.deepEqual(await decrypt(sealed, key), content);
-    assert.deepEqual(await encrypt("a/wal", content, key), sealed);
-    assert.notDeepEqual(await encrypt("b/wal", content, key), sealed);
+    const sealed = await encrypt(content, keys);
+    assert.deepEqual(await decrypt(sealed, keys), content);
+    assert.notDeepEqual(await encrypt(content, keys), sealed);
     for (const at of [30, 100, sealed.length - 1]) {
       const altered = Buffer.from(sealed);
       altered[at] = (altered[at] as number) ^ 1;
-      await assert.rejects(decrypt(altered, key));
+      await assert.rejects(decrypt(altered, keys));
     }
-    await assert.rejects(decrypt(sealed.subarray(0, -1), key));
+    await assert.rejects(decrypt(sealed.subarray(0, -1), keys), (error) => !(error instanceof NoMatchingKey));
   }
-  const sealed = await encrypt("a", Buffer.from("a"), key);
-  await assert.rejects(decrypt(sealed, readAgeKey(ageKeyText(randomBytes(32)))), /for another key/);
-  const damaged = ageKeyText(secret).replace(/.(?=\n$)/, (last) => (last === "Q" ? "P" : "Q"));
-  assert.throws(() => readAgeKey(damaged), /damaged/);
+});
+
+test("a key file encrypts to its first secret key and its public keys, and a bad line is named without its content", async () => {
+  const both = await parseKeyFile(`# public key: age1ignored\r\n${newKey.toLowerCase()}\r\n  ${oldKey}\r\n`);
+  assert.deepEqual([both.recipients, both.listed], [[newPublic], [newPublic, oldPublic].sort()]);
+  assert.deepEqual((await parseKeyFile(`${newKey}\n${oldPublic}`)).recipients, both.listed);
+  const damaged = oldKey.replace(/.$/, (last) => (last === "Q" ? "P" : "Q"));
+  for (const line of [damaged, oldPublic.slice(0, -1), "ssh-ed25519 AAAA"])
+    await assert.rejects(
+      parseKeyFile(`${newKey}\n${line}`),
+      ({ message }: Error) => message.includes("line 2") && !message.includes(line),
+    );
+  await assert.rejects(parseKeyFile("# empty"), RangeError);
+});
+
+test("after a rotation the listed keys open old and new objects, and the retired key opens no new one", async () => {
+  const { place, list } = encryptedFolder();
+  list(oldKey);
+  await place.put("wal/1", Buffer.from("one"), signal);
+  list(newKey, oldKey);
+  await place.put("wal/2", Buffer.from("two"), signal);
+  const names = (await place.list("wal/", signal)).map(({ name }) => name);
+  const readAll = () =>
+    Promise.all(names.map((name) => place.get(name, signal).then(String, ({ code }) => code)));
+  assert.deepEqual(await readAll(), ["one", "two"]);
+  list(oldKey, newKey);
+  assert.deepEqual(await readAll(), ["one", "two"]);
+  list(oldKey);
+  assert.deepEqual(await readAll(), ["one", "HOLDFAST_ARCHIVE_KEY"]);
+  list(newKey);
+  assert.deepEqual(await readAll(), ["HOLDFAST_ARCHIVE_KEY", "two"]);
+  assert.equal(await place.put("wal/1", Buffer.from("one"), signal), "there", "WAL shipping goes on");
+  assert.equal(await place.put("wal/2", Buffer.from("two"), signal), "there");
+  assert.equal(await place.put("wal/2", Buffer.from("other"), signal), "differs");
+});
+
+test("a host with only the public key archives, and cannot read", async () => {
+  const { place, list } = encryptedFolder();
+  list(newPublic);
+  for (const outcome of ["stored", "there"])
+    assert.equal(await place.put("wal/1", Buffer.from("one"), signal), outcome);
+  for (const outcome of ["stored", "differs"])
+    assert.equal(await place.put("base/1", Buffer.from(outcome), signal), outcome);
+  const [{ name } = { name: "" }] = await place.list("wal/", signal);
+  await assert.rejects(place.get(name, signal), { code: "HOLDFAST_ARCHIVE_KEY" });
+  list(newKey);
+  assert.equal(String(await place.get(name, signal)), "one");
+});
+
+test("objects written by 0.3.0 are read, and 0.3.0 reads what is written now", async () => {
+  const fixture = readFileSync(new URL("released/objects-0.3.0.json", import.meta.url), "utf8");
+  const { keyFile, objects } = JSON.parse(fixture) as { keyFile: string; objects: Record<string, string> };
+  const { place, raw, list } = encryptedFolder();
+  list(newKey, keyFile);
+  const content = Buffer.from("row ".repeat(50_000));
+  assert.equal(Object.keys(objects).length, 2);
+  for (const [name, bytes] of Object.entries(objects)) {
+    await raw.put(name, Buffer.from(bytes, "base64"));
+    assert.deepEqual(await place.get(name, signal), content);
+  }
+  assert.equal(await place.put("wal/encrypted", content, signal), "there");
+  for (const text of [keyFile, `${keyFile}${newKey}\n`, `${newPublic}\n${keyFile}`])
+    for (const size of sizes) {
+      const plain = randomBytes(size);
+      const sealed = await encrypt(plain, await parseKeyFile(text));
+      assert.deepEqual(await released.decrypt(sealed, released.readAgeKey(text)), plain);
+    }
 });
 
 test("the program age opens an object with the same key, and we open what it makes", {
   skip: age ? false : "age is not installed: scripts/install-test-parts.sh does it where micromamba is",
 }, async () => {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-age-"));
-  try {
-    const keyFile = join(folder, "key");
-    writeFileSync(keyFile, ageKeyText(secret), { mode: 0o600 });
-    for (const size of sizes) {
-      const content = randomBytes(size);
-      const run = (args: readonly string[], input: Buffer) =>
-        execFileSync(age ?? "age", args, { input, maxBuffer: 2 ** 26 });
-      const opened = run(["-d", "-i", keyFile], await encrypt("a", content, key));
-      assert.deepEqual(opened, content);
-      assert.deepEqual(await decrypt(run(["-e", "-i", keyFile], content), key), content);
-    }
-  } finally {
-    rmSync(folder, { recursive: true, force: true });
+  const keyFile = join(root, "key");
+  writeFileSync(keyFile, `${oldKey}\n`, { mode: 0o600 });
+  for (const size of sizes) {
+    const content = randomBytes(size);
+    const run = (args: readonly string[], input: Buffer) =>
+      execFileSync(age ?? "age", args, { input, maxBuffer: 2 ** 26 });
+    assert.deepEqual(run(["-d", "-i", keyFile], await encrypt(content, keys)), content);
+    assert.deepEqual(await decrypt(run(["-e", "-i", keyFile], content), keys), content);
   }
 });

@@ -9,30 +9,12 @@ import { after, test } from "node:test";
 import { BucketObjects } from "../../../src/adapters/objects/bucket.ts";
 import { FolderObjects } from "../../../src/adapters/objects/folder.ts";
 import { PackedObjects } from "../../../src/adapters/objects/packed.ts";
-import type { Objects } from "../../../src/ports/objects.ts";
+import { keepsItsPromises } from "./contract.ts";
 import { startS3, whyNoS3 } from "./s3-server.ts";
 
 const root = mkdtempSync(join(tmpdir(), "holdfast-objects-"));
 after(() => rmSync(root, { recursive: true, force: true }));
 const within = () => AbortSignal.timeout(60_000);
-
-async function keepsItsPromises(place: Objects): Promise<void> {
-  const content = Buffer.from("x".repeat(100_000));
-  assert.equal(await place.put("a/wal/1", content, within()), "stored");
-  assert.equal(await place.put("a/wal/1", content, within()), "there");
-  assert.equal(await place.put("a/wal/1", Buffer.from("other"), within()), "differs");
-  assert.equal(await place.put("a/timeline.json", Buffer.from("{}"), within()), "stored");
-  const [wal, record, ...others] = await place.list("a/", within());
-  assert.deepEqual(others, []);
-  assert.equal(record?.name.startsWith("a/wal/1."), true);
-  assert.equal(wal?.name, "a/timeline.json");
-  assert.ok((record?.bytes ?? 0) < 5000, "it is compressed");
-  assert.deepEqual(await place.get(record?.name ?? "", within()), content);
-  assert.equal(await place.get("a/wal/2.zst", within()), null);
-  assert.deepEqual(await place.list("b", within()), []);
-  assert.equal(await place.remove(record?.name ?? "", within()), true);
-  assert.equal(await place.get(record?.name ?? "", within()), null);
-}
 
 test("a folder keeps each object under one name with one content, and leaves nothing half written", async () => {
   const place = new PackedObjects(new FolderObjects(root, "orders-db"));

@@ -135,6 +135,8 @@ test("nobody is sent to bed before what would hurt customers in the night", () =
     assert.deepEqual([you, now.map((todo) => todo.key)], ["act", [key]]);
   }
   assert.equal(about({ ...whole, archives: [{ ...archive, behindMs: 9000 }] as never }).you, "wait");
+  const refusing = { ...archive, behindMs: 16_000, isPlaceFault: true };
+  assert.equal(about({ ...whole, archives: [refusing] as never }).you, "act");
   assert.equal(about({ ...whole, ...list(90 * hour) }).you, "rest");
   assert.equal(about({ ...whole, unsent: ["messages to chat do not arrive: 404"] }).you, "rest");
 });

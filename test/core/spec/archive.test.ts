@@ -20,7 +20,7 @@ function compile(to: object, jurisdictions: readonly string[] = []) {
 
 const bucket = { kind: "s3", bucket: "acme-archive", jurisdiction: "eu", credentialsFile: "/secrets/s3" };
 
-test("a bucket needs a name, its jurisdiction and a key", () => {
+test("a bucket has defaults for its region, prefix and endpoint", () => {
   assert.deepEqual(compile(bucket), {
     ...{ backupHour: 2, keepMs: 14 * 86_400_000, proveEveryMs: 7 * 86_400_000 },
     places: [
@@ -30,6 +30,16 @@ test("a bucket needs a name, its jurisdiction and a key", () => {
       },
     ],
   });
+});
+
+test("a bucket without a credentials file compiles to one without it", () => {
+  const { credentialsFile: _, ...withRole } = bucket;
+  const compiled = compile(withRole);
+  assert.ok(compiled && "places" in compiled);
+  assert.deepEqual(
+    compiled.places.map(({ to }) => "credentialsFile" in to),
+    [false],
+  );
 });
 
 test("rows are archived only where they may be, and folders only on hosts of members", () => {

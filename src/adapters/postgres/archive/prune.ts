@@ -10,8 +10,8 @@ const dayMs = 24 * 3_600_000;
 const abandonedMs = 3_600_000;
 
 /**
- * Resolves with the backups that are left and lead to the newest timeline. An object that the place keeps, as under a lock, is asked for
- * again the next time.
+ * Resolves with the backups that are left and lead to the newest timeline. If the place refuses a deletion, it is tried again the
+ * next time. Object Lock refuses none: it adds a delete marker, and keeps the version.
  *
  * Positions of two clusters, as before and after a data store began again, say nothing about each other.
  */

@@ -24,7 +24,7 @@ export interface BaseRequest {
   /** Password of the role `replicator`. */
   readonly password: string;
   readonly tls?: BackupTls | undefined;
-  /** The archive has no earlier WAL. */
+  /** Earlier WAL is missing from the archive, or no listed key opens it. */
   readonly walFrom: Lsn;
   readonly clock: Clock;
   /** Version of Holdfast. */
@@ -59,10 +59,13 @@ async function take(
     signal,
   );
   const connection = await ReplicationConnection.open(source.target, "physical", signal);
-  const [{ timeline }, version] = await Promise.all([
-    connection.identify(),
-    connection.serverVersion(),
-  ]).finally(() => connection.close());
+  const ask = async () => ({
+    ...(await connection.identify()),
+    version: await connection.serverVersion(),
+    size: String((await connection.sql("SHOW wal_segment_size"))[0]?.wal_segment_size),
+  });
+  const { timeline, version, size } = await ask().finally(() => connection.close());
+  const segmentBytes = Number.parseInt(size, 10) * (size.endsWith("GB") ? 2 ** 30 : 2 ** 20);
   const takenAt = clock.wall();
   const name = backupName(takenAt);
   const sink = new PieceSink(place, `base/${name}`, signal);
@@ -75,7 +78,8 @@ async function take(
         withManifest: true,
         withWal: false,
         onBegin: (lsn) => {
-          if (lsn < walFrom) throw new BeginsTooEarly();
+          // A restore reads the first segment from its start. A primary begins a new segment for a backup.
+          if ((onlyPrimary ? lsn : lsn - (lsn % segmentBytes)) < walFrom) throw new BeginsTooEarly();
         },
         onProgress: (doneBytes, totalBytes) => {
           bytes = doneBytes;

@@ -1,8 +1,12 @@
-/** Reads everything that a restore could need of an archive, and tells what is missing, cut, swapped or altered. */
+/**
+ * Checks what a restore could need of an archive, and reports what is missing, truncated, swapped or altered. A place that does not respond
+ * is an error and never damage.
+ */
 import { createHash } from "node:crypto";
 import { setTimeout as pause } from "node:timers/promises";
 import { historyFileName, plainName, recordName } from "../../../core/archive/layout.ts";
 import type { Damage } from "../../../core/model/backup.ts";
+import { HoldfastError } from "../../../core/model/error-code.ts";
 import type { WallMs } from "../../../core/model/time.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import {
@@ -13,55 +17,82 @@ import {
   readCatalogue,
   requireNewest,
 } from "./catalogue.ts";
-import { readArchived, segmentsFrom, settlesWithinMs } from "./segments.ts";
+import { readArchived, type Segment, segmentsFrom, settlesWithinMs } from "./segments.ts";
 import { pieceName } from "./take-base.ts";
 
 export interface Verified {
   readonly backups: number;
+  /** Of base backups, downloaded and found intact. */
   readonly bytes: number;
+  /** Downloaded and found intact. */
   readonly segments: number;
   readonly damages: readonly Damage[];
+  /** Objects that no listed key opens. They may be intact. */
+  readonly keyless: readonly Damage[];
 }
+
+/** Limits the downloads. That every object exists is still checked, from listings. */
+export interface Sample {
+  /** At most this many pieces of base backups, and as many WAL segments. */
+  readonly objects: number;
+  /** 0 to 1. */
+  readonly random: () => number;
+}
+
+/** Beside a trial restore: at most 1 GB, whatever the size of the archive. */
+export const routineSample: Sample = { objects: 32, random: Math.random };
 
 const atATime = 4;
 const takenAgainMs = 900_000;
 
-/** `since`: backups that ended before it, and their WAL, are not read. */
+/** `since`: backups that ended before it, and their WAL, are not read. `sample`: absent: everything is downloaded. */
 export async function verifyArchive(
   place: Objects,
   onProgress: (text: string) => void,
   signal: AbortSignal,
   since: WallMs = 0,
+  sample?: Sample,
 ): Promise<Verified> {
   const damages: Damage[] = [];
+  const keyless: Damage[] = [];
   const check = async (file: string, look: () => Promise<void>) => {
     try {
       await look();
     } catch (error) {
       signal.throwIfAborted();
-      damages.push({ file, because: error instanceof Error ? error.message : String(error) });
+      const { code, message: because } = error as HoldfastError;
+      if (code === "HOLDFAST_ARCHIVE_KEY") keyless.push({ file, because });
+      else if (code === "HOLDFAST_ARCHIVE_DAMAGED") damages.push({ file, because });
+      else throw error;
     }
   };
   const catalogue = await readCatalogue(place, signal);
-  let bytes = 0;
   const backups = catalogue.backups.filter(({ endedAt }) => since <= endedAt);
+  const pieces: { readonly name: string; readonly stored: string; readonly sum: string }[] = [];
   for (const backup of backups) {
     const listed = await place.list(`base/${backup.name}/`, signal);
-    const stored = new Map(listed.map(({ name }) => [plainName(name), name]));
-    const pieces = backup.files.flatMap(({ name, sums }) =>
-      sums.map((sum, at) => ({ name: pieceName(backup.name, name, at + 1), sum })),
-    );
-    await eachOf(pieces, ({ name, sum }) =>
+    const byName = new Map(listed.map((one) => [plainName(one.name), one]));
+    for (const file of backup.files)
+      for (const [at, sum] of file.sums.entries()) {
+        const name = pieceName(backup.name, file.name, at + 1);
+        const found = byName.get(name);
+        if (found?.bytes) pieces.push({ name, stored: found.name, sum });
+        else damages.push({ file: name, because: found ? "it is empty" : "it is missing" });
+      }
+  }
+  let bytes = 0;
+  const chosen = choose(pieces, sample);
+  await eachOf(
+    chosen,
+    progress(chosen.length, "pieces of base backups", onProgress),
+    ({ name, stored, sum }) =>
       check(name, async () => {
-        const piece = await place.get(stored.get(name) ?? name, signal);
-        if (piece === null) throw new Error("it is missing");
-        if (createHash("sha256").update(piece).digest("hex") !== sum)
-          throw new Error("its content has changed");
+        const piece = await place.get(stored, signal);
+        if (piece === null) throw damage("it is missing");
+        if (createHash("sha256").update(piece).digest("hex") !== sum) throw damage("its content has changed");
         bytes += piece.length;
       }),
-    );
-    onProgress(`${backup.name}: ${pieces.length} pieces read`);
-  }
+  );
   const [id = "", newest] = [...catalogue.timelines].at(-1) ?? [];
   const lineage = lineageOf(catalogue, id);
   await check("timelines", () => requireNewest(place, catalogue, signal));
@@ -72,12 +103,10 @@ export async function verifyArchive(
     const file =
       history === undefined ? recordName("timelines", one) : `wal/${one}/${historyFileName(timeline)}`;
     await check(file, async () => {
-      if (history === undefined) throw new Error("it is missing");
+      if (history === undefined) throw damage("it is missing");
       const stored = history === "" ? "" : (await place.get(file, signal))?.toString("utf8");
       if (stored !== history)
-        throw new Error(
-          stored === undefined ? "it is missing" : "it differs from the record of its timeline",
-        );
+        throw damage(stored === undefined ? "it is missing" : "it differs from the record of its timeline");
     });
   }
   for (const { name, isWhole, storedAt } of await findUnrecorded(place, signal)) {
@@ -89,12 +118,10 @@ export async function verifyArchive(
     if (!isWhole || isReplaced || storedAt < since) continue;
     await check(file, async () => {
       await pause(settlesWithinMs, undefined, { signal });
-      if ((await place.get(file, signal)) === null)
-        throw new Error("it is missing, and its pieces are there");
+      if ((await place.get(file, signal)) === null) throw damage("it is missing, and its pieces are there");
     });
   }
-  let count = 0;
-  const read = new Set<string | undefined>();
+  const wal = new Map<string | undefined, Segment>();
   // RESTORE-7. What was left may end before the WAL of its last backup had come.
   for (const last of [id, ...leftAfter(catalogue, since)]) {
     const onWay = backupsOnWay(catalogue, last).filter((one) => backups.includes(one));
@@ -111,26 +138,52 @@ export async function verifyArchive(
       const because = gap?.message ?? `the WAL that ${name} needs is missing`;
       if (lacks(found) && !damages.some((one) => one.because === because))
         damages.push({ file: "wal", because });
-      const unread = segments.filter(({ objects }) => !read.has(objects[0]?.stored));
-      for (const { objects } of unread) read.add(objects[0]?.stored);
-      await eachOf(unread, (segment) =>
-        check(segment.name, async () => {
-          await readArchived(place, segment, newest.segmentBytes, signal);
-          count += 1;
-        }),
-      );
+      for (const segment of segments) wal.set(segment.objects[0]?.stored, segment);
       const reached = Math.max(begin, segments.at(-1)?.end ?? 0);
       from = gap ? onWay.find((one) => reached < one.begin) : undefined;
-      onProgress(`${count} segments of WAL read`);
     }
   }
-  return { backups: backups.length, bytes, segments: count, damages };
+  let count = 0;
+  const segments = choose([...wal.values()], sample);
+  await eachOf(segments, progress(segments.length, "WAL segments", onProgress), (segment) =>
+    check(segment.name, async () => {
+      await readArchived(place, segment, newest?.segmentBytes ?? 0, signal);
+      count += 1;
+    }),
+  );
+  return { backups: backups.length, bytes, segments: count, damages, keyless };
 }
 
-async function eachOf<T>(all: readonly T[], look: (one: T) => Promise<void>): Promise<void> {
-  let next = 0;
+const damage = (because: string) => new HoldfastError("HOLDFAST_ARCHIVE_DAMAGED", because);
+
+function choose<T>(all: readonly T[], sample: Sample | undefined): readonly T[] {
+  if (sample === undefined || all.length <= sample.objects) return all;
+  const ranked = all.map((one) => ({ one, rank: sample.random() })).sort((a, b) => a.rank - b.rank);
+  return ranked.slice(0, sample.objects).map(({ one }) => one);
+}
+
+function progress(total: number, what: string, onProgress: (text: string) => void) {
+  return (done: number) => {
+    if (done % 64 === 0 || done === total) onProgress(`${done} of ${total} ${what} read`);
+  };
+}
+
+/** Stops at the first rejection. */
+async function eachOf<T>(
+  all: readonly T[],
+  onDone: (count: number) => void,
+  look: (one: T) => Promise<void>,
+): Promise<void> {
+  let [next, done] = [0, 0];
   const work = async () => {
-    while (next < all.length) await look(all[next++] as T);
+    try {
+      while (next < all.length) {
+        await look(all[next++] as T);
+        onDone(++done);
+      }
+    } finally {
+      next = all.length;
+    }
   };
   await Promise.all(Array.from({ length: atATime }, work));
 }

@@ -88,7 +88,10 @@ export async function streamBaseBackup(
   const silence = new AbortController();
   const both = AbortSignal.any([signal, silence.signal]);
   const connection = await ReplicationConnection.open(from, "physical", both);
+  let isWriting = false;
   const patience = setTimeout(() => {
+    // A sink that waits for its bucket has its own deadline.
+    if (isWriting) return;
     const because = `the base backup has stalled: no data arrived for ${silentMs / 1000} s`;
     silence.abort(new DatabaseError("HOLDFAST_PG_SEED", because, { retryable: true }));
   }, silentMs);
@@ -113,7 +116,7 @@ export async function streamBaseBackup(
         else ends.push(parseLsn(fields[0] ?? ""));
       },
       onCopy: async (message) => {
-        patience.refresh();
+        isWriting = true;
         // PostgreSQL 15 and later: n = new archive, m = manifest, d = data, p = progress.
         const kind = String.fromCharCode(message[0] as number);
         if (kind === "n" && !isBegun) onBegin?.(ends[0] ?? 0);
@@ -122,6 +125,8 @@ export async function streamBaseBackup(
         if (kind === "m") await sink.beginManifest();
         if (kind === "d") await sink.write(message.subarray(1));
         if (kind === "p") onProgress(Number(message.readBigInt64BE(1)), totalBytes);
+        isWriting = false;
+        patience.refresh();
       },
     });
     const [begin = 0, end = 0] = ends;

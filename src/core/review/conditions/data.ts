@@ -214,8 +214,10 @@ function isFull({
   return role === "primary" && connectionsMax <= connectionsTaken;
 }
 
-/** By then it is no pause of a network or a store. */
+/** By then it is no change of primary. */
 const archiveLateMs: SpanMs = 60_000;
+/** A folder or bucket has failed at least twice in a row by then: WAL is shipped every five seconds. */
+const placeLateMs: SpanMs = 15_000;
 /** The most that users of an archive would accept to lose. */
 const archivePageMs: SpanMs = 900_000;
 
@@ -225,7 +227,8 @@ export function ofArchives(view: StatusView): readonly Condition[] {
     const where = `the archive of ${dataStore} in ${place}`;
     const key = `archive/${dataStore}/${place}`;
     const found: Condition[] = [];
-    if (problem !== "" && archiveLateMs < (behindMs ?? archivePageMs))
+    const lateMs = archive.isPlaceFault ? placeLateMs : archiveLateMs;
+    if (problem !== "" && lateMs < (behindMs ?? archivePageMs))
       found.push({
         ...condition(
           key,
@@ -240,6 +243,7 @@ export function ofArchives(view: StatusView): readonly Condition[] {
     // Not for a trial restore, which a key that may only write rules out for good.
     if (undone?.kind === "back-up" && problem === "")
       found.push(condition(`${key}/backup`, "look", undone.text));
+    if (archive.keyless) found.push(condition(`${key}/key`, "look", `${where}: ${archive.keyless}`));
     if (proof && proof.problem !== "")
       found.push(
         condition(

@@ -103,9 +103,11 @@ for (const { name, binDir } of places)
     const second = writerOf("pg-b", await b.inspect(1000), 2);
     const other = await lab.client("pg-b");
     await other.query(fill);
+    const written = (await b.inspect(1000)).position;
     upTo = await ship(b, place, upTo, second);
     await other.end();
-    assert.equal(upTo.position, (await b.inspect(1000)).position);
+    // The background writer may add a record at any time.
+    assert.ok(written <= upTo.position && upTo.position <= (await b.inspect(1000)).position);
     const [one, two, ...more] = await timelinesIn(place);
     assert.ok(one && two);
     assert.deepEqual(more, []);

@@ -1,0 +1,181 @@
+/** Signs and sends requests to one S3 bucket, and retries those that failed for a passing reason. */
+import { createHash, getFips } from "node:crypto";
+import { setImmediate as nextTurn, setTimeout as pause } from "node:timers/promises";
+import { HoldfastError } from "../../core/model/error-code.ts";
+import type { SpanMs } from "../../core/model/time.ts";
+import type { ArchiveBucket } from "../../core/model/topology.ts";
+import { whyNotReached } from "../../host/authorities.ts";
+import { signForAws } from "../../host/aws-signature.ts";
+import { request } from "../../host/undici.ts";
+import { wayOutTo } from "../../host/way-out.ts";
+import { type AwsCredentials, awsCredentials } from "./aws-credentials.ts";
+import { fieldIn } from "./s3-xml.ts";
+
+export interface S3Request {
+  /** For messages: `store NAME`. */
+  readonly what: string;
+  readonly method: "GET" | "PUT" | "DELETE";
+  /** Absent: the bucket itself. */
+  readonly key?: string;
+  readonly query?: Readonly<Record<string, string>>;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly content?: Buffer;
+}
+
+export interface S3Response {
+  readonly status: number;
+  /** S3's error code, such as `NoSuchKey`; empty: none. */
+  readonly code: string;
+  readonly body: Buffer;
+}
+
+/** How a long job, such as a base backup or a restore, outlasts an outage of the bucket. */
+export interface OutagePolicy {
+  /** Sum of the pauses between the attempts of one request. */
+  readonly retryForMs: SpanMs;
+  /** Called before each pause after the first three attempts. */
+  readonly onWait?: (reason: string) => void;
+  /** Absent: real time passes. */
+  readonly pause?: (ms: SpanMs, signal: AbortSignal) => Promise<unknown>;
+}
+
+/** For a response, besides the time that its content needs at `slowBytesPerSecond`. */
+const responseWithinMs = 15_000;
+const slowBytesPerSecond = 500_000;
+/** No object is larger. */
+const contentMaxBytes = 32 * 2 ** 20;
+/** Every request gets these attempts, with or without an `OutagePolicy`. */
+const attemptsMin = 3;
+const firstPauseMs = 200;
+const pauseMaxMs = 15_000;
+
+/** Errors with a status below 500 that a new attempt can cure. Source: Amazon S3, "List of error codes". */
+const passingCodes =
+  /^(RequestTimeout|RequestTimeTooSkewed|IncompleteBody|BadDigest|XAmzContentSHA256Mismatch|SlowDown)$/;
+const expiredCodes = /^(ExpiredToken|TokenRefreshRequired)$/;
+
+export const isNotImplemented = ({ status, code }: S3Response) => status === 501 || code === "NotImplemented";
+
+function isPassing(response: S3Response): boolean {
+  const { status, code } = response;
+  if (isNotImplemented(response)) return false;
+  return (
+    500 <= status || [408, 409, 429].includes(status) || passingCodes.test(code) || expiredCodes.test(code)
+  );
+}
+
+export class S3Client {
+  readonly title: string;
+  readonly #bucket: ArchiveBucket;
+  readonly #credentials: AwsCredentials;
+  readonly #outage: OutagePolicy | undefined;
+  /** Only an outage in the middle of a job is waited for. A wrong address, or a bucket that is down already, fails at once. */
+  #wasReached = false;
+
+  constructor(bucket: ArchiveBucket, outage?: OutagePolicy) {
+    this.#bucket = bucket;
+    this.#credentials = awsCredentials(bucket.credentialsFile, bucket.region);
+    this.#outage = outage;
+    this.title = `bucket ${bucket.bucket} at ${new URL(bucket.endpoint).host}`;
+  }
+
+  /** Resolves with a response that another attempt would not change. Rejects with HOLDFAST_ARCHIVE_PLACE if none arrives. */
+  async send(s3Request: S3Request, signal: AbortSignal): Promise<S3Response> {
+    const digests = await digestsOf(s3Request.content);
+    const retryForMs = this.#wasReached ? (this.#outage?.retryForMs ?? 0) : 0;
+    for (let attempt = 1, pausedMs = 0; ; attempt++) {
+      const outcome = await this.#attempt(s3Request, digests, signal).catch((error: Error) => error);
+      signal.throwIfAborted();
+      if (!(outcome instanceof Error) && !isPassing(outcome)) {
+        this.#wasReached = true;
+        return outcome;
+      }
+      const failure = outcome instanceof Error ? this.#unreached(outcome) : this.refusal(s3Request, outcome);
+      if (attemptsMin <= attempt && retryForMs <= pausedMs) {
+        this.#wasReached = false;
+        throw failure;
+      }
+      if (attemptsMin <= attempt) this.#outage?.onWait?.(failure.message);
+      // With jitter, so that the parallel requests of a job do not return together.
+      const ms = Math.min(pauseMaxMs, firstPauseMs * 2 ** (attempt - 1)) * (1 - Math.random() / 4);
+      await (this.#outage?.pause?.(ms, signal) ?? pause(ms, undefined, { signal }));
+      pausedMs += ms;
+    }
+  }
+
+  refusal({ what }: Pick<S3Request, "what">, { status, code, body }: S3Response): HoldfastError {
+    const because = [code, fieldIn(body.toString("utf8"), "Message")].filter(Boolean).join(": ");
+    return new HoldfastError(
+      "HOLDFAST_ARCHIVE_PLACE",
+      `${this.title} does not ${what}: ${status}${because && ` (${because})`}${this.#adviceFor(code)}`,
+    );
+  }
+
+  #unreached(error: Error): HoldfastError {
+    const because = whyNotReached(error.cause instanceof Error ? error.cause : error);
+    return new HoldfastError("HOLDFAST_ARCHIVE_PLACE", `${this.title}: ${because}`, error);
+  }
+
+  async #attempt(s3Request: S3Request, digests: Digests, signal: AbortSignal): Promise<S3Response> {
+    const { endpoint, bucket, region } = this.#bucket;
+    const { method, key, query = {}, content } = s3Request;
+    const { url: origin, dispatcher } = wayOutTo(endpoint);
+    const url = new URL(`${origin.replace(/\/$/, "")}/${bucket}${key === undefined ? "" : `/${key}`}`);
+    for (const [field, value] of Object.entries(query)) url.searchParams.set(field, value);
+    const headers = { ...s3Request.headers, ...digests };
+    const payload = digests["x-amz-content-sha256"];
+    const credentials = await this.#credentials.get();
+    const seconds = Math.ceil((content?.length ?? contentMaxBytes) / slowBytesPerSecond);
+    const response = await request(url, {
+      method,
+      dispatcher,
+      signal: AbortSignal.any([signal, AbortSignal.timeout(responseWithinMs + 1000 * seconds)]),
+      // A store that has gone silent is not waited for as long as a slow one.
+      ...(content ? { body: content } : { headersTimeout: responseWithinMs, bodyTimeout: responseWithinMs }),
+      headers: signForAws(
+        { method, url, headers, payload, region, service: "s3", at: new Date() },
+        credentials,
+      ),
+    });
+    const body = Buffer.from(await response.body.arrayBuffer());
+    const declared = Number(response.headers["content-length"] ?? body.length);
+    if (declared !== body.length) throw new Error(`only ${body.length} of ${declared} bytes arrived`);
+    const status = response.statusCode;
+    const code = status < 300 ? "" : fieldIn(body.toString("utf8"), "Code");
+    if (expiredCodes.test(code)) this.#credentials.invalidate();
+    return { status, code, body };
+  }
+
+  /** Source: Amazon S3, "List of error codes". */
+  #adviceFor(code: string): string {
+    const { title } = this.#credentials;
+    if (/^(SignatureDoesNotMatch|InvalidAccessKeyId|ExpiredToken|InvalidToken)$/.test(code))
+      return `; correct ${title}`;
+    if (code === "AccessDenied") return `; allow it for ${title}`;
+    if (code === "NoSuchBucket") return "; create the bucket, or correct its name in the topology";
+    if (code === "InvalidObjectState")
+      return "; a lifecycle rule has moved the object to cold storage: restore it there, and remove the rule";
+    if (/^(AuthorizationHeaderMalformed|PermanentRedirect)$/.test(code))
+      return `; the topology has the region ${this.#bucket.region}: name that of the bucket`;
+    return code === "RequestTimeTooSkewed" ? "; set the clock of this host" : "";
+  }
+}
+
+type Digests = Readonly<Record<string, string> & { "x-amz-content-sha256": string }>;
+
+/**
+ * Object Lock requires a checksum header. Every store accepts `Content-MD5`, while some refuse `x-amz-checksum-*`, so that one is sent only
+ * where MD5 is disabled. Neither digest blocks the event loop for long: the agent that calls holds a lease.
+ */
+async function digestsOf(content: Buffer | undefined): Promise<Digests> {
+  const sha256 = Buffer.from(await crypto.subtle.digest("SHA-256", new Uint8Array(content ?? [])));
+  const signed = { "x-amz-content-sha256": sha256.toString("hex") };
+  if (content === undefined) return signed;
+  if (getFips()) return { ...signed, "x-amz-checksum-sha256": sha256.toString("base64") };
+  const md5 = createHash("md5");
+  for (let at = 0; at < content.length; at += 2 ** 20) {
+    if (0 < at) await nextTurn();
+    md5.update(content.subarray(at, at + 2 ** 20));
+  }
+  return { ...signed, "content-md5": md5.digest("base64") };
+}

@@ -1,0 +1,59 @@
+/** Parses the record of an archive destination in the control store. Unknown fields are kept (FORMAT-1). */
+import { z } from "zod";
+import type { ArchiveRecord } from "../../core/model/archive.ts";
+
+const backupSight = z.looseObject({
+  name: z.string(),
+  takenAt: z.number(),
+  endedAt: z.number(),
+  bytes: z.number(),
+  end: z.number(),
+});
+const mark = z.looseObject({ xid: z.string(), begunAt: z.number(), doneAt: z.number() });
+const proof = z.looseObject({
+  ...{ at: z.number(), to: z.number(), problem: z.string(), copyRate: z.number(), replayRate: z.number() },
+  ...{ tables: z.number(), rows: z.number() },
+});
+
+const keyHistory = z.looseObject({
+  since: z.number(),
+  recipients: z.array(z.string()),
+  listed: z.array(z.string()),
+  retired: z.array(z.looseObject({ recipients: z.array(z.string()), until: z.number() })),
+  unopenedUntil: z.number().optional(),
+});
+
+const archiveRecord = z.looseObject({
+  schema: z.literal(1),
+  by: z.string(),
+  of: z.string().optional(),
+  beat: z.number(),
+  upTo: z
+    .looseObject({
+      timeline: z.string(),
+      position: z.number(),
+      lineage: z.array(z.looseObject({ id: z.string(), begin: z.number() })).optional(),
+    })
+    .nullable(),
+  walFrom: z.number().optional(),
+  completeAt: z.number().nullable(),
+  problem: z.string(),
+  undone: z.looseObject({ kind: z.enum(["back-up", "prove"]), text: z.string() }).optional(),
+  isPlaceFault: z.literal(true).optional(),
+  replaces: z.literal(true).optional(),
+  gap: z.looseObject({ at: z.number(), from: z.number(), to: z.number() }).optional(),
+  backups: z.looseObject({ first: backupSight, last: backupSight }).optional(),
+  marks: z.array(mark).optional(),
+  proof: proof.optional(),
+  keys: keyHistory.optional(),
+  backingUp: z.looseObject({ by: z.string(), since: z.number() }).optional(),
+});
+
+/** null: it is no such record. */
+export function parseArchiveRecord(value: string): ArchiveRecord | null {
+  try {
+    return (archiveRecord.safeParse(JSON.parse(value)).data as ArchiveRecord | undefined) ?? null;
+  } catch {
+    return null;
+  }
+}

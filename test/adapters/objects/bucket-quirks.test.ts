@@ -1,0 +1,94 @@
+/** The bucket adapter against stores that differ from Amazon S3, and through outages. */
+import assert from "node:assert/strict";
+import type { IncomingMessage } from "node:http";
+import { test } from "node:test";
+import { BucketObjects } from "../../../src/adapters/objects/bucket.ts";
+import { longJob } from "../../../src/adapters/objects/open.ts";
+import { PackedObjects } from "../../../src/adapters/objects/packed.ts";
+import { keepsItsPromises } from "./contract.ts";
+import { s3Error, startFakeS3 } from "./fake-s3.ts";
+
+const signal = new AbortController().signal;
+const refused = { code: "HOLDFAST_ARCHIVE_PLACE" };
+const content = Buffer.from("content");
+
+/** As users report Backblaze B2. */
+function withoutNewHeaders({ headers }: IncomingMessage) {
+  if (headers["if-none-match"]) return s3Error(501, "NotImplemented");
+  return headers["x-amz-checksum-sha256"] ? s3Error(400, "InvalidArgument") : undefined;
+}
+
+function withObjectLock({ method, headers }: IncomingMessage) {
+  return method === "PUT" && !headers["content-md5"] ? s3Error(400, "InvalidRequest") : undefined;
+}
+
+for (const [name, quirks, replaces] of [
+  ["behaves like Amazon S3", {}, false],
+  ["refuses conditional writes and checksum headers", { intercept: withoutNewHeaders }, true],
+  ["ignores conditional writes", { ignoresConditions: true }, true],
+  ["requires Content-MD5", { intercept: withObjectLock }, false],
+  ["knows only the first version of listings", { listing: "v1" }, false],
+] as const)
+  test(`a store that ${name} keeps the contract, and lists every page`, async () => {
+    using s3 = await startFakeS3(quirks);
+    const place = new BucketObjects(s3.bucket, "db");
+    await keepsItsPromises(new PackedObjects(place));
+    assert.equal(await place.replaces(signal), replaces);
+    const names = ["1", "2", "3", "4", "5"].map((one) => `wal/${one}`);
+    for (const one of names) await place.put(one, content, signal);
+    s3.objects.set("db/wal/", Buffer.alloc(0));
+    const listed = async (after?: string) => (await place.list("wal/", signal, after)).map((one) => one.name);
+    assert.deepEqual(await listed(), names);
+    assert.deepEqual(await listed("wal/3"), names.slice(3));
+  });
+
+test("a key that may only write archives to a store without conditional writes", async () => {
+  using s3 = await startFakeS3({
+    intercept: (request) =>
+      request.method === "PUT" ? withoutNewHeaders(request) : s3Error(403, "AccessDenied"),
+  });
+  const place = new BucketObjects(s3.bucket, "db");
+  assert.equal(await place.isWriteOnly(signal), true);
+  assert.equal(await place.put("wal/1", content, signal), "stored");
+  assert.deepEqual(s3.objects.get("db/wal/1"), content);
+});
+
+test("a listing that cannot be continued, or that lists buckets, is an error", async () => {
+  using s3 = await startFakeS3({ listing: "stuck" });
+  for (const key of ["db/a", "db/b", "db/c"]) s3.objects.set(key, content);
+  const place = new BucketObjects(s3.bucket, "db");
+  await assert.rejects(place.list("", signal), refused);
+  s3.quirks.intercept = () => [200, "<ListAllMyBucketsResult></ListAllMyBucketsResult>"];
+  await assert.rejects(place.list("", signal), refused);
+});
+
+test("a long job outlasts ten minutes of each passing error, and gives up on an outage that does not end", async () => {
+  using s3 = await startFakeS3();
+  let pausedMs = 0;
+  const place = new BucketObjects(s3.bucket, "db", { ...longJob, pause: async (ms) => (pausedMs += ms) });
+  const fail = (forMs: number, status: number, code: string) => {
+    pausedMs = 0;
+    s3.quirks.intercept = () => (pausedMs < forMs ? s3Error(status, code) : undefined);
+  };
+  fail(600_000, 503, "SlowDown");
+  await assert.rejects(place.list("", signal), refused, "a bucket that was never reached is not waited for");
+  fail(0, 503, "SlowDown");
+  await place.list("", signal);
+  for (const [status, code] of [
+    [503, "SlowDown"],
+    [400, "RequestTimeout"],
+    [400, "ExpiredToken"],
+    [403, "RequestTimeTooSkewed"],
+  ] as const) {
+    fail(600_000, status, code);
+    assert.equal(await place.put(code, content, signal), "stored");
+  }
+  fail(600_000, 503, "SlowDown");
+  assert.equal(await place.remove("SlowDown", signal), true);
+  fail(600_000, 403, "AccessDenied");
+  await assert.rejects(place.put("denied", content, signal), refused);
+  assert.equal(pausedMs, 0, "a refusal is not retried");
+  fail(Number.POSITIVE_INFINITY, 503, "SlowDown");
+  await assert.rejects(place.remove("RequestTimeout", signal), refused);
+  assert.ok(longJob.retryForMs <= pausedMs);
+});
