@@ -3,11 +3,12 @@
  *
  * Every request goes to the host of the directory: an answer cannot lead the edge elsewhere.
  */
-import { createPrivateKey, type KeyObject, sign } from "node:crypto";
+import { createPrivateKey, type KeyObject, sign, X509Certificate } from "node:crypto";
 import { setTimeout as pause } from "node:timers/promises";
 import type { AcmeOrder } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
 import { isOfUnknownAuthority, sayWhyOfService } from "../../host/authorities.ts";
+import { retryAfterMsIn } from "../../host/retry-after.ts";
 import { request } from "../../host/undici.ts";
 import { type WayOut, wayOutTo } from "../../host/way-out.ts";
 import { publicJwk } from "./account.ts";
@@ -23,6 +24,8 @@ const longestPauseMs = 5000;
 const answerMaxBytes = 256 * 1024;
 /** Nonces end when an authority restarts. */
 const triesMax = 3;
+/** Of edges that order together, one gets its certificate in each round. */
+const ordersMax = 10;
 
 const checkDirectory = "compare the address in acme.directory with the one that the authority publishes";
 
@@ -57,7 +60,12 @@ interface Resource {
   readonly finalize: string;
   readonly certificate: string;
   readonly identifier: { readonly value: string };
-  readonly challenges: readonly { readonly type: string; readonly url: string; readonly error?: unknown }[];
+  readonly challenges: readonly {
+    readonly type: string;
+    readonly url: string;
+    readonly status: string;
+    readonly error?: unknown;
+  }[];
 }
 
 class Conversation {
@@ -65,7 +73,8 @@ class Conversation {
   readonly #way: WayOut;
   readonly #ending: AbortSignal;
   readonly #key: KeyObject;
-  readonly #until = performance.now() + decidesWithinMs;
+  /** Deadline of the current order. */
+  #until = 0;
   #nonce = "";
   #newNonce = "";
   /** URL of the account, once it is known. */
@@ -95,14 +104,38 @@ class Conversation {
     const contact = email === undefined ? {} : { contact: [`mailto:${email}`] };
     this.#account = (await this.#post(newAccount, { termsOfServiceAgreed: true, ...contact })).location;
 
-    const identifiers = names.map((value) => ({ type: "dns", value }));
-    const placed = await this.#post(newOrder, { identifiers });
+    for (let orders = 0; orders < ordersMax; orders++) {
+      const chain = await this.#orderOnce(newOrder, names, key);
+      if (chain !== null) return chain;
+    }
+    // No `Refusal`: the CA counts no failure, so the edge need not wait long.
+    throw new Error(`other edges finalized ${ordersMax} orders in a row before this one`);
+  }
+
+  /**
+   * null: another edge has finalized the order, for its own key. All edges share one account, and Let's Encrypt returns the same open order
+   * to each that asks for the same names.
+   */
+  async #orderOnce(newOrder: string, names: readonly string[], key: KeyObject): Promise<string | null> {
+    this.#until = performance.now() + decidesWithinMs;
+    const placed = await this.#post(newOrder, {
+      identifiers: names.map((value) => ({ type: "dns", value })),
+    });
     const { authorizations, finalize } = parsed<Resource>(placed);
     for (const url of authorizations) await this.#confirm(url);
-    await this.#settled(placed.location, "ready");
-    await this.#post(finalize, { csr: certificateRequest(names, key).toString("base64url") });
+    if ((await this.#settled(placed.location, "ready")).status === "valid") return null;
+    try {
+      await this.#post(finalize, { csr: certificateRequest(names, key).toString("base64url") });
+    } catch (error) {
+      if (!(error instanceof Refusal) || error.retryAfterMs > 0) throw error;
+      const { status } = parsed<Resource>(await this.#post(placed.location, null));
+      if (status !== "processing" && status !== "valid") throw error;
+      await this.#settled(placed.location, "valid");
+      return null;
+    }
     const { certificate } = await this.#settled(placed.location, "valid");
-    return (await this.#post(certificate, null)).text;
+    const chain = (await this.#post(certificate, null)).text;
+    return new X509Certificate(chain).checkPrivateKey(key) ? chain : null;
   }
 
   /** Lets the authority ask for one name, and waits for its decision. */
@@ -112,7 +145,15 @@ class Conversation {
     const challenge = challenges.find(({ type }) => type === "http-01");
     if (challenge === undefined)
       throw new Refusal(`it offers no challenge by HTTP for ${identifier.value}`, mendFor("unsupported"));
-    await this.#post(challenge.url, {});
+    try {
+      await this.#post(challenge.url, {});
+    } catch (error) {
+      // Edges share authorizations too: another one may have started the challenge.
+      if (!(error instanceof Refusal) || error.retryAfterMs > 0) throw error;
+      const now = parsed<Resource>(await this.#post(url, null));
+      const isStarted = now.status !== "pending" || now.challenges.some((one) => one.status === "processing");
+      if (!isStarted && error.type !== "conflict") throw error;
+    }
     await this.#settled(url, "valid");
   }
 
@@ -178,7 +219,7 @@ class Conversation {
     const field = (name: string) => String(answer.headers[name] ?? "");
     const text = await answer.body.text();
     this.#nonce = field("replay-nonce");
-    const retryAfterMs = spanIn(field("retry-after"));
+    const retryAfterMs = retryAfterMsIn(field("retry-after"), Date.now());
     if (answer.statusCode < 200 || 299 < answer.statusCode)
       throw Refusal.from(problemIn(text, answer.statusCode), undefined, retryAfterMs);
     return { location: field("location"), retryAfterMs, text };
@@ -203,10 +244,4 @@ function problemIn(text: string, status: number): unknown {
   } catch {
     return { detail: `it answered with status ${status}` };
   }
-}
-
-/** `Retry-After`: seconds or a date. 0: there is none. */
-function spanIn(text: string): number {
-  const ms = /^\d+$/.test(text) ? Number(text) * 1000 : Date.parse(text) - Date.now();
-  return Number.isFinite(ms) ? Math.max(0, ms) : 0;
 }
