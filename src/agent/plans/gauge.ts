@@ -289,19 +289,42 @@ function combine(one: Answers, other: Answers, sign: 1 | -1): Answers {
 /** Seconds, and the value as text. */
 type Sample = readonly [number, string];
 
+interface PrometheusResponse {
+  readonly error?: string;
+  readonly data?:
+    | { readonly resultType: "scalar"; readonly result: Sample }
+    | { readonly resultType: "vector"; readonly result: readonly { readonly value?: Sample }[] }
+    | { readonly resultType: "matrix" | "string" };
+}
+
+/** Empty if it is no JSON: Prometheus refuses a login in plain text, and proxies in front of it send HTML. */
+function prometheusResponseIn(text: string): PrometheusResponse {
+  try {
+    return (JSON.parse(text) as PrometheusResponse | null) ?? {};
+  } catch {
+    return {};
+  }
+}
+
+function describeStatus(status: number): string {
+  if (status === 401 || status === 403)
+    return `status ${status}; put a valid login into the URL, as https://USER:PASSWORD@HOST`;
+  return status === 404 || status < 300
+    ? `status ${status} without a Prometheus result; the URL must be the part before /api/v1`
+    : `status ${status}`;
+}
+
 async function askPrometheus({ url, query }: Extract<Condition, { kind: "prometheus" }>): Promise<string> {
   const place = `${url.replace(/\/+$/, "")}/api/v1/query?query=${encodeURIComponent(query)}`;
   const { fetchOutside } = await import("../../host/fetch-outside.ts");
   const response = await fetchOutside(place, { signal: AbortSignal.timeout(askWithinMs) });
-  const answer = JSON.parse(await answerText(response)) as {
-    readonly error?: string;
-    readonly data?:
-      | { readonly resultType: "scalar"; readonly result: Sample }
-      | { readonly resultType: "vector"; readonly result: readonly { readonly value?: Sample }[] };
-  };
-  if (!response.ok || !answer.data)
-    throw new Error(`${withoutLogin(url)} refuses ${query}: ${answer.error ?? `status ${response.status}`}`);
-  const { data } = answer;
+  const { data, error } = prometheusResponseIn(await answerText(response));
+  if (!response.ok || !data)
+    throw new Error(`${withoutLogin(url)} refuses ${query}: ${error ?? describeStatus(response.status)}`);
+  if (data.resultType !== "scalar" && data.resultType !== "vector")
+    throw new Error(
+      `${query} gives a ${data.resultType} at ${withoutLogin(url)}: make one number of it, such as with max_over_time()`,
+    );
   if (data.resultType === "vector" && data.result.length > 1)
     throw new Error(
       `${query} has ${data.result.length} values at ${withoutLogin(url)}: make one of them, such as with min()`,
