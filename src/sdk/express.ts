@@ -4,7 +4,7 @@ import type { ExpressRequest } from "./framework-types.ts";
 import type { Idempotency } from "./idempotency.ts";
 import { performMessage, sendReply } from "./node-http.ts";
 import { unavailableReply } from "./problem.ts";
-import type { Route } from "./route.ts";
+import type { AsyncRoute } from "./route.ts";
 import type { SqlSession } from "./session.ts";
 
 /** `app.post("/orders", express.json(), idempotentExpress(idempotency, { scopeOf, work }))`, with or without a parser. */
@@ -13,7 +13,7 @@ export function idempotentExpress<
   Request extends IncomingMessage = ExpressRequest<IncomingMessage>,
 >(
   idempotency: Idempotency<Session>,
-  route: Route<Session, Request>,
+  route: AsyncRoute<Session, Request>,
 ): (request: Request, response: ServerResponse, next: (error?: unknown) => void) => Promise<void> {
   return async (request, response, next) => {
     try {

@@ -4,7 +4,7 @@ import { contentOf as contentIn } from "./content.ts";
 import type { FastifyRequest } from "./framework-types.ts";
 import type { Idempotency } from "./idempotency.ts";
 import { unavailableReply } from "./problem.ts";
-import type { Route } from "./route.ts";
+import type { AsyncRoute } from "./route.ts";
 import type { SqlSession } from "./session.ts";
 
 /** As much of Fastify's request and reply as we use. */
@@ -30,7 +30,7 @@ export function idempotentFastify<
   Request extends FastifyRequestLike = FastifyRequest<FastifyRequestLike>,
 >(
   idempotency: Idempotency<Session>,
-  { scopeOf, contentOf = contentIn, required, work }: Route<Session, Request>,
+  { scopeOf, contentOf = contentIn, required, work }: AsyncRoute<Session, Request>,
 ): (request: Request, reply: FastifyReplyLike) => Promise<unknown> {
   return async (request, reply) => {
     const { body, method, originalUrl: path } = request;
@@ -41,7 +41,7 @@ export function idempotentFastify<
       key,
       body: await contentOf(request, body),
       contentType: request.headers["content-type"]?.toString(),
-      scope: scopeOf(request),
+      scope: await scopeOf(request),
       required: required ?? true,
       isWanted: () => request.raw?.socket?.destroyed !== true,
     };

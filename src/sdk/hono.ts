@@ -3,7 +3,7 @@ import type { Answer } from "./answer.ts";
 import type { HonoContext } from "./framework-types.ts";
 import type { Idempotency } from "./idempotency.ts";
 import { bodyTooLarge, unavailableReply } from "./problem.ts";
-import { BodyTooLarge, type Route, readBody } from "./route.ts";
+import { type AsyncRoute, BodyTooLarge, readBody } from "./route.ts";
 import type { SqlSession } from "./session.ts";
 import { performWeb, responseOf } from "./web.ts";
 
@@ -18,7 +18,7 @@ export function idempotentHono<
   Context extends HonoContextLike = HonoContext<HonoContextLike>,
 >(
   idempotency: Idempotency<Session>,
-  route: Route<Session, Context, Answer | Response>,
+  route: AsyncRoute<Session, Context, Answer | Response>,
 ): (context: Context) => Promise<Response> {
   return async (context) => {
     let body: Buffer;

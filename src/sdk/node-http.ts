@@ -4,7 +4,7 @@ import type { Reply } from "./answer.ts";
 import { contentOf as contentIn, hasBody, isEmpty } from "./content.ts";
 import type { Idempotency } from "./idempotency.ts";
 import { bodyTooLarge, unavailableReply } from "./problem.ts";
-import { BodyTooLarge, type Route, readBody } from "./route.ts";
+import { type AsyncRoute, BodyTooLarge, readBody } from "./route.ts";
 import type { SqlSession } from "./session.ts";
 
 /** What connect-like frameworks add to Node's request. */
@@ -18,7 +18,7 @@ interface ParsedMessage extends IncomingMessage {
 /** Rejects with what the work rejects with, before anything is answered: what to say then is the service's to decide. */
 export function idempotentListener<Session extends SqlSession, Request extends IncomingMessage>(
   idempotency: Idempotency<Session>,
-  route: Route<Session, Request>,
+  route: AsyncRoute<Session, Request>,
 ): (request: Request, response: ServerResponse) => Promise<void> {
   return async (request, response) => {
     const reply = await performMessage(idempotency, route, request);
@@ -28,7 +28,7 @@ export function idempotentListener<Session extends SqlSession, Request extends I
 
 export async function performMessage<Session extends SqlSession, Request extends IncomingMessage>(
   idempotency: Idempotency<Session>,
-  { scopeOf, contentOf = contentIn, required, work }: Route<Session, Request>,
+  { scopeOf, contentOf = contentIn, required, work }: AsyncRoute<Session, Request>,
   request: Request,
 ): Promise<Reply> {
   const { body: parsed, originalUrl, url, method = "" } = request as ParsedMessage;
@@ -45,7 +45,7 @@ export async function performMessage<Session extends SqlSession, Request extends
     key: request.headers["idempotency-key"]?.toString(),
     body: await contentOf(request, body),
     contentType: request.headers["content-type"],
-    scope: scopeOf(request),
+    scope: await scopeOf(request),
     required: required ?? true,
     isWanted: () => !request.socket.destroyed,
   };

@@ -10,12 +10,12 @@ export interface Asked<Request> {
   readonly body: unknown;
 }
 
-export interface Route<Session extends SqlSession, Request, Result = Answer> {
+export interface Route<Session extends SqlSession, Request, Result = Answer, Scope = string> {
   /**
    * Whose key it is, such as the account that is signed in; not a token, which may be renewed between two repeats.
    * `() => ""` shares keys, and so answers, among all callers.
    */
-  readonly scopeOf: (request: Request) => string;
+  readonly scopeOf: (request: Request) => Scope;
   /**
    * What makes two requests under one key the same, besides method and path: text, bytes, or values that JSON shows. Default: the
    * body, and the files that a parser of uploads left in `file` and `files`. For whatever keeps an upload elsewhere.
@@ -29,6 +29,14 @@ export interface Route<Session extends SqlSession, Request, Result = Answer> {
    */
   readonly work: (session: Session, asked: Asked<Request>) => Result | Promise<Result>;
 }
+
+/** What every adapter accepts: a route whose `scopeOf` may be asynchronous. */
+export type AsyncRoute<Session extends SqlSession, Request, Result = Answer> = Route<
+  Session,
+  Request,
+  Result,
+  string | Promise<string>
+>;
 
 /** A body that is larger than what is taken. */
 export class BodyTooLarge extends Error {}

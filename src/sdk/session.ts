@@ -14,11 +14,10 @@ export interface SqlSession {
   /** true: it is not to be used again. */
   release(broken?: boolean): void;
   on?(event: "notice", listener: (notice: Notice) => void): unknown;
-  on?(event: "error", listener: (error: Error) => void): unknown;
-  on?(event: "end", listener: () => void): unknown;
+  /** `end` passes no argument. It shares this overload so that a session that declares only `error` fits too. */
+  on?(event: "error" | "end", listener: (error: Error) => void): unknown;
   off?(event: "notice", listener: (notice: Notice) => void): unknown;
-  off?(event: "error", listener: (error: Error) => void): unknown;
-  off?(event: "end", listener: () => void): unknown;
+  off?(event: "error" | "end", listener: (error: Error) => void): unknown;
 }
 
 interface Notice {

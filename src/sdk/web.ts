@@ -3,15 +3,42 @@ import type { Answer, Reply } from "./answer.ts";
 import type { Idempotency } from "./idempotency.ts";
 import { overlay } from "./overlay.ts";
 import { bodyTooLarge, unavailableReply } from "./problem.ts";
-import { BodyTooLarge, type Route, readBody } from "./route.ts";
+import { type Asked, type AsyncRoute, BodyTooLarge, readBody } from "./route.ts";
 import type { SqlSession } from "./session.ts";
+import { redirectIn } from "./thrown-redirect.ts";
 
-/** `export const POST = idempotentWeb(idempotency, { scopeOf, work })`. The work may answer by a `Response`. */
-export function idempotentWeb<Session extends SqlSession, Asked extends Request = Request>(
+/** `Context`: the second argument of the handler, which has `params` in Next.js. */
+export interface WebRoute<Session extends SqlSession, Incoming = Request, Context = unknown> {
+  /** See `Route` for all four. */
+  readonly scopeOf: (request: Incoming, context: Context) => string | Promise<string>;
+  readonly contentOf?: (request: Incoming, body: unknown, context: Context) => unknown;
+  readonly required?: boolean;
+  readonly work: (
+    session: Session,
+    asked: Asked<Incoming> & { readonly context: Context },
+  ) => Answer | Response | Promise<Answer | Response>;
+}
+
+/** Next.js checks the type of a handler's second parameter, and refuses an optional one unless it is `unknown`. */
+type ContextParameter<Context> = unknown extends Context ? [context?: unknown] : [context: Context];
+
+/** `export const POST = idempotentWeb(idempotency, { scopeOf, work })`. The work may return a `Response`, or call `redirect()`. */
+export function idempotentWeb<
+  Session extends SqlSession,
+  Incoming extends Request = Request,
+  Context = unknown,
+>(
   idempotency: Idempotency<Session>,
-  route: Route<Session, Asked, Answer | Response>,
-): (request: Asked) => Promise<Response> {
-  return async (request) => {
+  { scopeOf, contentOf, required = true, work }: WebRoute<Session, Incoming, Context>,
+): (request: Incoming, ...context: ContextParameter<Context>) => Promise<Response> {
+  return async (request, ...rest) => {
+    const context = rest[0] as Context;
+    const route: AsyncRoute<Session, Incoming, Answer | Response> = {
+      scopeOf: (incoming) => scopeOf(incoming, context),
+      ...(contentOf && { contentOf: (incoming, body) => contentOf(incoming, body, context) }),
+      required,
+      work: (session, asked) => work(session, { ...asked, context }),
+    };
     let body: Buffer;
     try {
       const chunks = request.body as unknown as AsyncIterable<Uint8Array> | null;
@@ -25,11 +52,11 @@ export function idempotentWeb<Session extends SqlSession, Asked extends Request 
 }
 
 /** `request`: what the route's own functions are given. */
-export async function performWeb<Session extends SqlSession, Asked>(
+export async function performWeb<Session extends SqlSession, Incoming>(
   idempotency: Idempotency<Session>,
-  { scopeOf, contentOf, required, work }: Route<Session, Asked, Answer | Response>,
+  { scopeOf, contentOf, required, work }: AsyncRoute<Session, Incoming, Answer | Response>,
   raw: Request,
-  request: Asked,
+  request: Incoming,
   body: Buffer,
 ): Promise<Response> {
   const { pathname, search } = new URL(raw.url);
@@ -39,17 +66,24 @@ export async function performWeb<Session extends SqlSession, Asked>(
     key: raw.headers.get("idempotency-key"),
     body: contentOf === undefined ? body : await contentOf(request, body),
     contentType: raw.headers.get("content-type"),
-    scope: scopeOf(request),
+    scope: await scopeOf(request),
     required: required ?? true,
     isWanted: () => !raw.signal.aborted,
   };
-  return responseOf(
-    await idempotency.perform(call, async (session) => answerOf(await work(session, { request, body }))),
-  );
+  const respond = async (session: Session) => {
+    try {
+      return await work(session, { request, body });
+    } catch (thrown) {
+      const redirect = redirectIn(thrown);
+      if (redirect === null) throw thrown;
+      return redirect;
+    }
+  };
+  return responseOf(await idempotency.perform(call, async (session) => answerOf(await respond(session))));
 }
 
 /** Of a request whose body was read: `request.json()` and its like still work, on the bytes. */
-function unread<Asked extends Request>(request: Asked, body: Buffer): Asked {
+function unread<Incoming extends Request>(request: Incoming, body: Buffer): Incoming {
   const type = request.headers.get("content-type");
   const again = () =>
     new Response(body as Uint8Array<ArrayBuffer>, { headers: type === null ? {} : { "content-type": type } });
@@ -72,9 +106,9 @@ async function answerOf(result: Answer | Response): Promise<Answer> {
 }
 
 /** `export const GET = webErrors(async (request) => ...)`: errors of the database. */
-export function webErrors<Asked extends readonly unknown[]>(
-  handler: (...asked: Asked) => Response | Promise<Response>,
-): (...asked: Asked) => Promise<Response> {
+export function webErrors<Given extends readonly unknown[]>(
+  handler: (...asked: Given) => Response | Promise<Response>,
+): (...asked: Given) => Promise<Response> {
   return async (...asked) => {
     try {
       return await handler(...asked);
