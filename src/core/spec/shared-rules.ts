@@ -70,8 +70,6 @@ function ofStore(draft: Draft<"DataStore">, drafts: Drafts): readonly Breach[] {
     replication === undefined ||
     (replication.kind === "synchronous" && replication.acknowledgements === 1 && !replication.strict);
   if (!isPlain) tell(["replication"], "no region waits for another one", 'remove "replication"');
-  if (draft.spec.archive != null)
-    tell(["archive"], "an archive of one region lacks what the others write", 'remove "archive"');
   if (draft.spec.walCopy != null) tell(["walCopy"], "no region waits for another one", 'remove "walCopy"');
   if (readLagMax != null)
     tell(["readLagMax"], "clients always read in their own region", 'remove "readLagMax"');

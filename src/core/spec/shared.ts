@@ -1,6 +1,6 @@
 /** Data stores that every region writes: their fields, and the parts that they compile to, one a region. */
 import { membersOfPart, type TableRule, writersOf } from "../model/shared.ts";
-import type { DataStore, Edge } from "../model/topology.ts";
+import type { DataStore, Edge, Member } from "../model/topology.ts";
 import { url } from "./notification.ts";
 import { byDefault, choice, map, object, optional, type ValueOf } from "./shape.ts";
 
@@ -69,16 +69,30 @@ export function assembleShared(store: DataStore, { writes, tables }: Spec): read
     };
     return [name, { row: rule, columns, ...named }];
   });
-  const { backups, members, ...common } = store;
+  const { backups, archive: _, members, ...common } = store;
   const writers = writersOf(members);
   const saved = [...writers, ...members].find(({ region }) => region === backups?.region);
   return writers.map((writer) => ({
     ...common,
     name: partName(store.name, writer.region),
     ...(backups && writer.name === (saved?.standbyOf ?? saved?.name) && { backups }),
+    ...archiveOfPart(store, writer),
     members: membersOfPart(writer, members),
     shared: { of: store.name, tables: Object.fromEntries(rules), members },
   }));
+}
+
+/**
+ * Each part has the rows of all regions, and a WAL of its own. A bucket takes that of every part, so that archiving outlives any region.
+ * A folder takes that of the part with a member beside it.
+ */
+function archiveOfPart({ archive, members }: DataStore, writer: Member): Pick<DataStore, "archive"> {
+  const places = (archive?.places ?? []).filter(({ to }) => {
+    if (to.kind !== "folder") return true;
+    const beside = [...writersOf(members), ...members].find(({ region }) => region === to.region);
+    return writer.name === (beside?.standbyOf ?? beside?.name);
+  });
+  return archive && places.length > 0 ? { archive: { ...archive, places } } : {};
 }
 
 /** Leads the SQL clients of an edge to the part of its own region, then to those whose standby is there, then to the others. */

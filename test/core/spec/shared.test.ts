@@ -60,6 +60,25 @@ test("who turns a data store into one that every region writes, or back, is told
   }
 });
 
+test("a bucket archives every part, and a folder the part beside it", () => {
+  const [first, second] = topologyOf(saying(everywhere)).dataStores.map(({ members }) => members[0]?.region);
+  const folder = `{ name: near, to: { folder: { region: ${second}, path: archive } } }`;
+  const bucket =
+    "{ name: far, to: { s3: { bucket: acme, region: eu-west-1, jurisdiction: eu, credentialsFile: s3 } } }";
+  const placesWith = (places: string) =>
+    topologyOf(saying(`${everywhere}\n  archive: { places: [${places}] }`))
+      .dataStores.slice(0, 2)
+      .map(({ members, archive }) => [members[0]?.region, archive?.places.map(({ name }) => name)]);
+  assert.deepEqual(placesWith(folder), [
+    [first, undefined],
+    [second, ["near"]],
+  ]);
+  assert.deepEqual(placesWith(`${folder}, ${bucket}`), [
+    [first, ["far"]],
+    [second, ["near", "far"]],
+  ]);
+});
+
 test("a topology that says nothing of it has the digest that it had before there were words for it", () => {
   assert.equal(topologyOf(three).digest, topologyOf(saying("  writes:")).digest);
   assert.ok(!Object.hasOwn(topologyOf(three).dataStores[0] ?? {}, "shared"));
