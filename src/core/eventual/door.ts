@@ -10,8 +10,10 @@ export interface TableFacts {
   /** Columns of the primary key; empty: it has none. */
   readonly key: readonly string[];
   readonly isKeyDeferrable: boolean;
-  /** Further unique or exclusion constraints and indexes. */
+  /** Unique or exclusion constraints and indexes that rows with different keys can violate. */
   readonly uniques: readonly string[];
+  /** What would make a row mean something else in another region. It does not stop a table that is replicated already. */
+  readonly hazards: readonly { readonly reason: string; readonly hint: string }[];
   /** Foreign keys, from this table or to it. */
   readonly references: readonly { readonly name: string; readonly on: string }[];
   readonly checks: readonly { readonly name: string; readonly columns: readonly string[] }[];
@@ -45,14 +47,29 @@ const stepMin = 32;
 const integers = ["smallint", "integer", "bigint"];
 const times = ["date", "timestamp without time zone", "timestamp with time zone"];
 /** Of them, equal values have equal texts. */
-const keyTypes = [...integers, ...times, "uuid", "text", "character varying", "boolean", "bytea"];
+const keyTypes = [
+  ...integers,
+  ...times,
+  "uuid",
+  "text",
+  "character varying",
+  "character",
+  "boolean",
+  "bytea",
+];
 const fits: Readonly<Record<TableRule["columns"][string], readonly string[]>> = {
   counter: [...integers, "numeric"],
   set: [...integers, "text", "character varying", "uuid", "date", "boolean"],
   larger: [...integers, "numeric", "real", "double precision", ...times],
 };
 
-export function whyNotShared(table: string, rule: TableRule, facts: TableFacts): readonly Refusal[] {
+/** `isNew`: it has not been replicated before. */
+export function whyNotShared(
+  table: string,
+  rule: TableRule,
+  facts: TableFacts,
+  isNew = true,
+): readonly Refusal[] {
   const { kind, isLogged, columns, key, uniques, references, checks } = facts;
   const found: Refusal[] = [];
   const refuse = (because: string, instead: string, isTakeable = false) =>
@@ -82,10 +99,11 @@ export function whyNotShared(table: string, rule: TableRule, facts: TableFacts):
         true,
       );
   }
+  if (isNew) for (const { reason, hint } of facts.hazards) refuse(reason, hint);
   for (const name of uniques)
     refuse(
-      `two regions could both fulfil ${name}, and their rows together would not`,
-      `make it the primary key, or drop it: a region cannot know what another one writes at the moment`,
+      `two regions could each accept a row, and the two rows together would violate ${name}`,
+      `drop it, or add all columns of the primary key to it`,
       true,
     );
   for (const { name, on } of references)

@@ -3,6 +3,7 @@
  *
  * - Joining twice, late or in another order ends the same.
  * - A value that loses is told, unless the winner's region knew it: then somebody replaced it on purpose.
+ * - Two values with the same version were changed behind the triggers. One of them loses, and is told too.
  * - A removal is a write like others. What a removed row had stays with it, and joins on, so that a later write finds it the same in
  *   every region.
  */
@@ -163,10 +164,14 @@ function lostIn(rule: TableRule, newer: Row, older: Row, winners: ReadonlyMap<st
   for (const [part, winner] of winners) {
     const loser = winner === newer ? older : newer;
     const version = valueAt(loser, part);
-    const isKnown = version === valueAt(winner, part) || knows(winner.seen, version);
-    if (loser.isGone || isKnown || rule.columns[part] === "larger") continue;
+    const isTie = version === valueAt(winner, part);
+    if (loser.isGone || rule.columns[part] === "larger") continue;
+    if (isTie ? !differs(rule, part, loser.values, winner.values) : knows(winner.seen, version)) continue;
     const [values, instead] = [valuesOf(rule, part, loser.values), valuesOf(rule, part, winner.values)];
     lost.push({ part, version, values, winner: valueAt(winner, part), instead });
   }
   return lost;
 }
+
+const differs = (rule: TableRule, part: string, a: Values, b: Values) =>
+  Object.keys(a).some((column) => a[column] !== b[column] && column in b && partOf(rule, column) === part);

@@ -10,7 +10,7 @@ const carts: TableFacts = {
     { ...column, name: "id", type: "uuid", base: "uuid" },
     { ...column, name: "note", type: "text", base: "text" },
   ],
-  ...{ uniques: [], references: [], checks: [] },
+  ...{ uniques: [], hazards: [], references: [], checks: [] },
 };
 const refusalsOf = (facts: Partial<TableFacts>) =>
   whyNotShared("carts", { row: "last-writer", columns: {} }, { ...carts, ...facts });

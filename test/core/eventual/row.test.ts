@@ -22,3 +22,18 @@ for (const rule of ["last-writer", "last-writer-per-column"] as const)
     ] as const)
       assert.deepEqual(join({ row: rule, columns: {} }, one, other).row.values, { id: "a", label: "tea" });
   });
+
+for (const rule of ["last-writer", "last-writer-per-column"] as const)
+  test(`of two values with the same version, the one that is replaced is kept, by the rule ${rule}`, () => {
+    const { row: joined, lost } = join(
+      { row: rule, columns: {} },
+      row({ city: "Bern" }),
+      row({ city: "none" }),
+    );
+    assert.deepEqual(joined.values, { city: "none" });
+    assert.deepEqual(
+      lost.map(({ values, instead }) => [values, instead]),
+      [[{ city: "Bern" }, { city: "none" }]],
+    );
+    assert.deepEqual(join({ row: rule, columns: {} }, joined, joined).lost, []);
+  });

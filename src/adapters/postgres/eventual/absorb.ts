@@ -4,8 +4,10 @@
  * ABSORB-1. A row is written only if it is still as it was read, so a user's write in between is never overwritten.
  * ABSORB-2. Users wait for one statement at most, which ends within `statementMaxMs`, and for its commit. It gives up a lock long before
  *     PostgreSQL looks for deadlocks, so it is never a user's transaction that fails.
+ *     Only a row that takes longer by itself, such as a large one, is locked for as long as it takes.
  * ABSORB-3. What lost is on disk before anybody can read the winner here: another region would take it for a replacement on purpose.
  *     Other joins wait for no disk: after a crash they are repeated.
+ * ABSORB-4. No row is written after a schema change that its sender had not applied (`isAsKnown`).
  */
 import { createHash } from "node:crypto";
 import { type Client, DatabaseError } from "pg";
@@ -17,7 +19,9 @@ import { type Found, rowOf, type SentRow } from "./changes.ts";
 import { noteStatement } from "./event-notes.ts";
 import {
   hasKey,
+  isAsKnown,
   keyOf,
+  largeRowBytes,
   type SharedTable,
   schema,
   stateColumn,
@@ -59,13 +63,10 @@ export const newPace = (): Pace => ({ rows: batchRows.first, areNew: false });
 const optionsOf = (settings: readonly string[]) => settings.map((setting) => `-c ${setting}`).join(" ");
 
 const own = [
-  "search_path=pg_catalog",
-  "standard_conforming_strings=on",
-  // Of what a database sets for its users: none may stop the rows, or let transactions of users fail beside them.
-  "default_transaction_read_only=off",
-  "default_transaction_isolation=read\\ committed",
   ...Object.entries(textSettings).map(([name, value]) => `${name}=${value}`),
   "lc_monetary=C",
+  // Compiling the catalog queries would take seconds.
+  "jit=off",
 ];
 export const textOptions = optionsOf(own);
 export const absorbingOptions = optionsOf([
@@ -102,8 +103,9 @@ export async function absorb(
 ): Promise<Absorbed> {
   const late: SentRow[] = [];
   const refused: { sent: SentRow; because: string }[] = [];
-  const waiting: (readonly SentRow[])[] = [rows];
-  /** Users were writing them, or they take long. */
+  const waiting: (readonly SentRow[])[] = [rows.filter((sent) => !isLarge(sent))];
+  const slow = rows.filter(isLarge);
+  /** Users were writing them. */
   const alone: SentRow[] = [];
   for (let part = waiting.pop(); part !== undefined; part = waiting.pop()) {
     const batch = part.slice(0, pace.rows);
@@ -114,21 +116,54 @@ export async function absorb(
       if (batch.length === pace.rows) pace.rows = Math.min(batchRows.most, Math.ceil(1.1 * pace.rows));
     } catch (error) {
       const code = codeOf(error);
+      if (!mayPass.test(code) && !(await isUnchanged(client, table))) return { late: rows, refused: [] };
       const middle = Math.ceil(batch.length / 2);
       if (code === tooSlow) pace.rows = Math.max(batchRows.least, middle);
       if (1 < batch.length) waiting.push(batch.slice(middle), batch.slice(0, middle));
+      else if (code === tooSlow) slow.push(...batch);
       else if (mayPass.test(code)) alone.push(...batch);
       else refused.push(...batch.map((sent) => ({ sent, because: (error as Error).message })));
     }
   }
-  for (const sent of alone)
+  if (alone.length > fewRows && !(await isUnchanged(client, table))) return { late: rows, refused: [] };
+  for (const [at, sent] of [...alone, ...slow].entries())
     try {
-      late.push(...(await absorbAlone(client, table, region, [sent])));
+      late.push(...(await (at < alone.length ? absorbAlone : absorbSlow)(client, table, region, [sent])));
     } catch (error) {
       if (mayPass.test(codeOf(error))) late.push(sent);
       else refused.push({ sent, because: (error as Error).message });
     }
   return { late, refused };
+}
+
+const fewRows = 10;
+
+function isLarge({ row }: SentRow): boolean {
+  let length = 0;
+  for (const value of Object.values(row.values)) length += value?.length ?? 0;
+  return largeRowBytes < length;
+}
+
+/** ABSORB-4. */
+async function isUnchanged(client: Client, table: SharedTable): Promise<boolean> {
+  const answer = client.query<{ readonly is: boolean }>(`select ${isAsKnown(table)} as is`);
+  return answer.then(
+    ({ rows }) => rows[0]?.is === true,
+    (error) => codeOf(error) === tooSlow,
+  );
+}
+
+/** Without a time limit, and without a lock while it is read, joined and sent. */
+async function absorbSlow(client: Client, table: SharedTable, region: number, rows: readonly SentRow[]) {
+  const begunAt = performance.now();
+  await client.query("set statement_timeout = 0");
+  try {
+    const changed = await absorbBatch(client, table, region, rows, newPace());
+    const idleMaxMs = statementMaxMs + Math.ceil(2 * (performance.now() - begunAt));
+    return changed.length === 0 ? [] : await absorbAlone(client, table, region, changed, idleMaxMs);
+  } finally {
+    await client.query("reset statement_timeout");
+  }
 }
 
 async function absorbBatch(
@@ -173,16 +208,22 @@ function insertStatement(table: SharedTable): string {
   const noted = noteStatement(table, "select * from inserted");
   return `with inserted as (
     insert into ${table.sql} as r (${names.join(", ")}, ${stateColumn}) overriding system value
-    select ${values.join(", ")}, i.row->2 from jsonb_array_elements($1::jsonb) i (row)
-      where not exists (select from ${schema}.gone g where g.tab = ${quoteText(table.name)} and g.key = i.row->>0)
+    select ${values.join(", ")}, ${stored("i.row->2")} from jsonb_array_elements($1::jsonb) i (row)
+      where ${isAsKnown(table)} and not exists (select from ${schema}.gone g where g.tab = ${quoteText(table.name)} and g.key = i.row->>0)
     on conflict do nothing returning ${noted === "" ? "1" : `${keyOf(table, "r")}::text as key, r.${stateColumn}->'seen' as seen`}
   )${noted === "" ? "" : `, noted as (${noted})`} select count(*)::integer as count from inserted`;
 }
 
 /** A row that users write all the time: it is locked for the moment between reading and writing it. */
-async function absorbAlone(client: Client, table: SharedTable, region: number, rows: readonly SentRow[]) {
+async function absorbAlone(
+  client: Client,
+  table: SharedTable,
+  region: number,
+  rows: readonly SentRow[],
+  idleMaxMs = statementMaxMs,
+) {
   await client.query(
-    `begin; set local lock_timeout = ${aloneLockMaxMs}; set local statement_timeout = 0; set local idle_in_transaction_session_timeout = ${statementMaxMs}`,
+    `begin; set local lock_timeout = ${aloneLockMaxMs}; set local statement_timeout = 0; set local idle_in_transaction_session_timeout = ${idleMaxMs}`,
   );
   try {
     const tasks = tasksOf(table, region, rows, await readMine(client, table, rows, "for update"));
@@ -242,6 +283,8 @@ function isSame(a: Row, b: Row): boolean {
   );
 }
 
+/** A row that was there before its table was replicated has no state in any region. */
+const stored = (state: string) => `nullif(${state}, '{"seen": []}')`;
 const ifAny = (part: object) => (Object.keys(part).length > 0 ? part : undefined);
 const stateText = ({ seen, at, shares, members }: Row) =>
   JSON.stringify({ seen, at: ifAny(at), shares: ifAny(shares), members: ifAny(members) });
@@ -289,12 +332,13 @@ function writeStatement(table: SharedTable): string {
   return `with i as materialized (
     select x.key, x.key::jsonb as k, x.live::jsonb, x.gone::jsonb, x.is_gone, x.state::jsonb, x.values::jsonb
     from unnest($1::text[], $2::text[], $3::text[], $4::boolean[], $5::text[], $6::text[]) x (key, live, gone, is_gone, state, values)
+    where ${isAsKnown(table)}
   ), updated as (
     update ${table.sql} r set ${[...names.map((name, at) => `${name} = ${values[at]}`), `${stateColumn} = i.state`].join(", ")}
     from i where not i.is_gone and i.live is not null and ${isMine} returning i.key
   ), inserted as (
     insert into ${table.sql} as r (${[...keys.map(({ name }) => name), ...names, stateColumn].join(", ")}) overriding system value
-    select ${[...keys.map(({ value }) => value), ...values, "i.state"].join(", ")} from i where not i.is_gone and i.live is null
+    select ${[...keys.map(({ value }) => value), ...values, stored("i.state")].join(", ")} from i where not i.is_gone and i.live is null
       and not exists (select from ${schema}.gone g where g.tab = ${tab} and g.key = i.key and g.state is distinct from i.gone)
     on conflict do nothing returning ${keyOf(table, "r")}::text as key
   ), deleted as (

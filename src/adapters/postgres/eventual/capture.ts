@@ -4,24 +4,29 @@
  * - Each row says itself which writes it has seen. There is no second table whose rows would have to be locked too.
  * - The log names keys only: what is sent is the row as it is then. So a row that changes often is sent once.
  * - A session that changes `session_replication_role` plans all its statements anew: users' sessions do so only where a removed row comes back.
- * - What joins writes of other regions runs with `session_replication_role = replica`, and is never taken itself.
+ * - The triggers also fire with `session_replication_role = replica`. Only writes of the sharing role, which come from other regions, are left out.
  * - Sessions write dates and times as their users like. Keys and values are taken in one form (`textSettings`).
  */
+import { rest } from "../../../core/eventual/rule.ts";
 import { perTick } from "../../../core/eventual/version.ts";
 import { sharingRole } from "../../../core/model/postgres.ts";
-import { quoteIdentifier, quoteText } from "../server/quote.ts";
+import { quoteBody, quoteIdentifier, quoteText } from "../server/quote.ts";
 import { alterationFoundation } from "./alterations.ts";
+import { guardFoundation, guardOf } from "./ddl-guard.ts";
 import { beginNotes, noteFoundation, noteRemoved, noteWritten } from "./event-notes.ts";
-import { grantSchema, grantTable } from "./rights.ts";
+import { grantSchema, grantTable, grantTypes } from "./rights.ts";
 import {
+  bytesOf,
   columnsOfKind,
   functionFor,
   hasKey,
   isParted,
   keyOf,
   registersOf,
+  rowMaxBytes,
   type SharedTable,
   schema,
+  staleSetting,
   stateColumn,
   stateOf,
   textSettings,
@@ -39,10 +44,7 @@ const plainKey = /^(smallint|integer|bigint|uuid|text|character varying|boolean)
 /** PostgreSQL runs triggers in the order of their names, and those of users change rows too. */
 const triggerFor = (does: string) => (does === "stamp" ? "~holdfast_stamp" : `holdfast_${does}`);
 
-/**
- * What all tables of a database share. It may run again. An ORM that drops a column which it does not know gets it back at once, or the
- * next write of a user would fail. Not if columns are counters: all regions would add up what all have counted once more.
- */
+/** What all tables of a database share. It may run again. */
 export const foundation = `
   create schema if not exists ${schema};
   create table if not exists ${schema}.log (
@@ -110,16 +112,16 @@ export const foundation = `
   ${grantSchema}
   ${alterationFoundation}
   create or replace function ${schema}.age_ms() returns double precision language sql volatile security definer set search_path = pg_catalog, pg_temp as
-    $holdfast$ select greatest(0, 1000 * (extract(epoch from clock_timestamp()) - min(extract(epoch from whole))))::double precision from ${schema}.sources $holdfast$;
+    ${quoteBody(` select greatest(0, 1000 * (extract(epoch from clock_timestamp()) - min(extract(epoch from whole))))::double precision from ${schema}.sources `)};
   alter function ${schema}.age_ms() owner to ${sharingRole};
   create or replace function ${schema}.tick() returns bigint language sql volatile as
-    $holdfast$ select ((date_part('epoch', clock_timestamp()) - 1577836800) * 100000)::bigint $holdfast$;
+    ${quoteBody(` select ((date_part('epoch', clock_timestamp()) - 1577836800) * 100000)::bigint `)};
   create or replace function ${schema}.seen(seen jsonb, version bigint) returns jsonb language sql immutable as
-    $holdfast$ select jsonb_build_array(version) || coalesce((
+    ${quoteBody(` select jsonb_build_array(version) || coalesce((
       select jsonb_agg(one order by place) from jsonb_array_elements(seen) with ordinality as each (one, place)
-      where one::bigint % ${perTick} <> version % ${perTick}), '[]') $holdfast$;
+      where one::bigint % ${perTick} <> version % ${perTick}), '[]') `)};
   create or replace function ${schema}.reborn(own jsonb, gone jsonb, largers text[]) returns jsonb language sql immutable as
-    $holdfast$ select jsonb_strip_nulls(jsonb_build_object(
+    ${quoteBody(` select jsonb_strip_nulls(jsonb_build_object(
       'seen', ${schema}.seen(gone->'seen', version),
       'at', coalesce((select jsonb_object_agg(part, version) from jsonb_object_keys(own->'at') part), '{}')
         || coalesce((select jsonb_object_agg(part, newest) from unnest(largers) part), '{}'),
@@ -129,30 +131,16 @@ export const foundation = `
       )) from jsonb_each(own->'members') as member (name, elements))))
       from (select (gone->'seen'->>0)::bigint as newest, (own->'seen'->>0)::bigint as first) as both_ends,
         lateral (select greatest(first / ${perTick}, newest / ${perTick} + 1) * ${perTick} + first % ${perTick} as version) as next
-    $holdfast$;
+    `)};
   create or replace function ${schema}.await(known pg_snapshot, at_most interval) returns void language plpgsql volatile as
-    $holdfast$ declare until timestamptz := clock_timestamp() + at_most; begin
+    ${quoteBody(` declare until timestamptz := clock_timestamp() + at_most; begin
       while clock_timestamp() < until
         and not exists (select from ${schema}.log where xid >= pg_snapshot_xmax(known))
         and not exists (select from ${schema}.log where xid = any (array(select pg_snapshot_xip(known))))
       -- Less often the longer nothing comes: each look costs some processor time.
       loop perform pg_sleep(least(0.03, 0.005 + date_part('epoch', clock_timestamp() - until + at_most) / 5)); end loop;
-    end $holdfast$;
-  create or replace function ${schema}.keep_column() returns event_trigger language plpgsql security definer set search_path = pg_catalog, pg_temp as
-    $holdfast$ declare gone text[]; counters integer; begin
-      for gone in select address_names from pg_event_trigger_dropped_objects()
-        where object_type = 'table column' and address_names[3] = '${stateColumn}'
-      loop
-        select tgnargs into counters from pg_trigger
-          where tgrelid = to_regclass(format('%I.%I', gone[1], gone[2])) and tgname = '${triggerFor("stamp")}';
-        if counters > 0 then
-          raise exception 'the column ${stateColumn} of % says what each region has counted, and has to stay', gone[2]
-            using errcode = 'feature_not_supported', hint = 'Tell the tool that changes your tables to leave this column.';
-        elsif counters = 0 then execute format('alter table %I.%I add column ${stateColumn} jsonb', gone[1], gone[2]); end if;
-      end loop;
-    end $holdfast$;
-  drop event trigger if exists holdfast_keep;
-  create event trigger holdfast_keep on sql_drop execute function ${schema}.keep_column();
+    end `)};
+  ${guardFoundation}
 `;
 
 const list = (parts: readonly string[]) => parts.join(", ");
@@ -178,7 +166,11 @@ export function captureOf(table: SharedTable, region: number, name: string): str
       if not found then${entries(rows)}
       end if;`;
   const isGone = `${schema}.gone g on g.tab = ${quoteText(table.name)} and g.key`;
-  // Without what the row had only while a column is just being dropped, until this function is made again.
+  // While a column was just dropped or renamed, and until this function is made again, only columns with a rule are kept.
+  const ruled = {
+    ...table,
+    columns: table.columns.filter(({ name }) => Object.hasOwn(table.rule.columns, name)),
+  };
   const bury = (
     rows: string,
     state: string,
@@ -194,7 +186,7 @@ export function captureOf(table: SharedTable, region: number, name: string): str
       begin
         ${bury(rows, stateOf(table, "r"), valuesOf(table, "r"))}
       exception when undefined_column then
-        ${bury(rows, plainState("r"), "'{}'::json")}
+        ${bury(rows, stateOf(table, "r"), valuesOf(ruled, "r"))}
       end;${log(rows)}${noteRemoved(table, rows)}
       return null;`;
   const settings = Object.entries(textSettings).map(([setting, value]) => ` set ${setting} = '${value}'`);
@@ -211,15 +203,18 @@ export function captureOf(table: SharedTable, region: number, name: string): str
   const hasDates = columnsOfKind(table, "set").some(({ element }) => element === "date");
   const counters = columnsOfKind(table, "counter").map(({ name }) => quoteText(name));
   const trigger = (does: string, when: string, rows: string, runs = "") => `
-    create or replace trigger ${own(triggerFor(does))} ${when} on ${table.sql} ${rows} execute function ${runs};`;
+    create or replace trigger ${own(triggerFor(does))} ${when} on ${table.sql} ${rows}
+      when (current_user <> '${sharingRole}') execute function ${runs};
+    alter table ${table.sql} enable always trigger ${own(triggerFor(does))};`;
   // Who may run them could let them take rows of another table for rows of this one.
   const closed = [stamp, changed, removed, emptied].map((one) => `${one}()`);
   const joiners = [`${again}(jsonb, jsonb, jsonb)`, ...closed.slice(1)];
   return `
+  -- ${table.shape} ${table.history}
   alter table ${table.sql} add column if not exists ${stateColumn} jsonb;
-  create or replace function ${stamp}() returns trigger language plpgsql${hasDates ? " set datestyle = 'ISO'" : ""} as $holdfast$
+  create or replace function ${stamp}() returns trigger language plpgsql set search_path = pg_catalog, pg_temp${hasDates ? " set datestyle = 'ISO'" : ""} as ${quoteBody(`
     declare was jsonb; newest bigint; version bigint;
-    begin${isParted(table) || table.rule.home !== undefined ? "" : firstStamp}
+    begin${sizeGuard(table)}${isParted(table) || table.rule.home !== undefined ? "" : firstStamp}
       newest := 0;
       if TG_OP = 'UPDATE' then
         if ${isNewKey} then
@@ -236,15 +231,15 @@ export function captureOf(table: SharedTable, region: number, name: string): str
         NEW.${stateColumn} := jsonb_build_object('seen', ${schema}.seen(was->'seen', version));
       end if;${isParted(table) ? partsOf(table) : ""}
       return NEW;
-    end $holdfast$;
-  create or replace function ${again}(changed jsonb, own jsonb, gone jsonb) returns void ${asJoiner()} set session_replication_role = replica as $holdfast$
+    end `)};
+  create or replace function ${again}(changed jsonb, own jsonb, gone jsonb) returns void ${asJoiner()} set session_replication_role = replica as ${quoteBody(`
     #variable_conflict use_variable
     begin
       update ${table.sql} r set ${stateColumn} = ${schema}.reborn(own, gone, array[${list(largers)}]::text[])
         where ${hasKey(table, "r", "changed")};
-    end $holdfast$;
+    end `)};
   revoke execute on function ${again}(jsonb, jsonb, jsonb) from public;
-  create or replace function ${changed}() returns trigger ${asJoiner(true)} as $holdfast$
+  create or replace function ${changed}() returns trigger ${asJoiner(true)} as ${quoteBody(`
     declare hit record;
     begin
       if TG_OP = 'INSERT' then
@@ -258,11 +253,15 @@ export function captureOf(table: SharedTable, region: number, name: string): str
       else${log("holdfast_rows")}
       end if;${noteWritten(table, "holdfast_rows")}
       return null;
-    end $holdfast$;
-  create or replace function ${removed}() returns trigger ${asJoiner()} as $holdfast$
-    begin${remove("holdfast_rows")} end $holdfast$;
-  create or replace function ${emptied}() returns trigger ${asJoiner()} as $holdfast$
-    begin${remove(table.sql)} end $holdfast$;
+    end `)};
+  create or replace function ${removed}() returns trigger ${asJoiner()} as ${quoteBody(`
+    begin${remove("holdfast_rows")} end `)};
+  create or replace function ${emptied}() returns trigger ${asJoiner()} as ${quoteBody(`
+    begin
+      -- An older snapshot would miss rows, which would then come back from the other regions.
+      if current_setting('transaction_isolation') <> 'read committed' then
+        perform ${schema}.refuse(${quoteText(table.name)}, 'TRUNCATE needs the isolation level READ COMMITTED', 'Use DELETE, or that isolation level.');
+      end if;${remove(table.sql)} end `)};
   revoke execute on function ${list(closed)} from public;
   ${joiners.map((one) => `alter function ${one} owner to ${sharingRole};`).join("\n  ")}
   ${grantTable(table)}
@@ -272,19 +271,35 @@ export function captureOf(table: SharedTable, region: number, name: string): str
   ${trigger("updated", "after update", "referencing new table as holdfast_rows for each statement", `${changed}()`)}
   ${trigger("removed", "after delete", "referencing old table as holdfast_rows for each statement", `${removed}()`)}
   ${trigger("emptied", "before truncate", "for each statement", `${emptied}()`)}
+  ${guardOf(table, stamp as string)}
+  ${grantTypes(table)}
   `;
+}
+
+const isStale = `current_setting('${staleSetting}', true) is not distinct from 'on'`;
+
+function sizeGuard(table: SharedTable): string {
+  const bytes = bytesOf(table, "NEW");
+  if (bytes === null) return "";
+  return `
+      if not (${isStale}) then
+        if ${bytes} > ${rowMaxBytes} then
+          raise exception 'table % is replicated to other regions: a row can have at most ${rowMaxBytes / 2 ** 20} MB', ${quoteText(table.name)}
+            using errcode = 'program_limit_exceeded', hint = 'Split the value into several rows, or store it elsewhere.';
+        end if;
+      end if;`;
 }
 
 const plainState = (row: string) => `coalesce(${row}.${stateColumn}, '{"seen": []}')`;
 const triggers = ["stamp", "inserted", "updated", "removed", "emptied"];
 
 /** Its changes are no longer taken. The column stays, with what rows have seen. */
-export const releaseOf = (sql: string) =>
-  `${triggers.map((does) => `drop trigger if exists ${own(triggerFor(does))} on ${sql}`).join("; ")}; revoke all on ${sql} from ${sharingRole}`;
+export const releaseOf = ({ name, sql }: SharedTable) =>
+  `delete from ${schema}.definitions where name = ${quoteText(name)}; ${triggers.map((does) => `drop trigger if exists ${own(triggerFor(does))} on ${sql}`).join("; ")}; revoke all on ${sql} from ${sharingRole}`;
 
 /**
- * What single columns need besides the version of the row, as `core/eventual/write.ts` has it. While a column is just being dropped, the
- * whole row counts as written.
+ * What single columns need besides the version of the row, as `core/eventual/write.ts` has it. While a column was just dropped or renamed,
+ * the whole row counts as written.
  */
 function partsOf(table: SharedTable): string {
   const state = `NEW.${stateColumn}`;
@@ -293,7 +308,11 @@ function partsOf(table: SharedTable): string {
       (row) => `row(${list(columns.map(({ name }) => `${row}.${own(name)}`))})::record`,
     );
     const kept = `coalesce((was->'at'->>${quoteText(part)})::bigint, newest)`;
-    return [quoteText(part), `case when ${now} *<> ${before} then version else ${kept} end`] as const;
+    // The rest of the row may have a new column.
+    return [
+      quoteText(part),
+      `case when ${part === rest ? `${isStale} or ` : ""}${now} *<> ${before} then version else ${kept} end`,
+    ] as const;
   });
   const object = (pairs: readonly (readonly [string, string])[]) =>
     pairs.length === 0
@@ -315,25 +334,25 @@ function partsOf(table: SharedTable): string {
     const each = `(select coalesce(jsonb_object_agg(e::text, coalesce(${had}, jsonb_build_array(version))), '{}') from unnest(NEW.${own(name)}) e)`;
     return [quoteText(name), each] as const;
   });
+  const since = largers.map(({ name }) => [name, `was->'at'->${name}`] as const);
+  const updated = (parts: Parameters<typeof object>[0]) =>
+    `${state} := ${state} || jsonb_strip_nulls(jsonb_build_object('at', ${object(parts)}, 'shares', was->'shares'));`;
   return `
-      begin
       if TG_OP = 'UPDATE' then
         was := ${stateOf(table, "OLD")};
       end if;
       ${[...counters, ...sets].join("\n      ")}
       if TG_OP = 'UPDATE' then
         ${largers.map(({ grows }) => grows).join("\n        ")}
-        ${state} := ${state} || jsonb_strip_nulls(jsonb_build_object('at', ${object([
-          ...at,
-          ...largers.map(({ name }) => [name, `was->'at'->${name}`] as const),
-        ])}, 'shares', was->'shares'));
+        begin
+          ${updated([...at, ...since])}
+        exception when undefined_column then
+          ${updated(since)}
+        end;
       else
         ${state} := ${state} || jsonb_build_object('at', ${object(at.map(([part]) => [part, "version"]))});
       end if;
-      ${members.length === 0 ? "" : `${state} := ${state} || jsonb_build_object('members', ${object(members)});`}
-      exception when undefined_column then
-        ${state} := ${state} || jsonb_strip_nulls(jsonb_build_object('shares', was->'shares', 'members', was->'members'));
-      end;`;
+      ${members.length === 0 ? "" : `${state} := ${state} || jsonb_build_object('members', ${object(members)});`}`;
 }
 
 const refusal = (table: SharedTable, home: string) => `

@@ -7,8 +7,18 @@
 import { join, type Row } from "../../../core/eventual/row.ts";
 import { withOwnShares } from "../../../core/eventual/write.ts";
 import type { TableRule } from "../../../core/model/shared.ts";
-import { quoteIdentifier, quoteText } from "../server/quote.ts";
-import { hasKey, isAsKnown, keyOf, type SharedTable, schema, stateOf, valuesOf } from "./shared-table.ts";
+import { quoteBody, quoteIdentifier, quoteText } from "../server/quote.ts";
+import {
+  bytesOf,
+  hasKey,
+  isAsKnown,
+  keyOf,
+  largeRowBytes,
+  type SharedTable,
+  schema,
+  stateOf,
+  valuesOf,
+} from "./shared-table.ts";
 
 /** How far somebody has read. */
 export interface Cursor {
@@ -34,8 +44,11 @@ export interface Found {
   readonly values: Row["values"];
 }
 
+/** `values` null: the row is large, and has to be read by itself (`rowsWithKeys`). */
+export type Listed = Omit<Found, "values"> & { readonly values: Found["values"] | null };
+
 /** `place`: of its table; -1: how far was read. */
-export type ChangedRow = Found & { readonly place: number | null };
+export type ChangedRow = Listed & { readonly place: number | null };
 
 const entriesMax = 1000;
 /** Keys; more come only where one statement changed them. */
@@ -63,7 +76,7 @@ export function changesFunction(tables: readonly SharedTable[]): string {
       and pg_visible_in_snapshot(xid, (select snapshot from now_reading)) order by xid, number limit ${entriesMax})`;
   return `create or replace function pg_temp.holdfast_changes(
     known pg_snapshot, reading pg_snapshot, after_xid xid8, after_number bigint, at_most interval
-  ) returns table (place integer, is_gone boolean, key text, state jsonb, "values" json) language plpgsql volatile as $holdfast$
+  ) returns table (place integer, is_gone boolean, key text, state jsonb, "values" json) language plpgsql volatile as ${quoteBody(`
   #variable_conflict use_column
   begin
   perform ${schema}.await(known, at_most);
@@ -83,7 +96,7 @@ export function changesFunction(tables: readonly SharedTable[]): string {
         'xid', (select xid::text from taken order by xid desc, number desc limit 1),
         'number', (select number::text from taken order by xid desc, number desc limit 1),
         'behind', (select extract(epoch from clock_timestamp() - max(at)) * 1000 from taken));
-  end $holdfast$`;
+  end `)}`;
 }
 
 /** For a client that has made `changesFunction`. */
@@ -93,19 +106,28 @@ export const changesSince = ({ read, reading, xid, number }: Cursor, waitMs: num
   values: [read, reading, xid, number, `${Math.round(waitMs)} ms`],
 });
 
+/** A thousand large rows would not fit into memory. */
+function smallValuesOf(table: SharedTable): string {
+  const bytes = bytesOf(table, "r");
+  return bytes
+    ? `case when ${bytes} <= ${largeRowBytes} then ${valuesOf(table, "r")} end`
+    : valuesOf(table, "r");
+}
+const smallRemoval = `case when pg_column_size(g.row) <= ${largeRowBytes / 100} or octet_length(g.row::text) <= ${largeRowBytes} then g.row end`;
+
 /** Rows and removals of the keys in `wanted (tab, key)`. */
-function rowsOfWanted(tables: readonly SharedTable[]): string {
+function rowsOfWanted(tables: readonly SharedTable[], withLarge = false): string {
   const of = (table: SharedTable, at: number) => `
     select ${at} as place, false as is_gone, w.key::text, r.state, r.values from wanted w cross join lateral (
-      select ${stateOf(table, "r")} as state, ${valuesOf(table, "r")} as values from ${table.sql} r where ${hasKey(table, "r", "w.key")} limit 1
+      select ${stateOf(table, "r")} as state, ${withLarge ? valuesOf(table, "r") : smallValuesOf(table)} as values from ${table.sql} r where ${hasKey(table, "r", "w.key")} limit 1
     ) r where ${isAsKnown(table)} and w.tab = ${quoteText(table.name)} union all`;
   return `${tables.map(of).join("")}
-    select ${tableNumbers(tables, "g.tab")}, true, g.key, g.state, g.row from wanted w join ${schema}.gone g on g.tab = w.tab and g.key = w.key::text`;
+    select ${tableNumbers(tables, "g.tab")}, true, g.key, g.state, ${withLarge ? "g.row" : smallRemoval} from wanted w join ${schema}.gone g on g.tab = w.tab and g.key = w.key::text`;
 }
 
 /** The rows with the keys of the JSON array $1. */
 export const rowsWithKeys = (table: SharedTable) =>
-  `with wanted as materialized (select ${quoteText(table.name)}::text as tab, key from jsonb_array_elements($1::jsonb) key) ${rowsOfWanted([table])}`;
+  `with wanted as materialized (select ${quoteText(table.name)}::text as tab, key from jsonb_array_elements($1::jsonb) key) ${rowsOfWanted([table], true)}`;
 
 const pageRows = 500;
 
@@ -113,13 +135,13 @@ const pageRows = 500;
 export function pageOf(table: SharedTable): string {
   const columns = table.key.map(({ name }) => `r.${quoteIdentifier(name)}`).join(", ");
   const after = table.key.map(({ type }, at) => `($1::jsonb->>${at})::${type}`).join(", ");
-  return `select 0 as place, false as is_gone, ${keyOf(table, "r")}::text as key, ${stateOf(table, "r")} as state, ${valuesOf(table, "r")} as values
+  return `select 0 as place, false as is_gone, ${keyOf(table, "r")}::text as key, ${stateOf(table, "r")} as state, ${smallValuesOf(table)} as values
     from ${table.sql} r where ${isAsKnown(table)} and ($1::jsonb is null or (${columns}) > (${after})) order by ${columns} limit ${pageRows}`;
 }
 
 /** The same for removals, in the order of the text of their keys. */
-export const removalsPage = `select 0 as place, true as is_gone, key, state, row as values
-  from ${schema}.gone where tab = $1 and key > coalesce($2, '') order by key limit ${pageRows}`;
+export const removalsPage = `select 0 as place, true as is_gone, key, state, ${smallRemoval} as values
+  from ${schema}.gone g where tab = $1 and key > coalesce($2, '') order by key limit ${pageRows}`;
 
 const tableNumbers = (tables: readonly SharedTable[], tab: string) =>
   `array_position(array[${tables.map(({ name }) => quoteText(name)).join(", ")}]::text[], ${tab}) - 1`;
@@ -127,6 +149,8 @@ const tableNumbers = (tables: readonly SharedTable[], tab: string) =>
 export interface Changes {
   /** In the order of `tables`. */
   readonly rows: readonly (readonly SentRow[])[];
+  /** The same for the keys of large rows. */
+  readonly large: readonly (readonly string[])[];
   readonly next: Cursor;
   readonly isEmpty: boolean;
   /** How long ago the last of them was written; 0: nothing is left to read. */
@@ -146,6 +170,12 @@ export function sentRows(rule: TableRule, region: number, found: readonly Found[
   return [...rows.values()];
 }
 
+/** Splits them into rows that are whole, and keys of large ones. */
+export function bySize(listed: readonly Listed[]) {
+  const large = new Set(listed.filter(({ values }) => values === null).map(({ key }) => key));
+  return { small: listed.filter((one): one is Found => !large.has(one.key)), large: [...large] };
+}
+
 /** What `changesSince` answered. `region`: the number of the region that was asked. */
 export function readChanges(
   tables: readonly SharedTable[],
@@ -159,13 +189,14 @@ export function readChanges(
     "reading" | "xid" | "number" | "behind",
     string
   >;
-  const rows = tables.map(({ rule }, at) =>
-    sentRows(
-      rule,
-      region,
-      found.filter(({ place }) => place === at),
-    ),
-  );
+  const sized = tables.map((_, at) => bySize(found.filter(({ place }) => place === at)));
+  const rows = tables.map(({ rule }, at) => sentRows(rule, region, sized[at]?.small ?? []));
   const next = end.is_gone ? cursorAt(reading) : { read: cursor.read, reading, xid, number };
-  return { rows, next, isEmpty: xid === null, behindMs: end.is_gone ? 0 : Number(behind ?? 0) };
+  return {
+    rows,
+    large: sized.map(({ large }) => large),
+    next,
+    isEmpty: xid === null,
+    behindMs: end.is_gone ? 0 : Number(behind ?? 0),
+  };
 }

@@ -95,7 +95,7 @@ function decision(table: SharedTable, decide: string): string {
   const of = (row: string) => columns.map(({ name }) => `${row}.${quoteIdentifier(name)}`).join(", ");
   const lost = columns.map(
     (column) =>
-      `if $2::jsonb ? ${quoteText(column.name)} then holdfast_lost.${quoteIdentifier(column.name)} := ${valueFrom(table, column, "$2")}; end if;`,
+      `if $2::jsonb ? ${quoteText(column.name)}::text then holdfast_lost.${quoteIdentifier(column.name)} := ${valueFrom(table, column, "$2")}; end if;`,
   );
   const written = columns.map(
     ({ name }) => `${quoteIdentifier(name)} = holdfast_made.${quoteIdentifier(name)}`,

@@ -5,7 +5,7 @@
  *     and has no note of it, knows that it was sent.
  */
 import { perTick } from "../../../core/eventual/version.ts";
-import { quoteText } from "../server/quote.ts";
+import { quoteBody, quoteText } from "../server/quote.ts";
 import { hasKey, keyOf, type SharedTable, schema, stateColumn, stateOf } from "./shared-table.ts";
 
 const notes = `${schema}.events`;
@@ -22,10 +22,10 @@ export const noteFoundation = `
   );
   create index if not exists events_number on ${notes} (tab, number);
   create or replace function ${schema}.knows(seen jsonb, other jsonb) returns boolean language sql immutable as
-    $holdfast$ select not exists (
+    ${quoteBody(` select not exists (
       select from jsonb_array_elements(other) one where not exists (
         select from jsonb_array_elements(seen) own where own::bigint % ${perTick} = one::bigint % ${perTick} and one::bigint <= own::bigint)
-    ) $holdfast$;`;
+    ) `)};`;
 
 const isNoted = ({ rule }: SharedTable) => rule.events !== undefined;
 

@@ -18,10 +18,14 @@ export interface Taker {
 export class Intake {
   readonly #taker: Taker;
   /** They were locked for long. */
-  readonly #late = new Map<string, readonly SentRow[]>();
+  readonly #late = new Map<
+    string,
+    { readonly history: string | undefined; readonly rows: readonly SentRow[] }
+  >();
   /** Table -> keys of rows that PostgreSQL did not take. */
   readonly #refused = new Map<string, ReadonlySet<string>>();
   #because = "";
+  #refusedSince = performance.now();
   /** Late rows that are being tried. */
   #trying = 0;
 
@@ -34,9 +38,11 @@ export class Intake {
     return this.#trying > 0 || this.#late.size > 0;
   }
 
-  get refused(): { readonly count: number; readonly because: string } {
+  /** `forMs`: for how long there have been some. */
+  get refused(): { readonly count: number; readonly because: string; readonly forMs: number } {
     const count = [...this.#refused.values()].reduce((sum, { size }) => sum + size, 0);
-    return { count, because: count === 0 ? "" : this.#because };
+    const forMs = count === 0 ? 0 : performance.now() - this.#refusedSince;
+    return { count, because: count === 0 ? "" : this.#because, forMs };
   }
 
   get refusedKeys(): readonly (readonly [string, readonly string[]])[] {
@@ -52,29 +58,45 @@ export class Intake {
 
   /** Other tables are read as a whole later. */
   keepOnly(tables: readonly SharedTable[]): void {
-    for (const name of this.#late.keys())
-      if (!tables.some((table) => table.name === name)) this.#late.delete(name);
+    for (const [name, { history }] of this.#late)
+      if (!tables.some((table) => table.name === name && table.history === history)) this.#late.delete(name);
   }
 
   /** Returns the keys of those that PostgreSQL did not take. */
-  async take({ name }: SharedTable, rows: readonly SentRow[]): Promise<ReadonlySet<string>> {
+  async take({ name, history }: SharedTable, rows: readonly SentRow[]): Promise<ReadonlySet<string>> {
     const table = this.#taker.tables().find((one) => one.name === name);
-    const due = together(table?.rule, this.#late.get(name) ?? [], rows);
+    const lateRows = () => {
+      const late = this.#late.get(name);
+      return late && late.history === history ? late.rows : [];
+    };
+    const due = together(table?.rule, lateRows(), rows);
     if (due.length === 0) return new Set();
     // They come again, from where the progress was saved.
     if (!table) throw new Error(`${name} is no longer shared here`);
     this.#late.delete(name);
+    // ABSORB-4. The table is read as a whole once both regions have the same history.
+    if (table.history !== history) return new Set(due.map(({ key }) => key));
     this.#trying++;
     const { late, refused } = await this.#taker.absorb(table, due).finally(() => this.#trying--);
-    if (late.length > 0) this.#late.set(name, together(table.rule, this.#late.get(name) ?? [], late));
+    if (late.length > 0) this.#late.set(name, { history, rows: together(table.rule, lateRows(), late) });
     const keys = new Set(refused.map(({ sent }) => sent.key));
     if (keys.size === 0) return keys;
     const all = new Set([...(this.#refused.get(name) ?? []), ...keys]);
     // Without their keys: what people are told also goes where the rows may not.
     this.#because = `${name}: ${refused[0]?.because}`;
     if (refusedMax < all.size) throw new Error(`${all.size} rows cannot be written here: ${this.#because}`);
+    if (this.#refused.size === 0) this.#refusedSince = performance.now();
     this.#refused.set(name, all);
     return keys;
+  }
+
+  /** One at a time. `number`: of the other region. */
+  async takeLarge(there: Query, table: SharedTable, keys: readonly string[], number: number): Promise<void> {
+    for (const key of keys)
+      await this.take(
+        table,
+        sentRows(table.rule, number, await there<Found>(rowsWithKeys(table), [`[${key}]`])),
+      );
   }
 
   /** `number`: of the other region. */

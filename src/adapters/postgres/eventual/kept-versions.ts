@@ -74,6 +74,13 @@ export class LostVersions implements KeptVersions {
       const rule = this.#store.shared?.tables[row.tab];
       const found = rule ? await surveyTable(askBy(session), row.tab, rule) : null;
       if (act === "bring-back" && !found) return `${row.tab} is not shared any more`;
+      const columns = Object.keys(row.row ?? {});
+      if (
+        act === "bring-back" &&
+        columns.length > 0 &&
+        !found?.table.columns.some(({ name }) => columns.includes(name))
+      )
+        return `${row.tab} no longer has the column ${columns.join(", ")}: write the value with SQL`;
       const settled = `${act === "leave" ? "left as it is" : "brought back"} by ${by}`;
       // Without values both are one transaction.
       const settle = (write: string) =>

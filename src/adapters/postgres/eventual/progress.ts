@@ -16,6 +16,10 @@ export interface Progress {
   readonly since: string;
   /** Tables whose changes are read. */
   readonly followed: readonly string[];
+  /** Table -> its shape and history there. Absent: written by 0.3.0. */
+  readonly shapes?: readonly (readonly [string, string])[];
+  /** Tables that the other region is writing, for the DDL guard. Absent: written by 0.3.0. */
+  readonly active?: readonly string[];
   readonly copies: readonly (readonly [string, Mark])[];
   /** Table -> keys of rows that PostgreSQL did not take. */
   readonly refused: readonly (readonly [string, readonly string[]])[];

@@ -7,23 +7,23 @@
 import { randomUUID } from "node:crypto";
 import type { ClientConfig } from "pg";
 import { sharingRole } from "../../../core/model/postgres.ts";
-import { quoteIdentifier, quoteText } from "../server/quote.ts";
+import { quoteBody, quoteIdentifier, quoteText } from "../server/quote.ts";
 import type { Server } from "../server/server.ts";
 import { placeOf, type Query, type SharedTable, schema } from "./shared-table.ts";
 
 /** `verifier`: of its password, the one that members copy each other with. */
 export const makeRole = (verifier: string) => `
-  do $holdfast$ begin
+  do ${quoteBody(` begin
     if not exists (select from pg_roles where rolname = '${sharingRole}') then create role ${sharingRole}; end if;
-  end $holdfast$;
+  end `)};
   alter role ${sharingRole} login bypassrls password ${quoteText(verifier)};
   grant set on parameter session_replication_role to ${sharingRole};`;
 
 /** In the database that is shared, once its schema is there. */
 export const grantSchema = `
-  do $holdfast$ begin
+  do ${quoteBody(` begin
     execute format('grant connect, temporary on database %I to ${sharingRole}', current_database());
-  end $holdfast$;
+  end `)};
   grant usage on schema ${schema} to public;
   grant select, insert, update, delete on all tables in schema ${schema} to ${sharingRole};`;
 
@@ -33,8 +33,19 @@ export const grantTable = ({ name, sql }: SharedTable) => `
   grant usage on schema ${quoteIdentifier(placeOf(name)[0])} to ${sharingRole};
   grant ${needed.join(", ")} on ${sql} to ${sharingRole};`;
 
-/** Whether the role that asks has these rights on the table `c` of the schema `n`. */
-export const hasRights = `has_schema_privilege(n.oid, 'usage') and ${needed.map((right) => `has_table_privilege(c.oid, '${right}')`).join(" and ")}`;
+/** Values are cast to the column types by name, which needs their schemas. For the superuser, after `guardOf`. */
+export const grantTypes = ({ name }: SharedTable) => `
+  do ${quoteBody(`declare place text; begin
+    for place in select substr(p->>'name', length('schema ') + 1) from ${schema}.definitions, jsonb_array_elements(definition->'parts') p
+      where name = ${quoteText(name)} and p->>'kind' = 'schema'
+    loop execute format('grant usage on schema %s to ${sharingRole}', place::regnamespace); end loop;
+  end`)};`;
+
+/** For code that runs as the owner of a table, whose triggers and statements expect it. */
+export const asOwnerWrote = "security definer set search_path = public, pg_temp";
+
+/** Whether the sharing role has these rights on the table `c` of the schema `n`. */
+export const hasRights = `has_schema_privilege('${sharingRole}', n.oid, 'usage') and ${needed.map((right) => `has_table_privilege('${sharingRole}', c.oid, '${right}')`).join(" and ")}`;
 
 export function wayToShared(server: Server, database: string): ClientConfig {
   return { ...server.wayTo(database, sharingRole), password: server.files.replicatorPassword };
@@ -53,12 +64,12 @@ export async function asOwner(
   const name = `${schema}.${quoteIdentifier(`once_${randomUUID()}`)}`;
   const of = `${name}(jsonb, json)`;
   await admin(
-    `create function ${of} returns void language plpgsql security definer set search_path = public, pg_temp
-        as ${quoteText(`begin ${statement}; end`)};
+    `create function ${of} returns void language plpgsql ${asOwnerWrote}
+        as ${quoteBody(`begin ${statement}; end`)};
       revoke execute on function ${of} from public;
-      do $holdfast$ begin
+      do ${quoteBody(` begin
         execute format('alter function ${of} owner to %I', (select pg_get_userbyid(relowner) from pg_class where oid = ${quoteText(sql)}::regclass));
-      end $holdfast$;
+      end `)};
       grant execute on function ${of} to ${sharingRole}`,
     [],
   );

@@ -16,6 +16,8 @@ export interface SharedTable {
   readonly rule: TableRule;
   /** Another one after each column that is added or dropped (`isAsKnown`). Absent: nobody changes the table. */
   readonly shape?: number;
+  /** Identifies the schema changes that have affected its rows. Rows travel only between regions that have applied the same ones. */
+  readonly history?: string;
 }
 
 export interface SharedColumn {
@@ -45,6 +47,12 @@ export function placeOf(name: string): readonly [schema: string, table: string] 
 }
 /** The column that Holdfast adds to each table: which writes a row has seen, and what single columns need. */
 export const stateColumn = "holdfast";
+/** Set on a table's row trigger while the table has other columns than the trigger was written for. */
+export const staleSetting = "holdfast.stale";
+/** A region counts as writing a table for this long after its last change. */
+export const activeMs = 60_000;
+/** Begins the statement of a schema change that rows need not wait for, such as an index. */
+export const rowsUnaffected = "/* rows unaffected */ ";
 
 const kindOf = ({ rule }: SharedTable, { name }: SharedColumn) =>
   Object.hasOwn(rule.columns, name) ? rule.columns[name] : undefined;
@@ -69,7 +77,10 @@ export const keyOf = ({ key }: SharedTable, alias: string) =>
 /** Whether the row of `alias` has the key in the JSON `json`. The index of the primary key serves it. */
 export const hasKey = ({ key }: SharedTable, alias: string, json: string) =>
   key
-    .map(({ name, type }, at) => `${alias}.${quoteIdentifier(name)} = (${json}->>${at})::${type}`)
+    .map(
+      ({ name, type }, at) =>
+        `${alias}.${quoteIdentifier(name)} operator(pg_catalog.=) (${json}->>${at})::${type}`,
+    )
     .join(" and ");
 
 function textOf(table: SharedTable, column: SharedColumn, alias: string): string {
@@ -97,7 +108,8 @@ export function valuesOf(table: SharedTable, alias: string): string {
 
 /** The value that a column gets from the JSON object `json`. */
 export function valueFrom(table: SharedTable, column: SharedColumn, json: string): string {
-  const text = `(${json}->>${quoteText(column.name)})`;
+  // With an untyped name, a user's operator could match better.
+  const text = `(${json}->>${quoteText(column.name)}::text)`;
   if (kindOf(table, column) !== "set") return `${text}::${column.type}`;
   return `array(select e::${column.element} from json_array_elements_text(${text}::json) e)`;
 }
@@ -119,8 +131,36 @@ export function stateOf(table: SharedTable, alias: string): string {
 
 export const isParted = ({ rule }: SharedTable) => !isWhole(rule);
 
-/** Whether the table still has the columns that are known of it. A row without a new one would be taken for the whole row. */
-export const isAsKnown = ({ sql, shape }: SharedTable): string =>
+/** SQL for `SharedTable.history`. */
+export const historyOf = (
+  name: string,
+) => `(select coalesce(sum(hashtextextended(id collate "C", 0)), 0)::text from ${schema}.alterations
+  where tab = ${name} and is_made and not starts_with(statement, ${quoteText(rowsUnaffected)}))`;
+
+/** Whether the table still has the columns that are known of it, with the same meaning. A row without a new one would be taken for the whole row. */
+export const isAsKnown = ({ name, sql, shape, history = "0" }: SharedTable): string =>
   shape === undefined
     ? "true"
-    : `(select sum(a.attnum) from pg_attribute a where a.attrelid = ${quoteText(sql)}::regclass and a.attnum > 0 and not a.attisdropped) = ${shape}`;
+    : `((select sum(a.attnum) from pg_attribute a where a.attrelid = ${quoteText(sql)}::regclass and a.attnum > 0 and not a.attisdropped) = ${shape}
+      and ${historyOf(quoteText(name))} = ${quoteText(history)})`;
+
+/** A row travels as one JSON value. With `bytea` that takes twice the size, and PostgreSQL's jsonb ends at 256 MB. */
+export const rowMaxBytes = 64 * 2 ** 20;
+/** Larger rows are read and written one at a time. */
+export const largeRowBytes = 128 * 2 ** 10;
+
+const smallType =
+  /^(smallint|integer|bigint|real|double precision|boolean|uuid|date|interval|time(stamp)?(\(\d\))? with(out)? time zone|(numeric|character( varying)?)\(\d{1,3}(,\d+)?\))$/;
+
+/** SQL for the approximate size of the row of `alias`, which reads no value that is stored out of line. null: it is always small. */
+export function bytesOf({ columns }: SharedTable, alias: string): string | null {
+  const sizes = columns
+    .filter(({ type }) => !smallType.test(type))
+    .map(({ name, type }) => {
+      const size = /^(text|bytea|character varying(\(\d+\))?)$/.test(type)
+        ? "octet_length"
+        : "pg_column_size";
+      return `coalesce(${size}(${alias}.${quoteIdentifier(name)})::bigint, 0)`;
+    });
+  return sizes.length === 0 ? null : `(${sizes.join(" + ")})`;
+}

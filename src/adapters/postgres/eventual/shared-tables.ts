@@ -1,7 +1,6 @@
 /** The agent's side of the thread that shares the tables of a member: runs it while the member is the primary, and says how it goes. */
 import { once } from "node:events";
 import { Worker } from "node:worker_threads";
-import { describeSpan } from "../../../core/model/describe.ts";
 import type { MemberInspection } from "../../../core/model/inspection.ts";
 import { sharingRole } from "../../../core/model/postgres.ts";
 import type { Remark } from "../../../core/model/remark.ts";
@@ -10,12 +9,11 @@ import type { SpanMs } from "../../../core/model/time.ts";
 import type { Member } from "../../../core/model/topology.ts";
 import { programFile } from "../../../host/program-file.ts";
 import type { Server } from "../server/server.ts";
+import { remarksOfSharing } from "./remarks.ts";
 import { wayToShared } from "./rights.ts";
 import type { SharingView } from "./sharing.ts";
 import type { SharingOrder } from "./sharing-thread.ts";
 
-/** Of a region that is silent. A restart takes less. */
-const silentMs: SpanMs = 15_000;
 /** It ends its statements first, which take a moment. */
 const endWithinMs: SpanMs = 1000;
 const againAfterMs: SpanMs = 1000;
@@ -61,62 +59,9 @@ export class SharedTables {
   /** What people should know, and figures. */
   get told(): { readonly remarks: readonly Remark[]; readonly shared?: SharedReport } {
     if (this.#view === null) return { remarks: [] };
-    const { tables, from, events, decisions } = this.#view;
-    const waiting = [
-      ["events", "events wait until they are accepted", events],
-      ["decisions", "versions that lost wait for their function", decisions],
-    ] as const;
+    const { tables, from } = this.#view;
     return {
-      remarks: [
-        ...waiting.flatMap(([key, what, because]): Remark[] =>
-          because === "" ? [] : [{ key, urgency: "look", text: `${what}: ${because}` }],
-        ),
-        ...tables.flatMap(({ name, because }): Remark[] =>
-          because === ""
-            ? []
-            : [
-                {
-                  key: `shared ${name}`,
-                  urgency: "look",
-                  text: `${name} is not shared with other regions: ${because}`,
-                },
-              ],
-        ),
-        ...from.flatMap(({ region, because, behindMs, refused, mended, apart }): Remark[] => [
-          ...apart.map((table) => ({
-            key: `apart ${region} ${table.name}`,
-            urgency: "look" as const,
-            text: `no rows of ${table.name} come from ${region}: ${table.because}`,
-          })),
-          ...(mended > 0
-            ? [
-                {
-                  key: `differed ${region}`,
-                  urgency: "note" as const,
-                  text: `rows differed from those of ${region} without a reason, and were made equal (${mended} since it started): "holdfast lost" shows them; look for changes with session_replication_role = replica, and at the disks`,
-                },
-              ]
-            : []),
-          ...(because !== "" && silentMs < behindMs
-            ? [
-                {
-                  key: `from ${region}`,
-                  urgency: "look" as const,
-                  text: `no rows have come from ${region} for ${describeSpan(behindMs)}: ${because}`,
-                },
-              ]
-            : []),
-          ...(refused.count > 0
-            ? [
-                {
-                  key: `refused ${region}`,
-                  urgency: "look" as const,
-                  text: `${refused.count} rows of ${region} cannot be written here: ${refused.because}`,
-                },
-              ]
-            : []),
-        ]),
-      ],
+      remarks: remarksOfSharing(this.#view),
       shared: {
         behindMs: Object.fromEntries(from.map(({ region, behindMs }) => [region, Math.round(behindMs)])),
         lost: Object.fromEntries(

@@ -8,14 +8,15 @@
  * - A removal is remembered until every region has it, however long one is away: its row would come back with that region.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { Client, type ClientConfig, type QueryResultRow } from "pg";
+import type { Client, ClientConfig, QueryResultRow } from "pg";
 import { whyNotShared } from "../../../core/eventual/door.ts";
 import type { RegionName, StoreName } from "../../../core/model/id.ts";
 import type { TableRule } from "../../../core/model/shared.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
+import { privilegedClient } from "../server/client.ts";
 import { verifierOf } from "../server/passwords.ts";
-import { quoteText } from "../server/quote.ts";
-import { destroy, ownDefaults, Session } from "../server/session.ts";
+import { quoteBody, quoteText } from "../server/quote.ts";
+import { destroy, Session } from "../server/session.ts";
 import { type Absorbed, absorb, absorbingOptions, newPace, textOptions } from "./absorb.ts";
 import { captureOf, foundation, releaseOf } from "./capture.ts";
 import type { Found, SentRow } from "./changes.ts";
@@ -24,7 +25,7 @@ import type { EventSender } from "./event-sender.ts";
 import { forget } from "./forget.ts";
 import { chooseNumber } from "./region-number.ts";
 import { makeRole } from "./rights.ts";
-import { hasKey, type SharedTable, schema, stateOf } from "./shared-table.ts";
+import { hasKey, isAsKnown, type SharedTable, schema, stateOf } from "./shared-table.ts";
 import type { Source } from "./source.ts";
 import { Stream, type StreamView } from "./stream.ts";
 import { type Surveyed, surveyTable } from "./survey.ts";
@@ -49,6 +50,8 @@ export interface SharingView {
     readonly name: string;
     /** Why it is not shared, and what helps; empty: it is. */
     readonly because: string;
+    /** For how long it has not been shared although it exists in some region; 0: it is shared, or no region has it. */
+    readonly stalledMs: number;
     /** Versions that lost, and are kept. */
     readonly lost: number;
   }[];
@@ -74,16 +77,25 @@ const answerMaxMs: SpanMs = 30_000;
 const connectWithinMs: SpanMs = 3000;
 /** Users of a table wait while it gets a trigger. */
 const changeLockMaxMs: SpanMs = 40;
+/** After a schema change, which has to get through on a busy table. Below `deadlock_timeout`, so that it is never a user who fails. */
+const alterLockMaxMs: SpanMs = 500;
 /** Of each table, so that a look takes no longer where many are kept. */
 const lostCountedMax = 100_000;
 /** A new database asks the others for its number for so long. */
 const askNumberMs: SpanMs = 30_000;
 
-const openSession = (way: () => ClientConfig) =>
+function assertAsKnown(table: SharedTable): string {
+  const columns = [...table.key, ...table.columns].map(({ name, type }) => quoteText(`${name} ${type}`));
+  const hasColumns = `array[${columns.join(", ")}] <@ array(
+    select concat(attname, ' ', format_type(atttypid, atttypmod)) from pg_attribute where attrelid = ${quoteText(table.sql)}::regclass)`;
+  return `do ${quoteBody(`begin if not (${isAsKnown(table)} and ${hasColumns}) then raise exception 'its columns are being changed'; end if; end`)}`;
+}
+
+const openSession = (way: () => ClientConfig, lockMaxMs = changeLockMaxMs) =>
   new Session(() => [
     {
       ...way(),
-      options: `${textOptions} -c session_replication_role=replica -c lock_timeout=${changeLockMaxMs}`,
+      options: `${textOptions} -c session_replication_role=replica -c lock_timeout=${lockMaxMs}`,
       application_name: "holdfast-shares",
     },
   ]);
@@ -97,9 +109,14 @@ export class Sharing {
   readonly #decider: Decider;
   #client: Client | null = null;
   #tables: readonly SharedTable[] = [];
+  #captured: readonly Surveyed[] = [];
+  /** Table -> since when it has not been shared. */
+  readonly #stalled = new Map<string, number>();
+  /** Aborts when a table was created or changed for another region. */
+  #changed = new AbortController();
   /** Declared, and not there yet. */
   #missing: ReadonlyMap<string, TableRule> = new Map();
-  /** As they were shared last, with all columns that they ever had. */
+  /** As they were shared last. An agent of 0.3.0 needs all columns that they ever had. */
   #known: ReadonlyMap<string, KnownTable> = new Map();
   readonly #maker: TableMaker;
   #view: SharingView["tables"] = [];
@@ -121,15 +138,20 @@ export class Sharing {
     this.#wish = wish;
     this.#session = openSession(wish.way);
     this.#admin = openSession(wish.admin);
-    const admin = <R extends object>(text: string) => this.#prepareBy<R>(text);
-    this.#maker = new TableMaker(admin, openSession(wish.way), (table) => this.#statementsFor(table));
+    const admin = <R extends object>(text: string, values: readonly unknown[]) =>
+      this.#prepareBy<R>(text, values);
+    this.#maker = new TableMaker(admin, openSession(wish.way, alterLockMaxMs), (table) =>
+      this.#statementsFor(table),
+    );
     this.#decider = new Decider(wish.way, admin);
     const receiver = {
       number: () => this.#number,
       isCurrent: () => this.#streams.every(({ isCurrent }) => isCurrent),
       tables: () => this.#tables,
       missing: () => this.#missing,
-      hadColumn: (table: string, column: string) => this.#known.get(table)?.columns.includes(column) === true,
+      captured: () => this.#captured,
+      changed: () => this.#changed.abort(),
+      admin,
       maker: this.#maker,
       absorb: (table: SharedTable, rows: readonly SentRow[]) => this.#absorb(table, rows),
       query: <R extends object>(text: string, values: readonly unknown[] = []) =>
@@ -156,12 +178,14 @@ export class Sharing {
     const lanes = [...this.#streams, ...(this.#events ? [this.#events] : [])].map((one) => one.run(signal));
     while (!signal.aborted) {
       try {
+        this.#changed = new AbortController();
         await this.#look();
-        await sleep(lookEveryMs, undefined, { signal });
+        const early = AbortSignal.any([signal, this.#changed.signal]);
+        await sleep(lookEveryMs, undefined, { signal: early }).catch(() => undefined);
       } catch (error) {
         if (signal.aborted) break;
         const because = (error as Error).message;
-        this.#view = Object.keys(this.#wish.tables).map((name) => ({ name, because, lost: 0 }));
+        this.#view = Object.keys(this.#wish.tables).map((name) => this.#viewOf(name, because));
         await sleep(againAfterMs, undefined, { signal }).catch(() => undefined);
       }
     }
@@ -172,14 +196,11 @@ export class Sharing {
     this.#session.close();
     this.#admin.close();
     this.#decider.close();
-    // Once more, since a stream may have used it until its end.
-    this.#maker.close();
   }
 
   async #connected(): Promise<Client> {
     if (this.#client) return this.#client;
-    const client = new Client({
-      ...ownDefaults,
+    const client = privilegedClient({
       ...this.#wish.way(),
       options: absorbingOptions,
       application_name: "holdfast-joins",
@@ -209,29 +230,40 @@ export class Sharing {
     return this.#session.query<R & QueryResultRow>(text, values, answerMaxMs);
   }
 
-  /** As a superuser. Several statements are one transaction. */
-  #prepareBy<R extends object>(statements: string): Promise<readonly R[]> {
-    return this.#admin.query<R & QueryResultRow>(statements, [], answerMaxMs);
+  /** As a superuser. Several statements are one transaction. What goes into its statements is read here too, where no code of a user runs. */
+  #prepareBy<R extends object>(statements: string, values: readonly unknown[] = []): Promise<readonly R[]> {
+    return this.#admin.query<R & QueryResultRow>(statements, values, answerMaxMs);
+  }
+
+  #viewOf(name: string, because: string): SharingView["tables"][number] {
+    const since = this.#stalled.get(name) ?? performance.now();
+    if (because === "" || because === notThere) this.#stalled.delete(name);
+    else this.#stalled.set(name, since);
+    return { name, because, stalledMs: this.#stalled.has(name) ? performance.now() - since : 0, lost: 0 };
   }
 
   async #look(): Promise<void> {
     const { tables } = this.#wish;
     this.#known = await this.#prepare();
     const shared: SharedTable[] = [];
+    const captured: Surveyed[] = [];
     const missing = new Map<string, TableRule>();
     const view: SharingView["tables"][number][] = [];
     for (const [name, rule] of Object.entries(tables)) {
       // Such as one that users have locked for long. The others do not wait for it.
-      const { table, because } = await this.#takeChanges(name, rule).catch((error: Error) => ({
+      const { table, found, because } = await this.#takeChanges(name, rule).catch((error: Error) => ({
         table: this.#tables.find((one) => one.name === name) ?? null,
+        found: this.#captured.find((one) => one.table.name === name),
         because: `it could not be prepared: ${error.message}`,
       }));
       if (table === undefined) missing.set(name, rule);
       if (table) shared.push(table);
-      view.push({ name, because, lost: 0 });
+      if (found) captured.push(found);
+      view.push(this.#viewOf(name, because));
     }
     for (const name of this.#known.keys()) if (!Object.hasOwn(tables, name)) await this.#release(name);
     this.#tables = shared;
+    this.#captured = captured;
     this.#missing = missing;
     const [running] = await this.#query<{ readonly oldest: string }>(
       "select pg_snapshot_xmin(pg_current_snapshot())::text as oldest",
@@ -256,20 +288,33 @@ export class Sharing {
     this.#view = view.map((one) => ({ ...one, lost: this.#lost.get(one.name) ?? 0 }));
   }
 
-  /** `table`: null, if it cannot be shared; undefined: it is not there. */
+  /** `table`: null, if it cannot be shared; undefined: it is not there. `found`: if its changes are captured. */
   async #takeChanges(name: string, rule: TableRule) {
-    const found = await surveyTable((text, values) => this.#query(text, values), name, rule);
+    const found = await surveyTable((text, values) => this.#prepareBy(text, values), name, rule);
     if (found && this.#missing.has(name)) this.#maker.forget(name);
     const unmade = this.#maker.whyUnmade(name);
-    if (!found) return { table: undefined, because: unmade ?? notThere };
-    const refusals = whyNotShared(name, rule, found.facts);
+    if (!found) return { table: undefined, found: undefined, because: unmade ?? notThere };
+    const refusals = whyNotShared(name, rule, found.facts, !found.isCaptured && !this.#known.has(name));
     const [why] = refusals.map(({ because, instead }) => `${because}: ${instead}`);
     const capture = captureOf(found.table, this.#number, this.#wish.region);
-    if (why !== undefined && !(found.isCaptured && refusals.every(({ isTakeable }) => isTakeable))) {
-      if (found.isCaptured) await this.#prepareBy(releaseOf(found.table.sql));
-    } else if (!found.isCaptured || this.#known.get(name)?.capture !== capture)
-      await this.#prepareBy(this.#statementsFor(found));
-    return { table: why === undefined ? found.table : null, because: why ?? unmade ?? "" };
+    const isTakeable = why === undefined || (found.isCaptured && refusals.every((one) => one.isTakeable));
+    // Otherwise the triggers stay as they are: a row that is deleted without them would come back.
+    const isKeyless = found.isCaptured && found.facts.key.length === 0;
+    if (isKeyless) await this.#prepareBy(releaseOf(found.table));
+    else if (
+      isTakeable &&
+      !(found.isCaptured && found.isAlwaysCaptured && this.#known.get(name)?.capture === capture)
+    )
+      // A user may have changed it since the survey.
+      await this.#prepareBy(
+        `set local lock_timeout = ${found.isCaptured ? alterLockMaxMs : changeLockMaxMs};
+          lock ${found.table.sql}; ${assertAsKnown(found.table)}; ${this.#statementsFor(found)}`,
+      );
+    return {
+      table: why === undefined ? found.table : null,
+      found: !isKeyless && (isTakeable || found.isCaptured) ? found : undefined,
+      because: why ?? unmade ?? "",
+    };
   }
 
   /** Returns what takes the changes of each table, as it was made. */
@@ -288,7 +333,7 @@ export class Sharing {
       await this.#prepareBy(`${makeRole(await verifierOf(String(this.#wish.way().password)))} ${foundation};
         insert into ${schema}.tables (name, capture, columns) values ('', ${quoteText(foundation)}, '[]')
           on conflict (name) do update set capture = excluded.capture`);
-    const [own] = await this.#query<{ readonly number: number }>(`select number from ${schema}.region`);
+    const [own] = await this.#prepareBy<{ readonly number: number }>(`select number from ${schema}.region`);
     this.#number = own?.number ?? (await this.#takeNumber());
     if (!this.#isListed) {
       const regions = [this.#wish.sources.map(({ region }) => region)];
@@ -299,7 +344,7 @@ export class Sharing {
       await this.#query(`delete from ${schema}.sources where region <> all ($1)`, regions);
       this.#isListed = true;
     }
-    const rows = await this.#query<KnownTable & { readonly name: string }>(
+    const rows = await this.#prepareBy<KnownTable & { readonly name: string }>(
       `select * from ${schema}.tables where name <> ''`,
     );
     return new Map(rows.map((row) => [row.name, row]));
@@ -328,8 +373,8 @@ export class Sharing {
 
   /** It is no longer declared. */
   async #release(name: string): Promise<void> {
-    const found = await surveyTable((text, values) => this.#query(text, values), name, notDeclared);
-    if (found) await this.#prepareBy(releaseOf(found.table.sql));
+    const found = await surveyTable((text, values) => this.#prepareBy(text, values), name, notDeclared);
+    if (found) await this.#prepareBy(releaseOf(found.table));
     await this.#query(`delete from ${schema}.events where tab = $1`, [name]);
     await this.#query(`delete from ${schema}.tables where name = $1`, [name]);
   }

@@ -1,20 +1,23 @@
 /**
  * Brings one region what another one has changed.
  *
- * Changes have a connection of their own. What takes longer (new columns, whole tables, comparing) never delays them.
+ * Changes have a connection of their own. What takes longer (new columns, whole tables, comparing) never delays them. Definitions
+ * have a third one: a statement on a user's table may run that user's code, which could forge what the session reads afterwards.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { Client, type QueryResultRow } from "pg";
+import type { Client, QueryResultRow } from "pg";
 import type { RegionName } from "../../../core/model/id.ts";
-import { destroy, ownDefaults } from "../server/session.ts";
+import { privilegedClient } from "../server/client.ts";
+import { destroy } from "../server/session.ts";
 import { textOptions } from "./absorb.ts";
 import {
+  bySize,
   type ChangedRow,
   type Cursor,
   changesFunction,
   changesSince,
   cursorAt,
-  type Found,
+  type Listed,
   pageOf,
   readChanges,
   removalsPage,
@@ -25,7 +28,7 @@ import { Counterparts, type OwnTables } from "./counterparts.ts";
 import { Decisions } from "./decisions.ts";
 import { Intake, type Taker } from "./intake.ts";
 import { beginWith, save, tell } from "./progress.ts";
-import { type Query, type SharedTable, schema } from "./shared-table.ts";
+import { activeMs, type Query, type SharedTable, schema } from "./shared-table.ts";
 import type { Source } from "./source.ts";
 
 /** The region that gets the rows. */
@@ -46,10 +49,12 @@ export interface StreamView {
   readonly copying: readonly string[];
   /** Tables of which no rows come, and why. */
   readonly apart: readonly { readonly name: string; readonly because: string }[];
+  /** Tables whose definitions differ although no change is on its way. */
+  readonly differing: Counterparts["differing"];
   /** Rows that differed without a reason, and were brought again. */
   readonly mended: number;
   /** Rows that could not be written here, with the last reason. */
-  readonly refused: { readonly count: number; readonly because: string };
+  readonly refused: Intake["refused"];
 }
 
 const waitMs = 500;
@@ -62,6 +67,8 @@ const everyMs = { survey: 3000, save: 1000, tell: 5000, refused: 10_000, compare
 const lookEveryMs = 100;
 /** Less than the comparison waits between its two looks. */
 const currentMs = 5000;
+/** A region that is there responds every `waitMs`. */
+const silentMs = 3000;
 const connectWithinMs = 3000;
 const answerMaxMs = 30_000;
 
@@ -83,6 +90,8 @@ export class Stream {
   #heardAt = performance.now();
   /** All that was committed there before is here; -Infinity: not yet. */
   #wholeAt = Number.NEGATIVE_INFINITY;
+  /** Table -> when its last change arrived. */
+  readonly #writtenAt = new Map<string, number>();
   /** Of the other region. */
   #number = 0;
   #since = "";
@@ -105,10 +114,15 @@ export class Stream {
   }
 
   get view(): StreamView {
+    const quietMs = performance.now() - this.#heardAt;
+    // Where packets vanish, no error comes until a query times out.
+    const because =
+      this.#because || (silentMs < quietMs ? "the last request for changes is still under way" : "");
     return {
       region: this.#source.region,
-      because: this.#because,
-      behindMs: this.#because === "" ? this.#behindMs : performance.now() - this.#heardAt,
+      because,
+      behindMs: because === "" ? this.#behindMs : quietMs,
+      differing: this.#tables.differing,
       copying: [...this.#tables.copies.keys()],
       apart: this.#tables.apart,
       mended: this.#comparison.mended,
@@ -126,7 +140,7 @@ export class Stream {
   async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       const ending = new AbortController();
-      const clients = [this.#newClient(), this.#newClient()] as const;
+      const clients = [this.#newClient(), this.#newClient(), this.#newClient()] as const;
       const stop = () => {
         ending.abort();
         clients.forEach(destroy);
@@ -140,13 +154,14 @@ export class Stream {
             because ||= error.message;
           })
           .finally(stop);
-      const [changes, others] = clients;
+      const [changes, others, catalogs] = clients;
       await untilEnd(
         this.#connect(clients).then(
           () =>
             Promise.all([
               untilEnd(this.#follow(changes, ending.signal)),
               untilEnd(this.#tend(others, ending.signal)),
+              untilEnd(this.#survey(catalogs, ending.signal)),
             ]),
           (error) => {
             this.#source.tryNext();
@@ -161,8 +176,7 @@ export class Stream {
   }
 
   #newClient(): Client {
-    const client = new Client({
-      ...ownDefaults,
+    return privilegedClient({
       ...this.#source.way,
       options: textOptions,
       application_name: `holdfast-shares-${this.#own}`.slice(0, 63),
@@ -170,25 +184,23 @@ export class Stream {
       query_timeout: answerMaxMs,
       keepAlive: true,
     });
-    client.on("error", () => undefined);
-    return client;
   }
 
-  async #connect([client, other]: readonly [Client, Client]): Promise<void> {
+  async #connect([client, other, catalogs]: readonly [Client, Client, Client]): Promise<void> {
     await client.connect();
-    await other.connect();
+    await Promise.all([other.connect(), catalogs.connect()]);
     const there = askBy(client);
     const { region } = this.#source;
     const begun = await beginWith(this.#receiver.query, there, this.#self, region);
-    const { cursor, since, followed, copies, refused } = begun.progress;
+    const { cursor, since, followed, shapes = [], copies, refused } = begun.progress;
     this.#number = begun.number;
     this.#cursor = cursor;
     this.#since = since;
     this.#sought = null;
-    this.#tables.begin(followed, copies);
+    this.#tables.begin(followed, shapes, copies);
     this.#intake.begin(refused);
     if (begun.isNew) await this.#save(there, true);
-    await this.#tables.look(there);
+    await this.#tables.look(askBy(catalogs));
   }
 
   get #self() {
@@ -204,8 +216,13 @@ export class Stream {
       const isMuch = fewRows <= changes.rows.reduce((sum, { length }) => sum + length, 0);
       // While many rows are written here, the next ones are read there.
       const next = isMuch ? this.#ask(client, changes.next) : null;
+      for (const [at, { name }] of tables.entries())
+        if (changes.rows[at]?.length || changes.large[at]?.length)
+          this.#writtenAt.set(name, performance.now());
       this.#intake.keepOnly(tables);
       for (const [at, table] of tables.entries()) await this.#intake.take(table, changes.rows[at] ?? []);
+      for (const [at, table] of tables.entries())
+        await this.#intake.takeLarge(askBy(client), table, changes.large[at] ?? [], this.#number);
       this.#cursor = changes.next;
       this.#because = "";
       this.#behindMs = changes.behindMs;
@@ -229,17 +246,24 @@ export class Stream {
     return { tables, cursor, askedAt: performance.now(), answer };
   }
 
+  /** Definitions and their changes. */
+  async #survey(client: Client, signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
+      await sleep(this.#tables.isSettled ? everyMs.survey : againAfterMs, undefined, { signal });
+      await this.#tables.look(askBy(client));
+    }
+  }
+
   /** Everything else. */
   async #tend(client: Client, signal: AbortSignal): Promise<void> {
     const there = askBy(client);
-    const last = { survey: performance.now(), save: 0, tell: 0, refused: 0, compare: 0 };
+    const last = { save: 0, tell: 0, refused: 0, compare: 0 };
     const isDue = (what: keyof typeof last) => {
       if (performance.now() < last[what] + everyMs[what]) return false;
       last[what] = performance.now();
       return true;
     };
     while (!signal.aborted) {
-      if (isDue("survey")) await this.#tables.look(there);
       const { copies } = this.#tables;
       // Not those from before the survey: with another shape a table has no rows, and its copy would be over at once.
       const sought = this.#sought === this.#tables.alike ? this.#sought : [];
@@ -265,9 +289,11 @@ export class Stream {
     const mark = this.#tables.copies.get(table.name);
     if (!mark) return;
     const rows = await (mark.isGone
-      ? there<Found>(removalsPage, [table.name, mark.after])
-      : there<Found>(pageOf(table), [mark.after]));
-    await this.#intake.take(table, sentRows(table.rule, this.#number, rows));
+      ? there<Listed>(removalsPage, [table.name, mark.after])
+      : there<Listed>(pageOf(table), [mark.after]));
+    const { small, large } = bySize(rows);
+    await this.#intake.take(table, sentRows(table.rule, this.#number, small));
+    await this.#intake.takeLarge(there, table, large, this.#number);
     const after = rows.at(-1)?.key;
     // Meanwhile it may have to be read from its first row on.
     if (this.#tables.copies.get(table.name) !== mark) return;
@@ -278,11 +304,13 @@ export class Stream {
 
   /** `there`: the other region may forget what is on the disk here; null: nothing is waited for. */
   async #save(there: Query | null, isNew = false): Promise<void> {
-    const { followed, copies, isWhole } = this.#tables;
+    const { followed, shapes, copies, isWhole } = this.#tables;
     const progress = {
       cursor: this.#cursor,
       since: this.#since,
       followed,
+      shapes,
+      active: [...this.#writtenAt].flatMap(([name, at]) => (performance.now() < at + activeMs ? [name] : [])),
       copies: [...copies],
       refused: this.#intake.refusedKeys,
     };

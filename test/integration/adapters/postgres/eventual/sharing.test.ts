@@ -42,6 +42,9 @@ let lab: Lab;
 let world: SharingWorld;
 const user = (name: Name) => world.user(name);
 const sameEverywhere: SharingWorld["sameEverywhere"] = (...request) => world.sameEverywhere(...request);
+/** DDL that is neither refused nor replicated, as with an earlier version. */
+const unguarded = (name: Name, statement: string) =>
+  user(name).query(`begin; set local session_replication_role = replica; ${statement}; commit`);
 
 before(async () => {
   lab = await Lab.make(binDir, ["pg-a"], undefined, true);
@@ -97,13 +100,6 @@ test("a key that changes is refused, and an emptied table is empty everywhere", 
   await sameEverywhere("select id from profiles", (rows) => rows.length === 0);
 });
 
-test("a column of Holdfast's that an ORM drops is back before the next write", async () => {
-  await user("mid").query("alter table profiles drop column holdfast");
-  await user("mid").query("insert into profiles (id, name) values ('after', 'the drop')");
-  await sameEverywhere("select name from profiles where id = 'after'", (rows) => rows.length === 1);
-  await user("mid").query("delete from profiles");
-});
-
 test("what differs without a reason is found, and is equal again", async () => {
   await user("west").query(
     "insert into profiles (id, name) select 'd' || n, 'same' from generate_series(1, 50) n",
@@ -112,9 +108,9 @@ test("what differs without a reason is found, and is equal again", async () => {
     "select count(*) from profiles where name = 'same'",
     ([row]) => Number((row as { count: string }).count) === 50,
   );
-  // As damage would, or somebody who goes past the triggers.
+  // As damage would: the triggers leave out this role.
   await user("east").query(
-    "set session_replication_role = replica; delete from profiles where id = 'd7'; update profiles set name = 'other' where id = 'd8'; reset session_replication_role",
+    "set role holdfast_shared; delete from profiles where id = 'd7'; update profiles set name = 'other' where id = 'd8'; reset role",
   );
   await sameEverywhere("select id, name from profiles order by id", (rows) => rows.length === 50);
   const shown = await Promise.all(
@@ -140,7 +136,7 @@ test("a table that one region makes, and a column that it gets, come to the othe
   await user("east").query("alter table shop.prices add column note text not null default 'none'");
   await user("east").query("insert into shop.prices (id, price, note) values (2, 3, 'new')");
   await sameEverywhere("select id, price, note from shop.prices order by id", (rows) => rows.length === 2);
-  for (const name of regions) await user(name).query("alter table shop.prices drop column note");
+  for (const name of regions) await user(name).query("alter table shop.prices drop column if exists note");
   await user("west").query("insert into shop.prices values (3)");
   await sameEverywhere("select id, price from shop.prices order by id", (rows) => rows.length === 3);
   const { rows } = await user("west").query(
@@ -302,8 +298,9 @@ test("code of a table's owner never runs with more rights than he or the sharing
     user(name).query(`set role shopper; ${text}; reset role`);
   await west.query(`create table guarded (id integer primary key, text text check (is_ordinary())); alter table guarded owner to shopper;
     create function look() returns trigger language plpgsql as $$ begin if not public.is_ordinary() then raise exception 'as %', current_user; end if; return null; end $$;
-    create trigger look after insert or update or delete on guarded for each row execute function look(); alter table guarded enable always trigger look`);
+    create trigger look after insert or update or delete on guarded for each row execute function look()`);
   await sameEverywhere("select id from guarded", ({ length }) => length === 0);
+  await unguarded("west", "alter table guarded enable always trigger look");
   await asShopper("insert into guarded values (1, 'a'), (2, 'b'); delete from guarded where id = 1");
   await sameEverywhere("select id from guarded", ({ length }) => length === 1);
   await asShopper(
@@ -359,7 +356,7 @@ test("what users write while a table cannot be shared counts afterwards", async 
     "select id from profiles where id like 'u%' order by id",
     ({ length }) => length === 2,
   );
-  await mid.query("create unique index once on profiles (born)");
+  await unguarded("mid", "create unique index once on profiles (born)");
   const because = () => world.viewOf("mid")?.tables.find(({ name }) => name === "profiles")?.because;
   await world.until("it is refused", () => /once/.test(because() ?? ""));
   await mid.query("update profiles set name = 'a' where id = 'u1'; delete from profiles where id = 'u2'");

@@ -1,0 +1,83 @@
+/** The definition of a replicated table, and what a region does when its own differs from that of another region. */
+
+export interface Definition {
+  /** Qualified and quoted. */
+  readonly table: string;
+  readonly owner: string;
+  /** In the order in which they are created. */
+  readonly parts: readonly Part[];
+}
+
+/** A column, index, policy, type and so on. */
+export interface Part {
+  readonly kind: string;
+  /** With its kind: `index public.carts_owner`. The same in all regions. */
+  readonly name: string;
+  /** The role that runs `make`; absent: the superuser. */
+  readonly role?: string;
+  /** SQL that creates it, and may run again; absent: Holdfast cannot create it. */
+  readonly make?: string;
+}
+
+/** One statement of a schema change. */
+export interface Step {
+  /** Absent: the superuser, for statements that run no code of a user. */
+  readonly role?: string | undefined;
+  readonly sql: string;
+  /** Rows that this region wrote meanwhile may violate it. The change then goes on without it, and it is added later. */
+  readonly isConstraint?: boolean;
+  /** It changes a type or function, which other tables may use too. */
+  readonly isDependency?: boolean;
+  /** A user wrote it, so its names may be unqualified. */
+  readonly isVerbatim?: boolean;
+}
+
+const constraints = ["not null on", "constraint"];
+const rowSecurity = ["policy", "row security", "forced row security"];
+const dependencies = ["schema", "extension", "collation", "type", "function"];
+/** They belong to more than the table, and each region may have its own. */
+const regional = ["schema", "schema usage", "extension", "dependency on"];
+
+export const stepsOf = (parts: readonly Part[]): readonly Step[] =>
+  parts.flatMap(({ role, make }) => (make === undefined ? [] : [{ role, sql: make }]));
+
+export interface Difference {
+  readonly part: string;
+  readonly found: "only here" | "only there" | "different";
+  /** It decides who may read or write rows. */
+  readonly isAccess: boolean;
+}
+
+export function differences(here: Definition, there: Definition): readonly Difference[] {
+  const [own, other] = [here, there].map(
+    ({ parts }) =>
+      new Map(parts.filter(({ kind }) => !regional.includes(kind)).map((part) => [part.name, part])),
+  ) as [Map<string, Part>, Map<string, Part>];
+  const ofParts = [...new Map([...own, ...other]).values()].flatMap(({ name, kind }): Difference[] => {
+    const [a, b] = [own.get(name), other.get(name)];
+    if (a && b && a.make === b.make) return [];
+    const isAccess = kind === "privileges" || rowSecurity.includes(kind);
+    return [{ part: name, found: a && b ? "different" : a ? "only here" : "only there", isAccess }];
+  });
+  return here.owner === there.owner
+    ? ofParts
+    : [{ part: "owner", found: "different", isAccess: true }, ...ofParts];
+}
+
+/**
+ * Parts that this region takes over although both regions have applied the same changes. They only restrict.
+ *
+ * - Row security, which 0.3.0 left behind when it created a table.
+ * - Constraints, if one had to be left out of a change (`Step.isConstraint`).
+ */
+export function repairs(here: Definition, there: Definition, owesConstraints: boolean): readonly Part[] {
+  if (here.owner !== there.owner) return [];
+  const missing = there.parts.filter(({ name }) => !here.parts.some((part) => part.name === name));
+  const kinds = missing.some(({ kind }) => kind === "row security")
+    ? rowSecurity
+    : owesConstraints
+      ? constraints
+      : [];
+  if (!missing.some(({ kind }) => kinds.includes(kind))) return [];
+  return missing.filter(({ kind }) => kinds.includes(kind) || dependencies.includes(kind));
+}
