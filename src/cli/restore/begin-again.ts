@@ -83,8 +83,8 @@ export async function restoreAsFirst(
   );
   if (options.plan) return;
   const folder = await prepareFolder(member, options.pgUser);
-  const { server } = await carryOut(chosen, folder, options, signal);
-  await beginWithRestored({ server, folder, member, runAs: options.pgUser }, signal);
+  const restored = await carryOut(chosen, folder, options, signal);
+  await beginWithRestored({ ...restored, folder, member, runAs: options.pgUser }, signal);
   process.stdout.write(
     `${member.name} has ${store.name} as it was at ${until}. Start the agents of all regions, or let the other hosts join: ${member.name} becomes the first primary then, and the others copy it\n`,
   );

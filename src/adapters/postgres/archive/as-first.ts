@@ -9,7 +9,6 @@ import { defaultDatabase, defaultRole } from "../../../core/model/postgres.ts";
 import { secondOf } from "../../../core/model/secrets.ts";
 import type { Member } from "../../../core/model/topology.ts";
 import { stateFolderOf } from "../adopt/adopt.ts";
-import type { ScratchServer } from "../backup/scratch-server.ts";
 import { adoptedDatabase, readAdoptedSettings } from "../server/adopted-settings.ts";
 import { type FormerCluster, writeAdoption } from "../server/adoption.ts";
 import { majorOf } from "../server/binaries.ts";
@@ -17,7 +16,8 @@ import { makePrivateFolder, syncTree } from "../server/durable-file.ts";
 import type { MemberMemory } from "../server/member-file.ts";
 import { refuseOccupied } from "../server/occupied.ts";
 import { findOsUser } from "../server/os-user.ts";
-import { moveIn } from "./restored.ts";
+import type { Restored } from "./restore.ts";
+import { makeMemberData, moveIn } from "./restored.ts";
 
 /** Rejects if the member has data, or ever had some: then nothing may begin anew. Its agent may run. */
 export async function requireEmpty(member: Member): Promise<void> {
@@ -40,11 +40,11 @@ export async function requireEmpty(member: Member): Promise<void> {
 export async function beginWithRestored(
   {
     server,
+    walEdits,
     folder,
     member,
     runAs,
-  }: {
-    readonly server: ScratchServer;
+  }: Pick<Restored, "server" | "walEdits"> & {
     readonly folder: string;
     readonly member: Member;
     readonly runAs: string | undefined;
@@ -58,13 +58,12 @@ export async function beginWithRestored(
       .catch((error: { code?: unknown }) => {
         if (!["3D000", "3F000", "42P01"].includes(String(error.code))) throw error;
       });
-  await server.stop(signal);
-  await server[Symbol.asyncDispose]();
   const account = findOsUser(runAs);
   const restored = join(folder, "data");
+  const stateDir = stateFolderOf(member);
+  await makeMemberData({ server, walEdits }, restored, stateDir, account, signal);
   await syncTree(restored, signal);
   await requireEmpty(member);
-  const stateDir = stateFolderOf(member);
   await makePrivateFolder(stateDir, account);
   const brings = readAdoptedSettings(restored) ?? {
     ...{ schema: 1, database: defaultDatabase, appRole: defaultRole, superuser: "holdfast" },

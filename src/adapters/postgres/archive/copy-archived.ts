@@ -9,9 +9,9 @@ import type { ArchivedCopy, CopyTarget } from "../changes/seed.ts";
 import { DatabaseError } from "../database-error.ts";
 import { FolderSink } from "../replication/base-backup.ts";
 import { writeUnsynced } from "../server/durable-file.ts";
+import { ConfinedWal } from "./confined-wal.ts";
 import { fetchBase } from "./fetch-base.ts";
 import { planRestore, type RestorePlan } from "./plan-restore.ts";
-import { readArchived } from "./segments.ts";
 
 /** A place that this host reaches. */
 export interface NearPlace {
@@ -72,8 +72,11 @@ async function copyArchived(
     // A standby would follow a later number.
     const own = [...histories].filter(([name]) => Number.parseInt(name, 16) <= plan.timeline);
     for (const [name, text] of own) await writeUnsynced(join(folder, "pg_wal", name), text, account);
-    for (const segment of segments) {
-      const bytes = await readArchived(place, segment, segmentBytes, signal);
+    const wal = new ConfinedWal(place, segments, segmentBytes);
+    for (const [index, segment] of segments.entries()) {
+      const bytes = await wal.read(index, signal);
+      // The standby would replay it into the primary's path, where this host may keep former data. The next attempt copies the primary.
+      if (wal.edits.length > 0) throw new Error("a tablespace was created after its last base backup");
       await writeUnsynced(join(folder, "pg_wal", segment.name), bytes, account);
     }
     await sink.finish(signal);

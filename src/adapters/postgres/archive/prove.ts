@@ -57,7 +57,7 @@ export async function proveArchive(request: ProofRequest, signal: AbortSignal): 
         "HOLDFAST_RESTORE_IMPOSSIBLE",
         `the disk of ${folder} needs ${describeSize(needed)} of free space for a trial restore, and has ${describeSize(bavail * bsize)}`,
       );
-    const { server, ...took } = await restoreFromArchive(
+    const { server, copyMs, recoveryMs, walBytes } = await restoreFromArchive(
       { ...request, plan, onProgress: () => undefined },
       signal,
     );
@@ -71,7 +71,7 @@ export async function proveArchive(request: ProofRequest, signal: AbortSignal): 
       const pages = read.hasChecksums ? await checkPages(`${folder}/data`, signal) : null;
       const others = await verifyArchive(place, () => undefined, signal, request.since);
       return {
-        ...took,
+        ...{ copyMs, recoveryMs, walBytes },
         bytes: plan.backup.bytes,
         ...{ tables: read.tables, rows: read.rows },
         damages: [...damages, ...read.damages, ...(pages?.damages ?? []), ...others.damages],
@@ -133,7 +133,7 @@ async function checkIndexes(server: ScratchServer, signal: AbortSignal): Promise
     const indexes = await ask(
       database,
       `select c.oid::text as name from pg_index i join pg_class c on c.oid = indexrelid join pg_am a on a.oid = relam
-       where amname = 'btree' and relpersistence = 'p' and indisready and indisvalid`,
+       where amname = 'btree' and relkind = 'i' and relpersistence = 'p' and indisready and indisvalid`,
     );
     for (const { name } of indexes)
       await ask(database, `select bt_index_check(${name}::regclass)::text as name`).catch((error: Error) => {

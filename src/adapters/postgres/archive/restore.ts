@@ -14,11 +14,12 @@ import { formatLsn, parseLsn } from "../../../core/model/lsn.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import type { Objects } from "../../../ports/objects.ts";
-import { ScratchServer } from "../backup/scratch-server.ts";
+import { findLinks, ScratchServer } from "../backup/scratch-server.ts";
+import type { WalEdit } from "../backup/wal-tablespaces.ts";
 import { DatabaseError } from "../database-error.ts";
 import { FolderSink } from "../replication/base-backup.ts";
 import { type Binaries, findBinaries } from "../server/binaries.ts";
-import { readControlFile } from "../server/coupled-settings.ts";
+import { readControlFile, readNeeded } from "../server/coupled-settings.ts";
 import { makePrivateFolder, writeDurable, writeUnsynced } from "../server/durable-file.ts";
 import { markerFile } from "../server/member-file.ts";
 import { findBarrier, findOsUser, type OsUser } from "../server/os-user.ts";
@@ -48,6 +49,8 @@ export interface Restored {
   readonly copyMs: SpanMs;
   readonly recoveryMs: SpanMs;
   readonly walBytes: number;
+  /** For `makeMemberData`. */
+  readonly walEdits: readonly WalEdit[];
 }
 
 interface Journal {
@@ -88,7 +91,8 @@ export async function restoreFromArchive(request: RestoreRequest, signal: AbortS
   // The control file of a backup has the last checkpoint before its end, and its recovery begins with the one before its start.
   const isBegun = !existsSync(join(dataDir, "backup_label"));
   const redo = isBegun ? (readControlFile(dataDir)?.redo ?? 0) : 0;
-  const left = { ...plan, segments: segments.filter(({ end }) => redo < end) };
+  // With the segment before: a record that was edited in it may end in the next one.
+  const left = { ...plan, segments: segments.filter(({ end }) => redo < end + segmentBytes) };
   const feed = new WalFeed(join(folder, "wal"), account);
   await feed.prepare(left);
   const server = await ScratchServer.prepare(
@@ -129,6 +133,10 @@ export async function restoreFromArchive(request: RestoreRequest, signal: AbortS
   await fed;
   if (because !== "") {
     await server[Symbol.asyncDispose]();
+    // The primary's setting was raised after the base backup. The control file has the new value now.
+    const needed = readNeeded(dataDir)?.max_prepared_transactions ?? 0;
+    if (failure === null && server.preparedTransactionsMax < needed)
+      return restoreFromArchive(request, signal);
     throw failure instanceof HoldfastError ? failure : refusal(because, binaries);
   }
   await rm(feed.folder, { recursive: true, force: true });
@@ -137,7 +145,10 @@ export async function restoreFromArchive(request: RestoreRequest, signal: AbortS
   // A standby that has missed timelines asks for each number.
   for (const [name, text] of plan.histories)
     await writeUnsynced(join(dataDir, "pg_wal", name), text, account);
-  return { server, copyMs: copied - begin, recoveryMs: clock.now() - copied, walBytes };
+  // From there on, the new timeline has other records.
+  const forkedAt = stop.isIncluded ? stop.end : stop.lsn;
+  const walEdits = feed.edits.filter(({ lsn }) => lsn < forkedAt);
+  return { server, copyMs: copied - begin, recoveryMs: clock.now() - copied, walBytes, walEdits };
 }
 
 /** Takes the bytes that are done, also those from before an interruption. */
@@ -204,7 +215,8 @@ async function copyBase(
   const isSameLife = isSame && before.boot === fresh.boot && fresh.boot !== "";
   const isRecovering = isSameLife && before.isCopied && parseLsn(before.stop) <= stop.lsn;
   // The end of an archive, `--to latest`, is further on each time.
-  if (isRecovering && existsSync(join(dataDir, "recovery.signal")))
+  // A recovery by version 0.3.0 may have linked a tablespace outside the data directory.
+  if (isRecovering && existsSync(join(dataDir, "recovery.signal")) && (await findLinks(dataDir)).length === 0)
     return writeDurable(journalFile, `${JSON.stringify({ ...before, stop: fresh.stop })}\n`, account);
   // Otherwise a recovery has changed it.
   const isAgain = isSameLife && !before.isCopied;

@@ -15,6 +15,7 @@ import type { MemberInspection } from "../../../core/model/inspection.ts";
 import type { Member } from "../../../core/model/topology.ts";
 import { stateFolderOf } from "../adopt/adopt.ts";
 import { ScratchServer } from "../backup/scratch-server.ts";
+import { undoEditsIn } from "../backup/wal-tablespaces.ts";
 import { findKept, keptFile } from "../changes/kept-tails.ts";
 import { DatabaseError } from "../database-error.ts";
 import { adoptedDatabase } from "../server/adopted-settings.ts";
@@ -33,7 +34,8 @@ import { endTree } from "../server/process-tree.ts";
 import { quoteText } from "../server/quote.ts";
 import type { Server } from "../server/server.ts";
 import { frozenNames } from "../server/settings.ts";
-import { type RestoreRequest, restoreFromArchive } from "./restore.ts";
+import { dropRestoredTablespaces, linkRestoredTablespaces } from "../server/tablespaces.ts";
+import { type Restored as Recovered, type RestoreRequest, restoreFromArchive } from "./restore.ts";
 import { WalFeed } from "./wal-feed.ts";
 
 /**
@@ -87,6 +89,8 @@ export async function prepareFolder(member: Member, runAs: string | undefined): 
   await mkdir(dirname(member.dataDir), { recursive: true, mode: 0o755 });
   for (const path of [member.dataDir, join(member.dataDir, asideName)])
     await makePrivateFolder(path, account);
+  // An attempt that was interrupted after its recovery starts again from the base backup.
+  await dropRestoredTablespaces(join(folderOf(member), "data"), stateFolderOf(member));
   return folderOf(member);
 }
 
@@ -109,18 +113,32 @@ export async function restoreBeside(order: InPlaceRequest, signal: AbortSignal):
   if (readRestored(stateDir)?.request !== request) await dropRestored(member);
   const folder = await prepareFolder(member, order.runAs);
   await mark("begun", "");
-  const { server, data } = from
+  const { data, ...recovered } = from
     ? { ...(await restoreFromArchive({ ...order, ...from, folder }, signal)), data: join(folder, "data") }
     : await recoverKept(order, folder, account, signal);
   try {
-    await setPasswords(server, order.passwords, signal);
-    await server.stop(signal);
+    await setPasswords(recovered.server, order.passwords, signal);
+    await makeMemberData(recovered, data, stateDir, account, signal);
   } finally {
-    await server[Symbol.asyncDispose]();
+    await recovered.server[Symbol.asyncDispose]();
   }
   await addHistories(member, data, account);
   await syncTree(data, signal);
   await mark("ready", data);
+}
+
+/** Stops the scratch server, and reverts what kept it isolated, so that a member and its standbys can run on the data. */
+export async function makeMemberData(
+  { server, walEdits }: Pick<Recovered, "server" | "walEdits">,
+  data: string,
+  stateDir: string,
+  account: OsUser,
+  signal: AbortSignal,
+): Promise<void> {
+  await server.stop(signal);
+  await server[Symbol.asyncDispose]();
+  await undoEditsIn(join(data, "pg_wal"), walEdits);
+  await linkRestoredTablespaces(data, stateDir, account, signal);
 }
 
 /** A standby asks for the history of each number between its own timeline and the primary's, also of those that were left. */
@@ -154,7 +172,7 @@ async function recoverKept(
   folder: string,
   account: OsUser,
   signal: AbortSignal,
-): Promise<{ readonly server: ScratchServer; readonly data: string }> {
+): Promise<Pick<Recovered, "server" | "walEdits"> & { readonly data: string }> {
   const all = await findKept(asideIn(stateFolderOf(member)), join(member.dataDir, asideName));
   // What an earlier restore has set aside lacks everything that was written after it.
   const data = all.findLast((kept) => {
@@ -179,7 +197,7 @@ async function recoverKept(
   const feed = new WalFeed(join(folder, "wal"), account);
   await feed.prepare({ segments: [], histories });
   const server = await ScratchServer.prepare(
-    { place: folder, dataDir: data, binaries, account },
+    { place: folder, dataDir: data, binaries, account, isOwnData: true },
     {
       ...{ restore_command: feed.command, recovery_target_timeline: String(control.timeline) },
       hot_standby: "off",
@@ -189,7 +207,7 @@ async function recoverKept(
     await server[Symbol.asyncDispose]();
     throw error;
   });
-  if (because === "") return { server, data };
+  if (because === "") return { server, data, walEdits: [] };
   await server[Symbol.asyncDispose]();
   throw new HoldfastError("HOLDFAST_RESTORE_FAILED", `PostgreSQL did not recover ${data}: ${because}`);
 }
@@ -199,6 +217,7 @@ export async function dropRestored(member: Member): Promise<void> {
   const folder = folderOf(member);
   // A restore that was killed may have left its server.
   if (existsSync(folder)) await endTree(treePlace(join(folder, "data")), AbortSignal.timeout(10_000));
+  await dropRestoredTablespaces(join(folder, "data"), stateFolderOf(member));
   await rm(folder, { recursive: true, force: true });
   await rm(markOf(stateFolderOf(member)), { force: true });
 }

@@ -10,10 +10,12 @@ import { readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import type { Objects } from "../../../ports/objects.ts";
+import type { WalEdit } from "../backup/wal-tablespaces.ts";
 import { makePrivateFolder, writeUnsynced } from "../server/durable-file.ts";
 import type { OsUser } from "../server/os-user.ts";
+import { ConfinedWal } from "./confined-wal.ts";
 import type { RestorePlan } from "./plan-restore.ts";
-import { readArchived, type Segment } from "./segments.ts";
+import type { Segment } from "./segments.ts";
 
 const aheadBytes = 256 * 2 ** 20;
 const atATime = 4;
@@ -41,6 +43,8 @@ true > "$folder/$1.taken" && mv "$folder/$1" "$2" || exit 255
 
 export class WalFeed {
   readonly folder: string;
+  /** Where the WAL that was handed over differs from the archive's. */
+  edits: readonly WalEdit[] = [];
   readonly #account: OsUser;
 
   constructor(folder: string, account: OsUser) {
@@ -50,7 +54,11 @@ export class WalFeed {
 
   /** PostgreSQL's `restore_command`. */
   get command(): string {
-    return `exec /bin/sh "${join(this.folder, "fetch")}" "%f" "%p"`;
+    // The shell reads the path, after PostgreSQL has replaced its own placeholders.
+    const path = join(this.folder, "fetch")
+      .replace(/["$`\\]/g, "\\$&")
+      .replaceAll("%", "%%");
+    return `exec /bin/sh "${path}" "%f" "%p"`;
   }
 
   async prepare({ segments, histories }: Pick<RestorePlan, "segments" | "histories">): Promise<void> {
@@ -74,6 +82,8 @@ export class WalFeed {
     const ahead = Math.max(atATime, Math.ceil(aheadBytes / segmentBytes));
     const indexes = new Map(segments.map(({ name }, index) => [name, index]));
     const begun = new Set<Segment>();
+    const wal = new ConfinedWal(place, segments, segmentBytes);
+    this.edits = wal.edits;
     let wanted = 0;
     const over = new AbortController();
     const both = AbortSignal.any([signal, over.signal]);
@@ -92,7 +102,7 @@ export class WalFeed {
         if (segment === undefined) await pause(lookEveryMs, undefined, { signal: both });
         else {
           begun.add(segment);
-          await this.#write(segment.name, await readArchived(place, segment, segmentBytes, both));
+          await this.#write(segment.name, await wal.read(indexes.get(segment.name) as number, both));
         }
       }
     };

@@ -2,6 +2,7 @@
 import { open, readdir } from "node:fs/promises";
 import { join } from "node:path";
 import type { Damage } from "../../../core/model/backup.ts";
+import { listFolder } from "../server/own-files.ts";
 
 const pageBytes = 8192;
 /** 1 GiB. All packages of PostgreSQL are built with this size, and with the same page size. */
@@ -74,8 +75,16 @@ function isSound(page: Buffer, block: number): boolean {
 }
 
 async function relationFiles(dataDir: string): Promise<readonly string[]> {
-  const databases = await readdir(join(dataDir, "base"));
-  const folders = ["global", ...databases.map((name) => `base/${name}`)];
+  const below = async (parents: readonly string[]) => {
+    const found: string[] = [];
+    for (const parent of parents)
+      for (const entry of await listFolder(join(dataDir, parent)))
+        if (entry.isDirectory()) found.push(`${parent}/${entry.name}`);
+    return found;
+  };
+  // pg_tblspc/OID/PG_VERSION_CATALOG/DATABASE
+  const tablespaces = await below(await below(["pg_tblspc"]));
+  const folders = ["global", ...(await below(["base", ...tablespaces]))];
   const found = await Promise.all(
     folders.map(async (folder) =>
       (await readdir(join(dataDir, folder))).filter(isRelation).map((name) => `${folder}/${name}`),

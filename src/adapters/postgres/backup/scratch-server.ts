@@ -1,15 +1,27 @@
-/** A separate PostgreSQL server on restored data. It accepts connections only on a private socket, and makes none. */
+/**
+ * A separate PostgreSQL server on restored data, isolated from the live system. It accepts connections only on a private socket.
+ *
+ * - SCRATCH-1. It writes only below its own directory. The data has no links, and the WAL names no outside path (`wal-tablespaces.ts`).
+ * - SCRATCH-2. No line of the restored configuration is used: no include, log path, archive command, upstream or preloaded library.
+ * - SCRATCH-3. It has no background workers, so no subscription or scheduled job runs.
+ * - SCRATCH-4. libpq cannot connect from inside it. That covers postgres_fdw, dblink, and DROP SUBSCRIPTION, which would drop the live slot.
+ */
 import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { HoldfastError } from "../../../core/model/error-code.ts";
 import type { Binaries } from "../server/binaries.ts";
+import { readNeeded } from "../server/coupled-settings.ts";
 import { makePrivateFolder, writeDurable } from "../server/durable-file.ts";
 import type { OsUser } from "../server/os-user.ts";
+import { listFolder } from "../server/own-files.ts";
 import { findPostmaster, launch, readLogTail, treePlace } from "../server/postmaster.ts";
 import { endTree, isLeft } from "../server/process-tree.ts";
 import { Session } from "../server/session.ts";
+import { quoteSetting } from "../server/settings.ts";
 import { dropSharedMemory } from "../server/shared-memory.ts";
 import { until } from "../until.ts";
+import { confineWalIn } from "./wal-tablespaces.ts";
 
 export interface ScratchPlace {
   /** A folder that is removed with the test. */
@@ -17,19 +29,29 @@ export interface ScratchPlace {
   readonly dataDir: string;
   readonly binaries: Binaries;
   readonly account: OsUser;
+  /** The data is a member's former data, not a copy: its links lead to its own WAL and tablespaces, which no other server uses. */
+  readonly isOwnData?: boolean;
 }
 
 /** Only names its socket: the server listens on no port. */
 const port = 5432;
+
+/** SCRATCH-4. libpq reads the service file before every connection, and fails if it is missing. Its error message shows this path. */
+const noConnections = {
+  PGSERVICE: "none",
+  PGSERVICEFILE: "/dev/null/a restored copy cannot connect to other servers",
+};
 
 export class ScratchServer implements AsyncDisposable {
   readonly #place: ScratchPlace;
   /** Where it accepts connections, without a password. */
   readonly socketDir: string;
   readonly port = port;
+  readonly preparedTransactionsMax: number;
   readonly #logFile: string;
 
-  private constructor(place: ScratchPlace, socketDir: string) {
+  private constructor(place: ScratchPlace, socketDir: string, preparedTransactionsMax: number) {
+    this.preparedTransactionsMax = preparedTransactionsMax;
     this.#place = place;
     this.socketDir = socketDir;
     this.#logFile = join(socketDir, "postgresql.log");
@@ -48,18 +70,17 @@ export class ScratchServer implements AsyncDisposable {
         ? join(place.place, "socket")
         : await mkdtemp(join(tmpdir(), "holdfast-restore-"));
     await makePrivateFolder(socketDir, account);
-    const prepared = /^max_prepared_transactions = '(\d+)'/m.exec(
-      await readFile(join(dataDir, "postgresql.conf"), "utf8"),
-    )?.[1];
+    if (!place.isOwnData) await confine(dataDir);
+    // Recovery needs a slot for each prepared transaction.
+    const prepared = readNeeded(dataDir)?.max_prepared_transactions ?? 0;
     const settings = {
       listen_addresses: "",
       port: String(port),
       unix_socket_directories: socketDir,
       unix_socket_permissions: "0700",
-      // Recovery needs a place for each prepared transaction in the backup.
-      max_prepared_transactions: prepared ?? "0",
-      // Background work in the data must not run twice. Subscriptions would receive changes meant for the real ones, and jobs
-      // of preloaded libraries would run, so none are loaded.
+      max_prepared_transactions: String(prepared),
+      // SCRATCH-3
+      max_worker_processes: "0",
       max_logical_replication_workers: "0",
       autovacuum: "off",
       // It is killed in the end: segments in /dev/shm would stay until the host boots, and files go with its folder.
@@ -69,9 +90,7 @@ export class ScratchServer implements AsyncDisposable {
       ...(process.platform === "linux" ? { recovery_init_sync_method: "syncfs" } : {}),
       ...recovery,
     };
-    const lines = Object.entries(settings).map(
-      ([name, value]) => `${name} = '${value.replaceAll("'", "''")}'\n`,
-    );
+    const lines = Object.entries(settings).map(([name, value]) => `${name} = ${quoteSetting(value)}\n`);
     await writeDurable(join(dataDir, "postgresql.conf"), lines.join(""), account);
     await writeDurable(join(dataDir, "postgresql.auto.conf"), "", account);
     await writeDurable(join(dataDir, "pg_hba.conf"), "local all all trust\n", account);
@@ -79,7 +98,7 @@ export class ScratchServer implements AsyncDisposable {
     // It follows no upstream.
     for (const name of ["standby.signal", "recovery.signal"]) await rm(join(dataDir, name), { force: true });
     if (recovery) await writeDurable(join(dataDir, "recovery.signal"), "", account);
-    return new ScratchServer(place, socketDir);
+    return new ScratchServer(place, socketDir, prepared);
   }
 
   /** Why the server ended; empty: it is consistent and accepts connections. */
@@ -92,6 +111,7 @@ export class ScratchServer implements AsyncDisposable {
       logFile: this.#logFile,
       socketDir: this.socketDir,
       port,
+      environment: noConnections,
     });
     const statusFile = join(dataDir, "postmaster.pid");
     return until(
@@ -145,4 +165,25 @@ export class ScratchServer implements AsyncDisposable {
     await dropSharedMemory(this.#place.dataDir);
     await rm(this.socketDir, { recursive: true, force: true });
   }
+}
+
+/** Symbolic links through which PostgreSQL would write outside a data directory. */
+export async function findLinks(dataDir: string): Promise<readonly string[]> {
+  const entries = [...(await listFolder(dataDir)), ...(await listFolder(join(dataDir, "pg_tblspc")))];
+  return entries
+    .filter((entry) => entry.isSymbolicLink())
+    .map(({ parentPath, name }) => join(parentPath, name));
+}
+
+/** SCRATCH-1 */
+async function confine(dataDir: string): Promise<void> {
+  const [link] = await findLinks(dataDir);
+  if (link !== undefined)
+    throw new HoldfastError(
+      "HOLDFAST_RESTORE_IMPOSSIBLE",
+      `${link} is a symbolic link, so PostgreSQL would write outside the restored copy; remove ${dataDir} and restore again`,
+    );
+  // PostgreSQL would create links to the paths in this file.
+  await rm(join(dataDir, "tablespace_map"), { force: true });
+  await confineWalIn(join(dataDir, "pg_wal"));
 }

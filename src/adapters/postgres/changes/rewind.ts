@@ -1,4 +1,6 @@
 /** Returns a diverged member to the point where the histories diverge, with pg_rewind. */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
 import type { Address } from "../../../core/model/topology.ts";
 import type { Upstream } from "../../../ports/database.ts";
 import { DatabaseError } from "../database-error.ts";
@@ -35,6 +37,14 @@ const checkpointWithinMs = 600_000;
 /** After that time a new copy is faster. */
 const rewindWithinMs = 3_600_000;
 
+/** For a tablespace that the member lacks, pg_rewind would link and fill the source's path, which is not this member's. */
+async function requireTablespaces(dataDir: string, source: ReplicationConnection): Promise<void> {
+  const rows = await source.sql("select oid::text, spcname from pg_catalog.pg_tablespace where oid >= 16384");
+  const missing = rows.find(({ oid }) => !existsSync(join(dataDir, "pg_tblspc", String(oid))));
+  if (missing)
+    throw new DatabaseError("HOLDFAST_PG_TOOL", `this member lacks the tablespace ${missing.spcname}`);
+}
+
 /**
  * Rewinds a member whose server was shut down in order. The member stays `unfinished` until it has started, because it still
  * lacks WAL of the source. After a DatabaseError, the folder must be seeded again instead of started.
@@ -60,6 +70,7 @@ export async function rewindMember(
   // find nothing to do.
   await request.connection.sql("CHECKPOINT", checkpointWithinMs);
   const { dataDir } = server;
+  await requireTablespaces(dataDir, request.connection);
   const work = await openWork(file, dataDir, account);
   await file.update({ unfinished: "rewind", sealedBasis: 0, sealedPosition: 0 });
   // pg_rewind removes all files that its source lacks, so it works on PostgreSQL's own files alone.

@@ -263,7 +263,7 @@ export function isOwnMessage({ resourceManager, bytes }: WalRecord): boolean {
 }
 
 /** The data of a record without blocks, which follows the headers. All records of the transaction manager are like this. */
-function mainData(bytes: Buffer): Buffer | null {
+export function mainData(bytes: Buffer): Buffer | null {
   let at = recordHeaderBytes;
   while (at < bytes.length) {
     const id = bytes[at] as number;

@@ -45,6 +45,8 @@ export interface Launch {
   readonly port: number;
   /** Override those of its files while this server runs. */
   readonly settings?: Readonly<Record<string, string>> | undefined;
+  /** Added to `cleanEnvironment`. */
+  readonly environment?: NodeJS.ProcessEnv;
 }
 
 export function treePlace(dataDir: string): TreePlace {
@@ -92,7 +94,7 @@ export function launch(request: Launch): Launched {
       cwd: dataDir,
       detached: true,
       stdio: ["ignore", log, log],
-      env: cleanEnvironment(request.binaries),
+      env: { ...cleanEnvironment(request.binaries), ...request.environment },
       ...(account.switches ? { uid: account.uid, gid: account.gid } : {}),
     });
     child.on("error", () => undefined);

@@ -373,7 +373,7 @@ export function conninfoText(parameters: Readonly<Record<string, string>>): stri
     .join(" ");
 }
 
-function quoteSetting(value: string): string {
+export function quoteSetting(value: string): string {
   return `'${value.replace(/'/g, "''").replace(/\\/g, "\\\\").replace(/\n/g, "\\n")}'`;
 }
 

@@ -2,11 +2,14 @@
  * Tablespaces of copies. The folders of the primary's tablespaces may be in use on this host, so each copy has its own beside
  * the data folder, and they are removed with the copy.
  */
+import { execFile } from "node:child_process";
+import { randomUUID } from "node:crypto";
 import { readdir, readlink, realpath, rename, rm, stat, symlink } from "node:fs/promises";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
+import { promisify } from "node:util";
 import type { Incarnation } from "../../../core/model/id.ts";
 import { DatabaseError } from "../database-error.ts";
-import { makePrivateFolder } from "./durable-file.ts";
+import { makePrivateFolder, syncTree } from "./durable-file.ts";
 import { asideIn, asideName } from "./occupied.ts";
 import type { OsUser } from "./os-user.ts";
 import { listFolder } from "./own-files.ts";
@@ -18,7 +21,7 @@ export function tablespacesOf(stateDir: string, incarnation: Incarnation): strin
   return join(folderIn(stateDir), incarnation);
 }
 
-/** Removes the tablespaces of all copies but one, and of data that was set aside. */
+/** Removes the tablespaces of all copies except one, and except those of data that was set aside or restored. */
 export async function clearTablespaces(
   dataDir: string,
   stateDir: string,
@@ -26,11 +29,10 @@ export async function clearTablespaces(
 ): Promise<void> {
   const used = [tablespacesOf(stateDir, incarnation)];
   for (const parent of [asideIn(stateDir), join(dataDir, asideName)])
-    for (const { name } of await listFolder(parent)) {
-      const links = join(parent, name, "pg_tblspc");
-      for (const link of await readdir(links).catch(() => []))
-        used.push(await readlink(join(links, link)).catch(() => ""));
-    }
+    // Restored data that waits to be used lies one level deeper.
+    for (const { name } of await listFolder(parent))
+      for (const data of [join(parent, name), join(parent, name, "data")])
+        used.push(...(await targetsIn(data)));
   for (const { name } of await listFolder(folderIn(stateDir))) {
     const folder = join(folderIn(stateDir), name);
     if (!used.some((path) => `${path}/`.startsWith(`${folder}/`)))
@@ -40,10 +42,49 @@ export async function clearTablespaces(
 
 /** Folders of tablespaces that Holdfast did not make. */
 export async function foreignTablespaces(dataDir: string, stateDir: string): Promise<readonly string[]> {
+  return (await targetsIn(dataDir)).filter((target) => !target.startsWith(`${folderIn(stateDir)}/`));
+}
+
+async function targetsIn(dataDir: string): Promise<readonly string[]> {
   const links = join(dataDir, "pg_tblspc");
   const names = await readdir(links).catch(() => []);
   const targets = await Promise.all(names.map((name) => readlink(join(links, name)).catch(() => "")));
-  return targets.filter((target) => target !== "" && !target.startsWith(`${folderIn(stateDir)}/`));
+  return targets.filter((target) => target !== "");
+}
+
+const restoredPrefix = (stateDir: string) => join(folderIn(stateDir), "restored-");
+
+/**
+ * Moves the tablespaces that a restore left inside `pg_tblspc` to a new folder beside the member's other ones, and links them.
+ * A standby does not start with directories there. No server may run on the data.
+ */
+export async function linkRestoredTablespaces(
+  data: string,
+  stateDir: string,
+  account: OsUser,
+  signal: AbortSignal,
+): Promise<void> {
+  const links = join(data, "pg_tblspc");
+  const inside = (await listFolder(links)).filter((entry) => entry.isDirectory());
+  if (inside.length === 0) return;
+  const folder = restoredPrefix(stateDir) + randomUUID();
+  for (const path of [stateDir, folderIn(stateDir), folder]) await makePrivateFolder(path, account);
+  for (const { name } of inside) {
+    const [link, target] = [join(links, name), join(folder, name)];
+    // The link comes first, so that `dropRestoredTablespaces` finds the result of an interrupted move.
+    await symlink(target, `${link}.next`);
+    // `mv` also moves to another disk, and keeps the owners.
+    await promisify(execFile)("mv", [link, target], { signal });
+    await rename(`${link}.next`, link);
+  }
+  await syncTree(folder, signal);
+}
+
+/** Removes what `linkRestoredTablespaces` moved out of restored data that will not be used. */
+export async function dropRestoredTablespaces(data: string, stateDir: string): Promise<void> {
+  for (const target of await targetsIn(data))
+    if (target.startsWith(restoredPrefix(stateDir)))
+      await rm(dirname(target), { recursive: true, force: true });
 }
 
 /**
