@@ -82,7 +82,7 @@ export { findOsUser } from "./postgres/server/os-user.ts";
 export { endTree, findTree } from "./postgres/server/process-tree.ts";
 export { memoryFor } from "./postgres/server/sized-settings.ts";
 export { type FoundTable, findTable } from "./postgres/table-copy/find-table.ts";
-export { copyTable } from "./postgres/table-copy/table-copy.ts";
+export { copyTables } from "./postgres/table-copy/table-copy.ts";
 export { openWalCopy } from "./postgres/wal-copy/wal-copy.ts";
 export { checkCertificates, type ProcessCertificate } from "./survey/certificates.ts";
 export { sightAgent } from "./survey/clock.ts";
@@ -308,3 +308,5 @@ export async function askEtcd(
   return Promise.all(endpoints.map((endpoint) => askEtcdStatus(options, endpoint, timeoutMs)));
 }
 export { readAdoption } from "./postgres/server/adoption.ts";
+export { copyScope, dumpFiles } from "./postgres/table-copy/dump-copy.ts";
+export { findDatabase, findSchema } from "./postgres/table-copy/find-scope.ts";

@@ -18,7 +18,7 @@ import { runningToActBy } from "../topology-in-force.ts";
 
 const ways = {
   ...{ beside: "--beside", inPlace: "--in-place", asFirst: "--as-first", back: "--back" },
-  ...{ table: "--table", end: "--end", verify: "--verify" },
+  ...{ table: "--table", schema: "--schema", database: "--database", end: "--end", verify: "--verify" },
 };
 /** The clock that a person has read may be ahead of this host's. */
 const aheadMaxMs = 5 * 60_000;
@@ -36,15 +36,21 @@ export function register(program: Command): void {
     .option("--beside", "start a copy beside the real data store; the default")
     .option(
       "--table <name>",
-      "copy this table from the restored copy to the primary: NAME, SCHEMA.NAME or DATABASE.SCHEMA.NAME",
+      "copy this table from the restored copy to the primary: NAME, SCHEMA.NAME or DATABASE.SCHEMA.NAME; may be repeated",
+      (name: string, before: readonly string[] = []) => [...before, name],
     )
     .option(
+      "--schema <name>",
+      "copy this schema from the restored copy to the primary: NAME or DATABASE.NAME",
+    )
+    .option("--database <name>", "copy this database from the restored copy to the primary")
+    .option(
       "--as <name>",
-      "with --table: its name there; default: its own, or with _restored if that is taken",
+      "with one --table or --database: its name there; default: its own, or for a table with _restored if that is taken",
     )
     .option(
       "--into <url>",
-      "with --table: postgres://… of the primary; default: as the owner of the table, through an edge",
+      "with --table, --schema or --database: postgres://… of the primary; default: as the owner, through an edge",
     )
     .option("--end", "stop the copy and remove it")
     .option(
@@ -89,9 +95,12 @@ async function run(named: string | undefined, options: Options): Promise<void> {
   );
   if (one && other)
     return complain(`${one[1]} and ${other[1]} do different things: give one of them`, exit.usage);
+  const copied = options.table?.join(", ") ?? options.schema ?? options.database;
   // They would be carried out.
-  if (options.plan && one && ["--table", "--end", "--back"].includes(one[1]))
+  if (options.plan && one && (copied !== undefined || options.end || options.back))
     return complain(`--plan goes with --to, and not with ${one[1]}: nothing was done`, exit.usage);
+  if (copied === undefined && (options.as ?? options.into) !== undefined)
+    return complain("--as and --into go with --table, --schema or --database: nothing was done", exit.usage);
   const topology = runningToActBy(options.topology)?.topology;
   if (!topology) return;
   const store = storeOrComplain(topology, named);
@@ -101,8 +110,8 @@ async function run(named: string | undefined, options: Options): Promise<void> {
     return complain(`there is no place ${options.from}; the archive has ${places.join(", ")}`, exit.usage);
   const folder = join(resolve(options.folder), store.name);
   if (options.end) return orComplain(() => endCopy(folder));
-  if (options.table !== undefined)
-    return bounded(options.within, `the copy of ${options.table}`, "HOLDFAST_RESTORE_FAILED", (signal) =>
+  if (copied !== undefined)
+    return bounded(options.within, `the copy of ${copied}`, "HOLDFAST_RESTORE_FAILED", (signal) =>
       copyBack(topology, store, folder, options, signal),
     );
   if (options.verify)

@@ -2,7 +2,7 @@
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { rmdir } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
-import { endForGood } from "../../adapters/adapters.ts";
+import { dumpFiles, endForGood } from "../../adapters/adapters.ts";
 import { describeSpan } from "../../core/model/describe.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { defaultDatabase } from "../../core/model/postgres.ts";
@@ -46,6 +46,7 @@ export async function restoreBeside(
       `${store.name} as it was at ${until} runs beside the real one, after ${describeSpan(copyMs + recoveryMs)} (last commit: ${chosen.plan.stop.lastCommitAt ?? "none near it"})`,
       `look at it:         psql -h ${server.socketDir} -U holdfast ${store.databases?.[0]?.name ?? defaultDatabase}`,
       `copy a table back:  ${commandFor(folder)} --table NAME`,
+      "                    (or --schema NAME, --database NAME)",
       `remove it:          ${commandFor(folder)} --end`,
       "",
     ].join("\n"),
@@ -71,7 +72,7 @@ export async function endCopy(folder: string): Promise<void> {
   if (!existsSync(join(folder, "restore.json")))
     throw new HoldfastError("HOLDFAST_RESTORE_IMPOSSIBLE", `there is no restored copy in ${folder}`);
   await endForGood(join(folder, "data"));
-  for (const name of ["data", "wal", "socket", besideFile, "restore.json"])
+  for (const name of ["data", "wal", "socket", ...dumpFiles, besideFile, "restore.json"])
     rmSync(join(folder, name), { recursive: true, force: true });
   // It stays if it holds more, or is a mount.
   await rmdir(folder).catch(() => undefined);

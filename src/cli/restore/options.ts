@@ -9,7 +9,9 @@ export interface Options {
   readonly beside?: boolean;
   readonly from?: string;
   readonly folder: string;
-  readonly table?: string;
+  readonly table?: readonly string[];
+  readonly schema?: string;
+  readonly database?: string;
   readonly as?: string;
   readonly into?: string;
   readonly end?: boolean;

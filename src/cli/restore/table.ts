@@ -1,5 +1,13 @@
-/** `holdfast restore --table`: from the copy beside a data store to its primary. */
-import { copyTable, type FoundTable, findTable, readClientPasswords } from "../../adapters/adapters.ts";
+/** `holdfast restore --table`, `--schema` and `--database`: from the copy beside a data store to its primary. */
+import {
+  copyScope,
+  copyTables,
+  type FoundTable,
+  findDatabase,
+  findSchema,
+  findTable,
+  readClientPasswords,
+} from "../../adapters/adapters.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { defaultRole } from "../../core/model/postgres.ts";
 import { secondOf } from "../../core/model/secrets.ts";
@@ -8,36 +16,77 @@ import { complain } from "../connect.ts";
 import { exit } from "../exit.ts";
 import { regionsHere } from "../regions-here.ts";
 import { besideIn } from "./beside.ts";
+import { say } from "./from-archive.ts";
 import type { Options } from "./options.ts";
 
 export async function copyBack(
   topology: Topology,
   store: DataStore,
   folder: string,
-  { table: name = "", as, into, secretsDir }: Options,
+  options: Options,
   signal: AbortSignal,
 ): Promise<void> {
+  const { table: names = [], schema, database, as, into, secretsDir } = options;
   if (into !== undefined && !(/^postgres(ql)?:/.test(into) && URL.canParse(into)))
     return complain(
       "--into takes postgres://ROLE@HOST:PORT/DATABASE, with the password in PGPASSWORD",
       exit.usage,
     );
-  const given = into === undefined ? null : new URL(into);
+  if (as !== undefined && (names.length > 1 || schema !== undefined))
+    return complain("--as renames a single --table or a --database: nothing was done", exit.usage);
   const server = besideIn(folder);
-  const table = await findTable(server, name, given && decodeURIComponent(given.pathname.slice(1)), signal);
-  if (given && given.pathname.length <= 1) given.pathname = `/${encodeURIComponent(table.database)}`;
-  const ways = given ? [given.href] : await waysThroughEdges(topology, store, table, secretsDir);
-  const copied = await copyTable({ server, table, as: as ?? null, into: ways }, signal);
-  const database = given ? decodeURIComponent(given.pathname.slice(1)) : table.database;
-  const summary = `${copied.table} is there, with ${copied.rows} rows as of ${server.to}, in the database ${database}`;
-  process.stdout.write(`${[summary, ...copied.remarks].join("\n")}\n`);
+  // A relative time means another moment at each call, and the copy has its own.
+  if (options.to !== undefined) say(`--to is not used: the restored copy has the data of ${server.to}`);
+  const named = (into && decodeURIComponent(new URL(into).pathname.slice(1))) || null;
+  const waysTo = async (name: string, owners: Owners) => {
+    const ways = into ? [into] : await waysThroughEdges(topology, store, owners, secretsDir);
+    return ways.map((way) => Object.assign(new URL(way), { pathname: `/${encodeURIComponent(name)}` }).href);
+  };
+  const print = (summary: string, remarks: readonly string[]) =>
+    void process.stdout.write(`${[summary, ...remarks].join("\n")}\n`);
+
+  if (names.length === 0) {
+    const scope =
+      schema === undefined
+        ? await findDatabase(server, database ?? "", signal)
+        : await findSchema(server, schema, named, signal);
+    const target = (schema === undefined ? as : named) ?? scope.database;
+    const { tables, remarks } = await copyScope(
+      {
+        ...{ server, scope, folder, binDir: options.pgBin, onProgress: say },
+        into: await waysTo(target, scope),
+        createFrom: await waysTo(named !== null && named !== target ? named : "postgres", scope),
+      },
+      signal,
+    );
+    return print(
+      `${scope.title} is there, with ${tables} tables as of ${server.to}, in the database ${target}`,
+      remarks,
+    );
+  }
+
+  const tables: FoundTable[] = [];
+  for (const name of names) tables.push(await findTable(server, name, named, signal));
+  const [first] = tables as [FoundTable];
+  const other = tables.find((one) => one.database !== first.database);
+  if (other)
+    return complain(
+      `${first.title} and ${other.title} are in different databases, and one transaction covers one database: run the command once for each; nothing was done`,
+      exit.usage,
+    );
+  const target = named ?? first.database;
+  const request = { server, tables, as: as ?? null, into: await waysTo(target, first) };
+  for (const { table, rows, remarks } of await copyTables(request, signal))
+    print(`${table} is there, with ${rows} rows as of ${server.to}, in the database ${target}`, remarks);
 }
+
+type Owners = Pick<FoundTable, "owner" | "databaseOwner">;
 
 /** As its owner where the secrets have that password, through the edge of this host first. */
 async function waysThroughEdges(
   topology: Topology,
   store: DataStore,
-  { owner, databaseOwner, database }: FoundTable,
+  { owner, databaseOwner }: Owners,
   secretsDir: string,
 ): Promise<readonly string[]> {
   const here = await regionsHere(topology, secretsDir);
@@ -60,7 +109,5 @@ async function waysThroughEdges(
   const logins = [role, secondOf(role)]
     .filter((one) => passwords.has(one))
     .map((one) => `${encodeURIComponent(one)}:${encodeURIComponent(passwords.get(one) ?? "")}`);
-  return addresses.flatMap((address) =>
-    logins.map((login) => `postgres://${login}@${address}/${encodeURIComponent(database)}`),
-  );
+  return addresses.flatMap((address) => logins.map((login) => `postgres://${login}@${address}`));
 }

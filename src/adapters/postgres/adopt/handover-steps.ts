@@ -17,7 +17,7 @@ import {
 import { findOsUser } from "../server/os-user.ts";
 import { treePlace } from "../server/postmaster.ts";
 import { endTree } from "../server/process-tree.ts";
-import { quoteText } from "../server/quote.ts";
+import { quoteBody, quoteText } from "../server/quote.ts";
 import { slotOf } from "../server/slot-settings.ts";
 import { stateFolderOf } from "./adopt.ts";
 import type { Obstacle } from "./cluster-obstacles.ts";
@@ -43,9 +43,9 @@ export async function beginCopy(member: Member, { account, handover, keepsIn }: 
   const address = await withWriter(handover.from, async (client) => {
     watch = await createWatchRole(client, member.name);
     await client.query(
-      `do $holdfast$ begin
+      `do ${quoteBody(`begin
          if not exists (select from pg_roles where rolname = 'holdfast') then create role holdfast superuser login; end if;
-       end $holdfast$;
+       end`)};
        comment on role holdfast is ${quoteText(roleComment)}`,
     );
   });
@@ -158,9 +158,9 @@ export async function cancelCopy(member: Member): Promise<string> {
       await client.query(`drop role if exists ${watchRoleOf(member.name)}`);
       // Other copies may still need the role.
       await client.query(
-        `do $holdfast$ begin
+        `do ${quoteBody(`begin
            if not exists (select from pg_replication_slots where slot_name like 'holdfast\\_%') then drop role if exists holdfast; end if;
-         end $holdfast$`,
+         end`)}`,
       );
     });
     // Only a copy, or another try to remove the slot, would need them.

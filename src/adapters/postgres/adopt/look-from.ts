@@ -1,4 +1,5 @@
 /** Inspects a primary on another host that a member is to copy: its contents, and what prevents the copy or the handover. */
+
 import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { isIP } from "node:net";
@@ -15,6 +16,7 @@ import { type Handover, type OldPrimary, readHandover } from "../server/handover
 import { markerFile } from "../server/member-file.ts";
 import { refuseOccupied } from "../server/occupied.ts";
 import { findOsUser, type OsUser } from "../server/os-user.ts";
+import { quoteIdentifier } from "../server/quote.ts";
 import { slotOf } from "../server/slot-settings.ts";
 import { findAgentUser, findHostObstacles, stateFolderOf } from "./adopt.ts";
 import { freeIn, type Obstacle } from "./cluster-obstacles.ts";
@@ -343,7 +345,7 @@ function notesOnSlots(slots: readonly LogicalSlot[]): readonly string[] {
     ...slots.map(({ name, database, plugin, consumer, address }) => {
       const who =
         consumer === null ? "nobody reads it now" : `read by ${consumer}${address ? ` at ${address}` : ""}`;
-      const subscription = `"${(consumer ?? name).replaceAll('"', '""')}"`;
+      const subscription = quoteIdentifier(consumer ?? name);
       const how =
         plugin === "pgoutput"
           ? `; if that is a subscription, run there: alter subscription ${subscription} disable; alter subscription ${subscription} set (slot_name = none); drop subscription ${subscription}; then empty its tables, and create it again`

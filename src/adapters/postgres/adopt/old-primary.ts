@@ -2,12 +2,14 @@
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import type { ConnectionOptions } from "node:tls";
-import { Client } from "pg";
+import type { Client } from "pg";
 import { type Lsn, parseLsn } from "../../../core/model/lsn.ts";
 import type { Address } from "../../../core/model/topology.ts";
 import { DatabaseError } from "../database-error.ts";
 import { adoptedDatabase } from "../server/adopted-settings.ts";
+import { privilegedClient } from "../server/client.ts";
 import type { OldPrimary } from "../server/handover.ts";
+import { quoteText } from "../server/quote.ts";
 
 const connectWithinMs = 5000;
 
@@ -91,7 +93,9 @@ export async function connectTo(
   withinMs = connectWithinMs,
 ): Promise<Client> {
   const { user, password, tls } = old;
-  const client = new Client({
+  const client = privilegedClient({
+    // Its version is not known yet, and a refusal must be able to name it.
+    major: 0,
     ...address,
     user,
     password,
@@ -99,11 +103,9 @@ export async function connectTo(
     ssl: tlsOf(old),
     application_name: "holdfast-adopt",
     connectionTimeoutMillis: withinMs,
-    // These statements do not wait for a standby of the old primary. A standby refuses serializable transactions.
-    options:
-      "-c synchronous_commit=local -c statement_timeout=0 -c default_transaction_read_only=off -c default_transaction_isolation=read\\ committed",
+    // These statements do not wait for a standby of the old primary.
+    options: "-c synchronous_commit=local",
   });
-  client.on("error", () => undefined);
   try {
     await client.connect();
     return client;
@@ -219,5 +221,5 @@ const programs = { canRun, refuse, allow, stop } as const;
 
 /** Runs one of the programs above as the old primary's own user. */
 export async function runThere(client: Client, what: keyof typeof programs): Promise<void> {
-  await client.query(`copy (select 1) to program '${programs[what].replaceAll("'", "''")}'`);
+  await client.query(`copy (select 1) to program ${quoteText(programs[what])}`);
 }

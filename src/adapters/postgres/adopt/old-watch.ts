@@ -14,7 +14,7 @@ import { Beside } from "../beside.ts";
 import { type Handover, type OldPrimary, readHandover, writeHandover } from "../server/handover.ts";
 import type { MemberFile } from "../server/member-file.ts";
 import { verifierOf } from "../server/passwords.ts";
-import { quoteText } from "../server/quote.ts";
+import { quoteBody, quoteText } from "../server/quote.ts";
 import { slotOf } from "../server/slot-settings.ts";
 import { lookAtOld, textOf } from "./old-primary.ts";
 
@@ -30,9 +30,9 @@ export async function createWatchRole(client: Client, member: MemberName): Promi
   const role = watchRoleOf(member);
   const password = randomBytes(24).toString("hex");
   await client.query(
-    `do $holdfast$ begin
+    `do ${quoteBody(`begin
        if not exists (select from pg_roles where rolname = '${role}') then create role ${role}; end if;
-     end $holdfast$;
+     end`)};
      alter role ${role} login password ${quoteText(await verifierOf(password))};
      comment on role ${role} is ${quoteText(watchComment)}`,
   );
@@ -40,10 +40,10 @@ export async function createWatchRole(client: Client, member: MemberName): Promi
 }
 
 /** For the new primary, and for an old one whose copies were all cancelled. */
-export const dropWatchRoles = `do $holdfast$ declare one name; begin
+export const dropWatchRoles = `do ${quoteBody(`declare one name; begin
   for one in select rolname from pg_roles where shobj_description(oid, 'pg_authid') = ${quoteText(watchComment)}
   loop execute format('drop role %I', one); end loop;
-end $holdfast$`;
+end`)}`;
 
 /** Why the old primary could not be watched; empty: it can be. */
 export async function whyUnwatched(from: OldPrimary, member: MemberName, watch: string): Promise<string> {

@@ -10,7 +10,7 @@ import { canarySchema } from "../server/canary.ts";
 import { freeFromTriggers, outsideOwnSchema } from "../server/initialize.ts";
 import type { OsUser } from "../server/os-user.ts";
 import { verifierOf } from "../server/passwords.ts";
-import { quoteIdentifier, quoteText } from "../server/quote.ts";
+import { quoteBody, quoteIdentifier, quoteText } from "../server/quote.ts";
 import type { Server } from "../server/server.ts";
 import { archiveSlot } from "../server/slot-settings.ts";
 import { connectToFormer } from "./former.ts";
@@ -34,7 +34,7 @@ export async function createOwnRoles(server: Server, superuser: string): Promise
   try {
     await session.query(
       `set ${withoutTriggers};
-       do $holdfast$ begin ${made.join("")} end $holdfast$;
+       do ${quoteBody(`begin ${made.join("")} end`)};
        grant pg_checkpoint to replicator;
        ${freeFromTriggers}
        ${outsideOwnSchema}

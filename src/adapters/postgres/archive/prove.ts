@@ -11,7 +11,7 @@ import type { SpanMs, WallMs } from "../../../core/model/time.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import { checkPages } from "../backup/page-checksum.ts";
-import { readTables } from "../backup/restore-test.ts";
+import { databasesQuery, readTables } from "../backup/restore-test.ts";
 import type { ScratchServer } from "../backup/scratch-server.ts";
 import { makePrivateFolder } from "../server/durable-file.ts";
 import { findOsUser } from "../server/os-user.ts";
@@ -115,6 +115,15 @@ async function checkMarks(
   return found;
 }
 
+/**
+ * amcheck's `bt_index_check`, which switches to the table's owner itself. The extension may be installed in a schema that a user controls,
+ * so its function is declared again in `pg_catalog` of the copy.
+ */
+const createIndexCheck = `set session_replication_role = replica;
+  create function pg_catalog.holdfast_check_index(regclass) returns void strict language c as '$libdir/amcheck', 'bt_index_check'`;
+
+const indexesPerSession = 50;
+
 /** Only where PostgreSQL's packages brought `amcheck` along. */
 async function checkIndexes(server: ScratchServer, signal: AbortSignal): Promise<readonly Damage[]> {
   const withinMs = 6 * 3_600_000;
@@ -125,21 +134,33 @@ async function checkIndexes(server: ScratchServer, signal: AbortSignal): Promise
   );
   if (!installed) return [];
   const found: Damage[] = [];
-  for (const { name: database } of await ask(
+  for (const { datname: database } of await server.ask<"datname">(
     "postgres",
-    "select datname as name from pg_database where datallowconn",
+    databasesQuery,
+    withinMs,
+    signal,
   )) {
-    await ask(database, "create extension if not exists amcheck");
+    await ask(database, createIndexCheck);
     const indexes = await ask(
       database,
       `select c.oid::text as name from pg_index i join pg_class c on c.oid = indexrelid join pg_am a on a.oid = relam
        where amname = 'btree' and relkind = 'i' and relpersistence = 'p' and indisready and indisvalid`,
     );
-    for (const { name } of indexes)
-      await ask(database, `select bt_index_check(${name}::regclass)::text as name`).catch((error: Error) => {
-        signal.throwIfAborted();
-        found.push({ file: "", because: `${database}: ${error.message}` });
-      });
+    const check = (some: typeof indexes) =>
+      ask(
+        database,
+        `select holdfast_check_index(id) from unnest('{${some.map(({ name }) => name)}}'::oid[]) as id`,
+      );
+    // A session for each index would take longer than most checks. After a failure, each of the batch is checked alone.
+    for (let at = 0; at < indexes.length; at += indexesPerSession) {
+      const batch = indexes.slice(at, at + indexesPerSession);
+      if (await check(batch).catch(() => null)) continue;
+      for (const index of batch)
+        await check([index]).catch((error: Error) => {
+          signal.throwIfAborted();
+          found.push({ file: "", because: `${database}: ${error.message}` });
+        });
+    }
   }
   return found;
 }

@@ -23,6 +23,7 @@ import { quoteIdentifier } from "../server/quote.ts";
 import { copyChecked, damagesMax, isForbidden, requireRoom } from "./files.ts";
 import { type Manifest, readManifest } from "./manifest.ts";
 import { checkPages } from "./page-checksum.ts";
+import { createReader, readerRole } from "./reader.ts";
 import { ScratchServer } from "./scratch-server.ts";
 import { clearUnfinished, dataFolder, recordFile, shelfOwner, testFile, unfinishedName } from "./shelf.ts";
 
@@ -180,15 +181,21 @@ interface Read {
 export async function readTables(server: ScratchServer, signal: AbortSignal): Promise<Read> {
   const damages: Damage[] = [];
   /** Returns no rows if the query fails, and records that as a damage. */
-  const ask = async <Column extends string>(what: string, database: string, text: string) => {
+  const ask = async <Column extends string>(
+    what: string,
+    database: string,
+    text: string,
+    user?: typeof readerRole,
+  ) => {
     try {
-      return await server.ask<Column>(database, text, statementTimeoutMs, signal);
+      return await server.ask<Column>(database, text, statementTimeoutMs, signal, user);
     } catch (error) {
       signal.throwIfAborted();
       damages.push({ file: "", because: `${what} cannot be read: ${(error as Error).message}` });
       return [];
     }
   };
+  await ask("the list of roles", "postgres", createReader);
   const counts: Record<string, number> = {};
   for (const { datname } of await ask<"datname">("the list of databases", "postgres", databasesQuery))
     for (const { schema, name } of await ask<"schema" | "name">(
@@ -197,8 +204,9 @@ export async function readTables(server: ScratchServer, signal: AbortSignal): Pr
       tablesQuery,
     )) {
       const table = `${datname}.${schema}.${name}`;
-      const from = `${quoteIdentifier(schema)}.${quoteIdentifier(name)}`;
-      for (const { rows } of await ask<"rows">(table, datname, `select count(*) as rows from ${from}`))
+      // `only`: each child is counted on its own, and a child may be a foreign table.
+      const count = `select count(*) as rows from only ${quoteIdentifier(schema)}.${quoteIdentifier(name)}`;
+      for (const { rows } of await ask<"rows">(table, datname, count, readerRole))
         counts[table] = Number(rows);
     }
   const [pages] = await ask<"checked">("the list of settings", "postgres", pagesQuery);
@@ -215,7 +223,9 @@ export async function readTables(server: ScratchServer, signal: AbortSignal): Pr
 /** Pages of another size are not checked; no package of PostgreSQL uses one. */
 const pagesQuery = `select (current_setting('data_checksums') = 'on' and current_setting('block_size') = '8192'
   and current_setting('segment_size') = '1GB')::text as checked`;
-const databasesQuery = "select datname from pg_database where datallowconn order by 1";
+/** -2: a DROP DATABASE was interrupted. */
+export const databasesQuery =
+  "select datname from pg_database where datallowconn and datconnlimit <> -2 order by 1";
 const tablesQuery = `select n.nspname as schema, c.relname as name
   from pg_class c join pg_namespace n on n.oid = c.relnamespace
   where c.relkind in ('r', 'm') and c.relispopulated and c.relpersistence = 'p' and n.nspname !~ '^pg_' and n.nspname <> 'information_schema'

@@ -21,6 +21,7 @@ import { Session } from "../server/session.ts";
 import { quoteSetting } from "../server/settings.ts";
 import { dropSharedMemory } from "../server/shared-memory.ts";
 import { until } from "../until.ts";
+import { loginTo, type readerRole } from "./reader.ts";
 import { confineWalIn } from "./wal-tablespaces.ts";
 
 export interface ScratchPlace {
@@ -129,14 +130,15 @@ export class ScratchServer implements AsyncDisposable {
     );
   }
 
-  /** Runs a query in its own session. */
+  /** Runs a query in its own session. A query on a user's table needs `readerRole`. */
   async ask<Column extends string>(
     database: string,
     text: string,
     timeoutMs: number,
     signal: AbortSignal,
+    user: "holdfast" | typeof readerRole = "holdfast",
   ): Promise<readonly Record<Column, string>[]> {
-    const session = new Session(() => [{ host: this.socketDir, port, user: "holdfast", database }]);
+    const session = new Session(() => [loginTo(this, database, user, this.#place.binaries.major)]);
     const drop = () => session.drop();
     signal.addEventListener("abort", drop);
     try {

@@ -15,7 +15,13 @@ import { type MemberFile, newIncarnation } from "../server/member-file.ts";
 import type { OsUser } from "../server/os-user.ts";
 import type { Server } from "../server/server.ts";
 import { dropSharedMemory } from "../server/shared-memory.ts";
-import { clearTablespaces, foreignTablespaces, tablespacesOf } from "../server/tablespaces.ts";
+import {
+  clearTablespaces,
+  foreignTablespaces,
+  tablespacesOf,
+  targetsIn,
+  whyNoBaseBackup,
+} from "../server/tablespaces.ts";
 
 /** Where a new copy goes. */
 export interface CopyTarget {
@@ -93,6 +99,8 @@ export async function seedMember(
   await file.update({ incarnation, role: "standby", epoch: 0, unfinished: "", isMounted });
   await closeWork(dataDir);
   await clearTablespaces(dataDir, server.place.stateDir, incarnation);
+  const problem = whyNoBaseBackup(await targetsIn(dataDir));
+  if (problem !== "") server.note(`${conf.member.name}: ${problem}`);
   if (0 < former.length)
     server.note(
       `${conf.member.name} has a new copy with its tablespaces beside it; you can remove the old tablespaces in ${former.join(" and ")}`,

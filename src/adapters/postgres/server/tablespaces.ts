@@ -3,7 +3,7 @@
  * the data folder, and they are removed with the copy.
  */
 import { execFile } from "node:child_process";
-import { randomUUID } from "node:crypto";
+import { randomBytes } from "node:crypto";
 import { readdir, readlink, realpath, rename, rm, stat, symlink } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
@@ -18,7 +18,8 @@ const folderIn = (stateDir: string) => join(stateDir, "tablespaces");
 
 /** The folder for the tablespaces of one copy. To place them on another disk, make the folder above a link. */
 export function tablespacesOf(stateDir: string, incarnation: Incarnation): string {
-  return join(folderIn(stateDir), incarnation);
+  // Short, because of `targetMaxBytes`.
+  return join(folderIn(stateDir), incarnation.slice(0, 8));
 }
 
 /** Removes the tablespaces of all copies except one, and except those of data that was set aside or restored. */
@@ -28,8 +29,8 @@ export async function clearTablespaces(
   incarnation: Incarnation,
 ): Promise<void> {
   const used = [tablespacesOf(stateDir, incarnation)];
+  // Restored data that waits to be used lies one level deeper.
   for (const parent of [asideIn(stateDir), join(dataDir, asideName)])
-    // Restored data that waits to be used lies one level deeper.
     for (const { name } of await listFolder(parent))
       for (const data of [join(parent, name), join(parent, name, "data")])
         used.push(...(await targetsIn(data)));
@@ -45,14 +46,25 @@ export async function foreignTablespaces(dataDir: string, stateDir: string): Pro
   return (await targetsIn(dataDir)).filter((target) => !target.startsWith(`${folderIn(stateDir)}/`));
 }
 
-async function targetsIn(dataDir: string): Promise<readonly string[]> {
+export async function targetsIn(dataDir: string): Promise<readonly string[]> {
   const links = join(dataDir, "pg_tblspc");
   const names = await readdir(links).catch(() => []);
   const targets = await Promise.all(names.map((name) => readlink(join(links, name)).catch(() => "")));
   return targets.filter((target) => target !== "");
 }
 
-const restoredPrefix = (stateDir: string) => join(folderIn(stateDir), "restored-");
+/** The longest link target in a tar header. */
+const targetMaxBytes = 99;
+
+/** Why PostgreSQL could not take a base backup of data with tablespaces at these paths; empty: it can. */
+export function whyNoBaseBackup(paths: readonly string[]): string {
+  const long = paths.find((path) => Buffer.byteLength(path) > targetMaxBytes);
+  return long === undefined
+    ? ""
+    : `the tablespace path ${long} has more than ${targetMaxBytes} bytes, so PostgreSQL cannot take a base backup of this member: choose a shorter dataDir`;
+}
+
+const restoredPrefix = (stateDir: string) => join(folderIn(stateDir), "pitr-");
 
 /**
  * Moves the tablespaces that a restore left inside `pg_tblspc` to a new folder beside the member's other ones, and links them.
@@ -67,7 +79,9 @@ export async function linkRestoredTablespaces(
   const links = join(data, "pg_tblspc");
   const inside = (await listFolder(links)).filter((entry) => entry.isDirectory());
   if (inside.length === 0) return;
-  const folder = restoredPrefix(stateDir) + randomUUID();
+  const folder = restoredPrefix(stateDir) + randomBytes(4).toString("hex");
+  const problem = whyNoBaseBackup(inside.map(({ name }) => join(folder, name)));
+  if (problem !== "") throw new DatabaseError("HOLDFAST_PG_FOLDER", problem);
   for (const path of [stateDir, folderIn(stateDir), folder]) await makePrivateFolder(path, account);
   for (const { name } of inside) {
     const [link, target] = [join(links, name), join(folder, name)];

@@ -23,6 +23,8 @@ export interface Belonging {
   /** Checks the rows, where `create` leaves that out so that other tables are not locked meanwhile. */
   readonly validate: string | null;
   readonly comment: string | null;
+  /** Whether it can refer to other tables, as a foreign key or a policy does. */
+  readonly isTie: boolean;
 }
 
 /** `home`: the table that it is part of. What a partition takes from its parent comes with that of the parent. */
@@ -82,7 +84,7 @@ const belongings = `
     where classid not in (select classid from found) and classid <> all ('{pg_class, pg_rewrite, pg_attrdef, pg_constraint, pg_trigger}'::regclass[]))
   select classid::regclass as catalog, objid as id, ${titleOf("classid", "objid")} as title,
     to_json(pg_identify_object_as_address(classid, objid, 0))::text as address, home in (table tree) as "isOwn",
-    "create", unnamed, "isForCopy" and home = $1 as "isForCopy", validate,
+    "create", unnamed, "isForCopy" and home = $1 as "isForCopy", validate, 3 < rank as "isTie",
     (select format('comment on %s %s is %L', replace(replace(type, 'table ', ''), ' object', ''), identity, description)
       from pg_description, pg_identify_object(classid, objid, 0) where (classoid, objoid, objsubid) = (classid, objid, 0)) as comment
   from everything order by rank, objid`;

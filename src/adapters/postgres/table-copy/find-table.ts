@@ -14,11 +14,12 @@ export interface FoundTable {
   readonly databaseOwner: string;
 }
 
-type Relation = FoundTable & { readonly kind: string };
+type Relation = FoundTable & { readonly kind: string; readonly foreignPartitions: string | null };
 
 const relations = `
   select c.oid, c.relkind as kind, datname as database, nspname as schema, relname as name,
-    format('%I.%I.%I', datname, nspname, relname) as title, pg_get_userbyid(relowner) as owner, pg_get_userbyid(datdba) as "databaseOwner"
+    format('%I.%I.%I', datname, nspname, relname) as title, pg_get_userbyid(relowner) as owner, pg_get_userbyid(datdba) as "databaseOwner",
+    (select string_agg(relid::text, ', ') from pg_partition_tree(c.oid) join pg_foreign_table on ftrelid = relid) as "foreignPartitions"
   from pg_class c join pg_namespace n on n.oid = relnamespace join pg_database on datname = current_database()
   where relname = any ($1) and relkind in ('r', 'p', 'v', 'm', 'f') and relpersistence <> 't'
     and nspname not in ('pg_catalog', 'information_schema') order by nspname`;
@@ -36,8 +37,7 @@ export async function findTable(
   preferred: string | null,
   signal: AbortSignal,
 ): Promise<FoundTable> {
-  // A shell takes away the quotes that a name with capitals needs.
-  const spellings = [partsOf(text, (part) => part.toLowerCase()), partsOf(text, (part) => part)];
+  const spellings = spellingsOf(text);
   const databases = await databasesOf(server, signal);
   const all: Relation[] = [];
   for (const database of databases) {
@@ -59,12 +59,16 @@ export async function findTable(
   if (0 < others.length)
     throw refusal(`several tables have that name; give --table one of ${titles([found, ...others])}`);
   if (found.kind in otherKinds) throw refusal(`${found.title} is ${otherKinds[found.kind]}`);
+  if (found.foreignPartitions !== null)
+    throw refusal(
+      `${found.title} has foreign partitions (${found.foreignPartitions}), whose rows are on another server: copy its other partitions with --table, or its schema with --schema`,
+    );
   return found;
 }
 
 const refusal = (because: string) => new HoldfastError("HOLDFAST_RESTORE_IMPOSSIBLE", because);
 
-async function databasesOf(server: RestoredServer, signal: AbortSignal): Promise<readonly string[]> {
+export async function databasesOf(server: RestoredServer, signal: AbortSignal): Promise<readonly string[]> {
   using client = await openRestored(server, adoptedDatabase, signal);
   const { rows } = await client.query<{ name: string }>(
     // -2: its removal was interrupted.
@@ -72,6 +76,12 @@ async function databasesOf(server: RestoredServer, signal: AbortSignal): Promise
   );
   return rows.map(({ name }) => name);
 }
+
+/** As SQL reads a name, and as it was typed: a shell removes the quotes that a name with capitals needs. */
+export const spellingsOf = (text: string) => [
+  partsOf(text, (part) => part.toLowerCase()),
+  partsOf(text, (part) => part),
+];
 
 /** The parts of a name between its dots. `unquoted`: what becomes of those without quotes. */
 export function partsOf(text: string, unquoted: (part: string) => string): readonly string[] {
@@ -84,6 +94,6 @@ function isNamed({ database, schema, name }: Relation, parts: readonly string[])
   return [database, schema, name].slice(-parts.length).join("\0") === parts.join("\0");
 }
 
-function narrowed<T>(all: readonly T[], isPreferred: (one: T) => boolean): readonly T[] {
+export function narrowed<T>(all: readonly T[], isPreferred: (one: T) => boolean): readonly T[] {
   return all.some(isPreferred) ? all.filter(isPreferred) : all;
 }

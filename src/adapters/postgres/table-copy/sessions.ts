@@ -1,8 +1,11 @@
 /** Sessions of a copy of a table: both ends write and read names and values alike, whatever people have set for their databases and roles. */
-import { Client, type ClientConfig, DatabaseError } from "pg";
+import { type Client, DatabaseError } from "pg";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import { sayWhy } from "../../../host/failure.ts";
-import { destroy, ownDefaults } from "../server/session.ts";
+import { createReader, loginTo, readerRole } from "../backup/reader.ts";
+import { adoptedDatabase } from "../server/adopted-settings.ts";
+import { type PrivilegedConfig, privilegedClient } from "../server/client.ts";
+import { destroy } from "../server/session.ts";
 
 export interface RestoredServer {
   /** Folder of its socket. */
@@ -12,27 +15,22 @@ export interface RestoredServer {
 
 export type OwnClient = Client & Disposable;
 
+/** `url`: the one that worked. */
+export type PrimaryClient = OwnClient & { readonly url: string };
+
 const connectWithinMs = 20_000;
 
-/** Versions that lack one of them pass it over. */
+/** Beyond those of every privileged session. Versions that lack one of them pass it over. */
 const settings = {
-  search_path: "pg_catalog",
-  DateStyle: "ISO, MDY",
-  IntervalStyle: "postgres",
-  extra_float_digits: "3",
-  standard_conforming_strings: "on",
-  xmloption: "content",
   // The queries of the catalog look costly to the planner: compiling them takes seconds, running them milliseconds.
   jit: "off",
   check_function_bodies: "off",
-  idle_in_transaction_session_timeout: "0",
   transaction_timeout: "0",
 };
 
-async function open(config: ClientConfig, signal: AbortSignal): Promise<OwnClient> {
+async function open(config: PrivilegedConfig, signal: AbortSignal): Promise<OwnClient> {
   signal.throwIfAborted();
-  const client = new Client({
-    ...ownDefaults,
+  const client = privilegedClient({
     application_name: "holdfast-restore",
     connectionTimeoutMillis: connectWithinMs,
     ...config,
@@ -41,7 +39,6 @@ async function open(config: ClientConfig, signal: AbortSignal): Promise<OwnClien
     signal.removeEventListener("abort", close);
     destroy(client);
   };
-  client.on("error", () => undefined);
   signal.addEventListener("abort", close);
   try {
     await client.connect();
@@ -56,14 +53,16 @@ async function open(config: ClientConfig, signal: AbortSignal): Promise<OwnClien
   return Object.assign(client, { [Symbol.dispose]: close });
 }
 
+/** As a role that may read everything and change nothing. */
 export async function openRestored(
-  { socketDir, port }: RestoredServer,
+  server: RestoredServer,
   database: string,
   signal: AbortSignal,
 ): Promise<OwnClient> {
-  const options = `${ownDefaults.options} -c session_preload_libraries= -c role=none`;
   try {
-    return await open({ host: socketDir, port, user: "holdfast", database, options }, signal);
+    using superuser = await open(loginTo(server, adoptedDatabase, "holdfast"), signal);
+    await superuser.query(createReader);
+    return await open(loginTo(server, database, readerRole), signal);
   } catch (error) {
     signal.throwIfAborted();
     const advice =
@@ -79,17 +78,18 @@ export async function openRestored(
 }
 
 /** Takes the first of `urls` that lets it in. */
-export async function openPrimary(urls: readonly string[], signal: AbortSignal): Promise<OwnClient> {
+export async function openPrimary(urls: readonly string[], signal: AbortSignal): Promise<PrimaryClient> {
   const failures = new Map<string, string>();
   for (const connectionString of urls)
     try {
-      return await open({ connectionString }, signal).catch((error: unknown) => {
+      const client = await open({ connectionString }, signal).catch((error: unknown) => {
         // It demands TLS. As with `sslmode=require`, nothing is known of its certificate.
         if (!(error instanceof DatabaseError && error.code === "28000")) throw error;
         return open({ connectionString, ssl: { rejectUnauthorized: false } }, signal).catch(() => {
           throw error;
         });
       });
+      return Object.assign(client, { url: connectionString });
     } catch (error) {
       signal.throwIfAborted();
       const because = sayWhy(error, connectWithinMs);

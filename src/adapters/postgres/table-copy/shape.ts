@@ -20,8 +20,9 @@ export interface Shape {
   }[];
   /** Statement that makes it a partition or a child again; null: it had no parent. */
   readonly attach: string | null;
-  /** Tables that inherit from it; null: none. */
-  readonly children: string | null;
+  readonly parents: readonly string[];
+  /** Tables that inherit from it, without partitions. */
+  readonly children: readonly string[];
   /** It and its partitions, under their own names. */
   readonly tables: readonly string[];
   /** Statements for these: storage, comments, row security, grants. */
@@ -59,7 +60,8 @@ const shape = `
         then format('alter table %s attach partition %s %s', inhparent::regclass, c.oid::regclass, pg_get_expr(c.relpartbound, c.oid))
         else format('alter table %s inherit %s', c.oid::regclass, inhparent::regclass) end, '; ' order by inhseqno)
       from pg_inherits where inhrelid = c.oid) as attach,
-    (select string_agg(inhrelid::regclass::text, ', ' order by inhrelid) from pg_inherits where inhparent = c.oid and relkind = 'r') as children,
+    array(select inhparent::regclass::text from pg_inherits where inhrelid = c.oid) as parents,
+    array(select inhrelid::regclass::text from pg_inherits where inhparent = c.oid and relkind = 'r' order by inhrelid) as children,
     array(select relid::text from tree order by level) as tables,
     array(select text from tree join pg_class t on t.oid = relid, unnest(array[
         'comment on table ' || relid || ' is ' || quote_literal(obj_description(relid, 'pg_class')),
@@ -71,12 +73,17 @@ const shape = `
       || ${grantsOf("t.relacl", "t.relowner", "'table ' || relid")}
       || array(select text from pg_attribute, unnest(array[
           format('comment on column %s.%I is ', relid, attname) || quote_literal(col_description(relid, attnum)),
+          (select format('alter table only %s alter %I set storage %s', relid, attname,
+              case attstorage when 'p' then 'plain' when 'e' then 'external' when 'm' then 'main' else 'extended' end)
+            from pg_type where oid = atttypid and typstorage <> attstorage),
+          format('alter table only %s alter %I set compression ', relid, attname) || case attcompression when 'p' then 'pglz' when 'l' then 'lz4' end,
           case when 0 <= attstattarget then format('alter table %s alter %I set statistics %s', relid, attname, attstattarget) end]
         || ${grantsOf("attacl", "t.relowner", "'table ' || relid", "format(' (%I)', attname)")}) as text
         where attrelid = relid and 0 < attnum and not attisdropped)) as text
       where text is not null) as settings,
     array(select text from tree join pg_index on indrelid = relid join pg_class i on i.oid = indexrelid, unnest(array[
         case when indisreplident then format('alter table %s replica identity using index %I', relid, i.relname) end,
+        (select format('alter index %s set tablespace %I', i.oid::regclass, spcname) from pg_tablespace where oid = i.reltablespace),
         case when indisclustered then format('alter table %s cluster on %I', relid, i.relname) end]) as text
       where text is not null) as "lastSettings"
   from pg_class c where c.oid = $1`;

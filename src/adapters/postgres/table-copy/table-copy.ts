@@ -1,5 +1,5 @@
 /**
- * Copies one table from a restored server to the primary, in one transaction.
+ * Copies tables from a restored server to the primary, in one transaction.
  *
  * RETURN-1. Nothing that the primary has is changed: neither a table, nor a type, nor the next number of a sequence.
  * RETURN-2. Columns and rows come whole, or nothing comes. All else that PostgreSQL had removed with the table is made again, or is named.
@@ -17,8 +17,9 @@ import { type Shape, shapeOf } from "./shape.ts";
 
 export interface TableCopy {
   readonly server: RestoredServer;
-  readonly table: FoundTable;
-  /** Its name on the primary, with or without a schema; null: its own, or with `_restored` where that is taken. */
+  /** All of one database. */
+  readonly tables: readonly FoundTable[];
+  /** For a single table: its name on the primary, with or without a schema; null: its own, or with `_restored` where that is taken. */
   readonly as: string | null;
   /** `postgres://…`: ways to the primary, and as whom. The first that works is taken. */
   readonly into: readonly string[];
@@ -40,56 +41,117 @@ interface Work {
   readonly path: string;
   readonly isOwnName: boolean;
   readonly shape: Shape;
+  /** What PostgreSQL had removed with it, and the part of that which is made again. */
+  readonly all: readonly Belonging[];
+  readonly own: readonly Belonging[];
+  readonly made: Need[];
+  /** Statements that check its foreign keys after the commit, which lock no other table against writes. */
+  readonly unchecked: string[];
   readonly remarks: string[];
+  rows: number;
 }
 
 /** Writes to a table wait behind a foreign key that waits for it. */
 const lockWithin = "2s";
 
-export async function copyTable(
-  { server, table, as, into }: TableCopy,
+export async function copyTables(
+  { server, tables, as, into }: TableCopy,
   signal: AbortSignal,
-): Promise<CopiedTable> {
-  using source = await openRestored(server, table.database, signal);
+): Promise<readonly CopiedTable[]> {
+  const [first] = tables;
+  if (first === undefined) return [];
+  using source = await openRestored(server, first.database, signal);
   using target = await openPrimary(into, signal);
-  const remarks: string[] = [];
+  const copies: Work[] = [];
+  let current = first;
   let isCommitting = false;
   try {
     await target.query(`begin read write; set local lock_timeout = '${lockWithin}'`);
-    const path = await freePath(target, table, as);
-    const shape = await shapeOf(source, table.oid, path);
-    const isOwnName = path === pathOf(table.schema, table.name);
-    const work = { source, target, table, path, isOwnName, shape, remarks };
-    const all = await belongingsOf(source, table.oid, path);
-    const own = all.filter(({ isOwn, isForCopy }) => (isOwnName ? isOwn : isForCopy));
-    const made = await makeNeeds(work, await needsOf(source, table.oid, own));
-    const rows = await makeWithRows(work);
-    await countOn(work, made);
-    const unchecked = await furnish(work, own);
-    for (const text of made.flatMap(({ rights }) => rights)) await attemptOrTell(work, text);
-    await tellTheRest(work, all);
+    for (const table of await parentsFirst(source, tables)) {
+      current = table;
+      // A partition has come with its parent.
+      const own = (await source.query("select $1::regclass::text as name", [table.oid])).rows[0].name;
+      if (isAmong(copies, own)) continue;
+      const work = await begin(source, target, table, as, tables);
+      copies.push(work);
+      work.made.push(...(await makeNeeds(work, await needsOf(source, table.oid, work.own))));
+      work.rows = await makeWithRows(work);
+      await countOn(work, work.made);
+    }
+    // Foreign keys, policies and triggers may refer to any of the tables, and to their unique indexes.
+    for (const step of [makeIndexes, makeTies, giveAway, tellTheRest])
+      for (const work of copies) {
+        current = work.table;
+        await step(work, copies);
+      }
     isCommitting = true;
     await target.query("commit");
-    for (const text of [...unchecked, `analyze ${path}`])
-      await target
-        .query(text)
-        .catch((error: unknown) => remarks.push(`Not done: ${text} (${reasonOf(error)})`));
-    return { table: path, rows, remarks };
+    for (const { unchecked, path, remarks } of copies)
+      for (const text of [...unchecked, `analyze ${path}`])
+        await target
+          .query(text)
+          .catch((error: unknown) => remarks.push(`Not done: ${text} (${reasonOf(error)})`));
+    return copies.map(({ path, rows, remarks }) => ({ table: path, rows, remarks }));
   } catch (error) {
     signal.throwIfAborted();
     if (error instanceof HoldfastError) throw error;
+    const others = tables.length > 1 ? ", like the other tables" : "";
     const outcome = isCommitting ? "may have been copied or not, look at the primary" : "was not copied";
-    const advice = (error as DatabaseError).code === "42501" ? [`Log in as ${table.owner}, with --into`] : [];
+    const advice =
+      (error as DatabaseError).code === "42501" ? [`Log in as ${current.owner}, with --into`] : [];
     throw new HoldfastError(
       "HOLDFAST_RESTORE_IMPOSSIBLE",
       [
-        `${table.title} ${outcome}: ${reasonOf(error)}`,
+        `${current.title} ${outcome}${others}: ${reasonOf(error)}`,
         ...advice,
-        ...remarks.filter((one) => one.startsWith(lacks)),
+        ...copies.flatMap(({ remarks }) => remarks.filter((one) => one.startsWith(lacks))),
       ].join("\n"),
       error,
     );
   }
+}
+
+/** Each table once. A partition or child comes after its parent, and a table after one whose row type it uses. */
+async function parentsFirst(source: Client, tables: readonly FoundTable[]): Promise<readonly FoundTable[]> {
+  const { rows } = await source.query<{ oid: number }>(
+    `with recursive uses as (
+      select inhrelid as relid, inhparent as used from pg_inherits
+      union select attrelid, c.oid from pg_attribute join pg_type t on t.oid = atttypid
+        join pg_class c on reltype in (t.oid, typelem) and relkind in ('r', 'p') where attrelid = any ($1)),
+    walk as (select oid, oid as used, 0 as depth from unnest($1::oid[]) as oid
+      union all select oid, uses.used, depth + 1 from walk join uses on relid = walk.used)
+    select oid from walk group by oid order by max(depth), array_position($1, oid)`,
+    [tables.map(({ oid }) => oid)],
+  );
+  return rows.map(({ oid }) => tables.find((one) => one.oid === oid) as FoundTable);
+}
+
+async function begin(
+  source: Client,
+  target: Client,
+  table: FoundTable,
+  as: string | null,
+  tables: readonly FoundTable[],
+): Promise<Work> {
+  const path = await freePath(target, table, as, tables);
+  const shape = await shapeOf(source, table.oid, path);
+  const isOwnName = path === pathOf(table.schema, table.name);
+  const all = await belongingsOf(source, table.oid, path);
+  const own = all.filter(({ isOwn, isForCopy }) => (isOwnName ? isOwn : isForCopy));
+  return {
+    source,
+    target,
+    table,
+    path,
+    isOwnName,
+    shape,
+    all,
+    own,
+    made: [],
+    unchecked: [],
+    remarks: [],
+    rows: 0,
+  };
 }
 
 const pathOf = (schema: string, name: string) => `${quoteIdentifier(schema)}.${quoteIdentifier(name)}`;
@@ -100,13 +162,20 @@ function reasonOf(error: unknown): string {
   return detail === undefined ? message : `${message}; ${detail}`;
 }
 
-async function freePath(target: Client, { schema, name }: FoundTable, as: string | null): Promise<string> {
+async function freePath(
+  target: Client,
+  { schema, name }: FoundTable,
+  as: string | null,
+  tables: readonly FoundTable[],
+): Promise<string> {
   const parts = as === null ? [] : partsOf(as, (part) => part);
   const paths =
     as === null
       ? [pathOf(schema, name), pathOf(schema, `${name}_restored`)]
       : [pathOf(parts.at(-2) ?? schema, parts.at(-1) ?? "")];
-  for (const path of paths)
+  // Another table of the same copy may be called like this one with `_restored`.
+  const wanted = tables.map((one) => pathOf(one.schema, one.name));
+  for (const path of paths.filter((one, at) => at === 0 || !wanted.includes(one)))
     if ((await target.query("select where to_regclass($1) is null", [path])).rowCount === 1) return path;
   throw new HoldfastError(
     "HOLDFAST_RESTORE_IMPOSSIBLE",
@@ -160,7 +229,7 @@ async function makeNeeds({ target, shape, remarks }: Work, needs: readonly Need[
 async function makeWithRows({ source, target, table, path, isOwnName, shape }: Work): Promise<number> {
   await target.query(`${shape.create}${isOwnName ? shape.partitioning : ""}`);
   const columns = shape.columns.join(", ");
-  const from = `${shape.children === null ? "" : "only "}${pathOf(table.schema, table.name)}`;
+  const from = `${shape.children.length === 0 ? "" : "only "}${pathOf(table.schema, table.name)}`;
   const encoding = `(encoding ${quoteText(shape.encoding)})`;
   return pour(
     { client: source, text: `copy (select ${columns} from ${from}) to stdout ${encoding}` },
@@ -186,14 +255,13 @@ async function countOn(work: Work, made: readonly Need[]): Promise<void> {
       await target.query(`alter sequence ${name} owned by ${path}.${quoteIdentifier(column)}`);
 }
 
-/** RETURN-3. Resolves with the statements that check its foreign keys, which lock no other table against writes. */
-async function furnish(work: Work, belongings: readonly Belonging[]): Promise<readonly string[]> {
-  const { target, table, path, isOwnName, shape, remarks } = work;
-  const tables = isOwnName ? shape.tables : [path];
+/** RETURN-3 */
+async function makeIndexes(work: Work): Promise<void> {
+  const { target, path, isOwnName, shape } = work;
   const { rows: defaults } = await target.query<{ text: string }>(
     `select distinct format('revoke all on %s from %s', oid::regclass, case grantee when 0 then 'public' else grantee::regrole::text end) as text
       from pg_class, aclexplode(relacl) where oid = any ($1::regclass[]) and grantee <> relowner`,
-    [tables],
+    [tablesOf(work)],
   );
   // Default privileges may give a new table more readers than it had.
   for (const { text } of defaults) await target.query(text);
@@ -202,31 +270,54 @@ async function furnish(work: Work, belongings: readonly Belonging[]): Promise<re
     ...(shape.hasRowSecurity ? [`alter table ${path} enable row level security`] : []),
   ];
   for (const text of isOwnName ? shape.settings : asCopy) await attemptOrTell(work, text);
-  const unchecked: string[] = [];
-  for (const { title, create, unnamed, validate, comment } of belongings) {
-    const text = (isOwnName ? create : unnamed) ?? "";
-    const refusal = await attempt(target, text);
-    if (refusal === null && isOwnName && comment !== null) await attemptOrTell(work, comment);
-    if (refusal === null && validate !== null) unchecked.push(validate);
-    // A table that was renamed has kept the names of its indexes.
-    if (refusal?.code === "42P07" && unnamed !== null) await attemptOrTell(work, unnamed);
-    else if (refusal !== null) remarks.push(`It lacks ${title} (${reasonOf(refusal)}): ${text}`);
-  }
-  if (isOwnName) for (const text of shape.lastSettings) await attemptOrTell(work, text);
-  for (const one of tables)
-    await attemptOrTell(work, `alter table ${one} owner to ${quoteIdentifier(table.owner)}`);
-  return unchecked;
+  for (const one of work.own) if (!one.isTie) await makeBelonging(work, one);
 }
 
-/** RETURN-1: what would change other objects is left to a person. */
-async function tellTheRest(
-  { target, isOwnName, shape, remarks }: Work,
-  all: readonly Belonging[],
+const tablesOf = ({ isOwnName, shape, path }: Work) => (isOwnName ? shape.tables : [path]);
+
+async function makeTies(work: Work, copies: readonly Work[]): Promise<void> {
+  const { isOwnName, shape } = work;
+  for (const one of work.own) if (one.isTie) await makeBelonging(work, one);
+  if (isOwnName) for (const text of shape.lastSettings) await attemptOrTell(work, text);
+  if (shape.attach !== null && hasNewParents(work, copies)) await attemptOrTell(work, shape.attach);
+}
+
+/** RETURN-1 lets a table join only parents that were copied with it. */
+function hasNewParents({ isOwnName, shape }: Work, copies: readonly Work[]): boolean {
+  return isOwnName && shape.parents.every((name) => isAmong(copies, name));
+}
+
+const isAmong = (copies: readonly Work[], name: string) =>
+  copies.some(({ isOwnName, shape }) => isOwnName && shape.tables.includes(name));
+
+async function makeBelonging(
+  work: Work,
+  { title, create, unnamed, validate, comment }: Belonging,
 ): Promise<void> {
+  const { target, isOwnName, remarks } = work;
+  const text = (isOwnName ? create : unnamed) ?? "";
+  const refusal = await attempt(target, text);
+  if (refusal === null && isOwnName && comment !== null) await attemptOrTell(work, comment);
+  if (refusal === null && validate !== null) work.unchecked.push(validate);
+  // A table that was renamed has kept the names of its indexes.
+  if (refusal?.code === "42P07" && unnamed !== null) await attemptOrTell(work, unnamed);
+  else if (refusal !== null) remarks.push(`It lacks ${title} (${reasonOf(refusal)}): ${text}`);
+}
+
+async function giveAway(work: Work): Promise<void> {
+  for (const one of tablesOf(work))
+    await attemptOrTell(work, `alter table ${one} owner to ${quoteIdentifier(work.table.owner)}`);
+  for (const text of work.made.flatMap(({ rights }) => rights)) await attemptOrTell(work, text);
+}
+
+/** RETURN-1: what would change other objects is left to the operator. */
+async function tellTheRest(work: Work, copies: readonly Work[]): Promise<void> {
+  const { target, isOwnName, shape, all, remarks } = work;
   if (shape.isUnlogged) remarks.push("It is unlogged, so no archive has its rows");
-  if (shape.children !== null)
+  const children = shape.children.filter((name) => !isAmong(copies, name));
+  if (children.length > 0)
     remarks.push(
-      `It has its own rows alone. Copy the tables that inherit from it one by one: ${shape.children}`,
+      `It has its own rows alone. Copy the tables that inherit from it one by one: ${children.join(", ")}`,
     );
   if (!isOwnName) {
     remarks.push(
@@ -234,7 +325,8 @@ async function tellTheRest(
     );
     return;
   }
-  if (shape.attach !== null) remarks.push(`Its parent shows its rows after: ${shape.attach}`);
+  if (shape.attach !== null && !hasNewParents(work, copies))
+    remarks.push(`Its parent shows its rows after: ${shape.attach}`);
   for (const one of all.filter(({ isOwn }) => !isOwn)) {
     const statement = [one.create, one.validate].filter(Boolean).join("; ");
     if (await isMissing(target, one))

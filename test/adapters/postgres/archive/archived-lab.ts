@@ -15,7 +15,7 @@ import type { Lab } from "../lab.ts";
 import { backUp, clock, shipAll } from "./archived.ts";
 
 export class ArchivedLab {
-  readonly signal = within(280_000);
+  readonly signal = within(580_000);
   readonly place: Objects;
   /** The part that all restore requests share. */
   readonly request;

@@ -11,7 +11,7 @@ const postgres = "adapters/postgres/";
 /** These connect as the application, or inside a client's own session. */
 const unprivileged = /^(lab|sim|sdk|edge)\//;
 /** Not converted yet. */
-const pending = /^adapters\/postgres\/(eventual|adopt|archive|backup|table-copy)\//;
+const pending = /^adapters\/postgres\/(eventual)\//;
 
 interface Rule {
   readonly pattern: RegExp;

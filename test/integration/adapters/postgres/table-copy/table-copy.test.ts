@@ -9,7 +9,7 @@ import { openPlace } from "../../../../../src/adapters/objects/open.ts";
 import { planRestore } from "../../../../../src/adapters/postgres/archive/plan-restore.ts";
 import { restoreFromArchive } from "../../../../../src/adapters/postgres/archive/restore.ts";
 import { findTable } from "../../../../../src/adapters/postgres/table-copy/find-table.ts";
-import { copyTable } from "../../../../../src/adapters/postgres/table-copy/table-copy.ts";
+import { copyTables } from "../../../../../src/adapters/postgres/table-copy/table-copy.ts";
 import type { Database } from "../../../../../src/ports/database.ts";
 import { backUp, clock, fill, shipAll } from "../../../../adapters/postgres/archive/archived.ts";
 import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
@@ -42,10 +42,11 @@ const urlOf = ({ socketDir }: { socketDir: string }, database = "orders", role =
 
 async function copy(name: string, role = "holdfast", as: string | null = null) {
   const table = await findTable(from, name, null, signal);
-  const copied = await copyTable(
-    { server: from, table, as, into: [urlOf(to, table.database, role)] },
+  const [copied] = await copyTables(
+    { server: from, tables: [table], as, into: [urlOf(to, table.database, role)] },
     signal,
   );
+  assert.ok(copied);
   return { ...copied, remark: copied.remarks.join("\n") };
 }
 
@@ -316,9 +317,9 @@ test("a primary or a copy that does not answer is told with what to do", async (
   const table = await findTable(from, "notes", null, signal);
   const nowhere = { socketDir: lab.root, port: 5432 };
   await assert.rejects(
-    copyTable({ server: from, table, as: null, into: [urlOf(nowhere)] }, signal),
+    copyTables({ server: from, tables: [table], as: null, into: [urlOf(nowhere)] }, signal),
     /cannot log in .* --into/,
   );
-  await copyTable({ server: from, table, as: null, into: [urlOf(nowhere), urlOf(to)] }, signal);
+  await copyTables({ server: from, tables: [table], as: null, into: [urlOf(nowhere), urlOf(to)] }, signal);
   await assert.rejects(findTable(nowhere, "notes", null, signal), /cannot read the restored copy: .* --end/);
 });

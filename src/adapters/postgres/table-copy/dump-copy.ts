@@ -1,0 +1,236 @@
+/**
+ * Copies a schema or a database from a restored server to the primary, with `pg_dump` and `pg_restore`.
+ *
+ * RETURN-4. It arrives whole, in one transaction, or not at all. A schema or database that has tables on the primary is refused first.
+ */
+import { existsSync } from "node:fs";
+import { readFile, rm, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import type { Client } from "pg";
+import { HoldfastError } from "../../../core/model/error-code.ts";
+import { requireRoom } from "../backup/files.ts";
+import { loginTo } from "../backup/reader.ts";
+import { type Binaries, findBinaries } from "../server/binaries.ts";
+import { findOsUser } from "../server/os-user.ts";
+import { runTool } from "../server/postmaster.ts";
+import { quoteIdentifier } from "../server/quote.ts";
+import { conninfoText } from "../server/settings.ts";
+import { createDatabase, databaseRemarks } from "./create-database.ts";
+import type { FoundScope } from "./find-scope.ts";
+import { openPrimary, openRestored, type PrimaryClient, type RestoredServer } from "./sessions.ts";
+
+export interface DumpCopy {
+  readonly server: RestoredServer;
+  readonly scope: FoundScope;
+  /** `postgres://…` of the database on the primary. The first that works is taken. */
+  readonly into: readonly string[];
+  /** The same for another database, from which a missing one can be created. */
+  readonly createFrom: readonly string[];
+  /** Holds the compressed dump meanwhile. */
+  readonly folder: string;
+  readonly binDir: string | undefined;
+  readonly onProgress: (text: string) => void;
+}
+
+export interface CopiedScope {
+  readonly tables: number;
+  readonly remarks: readonly string[];
+}
+
+export const dumpFiles = ["copy.dump", "copy.list"] as const;
+
+/** Holdfast's own schemas, and its changes to the privileges of built-in functions. The primary has its own. */
+const ownSchemas = ["holdfast", "holdfast_shared", "pg_catalog"];
+
+/** `$1`: the schema, or null for all. What an extension brings does not count. */
+const relations = `
+  select c.oid::regclass::text as name, relkind in ('r', 'p') and not relispartition as "isTable",
+    relkind = 'r' and relpersistence = 'u' as "isUnlogged", pg_table_size(c.oid)::float8 as bytes
+  from pg_class c join pg_namespace n on n.oid = relnamespace
+  where relkind in ('r', 'p', 'v', 'm', 'f', 'S') and nspname = coalesce($1, nspname)
+    and nspname !~ '^pg_' and nspname <> 'information_schema' and nspname <> all ($2)
+    and not exists (select from pg_depend where (classid, objid, deptype) = (c.tableoid, c.oid, 'e'))
+  order by 1`;
+
+interface Relation {
+  readonly name: string;
+  readonly isTable: boolean;
+  readonly isUnlogged: boolean;
+  readonly bytes: number;
+}
+
+const relationsIn = async (client: Client, { schema }: FoundScope) =>
+  (await client.query<Relation>(relations, [schema, ownSchemas])).rows;
+
+export async function copyScope(request: DumpCopy, signal: AbortSignal): Promise<CopiedScope> {
+  const { server, scope, folder } = request;
+  using source = await openRestored(server, scope.database, signal);
+  const binaries = await findDumpPrograms(source, request.binDir);
+  const all = await relationsIn(source, scope);
+  requireRoom(
+    folder,
+    all.reduce((sum, { bytes }) => sum + bytes, 0),
+  );
+  await using opened = await openOrCreate(request, source, signal);
+  const { target } = opened;
+  await requireEmpty(target, scope);
+  const [dump, list] = dumpFiles.map((name) => join(folder, name)) as [string, string];
+  const run = (program: string, args: readonly string[], environment: NodeJS.ProcessEnv = {}) =>
+    runProgram({ binaries, program, args, environment, scope, cwd: folder }, signal);
+  try {
+    request.onProgress(`dumping ${scope.title} from the restored copy`);
+    await writeFile(dump, "", { mode: 0o600 });
+    const { host, port, user, options } = loginTo(server, scope.database, "holdfast", binaries.major);
+    const from = {
+      host: `${host}`,
+      port: `${port}`,
+      user: `${user}`,
+      dbname: scope.database,
+      options: `${options}`,
+    };
+    await run("pg_dump", [
+      ...["--format=custom", "--compress=1", `--file=${dump}`, `--dbname=${conninfoText(from)}`],
+      // A second subscriber would take changes from the slot of the first.
+      "--no-subscriptions",
+      ...(await selectionOf(source, scope)),
+    ]);
+    await run("pg_restore", ["--list", `--file=${list}`, dump]);
+    await writeFile(list, await withoutExisting(await readFile(list, "utf8"), source, target));
+    request.onProgress(`loading ${scope.title} into the primary, in one transaction`);
+    // The password stays out of the list of processes.
+    const url = new URL(target.url);
+    const PGPASSWORD = decodeURIComponent(url.password) || process.env.PGPASSWORD;
+    url.password = "";
+    await run(
+      "pg_restore",
+      ["--single-transaction", "--no-password", `--use-list=${list}`, `--dbname=${url.href}`, dump],
+      {
+        ...{ PGPASSWORD, PGCONNECT_TIMEOUT: "20" },
+        PGOPTIONS: "-c default_transaction_read_only=off",
+      },
+    );
+    opened.keep();
+  } finally {
+    for (const file of [dump, list]) await rm(file, { force: true });
+  }
+  const remarks = scope.schema === null ? [...(await databaseRemarks(source))] : [];
+  const unlogged = all.filter(({ isUnlogged }) => isUnlogged).map(({ name }) => name);
+  if (unlogged.length > 0) remarks.push(`No archive has the rows of unlogged tables: ${unlogged.join(", ")}`);
+  request.onProgress("analyzing the tables");
+  const tables = all.filter(({ isTable }) => isTable);
+  for (const { name } of tables)
+    await target
+      .query(`analyze ${name}`)
+      .catch((error: Error) => remarks.push(`Not done: analyze ${name} (${error.message})`));
+  return { tables: tables.length, remarks };
+}
+
+const refusal = (because: string, cause?: unknown) =>
+  new HoldfastError("HOLDFAST_RESTORE_IMPOSSIBLE", because, cause);
+
+async function findDumpPrograms(source: Client, binDir: string | undefined): Promise<Binaries> {
+  const { rows } = await source.query("select current_setting('server_version_num')::int / 10000 as major");
+  const binaries = await findBinaries({ binDir, account: findOsUser(undefined), major: rows[0].major });
+  if (["pg_dump", "pg_restore"].every((name) => existsSync(join(binaries.binDir, name)))) return binaries;
+  throw refusal(
+    `${binaries.binDir} lacks pg_dump or pg_restore: install the client programs of PostgreSQL ${binaries.major} and name their folder with --pg-bin, or copy the tables with --table`,
+  );
+}
+
+/** A database that was created here is dropped again, unless `keep` is called. */
+async function openOrCreate({ scope, into, createFrom }: DumpCopy, source: Client, signal: AbortSignal) {
+  let created: Awaited<ReturnType<typeof createDatabase>> | null = null;
+  const target: PrimaryClient = await openPrimary(into, signal).catch(async (error: unknown) => {
+    signal.throwIfAborted();
+    if (scope.schema !== null) throw error;
+    created = await createDatabase(source, into, createFrom, error, signal);
+    return openPrimary(into, signal).catch(async (again: unknown) => {
+      await created?.drop();
+      throw again;
+    });
+  });
+  return {
+    target,
+    keep: () => {
+      created = null;
+    },
+    async [Symbol.asyncDispose]() {
+      target[Symbol.dispose]();
+      await created?.drop();
+    },
+  };
+}
+
+/** RETURN-4 */
+async function requireEmpty(target: Client, scope: FoundScope): Promise<void> {
+  const names = (await relationsIn(target, scope)).map(({ name }) => name);
+  if (names.length === 0) return;
+  const found = names.slice(0, 3).join(", ") + (names.length > 3 ? ` and ${names.length - 3} more` : "");
+  const otherwise =
+    scope.schema === null
+      ? "restore it under another name with --as"
+      : `rename the schema first: alter schema ${quoteIdentifier(scope.schema)} rename to ${quoteIdentifier(`${scope.schema}_old`)}`;
+  throw refusal(
+    `${scope.title} was not copied, because the primary has ${found} there. Copy single tables with --table, or ${otherwise}`,
+  );
+}
+
+/** Options of `pg_dump`. In quotes, a pattern matches one name exactly. */
+async function selectionOf(source: Client, { schema }: FoundScope): Promise<readonly string[]> {
+  if (schema === null) return ownSchemas.map((name) => `--exclude-schema=${name}`);
+  const { rows } = await source.query<{ name: string }>(
+    "select extname as name from pg_extension e join pg_namespace n on n.oid = extnamespace where nspname = $1",
+    [schema],
+  );
+  return [
+    `--schema=${quoteIdentifier(schema)}`,
+    ...rows.map(({ name }) => `--extension=${quoteIdentifier(name)}`),
+  ];
+}
+
+/** The table of contents without the schemas and extensions that the primary has, their comments and their privileges (RETURN-1). */
+async function withoutExisting(contents: string, source: Client, target: Client): Promise<string> {
+  const query = `select 'SCHEMA' as kind, nspname as name, quote_ident(nspname) as quoted, tableoid || ' ' || oid as id from pg_namespace
+    union all select 'EXTENSION', extname, quote_ident(extname), tableoid || ' ' || oid from pg_extension`;
+  const objectsIn = async (client: Client) =>
+    (await client.query<Record<"kind" | "name" | "quoted" | "id", string>>(query)).rows;
+  const existing = new Set((await objectsIn(target)).map(({ kind, name }) => `${kind} ${name}`));
+  const skipped = (await objectsIn(source))
+    .filter(({ kind, name }) => existing.has(`${kind} ${name}`))
+    .flatMap(({ kind, quoted, id }) => [
+      `${id} ${kind} `,
+      ...["COMMENT", "ACL"].map((what) => `0 0 ${what} - ${kind} ${quoted} `),
+    ]);
+  // A line is `ID; CATALOG OID KIND SCHEMA NAME OWNER`.
+  const isSkipped = (line: string) =>
+    skipped.some((start) => `${line} `.startsWith(start, line.indexOf("; ") + 2));
+  return contents
+    .split("\n")
+    .filter((line) => !isSkipped(line))
+    .join("\n");
+}
+
+interface Program {
+  readonly binaries: Binaries;
+  readonly program: string;
+  readonly args: readonly string[];
+  readonly environment: NodeJS.ProcessEnv;
+  readonly scope: FoundScope;
+  readonly cwd: string;
+}
+
+async function runProgram({ program, scope, ...rest }: Program, signal: AbortSignal): Promise<void> {
+  // The first lines have the reason, and the statement after them may be long.
+  const lines: string[] = [];
+  const onLine = (line: string) => void (lines.length < 6 && lines.push(line));
+  const account = { ...findOsUser(undefined), switches: false };
+  const path = join(rest.binaries.binDir, program);
+  await runTool({ ...rest, program: path, account, onLine, signal }).catch((error: Error) => {
+    signal.throwIfAborted();
+    const advice = `If the reason is a privilege, give --into a role that may create all of it, such as ${scope.owner}. If the connection was lost, check the primary first`;
+    throw refusal(
+      [`${scope.title} was not copied:`, ...(lines.length > 0 ? lines : [error.message]), advice].join("\n"),
+      error,
+    );
+  });
+}
