@@ -4,7 +4,7 @@ import { version } from "../core/model/version.ts";
 import { groups, registerIn } from "./command-groups.ts";
 import { exit, exitHelp, exitWith } from "./exit.ts";
 import { meantCommand } from "./other-words.ts";
-import { refuseDroppedOptions } from "./repeated-options.ts";
+import { guardRepeatedOptions } from "./repeated-options.ts";
 import { withRootPrograms } from "./root-path.ts";
 import { wrapProse } from "./wrap.ts";
 
@@ -34,7 +34,7 @@ if (meant !== null) {
 // The completion of a shell knows all of them.
 await registerIn(program, (name) => !isKnown || name === asked || asked === "completion");
 nameVersion(program.commands);
-refuseDroppedOptions(program);
+guardRepeatedOptions(program);
 program.hook("preAction", async (_program, command) => {
   const hasFolders = command.options.some(({ long }) => long === "--state-dir" || long === "--secrets-dir");
   // Loaded only then: other commands must start quickly.

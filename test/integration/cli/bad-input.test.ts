@@ -68,8 +68,10 @@ async function place(t: TestContext, name = "shop"): Promise<Place> {
     edgePort: httpPort,
     dataDir,
     // Of two that are the same the last one counts.
-    agent: (...more) =>
-      holdfast(["agent", "--topology", topologyFile, "--region", "one", ...folders, ...more]),
+    agent: (...more) => {
+      const region = more.includes("--region") ? [] : ["--region", "one"];
+      return holdfast(["agent", "--topology", topologyFile, ...region, ...folders, ...more]);
+    },
   };
 }
 

@@ -25,6 +25,8 @@ export interface Belonging {
   readonly comment: string | null;
   /** Whether it can refer to other tables, as a foreign key or a policy does. */
   readonly isTie: boolean;
+  /** Whether it is a constraint that the table has only from its parent. */
+  readonly isInherited: boolean;
 }
 
 /** `home`: the table that it is part of. What a partition takes from its parent comes with that of the parent. */
@@ -85,6 +87,7 @@ const belongings = `
   select classid::regclass as catalog, objid as id, ${titleOf("classid", "objid")} as title,
     to_json(pg_identify_object_as_address(classid, objid, 0))::text as address, home in (table tree) as "isOwn",
     "create", unnamed, "isForCopy" and home = $1 as "isForCopy", validate, 3 < rank as "isTie",
+    exists (select from pg_constraint k where (k.tableoid, k.oid) = (classid, objid) and not conislocal) as "isInherited",
     (select format('comment on %s %s is %L', replace(replace(type, 'table ', ''), ' object', ''), identity, description)
       from pg_description, pg_identify_object(classid, objid, 0) where (classoid, objoid, objsubid) = (classid, objid, 0)) as comment
   from everything order by rank, objid`;

@@ -5,6 +5,8 @@ import { grantsOf } from "./catalog.ts";
 export interface Shape {
   /** Creates it, as one table. */
   readonly create: string;
+  /** Whether `create` makes it inherit from its parents. */
+  readonly inherits: boolean;
   /** To be added to `create`: partitions it as it was. Empty: it had no partitions. */
   readonly partitioning: string;
   /** Those that rows fill, quoted. */
@@ -20,7 +22,6 @@ export interface Shape {
   }[];
   /** Statement that makes it a partition or a child again; null: it had no parent. */
   readonly attach: string | null;
-  readonly parents: readonly string[];
   /** Tables that inherit from it, without partitions. */
   readonly children: readonly string[];
   /** It and its partitions, under their own names. */
@@ -34,7 +35,7 @@ export interface Shape {
 const shape = `
   with tree as (select $1::regclass as relid, null::regclass as parentrelid, 0 as level
     union select relid, parentrelid, level from pg_partition_tree($1) where 0 < level)
-  select format('create %stable %s (%s)', case relpersistence when 'u' then 'unlogged ' end, $2::text,
+  select format('create %stable %s (%s)%s', case relpersistence when 'u' then 'unlogged ' end, $2::text,
       (select string_agg(concat(quote_ident(attname), ' ', format_type(atttypid, atttypmod),
           (select ' collate ' || attcollation::regcollation from pg_type t where t.oid = atttypid and typcollation <> attcollation),
           (select format(' generated always as (%s) %s', pg_get_expr(adbin, adrelid), case attgenerated when 'v' then 'virtual' else 'stored' end)
@@ -45,7 +46,11 @@ const shape = `
             from pg_depend join pg_sequence on seqrelid = objid
             where classid = c.tableoid and refobjid = attrelid and refobjsubid = attnum and deptype = 'i'),
           case when attnotnull then ' not null' end), ', ' order by attnum)
-        from pg_attribute where attrelid = c.oid and 0 < attnum and not attisdropped)) as create,
+        from pg_attribute where attrelid = c.oid and 0 < attnum and not attisdropped and (attislocal or not inherits)),
+      case when inherits then concat(
+        (select ' inherits (' || string_agg(inhparent::regclass::text, ', ' order by inhseqno) || ')' from pg_inherits where inhrelid = c.oid),
+        (select string_agg(format('; alter table %s alter %I set not null', $2::text, attname), '')
+          from pg_attribute where attrelid = c.oid and attnotnull and not attislocal)) end) as create, inherits,
     concat(' partition by ' || pg_get_partkeydef(c.oid),
       (select string_agg(format('; create table %s partition of %s %s%s', relid, parentrelid, pg_get_expr(p.relpartbound, p.oid),
           ' partition by ' || pg_get_partkeydef(p.oid)), '' order by level)
@@ -60,7 +65,6 @@ const shape = `
         then format('alter table %s attach partition %s %s', inhparent::regclass, c.oid::regclass, pg_get_expr(c.relpartbound, c.oid))
         else format('alter table %s inherit %s', c.oid::regclass, inhparent::regclass) end, '; ' order by inhseqno)
       from pg_inherits where inhrelid = c.oid) as attach,
-    array(select inhparent::regclass::text from pg_inherits where inhrelid = c.oid) as parents,
     array(select inhrelid::regclass::text from pg_inherits where inhparent = c.oid and relkind = 'r' order by inhrelid) as children,
     array(select relid::text from tree order by level) as tables,
     array(select text from tree join pg_class t on t.oid = relid, unnest(array[
@@ -86,9 +90,11 @@ const shape = `
         (select format('alter index %s set tablespace %I', i.oid::regclass, spcname) from pg_tablespace where oid = i.reltablespace),
         case when indisclustered then format('alter table %s cluster on %I', relid, i.relname) end]) as text
       where text is not null) as "lastSettings"
-  from pg_class c where c.oid = $1`;
+  from pg_class c, lateral (select not relispartition and bool_and(inhparent::regclass::text = any ($3)) is true as inherits
+    from pg_inherits where inhrelid = c.oid) as family
+  where c.oid = $1`;
 
-/** `path`: where it is to be made, quoted. */
-export async function shapeOf(source: Client, oid: number, path: string): Promise<Shape> {
-  return (await source.query<Shape>(shape, [oid, path])).rows[0] as Shape;
+/** `path`: where it is to be made, quoted. `parents`: the tables that it may inherit from. */
+export async function shapeOf(source: Client, oid: number, path: string, parents: readonly string[]): Promise<Shape> {
+  return (await source.query<Shape>(shape, [oid, path, parents])).rows[0] as Shape;
 }

@@ -71,8 +71,8 @@ export async function copyTables(
       current = table;
       // A partition has come with its parent.
       const own = (await source.query("select $1::regclass::text as name", [table.oid])).rows[0].name;
-      if (isAmong(copies, own)) continue;
-      const work = await begin(source, target, table, as, tables);
+      if (namesOf(copies).includes(own)) continue;
+      const work = await begin({ source, target, table }, as, tables, copies);
       copies.push(work);
       work.made.push(...(await makeNeeds(work, await needsOf(source, table.oid, work.own))));
       work.rows = await makeWithRows(work);
@@ -127,17 +127,17 @@ async function parentsFirst(source: Client, tables: readonly FoundTable[]): Prom
 }
 
 async function begin(
-  source: Client,
-  target: Client,
-  table: FoundTable,
+  { source, target, table }: Pick<Work, "source" | "target" | "table">,
   as: string | null,
   tables: readonly FoundTable[],
+  before: readonly Work[],
 ): Promise<Work> {
   const path = await freePath(target, table, as, tables);
-  const shape = await shapeOf(source, table.oid, path);
   const isOwnName = path === pathOf(table.schema, table.name);
+  // RETURN-1 lets a table inherit only from parents that were copied with it.
+  const shape = await shapeOf(source, table.oid, path, isOwnName ? namesOf(before) : []);
   const all = await belongingsOf(source, table.oid, path);
-  const own = all.filter(({ isOwn, isForCopy }) => (isOwnName ? isOwn : isForCopy));
+  const own = all.filter(({ isOwn, isForCopy, isInherited }) => (isOwnName ? isOwn && !(isInherited && shape.inherits) : isForCopy));
   return {
     source,
     target,
@@ -275,20 +275,14 @@ async function makeIndexes(work: Work): Promise<void> {
 
 const tablesOf = ({ isOwnName, shape, path }: Work) => (isOwnName ? shape.tables : [path]);
 
-async function makeTies(work: Work, copies: readonly Work[]): Promise<void> {
+async function makeTies(work: Work): Promise<void> {
   const { isOwnName, shape } = work;
   for (const one of work.own) if (one.isTie) await makeBelonging(work, one);
   if (isOwnName) for (const text of shape.lastSettings) await attemptOrTell(work, text);
-  if (shape.attach !== null && hasNewParents(work, copies)) await attemptOrTell(work, shape.attach);
 }
 
-/** RETURN-1 lets a table join only parents that were copied with it. */
-function hasNewParents({ isOwnName, shape }: Work, copies: readonly Work[]): boolean {
-  return isOwnName && shape.parents.every((name) => isAmong(copies, name));
-}
-
-const isAmong = (copies: readonly Work[], name: string) =>
-  copies.some(({ isOwnName, shape }) => isOwnName && shape.tables.includes(name));
+/** Of the tables and partitions that were made under their own names. */
+const namesOf = (copies: readonly Work[]) => copies.flatMap(({ isOwnName, shape }) => (isOwnName ? shape.tables : []));
 
 async function makeBelonging(
   work: Work,
@@ -314,7 +308,7 @@ async function giveAway(work: Work): Promise<void> {
 async function tellTheRest(work: Work, copies: readonly Work[]): Promise<void> {
   const { target, isOwnName, shape, all, remarks } = work;
   if (shape.isUnlogged) remarks.push("It is unlogged, so no archive has its rows");
-  const children = shape.children.filter((name) => !isAmong(copies, name));
+  const children = shape.children.filter((name) => !namesOf(copies).includes(name));
   if (children.length > 0)
     remarks.push(
       `It has its own rows alone. Copy the tables that inherit from it one by one: ${children.join(", ")}`,
@@ -325,7 +319,7 @@ async function tellTheRest(work: Work, copies: readonly Work[]): Promise<void> {
     );
     return;
   }
-  if (shape.attach !== null && !hasNewParents(work, copies))
+  if (shape.attach !== null && !shape.inherits)
     remarks.push(`Its parent shows its rows after: ${shape.attach}`);
   for (const one of all.filter(({ isOwn }) => !isOwn)) {
     const statement = [one.create, one.validate].filter(Boolean).join("; ");

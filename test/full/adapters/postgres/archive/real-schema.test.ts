@@ -144,7 +144,12 @@ test("the fixture schema is equal after adoption, a reseed and every kind of res
     );
     const selection = names.map(({ name }) => `--table=${name}`);
     const restored = { host: server.socketDir, port: server.port, user: "holdfast", database: "shop" };
-    assert.deepEqual(await dumpOf(live, selection), await dumpOf(restored, selection));
+    // Objects that depend on a table change its position in the dump.
+    const sorted = async (login: Login) =>
+      (await dumpOf(login, [...selection, "--no-tablespaces"])).toSorted();
+    assert.deepEqual(await sorted(live), await sorted(restored));
+    const placed = "select relname from pg_class where reltablespace > 16383 and relname !~ '^pg_toast' order by 1";
+    assert.deepEqual(await run(live, placed), await run(restored, placed));
     for (const name of ["shop.open_orders", "shop.totals", "shop.order_count"])
       assert.ok(
         remarks.some((one) => one.includes(name)),
