@@ -27,7 +27,9 @@ export function guardRepeatedOptions(command: Command): void {
       // Without the value, which may contain a password.
       command
         .configureOutput()
-        .writeErr?.(`warning: option '${option.flags}' is repeated, and its last value replaces an earlier one\n`);
+        .writeErr?.(
+          `warning: option '${option.flags}' is repeated, and its last value replaces an earlier one\n`,
+        );
     });
   }
   for (const below of command.commands) guardRepeatedOptions(below);

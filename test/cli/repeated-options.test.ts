@@ -9,7 +9,10 @@ import { holdfast } from "./run.ts";
 
 function recording() {
   const said: string[] = [];
-  return { said, program: new Command().exitOverride().configureOutput({ writeErr: (text) => said.push(text) }) };
+  return {
+    said,
+    program: new Command().exitOverride().configureOutput({ writeErr: (text) => said.push(text) }),
+  };
 }
 
 function parse(...args: string[]) {
@@ -27,7 +30,16 @@ function parse(...args: string[]) {
 
 test("collected values, repeated flags and the same value twice are accepted without a warning", () => {
   assert.deepEqual(
-    parse("--region=a", "--region=a", "--flag", "--flag", "--service=a", "--service=b", "--set=a=1", "--set=b=2"),
+    parse(
+      "--region=a",
+      "--region=a",
+      "--flag",
+      "--flag",
+      "--service=a",
+      "--service=b",
+      "--set=a=1",
+      "--set=b=2",
+    ),
     [{ region: "a", flag: true, service: ["a", "b"], set: { a: "1", b: "2" } }, 0],
   );
 });

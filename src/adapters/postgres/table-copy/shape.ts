@@ -95,6 +95,11 @@ const shape = `
   where c.oid = $1`;
 
 /** `path`: where it is to be made, quoted. `parents`: the tables that it may inherit from. */
-export async function shapeOf(source: Client, oid: number, path: string, parents: readonly string[]): Promise<Shape> {
+export async function shapeOf(
+  source: Client,
+  oid: number,
+  path: string,
+  parents: readonly string[],
+): Promise<Shape> {
   return (await source.query<Shape>(shape, [oid, path, parents])).rows[0] as Shape;
 }

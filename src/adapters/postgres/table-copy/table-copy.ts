@@ -137,7 +137,9 @@ async function begin(
   // RETURN-1 lets a table inherit only from parents that were copied with it.
   const shape = await shapeOf(source, table.oid, path, isOwnName ? namesOf(before) : []);
   const all = await belongingsOf(source, table.oid, path);
-  const own = all.filter(({ isOwn, isForCopy, isInherited }) => (isOwnName ? isOwn && !(isInherited && shape.inherits) : isForCopy));
+  const own = all.filter(({ isOwn, isForCopy, isInherited }) =>
+    isOwnName ? isOwn && !(isInherited && shape.inherits) : isForCopy,
+  );
   return {
     source,
     target,
@@ -282,7 +284,8 @@ async function makeTies(work: Work): Promise<void> {
 }
 
 /** Of the tables and partitions that were made under their own names. */
-const namesOf = (copies: readonly Work[]) => copies.flatMap(({ isOwnName, shape }) => (isOwnName ? shape.tables : []));
+const namesOf = (copies: readonly Work[]) =>
+  copies.flatMap(({ isOwnName, shape }) => (isOwnName ? shape.tables : []));
 
 async function makeBelonging(
   work: Work,

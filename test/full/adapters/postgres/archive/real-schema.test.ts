@@ -148,7 +148,8 @@ test("the fixture schema is equal after adoption, a reseed and every kind of res
     const sorted = async (login: Login) =>
       (await dumpOf(login, [...selection, "--no-tablespaces"])).toSorted();
     assert.deepEqual(await sorted(live), await sorted(restored));
-    const placed = "select relname from pg_class where reltablespace > 16383 and relname !~ '^pg_toast' order by 1";
+    const placed =
+      "select relname from pg_class where reltablespace > 16383 and relname !~ '^pg_toast' order by 1";
     assert.deepEqual(await run(live, placed), await run(restored, placed));
     for (const name of ["shop.open_orders", "shop.totals", "shop.order_count"])
       assert.ok(

@@ -155,7 +155,10 @@ test("a record or a history that is missing is named, and no restore ends before
 test("the commands of the guide restore it without Holdfast", {
   skip: findProgram("zstd") === null && "needs zstd",
 }, async () => {
-  const page = readFileSync(new URL("../../../../../docs/guide/point-in-time-recovery.md", import.meta.url), "utf8");
+  const page = readFileSync(
+    new URL("../../../../../docs/guide/point-in-time-recovery.md", import.meta.url),
+    "utf8",
+  );
   const [, commands = ""] = /## Restore without Holdfast[\s\S]*?```sh\n([\s\S]*?)```/.exec(page) ?? [];
   const data = join(lab.root, "by-hand");
   const account = findOsUser(undefined);
