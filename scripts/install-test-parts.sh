@@ -3,25 +3,17 @@
 # nothing at all when they are there. PostgreSQL comes with `npm ci`.
 set -eu
 
-# etcd-server, etcd-client: test/adapters/etcd (a cluster of three on loopback, started by the tests themselves)
-# etcd-server and postgresql: also test/cli/join (hosts that are set up with them)
-# openssl: test/adapters/etcd (certificates); git: test/tidy.test.ts
-# iproute2, nftables, util-linux (nsenter, unshare, setpriv), perl-base: test/lab/net, `holdfast lab`
-# postgresql: a version beside the one that npm brings (test/full/adapters/postgres/server/binaries.test.ts)
-# systemd: judges the units (test/integration/cli/units.test.ts); man-db: reads those of test/full/cli/debian-package.test.ts
-# libfaketime: wall clocks that are wrong in test/lab/net and in scenarios
-# haproxy: test/adapters/haproxy; haproxy, nginx and wrk: bench/edge.ts; nginx: bench/cache.ts, bench/smuggling.ts
-# knot and bind9 (secondaries), knot-dnsutils (kdig), bind9-dnsutils (dig, nsupdate), unbound (a resolver that validates): test/edge/dns
-# chromium: test/console; prometheus-alertmanager: test/adapters/notify; prometheus (promtool): test/monitoring
-# pgbouncer, python3-psycopg2: test/full/edge/sql/pools.test.ts
-# caddy: an authority that speaks ACME (test/integration/edge/acme/authority.test.ts)
-# tcpdump: what passes between regions (test/full/lab/net/traffic.test.ts)
-# golang-go, golang-github-lib-pq-dev, python3-psycopg2: the services of the guide (test/full/sdk/service-page.test.ts)
-# patroni, python3-etcd, with postgresql: test/full/adapters/postgres/adopt/from-patroni.test.ts
-# zsh, fish: complete the command line (test/full/cli/completion.test.ts)
-# seaweedfs (a store that speaks S3: test/adapters/objects) and age (test/adapters/objects/age.test.ts) come from conda-forge, where
-#   micromamba is
-# --peers: what bench/peers.ts and bench/dns.ts compare with as well
+# Only the integration and full tiers need them:
+# etcd-server, etcd-client, haproxy: their adapters, and hosts that are set up with init and join
+# postgresql: a version beside the one that npm brings, and its client programs
+# openssl: certificates of other tools; systemd, man-db: the units and the Debian package
+# iproute2, nftables, util-linux, perl-base, libfaketime, tcpdump: the network lab
+# knot, bind9, unbound and their tools: DNS; caddy: a CA that speaks ACME
+# chromium: the console; prometheus, prometheus-alertmanager: alert rules and notifications
+# pgbouncer, python3-psycopg2, golang-go, golang-github-lib-pq-dev: SQL clients and the services of the guide
+# patroni, python3-etcd: adoption from Patroni; zsh, fish: shell completion; nginx, wrk: benchmarks
+# seaweedfs (an S3 server) and age come from conda-forge, if micromamba is installed
+# --peers: also what the benchmarks compare Holdfast with
 parts="etcd-server etcd-client postgresql haproxy nginx wrk openssl git systemd man-db iproute2 nftables util-linux perl-base libfaketime"
 parts="$parts knot knot-dnsutils bind9 bind9-dnsutils unbound chromium prometheus-alertmanager prometheus pgbouncer python3-psycopg2 patroni python3-etcd tcpdump caddy zsh fish"
 parts="$parts golang-go golang-github-lib-pq-dev"

@@ -100,7 +100,15 @@ test("what a full region cannot take is not tried at one that is known to be gon
   await using edge = await startHere(edgeConfig(state.path));
   const rules = { ...service([]).rules, tryTimeoutMs: 10_000 };
   const targets = [target("west", west.port), target("central", central.port)];
-  const route = service(targets, { rules, classes });
+  // The default ejection of 500 ms can be over before a busy machine sends the next request.
+  const outliers = {
+    failures: 5,
+    count: "gateway",
+    ejectionMs: 60_000,
+    ejectionMaxMs: 60_000,
+    shareMax: 0.5,
+  } as const;
+  const route = service(targets, { rules, classes, outliers });
   await edge.apply(signed(table(1, { services: { orders: route } })));
   const pool = new Pool(edge.http, { connections: 100 });
   try {

@@ -1,11 +1,13 @@
 /** The options of the test commands, and the files that they select. */
 import { execFileSync } from "node:child_process";
 import { parseArgs } from "node:util";
+import { mentions } from "./mentions.ts";
 import { remainder, type Selection, select, shardCount, shardsOf, tiers } from "./tiers.ts";
 
 const help = `usage: npm test [-- WORD...]                  the fast tier; with words, matching files of any tier
        npm run test:integration [-- WORD...]  adapters against the real parts, and one end-to-end path for each feature
        npm run test:full [-- WORD...]         every file, with every PostgreSQL version and all simulator seeds
+       npm run test:update [-- WORD...]       regenerate transcripts and generated pages
 
   WORD              only files whose path contains one of the words, such as "edge" or "lab/load"
   --shard K/N       with test:full: the K-th of N parts of what the first two tiers leave out
@@ -28,6 +30,7 @@ export interface CommandLine {
 export function readCommandLine(root: string): CommandLine {
   const { values, positionals: words } = parse();
   if (values.help) print(help);
+  if (values.update) return updating(root, words);
   const tier = tiers.find((each) => each === values.tier) ?? null;
   if (values.tier !== undefined && tier === null) refuse(`--tier takes ${tiers.join(", ")}`);
   if (values.shard !== undefined && (tier !== "full" || words.length > 0))
@@ -42,6 +45,17 @@ export function readCommandLine(root: string): CommandLine {
     title: shard?.title ?? `${name === null ? "" : `${name} tier: `}${selection.files.length} files`,
     allowsSkips: process.env.CI !== "true" && name !== "fast",
     savesDurations: values["save-durations"] === true,
+  };
+}
+
+function updating(root: string, words: readonly string[]): CommandLine {
+  process.env.UPDATE = "1";
+  const files = select(root, "full", words).files.filter((file) => mentions(root, file, /env\.UPDATE\b/));
+  return {
+    selection: { files, isThorough: false },
+    title: `updating from ${files.length} files`,
+    allowsSkips: true,
+    savesDurations: false,
   };
 }
 
@@ -66,6 +80,7 @@ function parse() {
       options: {
         tier: { type: "string" },
         shard: { type: "string" },
+        update: { type: "boolean" },
         list: { type: "boolean" },
         "save-durations": { type: "boolean" },
         help: { type: "boolean", short: "h" },

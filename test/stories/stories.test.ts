@@ -1,9 +1,9 @@
-/** `UPDATE_STORIES=1 node --test test/stories/stories.test.ts` writes the transcripts anew: read the difference like prose. */
+/** Simulated outages against their transcripts. `npm run test:update` regenerates them: review the diff like prose. */
 import assert from "node:assert/strict";
-import { readFileSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
 import { run } from "../../src/sim/run.ts";
 import { storyText } from "../../src/sim/tell.ts";
+import { assertTranscript } from "../transcript.ts";
 import { stories } from "./stories.ts";
 
 for (const { name, moral, plan, says, never, gapMaxMs } of stories) {
@@ -11,9 +11,7 @@ for (const { name, moral, plan, says, never, gapMaxMs } of stories) {
     const { violation, story, longestGap } = run(plan);
     const text = `${wrapped(moral)}\n\n${storyText(story)}\n`;
     assert.equal(violation, null, text);
-    const file = new URL(`${name}.txt`, import.meta.url);
-    if (process.env.UPDATE_STORIES) writeFileSync(file, text);
-    assert.equal(text, readFileSync(file, "utf8"));
+    assertTranscript(new URL(`${name}.txt`, import.meta.url), text);
     assert.ok(longestGap <= gapMaxMs * 1000, `no write for ${longestGap / 1000} ms`);
     const told = story.map((line) => line.text).join("\n");
     for (const pattern of says) assert.match(told, pattern);

@@ -2,7 +2,7 @@
 import { connect } from "node:net";
 import { Chance, type Malice, nextMalice } from "./malformed.ts";
 
-/** An edge that waits for the rest of what was cut off gets no longer than this: then the client goes away. */
+/** An edge that waits for the rest of what was cut off gets this long, and until it has served a later request: then the client goes away. */
 const waitMs = 100;
 /** After an answer: what comes of the requests behind it. */
 const afterAnswerMs = 20;
@@ -33,12 +33,18 @@ export async function fuzz(order: FuzzOrder): Promise<Fuzzed> {
   let requests = 0;
   let connections = 0;
   let told = 0;
+  // On a starved machine no response arrives within `waitMs`, and only requests that were given up would be tested.
+  let probing: Promise<unknown> | null = null;
+  const hasCaughtUp = () =>
+    (probing ??= probe(order.port).finally(() => {
+      probing = null;
+    }));
   const client = async (): Promise<void> => {
     while (requests < order.requests && performance.now() < until) {
       const malice = nextMalice(chance);
       requests += malice.requests;
       connections++;
-      const answer = await commit(order.port, malice);
+      const answer = await commit(order.port, malice, hasCaughtUp);
       answers[answer] = (answers[answer] ?? 0) + 1;
       if (told + order.everyRequests <= requests) {
         told = requests;
@@ -51,11 +57,14 @@ export async function fuzz(order: FuzzOrder): Promise<Fuzzed> {
 }
 
 /** Resolves with the first status, when the connection is over. */
-function commit(port: number, { pieces, end }: Malice): Promise<string> {
+function commit(port: number, { pieces, end }: Malice, hasCaughtUp: () => Promise<unknown>): Promise<string> {
   return new Promise((resolve) => {
     const socket = connect({ host: "127.0.0.1", port, noDelay: true });
     let status = "none";
-    let timer = setTimeout(() => socket.destroy(), waitMs);
+    let timer = setTimeout(
+      () => void hasCaughtUp().then(() => status === "none" && socket.destroy()),
+      waitMs,
+    );
     socket
       .on("data", (bytes) => {
         if (status === "none") status = bytes.toString("latin1", 9, 12);
@@ -70,5 +79,18 @@ function commit(port: number, { pieces, end }: Malice): Promise<string> {
     for (const piece of pieces) socket.write(piece);
     if (end === "half") socket.end();
     if (end === "reset") socket.once("connect", () => setImmediate(() => socket.resetAndDestroy()));
+  });
+}
+
+/** Resolves when the edge has served a well-formed request, or failed to for five seconds. */
+function probe(port: number): Promise<unknown> {
+  return new Promise((resolve) => {
+    const socket = connect({ host: "127.0.0.1", port, timeout: 5000 });
+    socket
+      .on("timeout", () => socket.destroy())
+      .on("error", () => undefined)
+      .on("close", resolve)
+      .resume();
+    socket.write("GET / HTTP/1.1\r\nhost: fuzz\r\nconnection: close\r\n\r\n");
   });
 }

@@ -7,11 +7,11 @@ import { connect as connectTcp } from "node:net";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import { promisify } from "node:util";
-import { edgeConfig, folder, startHere, type TestEdge, until } from "./parts/edges.ts";
-import { type Frames, openFrames, plainGet } from "./parts/frames.ts";
-import { type Listener, readAll, startOrigin } from "./parts/origins.ts";
-import { endlessService, shortLimits, silentService, startServed } from "./parts/served.ts";
-import { rules, service, signed, table, target } from "./parts/tables.ts";
+import { edgeConfig, folder, startHere, type TestEdge, until } from "../../edge/parts/edges.ts";
+import { type Frames, openFrames, plainGet } from "../../edge/parts/frames.ts";
+import { type Listener, readAll, startOrigin } from "../../edge/parts/origins.ts";
+import { endlessService, shortLimits, silentService, startServed } from "../../edge/parts/served.ts";
+import { rules, service, signed, table, target } from "../../edge/parts/tables.ts";
 
 const cleartext = { tls: true, cleartext: true, streamsMax: 100, resetBurst: 50, resetsPerSecond: 1 };
 

@@ -6,11 +6,11 @@ import { stat } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { BucketObjects } from "../../../src/adapters/objects/bucket.ts";
-import { FolderObjects } from "../../../src/adapters/objects/folder.ts";
-import { PackedObjects } from "../../../src/adapters/objects/packed.ts";
-import { keepsItsPromises } from "./contract.ts";
-import { startS3, whyNoS3 } from "./s3-server.ts";
+import { BucketObjects } from "../../../../src/adapters/objects/bucket.ts";
+import { FolderObjects } from "../../../../src/adapters/objects/folder.ts";
+import { PackedObjects } from "../../../../src/adapters/objects/packed.ts";
+import { keepsItsPromises } from "../../../adapters/objects/contract.ts";
+import { startS3, whyNoS3 } from "../../../adapters/objects/s3-server.ts";
 
 const root = mkdtempSync(join(tmpdir(), "holdfast-objects-"));
 after(() => rmSync(root, { recursive: true, force: true }));

@@ -13,11 +13,11 @@ import { text } from "node:stream/consumers";
 import { after, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { SMTPServer } from "smtp-server";
-import { openChannel } from "../../../src/adapters/notify/open.ts";
-import { messageOf } from "../../../src/adapters/notify/slack.ts";
-import { findFreePorts } from "../../../src/adapters/system/free-port.ts";
-import type { Channel, Notice } from "../../../src/core/model/notice.ts";
-import type { SendOutcome } from "../../../src/ports/messenger.ts";
+import { openChannel } from "../../../../src/adapters/notify/open.ts";
+import { messageOf } from "../../../../src/adapters/notify/slack.ts";
+import { findFreePorts } from "../../../../src/adapters/system/free-port.ts";
+import type { Channel, Notice } from "../../../../src/core/model/notice.ts";
+import type { SendOutcome } from "../../../../src/ports/messenger.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "holdfast-notify-"));
 after(() => rmSync(folder, { recursive: true, force: true }));

@@ -7,10 +7,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { generateX25519Identity, identityToRecipient } from "age-encryption";
-import { decrypt, encrypt, NoMatchingKey, parseKeyFile } from "../../../src/adapters/objects/age.ts";
-import { FolderObjects } from "../../../src/adapters/objects/folder.ts";
-import { openPlace } from "../../../src/adapters/objects/open.ts";
-import * as released from "./released/age-0.3.0.ts";
+import { decrypt, encrypt, NoMatchingKey, parseKeyFile } from "../../../../src/adapters/objects/age.ts";
+import { FolderObjects } from "../../../../src/adapters/objects/folder.ts";
+import { openPlace } from "../../../../src/adapters/objects/open.ts";
+import * as released from "../../../adapters/objects/released/age-0.3.0.ts";
 
 const age = ["/opt/holdfast-parts/bin/age", "/usr/bin/age"].find((path) => existsSync(path));
 const [oldKey, newKey] = [await generateX25519Identity(), await generateX25519Identity()];
@@ -94,7 +94,10 @@ test("a host with only the public key archives, and cannot read", async () => {
 });
 
 test("objects written by 0.3.0 are read, and 0.3.0 reads what is written now", async () => {
-  const fixture = readFileSync(new URL("released/objects-0.3.0.json", import.meta.url), "utf8");
+  const fixture = readFileSync(
+    new URL("../../../adapters/objects/released/objects-0.3.0.json", import.meta.url),
+    "utf8",
+  );
   const { keyFile, objects } = JSON.parse(fixture) as { keyFile: string; objects: Record<string, string> };
   const { place, raw, list } = encryptedFolder();
   list(newKey, keyFile);

@@ -1,8 +1,8 @@
 /** The leadership of a real etcd is moved to a member that can lead, and nobody waits for one that never comes. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { etcdLeader, moveEtcdLeader, untilEtcdLeads } from "../../../src/lab/scenarios/etcd-leader.ts";
-import { type EtcdCluster, hasEtcd, leaveOut, startCluster } from "../../adapters/etcd/cluster.ts";
+import { etcdLeader, moveEtcdLeader, untilEtcdLeads } from "../../../../src/lab/scenarios/etcd-leader.ts";
+import { type EtcdCluster, hasEtcd, leaveOut, startCluster } from "../../../adapters/etcd/cluster.ts";
 
 test("leadership is moved past members that are dead, and asked of none when all of them are", {
   timeout: 120_000,
