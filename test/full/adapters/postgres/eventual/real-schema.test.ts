@@ -40,7 +40,7 @@ test("the tables of the fixture schema are replicated exactly, or refused with t
     Object.fromEntries(names.map((name) => [name, { row: "last-writer", columns: {} }])),
   );
   const dump = async (region: string, tables: readonly string[]) => {
-    const patterns = tables.map((name) => (name === odd ? "--table=*.*Quotes*" : `--table=${name}`));
+    const patterns = tables.map((name) => (name === odd ? '--table=*.*"Quotes"*' : `--table=${name}`));
     return dumpOf(lab.wayIn("pg-a", region), ["--no-tablespaces", ...patterns]);
   };
   const assertEqual = async (tables: readonly string[]) => {
