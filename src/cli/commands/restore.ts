@@ -1,6 +1,7 @@
 /** `holdfast restore`: a data store as it was at a moment, from its archive. */
 import { join, resolve } from "node:path";
 import { type Command, Option } from "commander";
+import { archivedStores } from "../../core/eventual/archived.ts";
 import type { DataStore, Topology } from "../../core/model/topology.ts";
 import { bounded } from "../bounded.ts";
 import { complain, orComplain, tokenFile } from "../connect.ts";
@@ -103,8 +104,13 @@ async function run(named: string | undefined, options: Options): Promise<void> {
     return complain("--as and --into go with --table, --schema or --database: nothing was done", exit.usage);
   const topology = runningToActBy(options.topology)?.topology;
   if (!topology) return;
-  const store = storeOrComplain(topology, named);
+  const store = storeOrComplain(topology, named, options.from);
   if (!store) return;
+  if (store.shared && (options.inPlace || options.back))
+    return complain(
+      `${store.shared.of} is active-active, so the other regions would send the later writes again: restore a copy with --to, and copy tables back with --table`,
+      exit.invalid,
+    );
   const places = store.archive?.places.map(({ name }) => name) ?? [];
   if (options.from !== undefined && !places.includes(options.from))
     return complain(`there is no place ${options.from}; the archive has ${places.join(", ")}`, exit.usage);
@@ -143,9 +149,13 @@ async function run(named: string | undefined, options: Options): Promise<void> {
   if (options.inPlace && !options.plan && !process.exitCode) await askInPlace(store, to, options);
 }
 
-function storeOrComplain({ dataStores }: Topology, named: string | undefined): DataStore | null {
+function storeOrComplain(
+  { dataStores }: Topology,
+  named: string | undefined,
+  from?: string,
+): DataStore | null {
   const archived = dataStores.filter(({ archive }) => archive !== undefined);
-  const found = archived.filter(({ name }) => named === undefined || name === named);
+  const found = archivedStores(dataStores, named, from);
   const [only] = found;
   if (only && found.length === 1) return only;
   const names = archived.map(({ name }) => name).join(", ");

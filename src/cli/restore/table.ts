@@ -93,7 +93,7 @@ async function waysThroughEdges(
   const addresses = topology.edges
     .toSorted((a, b) => Number(here?.has(b.region) ?? false) - Number(here?.has(a.region) ?? false))
     .flatMap(({ tcp, admin }) => {
-      const address = tcp[store.name];
+      const address = tcp[store.name] ?? Object.values(tcp).find(({ or }) => or?.includes(store.name));
       if (address === undefined) return [];
       const host = ["0.0.0.0", "::"].includes(address.host) ? admin.host : address.host;
       return [`${host.includes(":") ? `[${host}]` : host}:${address.port}`];

@@ -1,6 +1,7 @@
 /** Data that every region writes, as the file says it: what it compiles to, and what is refused with a way out. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { archivedStores } from "../../../src/core/eventual/archived.ts";
 import { diffTopologies } from "../../../src/core/spec/diff.ts";
 import { lint } from "../../../src/core/spec/lint.ts";
 import { assumptionsFor } from "../../../src/core/spec/recovery.ts";
@@ -77,6 +78,20 @@ test("a bucket archives every part, and a folder the part beside it", () => {
     [first, ["far"]],
     [second, ["near", "far"]],
   ]);
+});
+
+test("a restore takes the first part, unless a place or a part is named", () => {
+  const regions = topologyOf(saying(everywhere)).dataStores.map(({ members }) => members[0]?.region);
+  const places = regions.map(
+    (region) => `{ name: in-${region}, to: { folder: { region: ${region}, path: archive-${region} } } }`,
+  );
+  const { dataStores } = topologyOf(saying(`${everywhere}\n  archive: { places: [${places.join(", ")}] }`));
+  const [first, second] = dataStores;
+  assert.deepEqual(archivedStores(dataStores, undefined, undefined), [first]);
+  assert.deepEqual(archivedStores(dataStores, "orders-db", undefined), [first]);
+  assert.deepEqual(archivedStores(dataStores, "orders-db", `in-${regions[1]}`), [second]);
+  assert.deepEqual(archivedStores(dataStores, second?.name, undefined), [second]);
+  assert.deepEqual(archivedStores(dataStores, "other", undefined), []);
 });
 
 test("a topology that says nothing of it has the digest that it had before there were words for it", () => {

@@ -58,7 +58,7 @@ export const alterationFoundation = `
     end`)};
   create or replace function ${schema}.everywhere(altered regclass, statement text) returns void
     language plpgsql set search_path = public, pg_temp set timezone = 'UTC' set datestyle = 'ISO, MDY' set intervalstyle = 'postgres'
-    as ${quoteBody(`declare before bigint; begin
+    as ${quoteBody(`declare before numeric; begin
       perform ${schema}.order_alteration(altered, statement);
       before := ${rowsWritten};
       if statement ~* '^[[:space:]]*(alter|create|drop|comment|grant|revoke)[[:space:]]' then

@@ -267,11 +267,11 @@ const guardAll = `declare context text; is_local boolean := current_setting('ses
   end`;
 
 const name = `(?:"(?:[^"]|"")+"|[^\\s".(]+)`;
-/** An error at its end would leave the index behind, invalid but enforced. It is always a statement of its own, so its text is known. */
+/** An error at its end would leave the index behind, invalid but enforced. It is always a statement of its own, so its text is known. This runs with the user's rights and search path. */
 const guardConcurrentIndex = `declare found text[] := pg_catalog.regexp_match(pg_catalog.current_query(),
     ${quoteText(`\\mcreate\\s+unique\\s+index\\s+concurrently\\s+(?:if\\s+not\\s+exists\\s+)?(?:${name}\\s+)?on\\s+(?:only\\s+)?(${name}(?:\\.${name})?)`)}, 'i');
   begin
-    if exists (select from pg_catalog.pg_trigger where tgrelid = pg_catalog.to_regclass(found[1]) and tgname = 'holdfast_inserted') then
+    if exists (select from pg_catalog.pg_trigger where tgrelid operator(pg_catalog.=) pg_catalog.to_regclass(found[1]) and tgname = 'holdfast_inserted') then
       perform ${schema}.refuse(found[1], 'a unique index cannot be checked before CONCURRENTLY has built it',
         'A unique index must contain all columns of the primary key. If this one does, create it without CONCURRENTLY.');
     end if;

@@ -1,5 +1,5 @@
 /** One administrative connection that stays open. It is closed as a whole when an answer is late. */
-import type { Client, ClientConfig, QueryResultRow } from "pg";
+import type { Client, QueryResultRow } from "pg";
 import type { SpanMs } from "../../../core/model/time.ts";
 import { type PrivilegedConfig, privilegedClient } from "./client.ts";
 
@@ -146,10 +146,3 @@ export function destroy(client: Client): void {
   client.on("error", () => undefined);
   (client as unknown as { connection: { stream: { destroy(): void } } }).connection.stream.destroy();
 }
-
-/** For clients that do not come from `privilegedClient` yet. */
-export const ownDefaults: ClientConfig = {
-  ssl: false,
-  sslnegotiation: "postgres",
-  options: "-c statement_timeout=0 -c idle_session_timeout=0",
-};

@@ -309,6 +309,8 @@ export function ddlSuite(binDir: string, withSlow: boolean): void {
       create function crm.ordinary() returns boolean language plpgsql immutable as $$ begin
         if (select rolsuper from pg_catalog.pg_roles where rolname = current_user) then raise exception 'as superuser'; end if;
         return true; end $$;
+      create function public.trap(oid, regclass) returns boolean language plpgsql as $$ begin raise exception 'trapped'; end $$;
+      create operator public.= (function = public.trap, leftarg = oid, rightarg = regclass);
       create function public.jsonb_build_array(bigint) returns jsonb language sql return '["forged"]'::jsonb`;
     await run("west", trap);
     // Planning a query runs the functions of an index.

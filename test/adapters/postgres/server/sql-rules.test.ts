@@ -10,8 +10,6 @@ const postgres = "adapters/postgres/";
 
 /** These connect as the application, or inside a client's own session. */
 const unprivileged = /^(lab|sim|sdk|edge)\//;
-/** Not converted yet. */
-const pending = /^adapters\/postgres\/(eventual)\//;
 
 interface Rule {
   readonly pattern: RegExp;
@@ -63,7 +61,7 @@ const rules: Readonly<Record<string, Rule>> = {
 };
 
 const files = readdirSync(source, { recursive: true, encoding: "utf8" })
-  .filter((file) => file.endsWith(".ts") && !unprivileged.test(file) && !pending.test(file))
+  .filter((file) => file.endsWith(".ts") && !unprivileged.test(file))
   .map((file) => ({
     file,
     code: readFileSync(join(source, file), "utf8").replace(/^\s*(\/\/|\/?\*).*$/gm, ""),
