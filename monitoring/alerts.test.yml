@@ -18,6 +18,20 @@ tests:
             exp_annotations:
               summary: "orders has no primary: writes wait or fail"
               description: "holdfast status says why no member takes over, and what to do."
+  # Commits that wait for longer than a failover takes.
+  - interval: 5s
+    input_series:
+      - series: 'holdfast_commit_wait_seconds{data_store="orders", instance="a"}'
+        values: "0 5 10 15 20 25"
+    alert_rule_test:
+      - { eval_time: 15s, alertname: HoldfastCommitsBlocked }
+      - eval_time: 25s
+        alertname: HoldfastCommitsBlocked
+        exp_alerts:
+          - exp_labels: { severity: critical, data_store: orders }
+            exp_annotations:
+              summary: "commits of orders do not complete"
+              description: "holdfast status says what they wait for, and why the primary stays."
   # An agent that is cut off sees everybody silent; the others know better.
   - interval: 5s
     input_series:

@@ -11,6 +11,14 @@ groups:
           summary: "{{ $labels.data_store }} has no primary: writes wait or fail"
           description: "holdfast status says why no member takes over, and what to do."
 
+      - alert: HoldfastCommitsBlocked
+        # An automatic failover is over before this fires.
+        expr: max by (data_store) (holdfast_commit_wait_seconds) >= 20
+        labels: { severity: critical }
+        annotations:
+          summary: "commits of {{ $labels.data_store }} do not complete"
+          description: "holdfast status says what they wait for, and why the primary stays."
+
       - alert: HoldfastNotProtected
         expr: max by (data_store) (holdfast_can_take_over) == 0 and max by (data_store) (holdfast_has_primary) == 1
         for: 1m

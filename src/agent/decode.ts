@@ -60,6 +60,17 @@ const leaseRecord = z.looseObject({
   lossMaxMs: z.number().nonnegative().optional(),
   restored: z.looseObject({ at: whole, request: z.string() }).optional(),
   leaseMs: z.number().positive().max(600_000).optional(),
+  storageMoves: z
+    .array(
+      z.looseObject({
+        epoch: whole,
+        cause: word(["stalled", "slow"]),
+        ageMs: z.number(),
+        stalledMs: whole,
+        because: z.string(),
+      }),
+    )
+    .optional(),
   because: z.string().default(""),
 });
 
@@ -74,6 +85,15 @@ export const memberReport = z.object({
   seal: z.object({ basis, position: whole }).nullable(),
   streaming: z.boolean(),
   full: z.literal(true).optional(),
+  storage: z
+    .object({
+      condition: word(["ok", "slow", "stalled"]),
+      syncMs: whole,
+      waitingMs: whole.optional(),
+      isRecovering: z.literal(true).optional(),
+      commitWait: z.object({ ms: whole, on: word(["storage", "standbys", "server"]) }).optional(),
+    })
+    .optional(),
   streamsTo: z.array(z.string()).max(100).optional(),
   freePercent: whole.max(100).optional(),
   leastFree: z.string().optional(),

@@ -130,6 +130,12 @@ export function agentMetrics(
       rows: stores.map((store) => [{ data_store: store.name }, store.frozen ? 1 : 0]),
     },
     {
+      name: "holdfast_commit_wait_seconds",
+      help: "How long the commits of the primary have waited; 0 while they complete within 2 s.",
+      type: "gauge",
+      rows: stores.map((store) => [{ data_store: store.name }, (store.commitWait?.ms ?? 0) / 1000]),
+    },
+    {
       name: "holdfast_durable_acknowledgements",
       help: "Standbys that a commit waits for.",
       type: "gauge",
@@ -190,6 +196,12 @@ export function agentMetrics(
       help: "Share of the member's disk that it may still use.",
       type: "gauge",
       rows: memberRows((member) => (member.freePercent === null ? null : member.freePercent / 100)),
+    },
+    {
+      name: "holdfast_member_storage_sync_seconds",
+      help: "Average time of a sync on the member's WAL volume.",
+      type: "gauge",
+      rows: memberRows(({ syncMs }) => (syncMs === undefined ? null : syncMs / 1000)),
     },
     {
       name: "holdfast_member_connections_ratio",

@@ -4,6 +4,7 @@ import { ownCertificates } from "../core/model/formats.ts";
 import type { MemberName } from "../core/model/id.ts";
 import type { MemberInspection } from "../core/model/inspection.ts";
 import { type LeaseRecord, recordKeys } from "../core/model/record.ts";
+import { syncOverdueMs } from "../core/model/storage.ts";
 import type { Topology } from "../core/model/topology.ts";
 import { type Speaks, version } from "../core/model/version.ts";
 import { withGateSight } from "./gate-sight.ts";
@@ -116,7 +117,16 @@ export function inspectRound(
 function shapeOf(seen: MemberInspection): string {
   const replicas = seen.replicas.map(({ member, streaming }) => [member, streaming]);
   const replay = seen.replay?.heldBy ?? "";
-  return JSON.stringify({ ...seen, position: 0, inserted: 0, replicas, replay, outdated: undefined });
+  const storage = syncOverdueMs <= (seen.storage?.waitingMs ?? 0);
+  return JSON.stringify({
+    ...seen,
+    position: 0,
+    inserted: 0,
+    replicas,
+    replay,
+    storage,
+    outdated: undefined,
+  });
 }
 
 /** Whether a change in the store may affect members: a request, or a lease that was not merely renewed. */

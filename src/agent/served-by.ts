@@ -7,7 +7,13 @@ import type { RegionName } from "../core/model/id.ts";
 import { replayLeftMaxBytes } from "../core/model/record.ts";
 import { lacksGate, lacksGateText, unloggedKey } from "../core/model/remark.ts";
 import { writersOf } from "../core/model/shared.ts";
-import { copiesOf, type DataStoreView, type MemberView, type TakeoverView } from "../core/model/status.ts";
+import {
+  copiesOf,
+  type DataStoreView,
+  isBlocked,
+  type MemberView,
+  type TakeoverView,
+} from "../core/model/status.ts";
 import type { InstantMs, SpanMs } from "../core/model/time.ts";
 import { regionOf, whyNotPermitted } from "../core/model/topology.ts";
 import { majorityOf, votersOn } from "../core/model/voters.ts";
@@ -16,6 +22,8 @@ import { reportOf } from "./streaming.ts";
 export function servedBy(state: AgentState, store: DataStoreView, now: InstantMs): string {
   if (!store.primary || !store.takeover) return unserved(state, store, now);
   const { region, member } = store.primary;
+  if (isBlocked(store))
+    return `writes to ${store.name} are NOT served by ${region} (${member}, epoch ${store.epoch}): ${store.holding || store.stalled}`;
   const flow = store.stalled ? "may wait in" : store.frozen ? "are held by" : "are served by";
   const why = store.stalled ? `: ${store.stalled}` : "";
   return `writes to ${store.name} ${flow} ${region} (${member}, epoch ${store.epoch})${why}; if it fails now, ${store.takeover.text}`;

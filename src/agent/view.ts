@@ -43,6 +43,7 @@ import {
   wasHeard,
 } from "./served-by.ts";
 import { viewServices } from "./service-view.ts";
+import { storageHolding, storageRemarks, waitingCommits } from "./storage-view.ts";
 import { withStoreLeft } from "./store-majority.ts";
 import { isStreaming, reportOf } from "./streaming.ts";
 
@@ -213,7 +214,7 @@ function viewStore(state: AgentState, known: DataStoreState, now: InstantMs): Da
     ...(record && leads !== null && fittedText(state, record, regionOf(dataStore, leads))),
     ...(lease && leads === null && { unledMs: now - lease.seenAt }),
     frozen: tenure !== null && tenure.frozen !== "",
-    ...(record && leads !== null && stalledText(state, dataStore, record, now)),
+    ...(record && leads !== null && stalledText(state, dataStore, record, reports, now)),
     ...(dataStore.strict && { isStrict: true }),
     durable: {
       acknowledgements: record?.durable.acknowledgements ?? 0,
@@ -223,7 +224,11 @@ function viewStore(state: AgentState, known: DataStoreState, now: InstantMs): Da
       const report = reports.get(member.name);
       const isHeard = state.agents[member.region] !== undefined;
       const facts = { dataStore, member, report, isHeard, reports, leader, head, lease: record };
-      const remarks = [...unheardRemark(state, member.region, now), ...remarksOn(facts)];
+      const remarks = [
+        ...unheardRemark(state, member.region, now),
+        ...storageRemarks(member.name, reports, record),
+        ...remarksOn(facts),
+      ];
       return {
         name: member.name,
         region: member.region,
@@ -239,6 +244,7 @@ function viewStore(state: AgentState, known: DataStoreState, now: InstantMs): Da
         streaming: isStreaming(state, dataStore, record?.holder, member.name),
         sealed: report?.seal !== null && report?.seal !== undefined,
         freePercent: report?.freePercent ?? null,
+        ...(report?.storage && { syncMs: report.storage.syncMs }),
         ...(report?.connections && {
           connectionsTaken: report.connections.taken,
           connectionsMax: report.connections.max,
@@ -259,6 +265,7 @@ function viewStore(state: AgentState, known: DataStoreState, now: InstantMs): Da
     ...(dataStore.replication === "synchronous" && earlyText(leader)),
     ...passwordsText(state, dataStore, reports),
     ...heldBy(state, known, leads !== null),
+    ...(leads !== null && storageHolding(state, dataStore, leads, reports)),
   };
 }
 
@@ -296,9 +303,14 @@ function viewWalCopy(
 function stalledText(
   state: AgentState,
   dataStore: DataStore,
-  { holder, durable: { acknowledgements, standbys } }: LeaseRecord,
+  lease: LeaseRecord,
+  reports: ReadonlyMap<MemberName, MemberReport | undefined>,
   now: InstantMs,
-): Pick<DataStoreView, "stalled"> {
+): Pick<DataStoreView, "stalled" | "commitWait"> {
+  const {
+    holder,
+    durable: { acknowledgements, standbys },
+  } = lease;
   const { replication, members } = dataStore;
   const leader = members.find(({ name }) => name === holder);
   if (reportOf(state, dataStore, holder)?.full) return { stalled: isFullText(holder) };
@@ -313,6 +325,9 @@ function stalledText(
   );
   const heard = leader && !isStoreLost ? lastHeard(state, leader.region, now, isFollowed) : "";
   if (heard) return { stalled: `${holder} was ${heard}` };
+  // Without the store the last report of another region may be long outdated.
+  const measured = isStoreLost && leader?.region !== state.self ? null : waitingCommits(lease, reports);
+  if (measured && measured.commitWait.on !== "standbys") return measured;
   if (replication === "asynchronous") return {};
   const isThere = (region: RegionName) =>
     region === state.self || (wasHeard(state, region) && (isStoreLost || !lastHeard(state, region, now)));
@@ -321,7 +336,7 @@ function stalledText(
     ({ name, region }) =>
       names.includes(name) && isThere(region) && isStreaming(state, dataStore, holder, name),
   ).length;
-  if (acknowledgements <= there) return {};
+  if (acknowledgements <= there) return measured ?? {};
   return {
     stalled: `each commit waits for ${acknowledgements} of ${names.join(", ")}, and ${there === 0 ? "none" : `only ${there}`} of them is known to stream`,
   };

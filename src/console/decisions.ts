@@ -20,7 +20,7 @@ export function Decisions(props: { readonly view: StatusView; readonly account: 
   const adviceOn = ({ name, asks }: DataStoreView) =>
     asks ? undefined : account.now.find(({ key }) => key === `writes-stopped/${name}`)?.advice;
   // Without the control store nobody can decide, and the banner leads to a region that has it.
-  const waiting = view.isStoreLost ? [] : storesWithoutPrimary(view);
+  const waiting = view.isStoreLost ? [] : view.dataStores.filter((store) => isUnled(store) || store.asks);
   const { proposals = [], runs = [] } = view;
   if (waiting.length + proposals.length + runs.length + view.requests.length === 0) return null;
   return html`<${Card} title="Decisions">

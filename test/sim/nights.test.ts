@@ -128,6 +128,6 @@ test("the cause of a failover begins with what became of the primary", () => {
     const { record } = world.store.records.get(recordKeys.incident(`${storeName}-2`)) ?? {};
     return (record as IncidentRecord).because;
   };
-  assert.match(causeOf("kill-region"), /^\S*west did not renew its lease; \S/);
+  assert.match(causeOf("kill-region"), /^\S*west did not renew its lease, .*fencer.* of pg-west .*; \S/);
   assert.match(causeOf("disk-full"), /^[^;]*has been full for/);
 });

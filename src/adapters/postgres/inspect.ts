@@ -3,6 +3,7 @@ import { join } from "node:path";
 import type { MemberInspection, ReplicaInspection } from "../../core/model/inspection.ts";
 import { type Lsn, parseLsn } from "../../core/model/lsn.ts";
 import type { Remark } from "../../core/model/remark.ts";
+import { syncOverdueMs } from "../../core/model/storage.ts";
 import type { WallMs } from "../../core/model/time.ts";
 import { copiesIn } from "../../core/model/topology.ts";
 import { restoredBeside } from "./archive/restored.ts";
@@ -14,6 +15,7 @@ import { ReplayWatch, whatToRaise } from "./replication/replay.ts";
 import { Slots } from "./replication/slots.ts";
 import { lastRecordEnd, RecordEnds } from "./replication/wal-files.ts";
 import { isPending, readAdoption } from "./server/adoption.ts";
+import { CommitProbe } from "./server/commit-probe.ts";
 import { ConnectionsWatch } from "./server/connections.ts";
 import { readControlFile } from "./server/coupled-settings.ts";
 import { DamageWatch } from "./server/damage.ts";
@@ -28,6 +30,7 @@ import type { Prepared } from "./server/session.ts";
 import { frozenNames, standbyName } from "./server/settings.ts";
 import { SettingsWatch } from "./server/settings-watch.ts";
 import { statusOf } from "./server/starting.ts";
+import { StorageProbe } from "./server/storage-probe.ts";
 import {
   hungUp,
   isGoneSoon,
@@ -112,6 +115,8 @@ export class Inspector {
   readonly #replay: ReplayWatch;
   readonly #postmaster: PostmasterWatch;
   readonly #space: DiskSpace;
+  readonly #storage: StorageProbe;
+  readonly #commits: CommitProbe;
   readonly tails: KeptTails;
   readonly #ends = new RecordEnds();
   #lastPosition: Lsn = 0;
@@ -138,6 +143,8 @@ export class Inspector {
     this.#replay = new ReplayWatch(server);
     this.#postmaster = new PostmasterWatch(server.dataDir);
     this.#space = new DiskSpace(server.dataDir);
+    this.#storage = new StorageProbe(server.dataDir);
+    this.#commits = new CommitProbe(server);
     this.tails = new KeptTails(asideIn(server.place.stateDir), server.dataDir);
     this.#timeline = new LocalTimeline(server.dataDir);
     const turn = server.place.conf.store.members.findIndex(({ name }) => name === file.memory.member);
@@ -152,7 +159,7 @@ export class Inspector {
       this.tails.look();
       // About once a minute.
       if (this.#looks % 256 === 0) boundLog(this.#server.logFile);
-      return await this.#look(timeoutMs, activity);
+      return this.#withStorage(await this.#look(timeoutMs, activity));
     } catch (error) {
       return {
         ...this.#blank(),
@@ -160,6 +167,30 @@ export class Inspector {
         problem: `cannot look: ${error instanceof Error ? error.message : error}`,
       };
     }
+  }
+
+  close(): void {
+    this.slots.close();
+    this.#storage.close();
+    this.#commits.close();
+  }
+
+  #withStorage(seen: MemberInspection): MemberInspection {
+    const { state, position: flushed, inserted } = seen;
+    if (state !== "primary" && state !== "standby" && state !== "hung") {
+      this.#commits.close();
+      // A stall is still reported after it has led to the end of the member.
+      if (this.#storage.isWaiting) return { ...seen, storage: this.#storage.sample(flushed) };
+      this.#storage.close();
+      return seen;
+    }
+    if (state === "hung") this.#storage.syncSoon();
+    const storage = this.#storage.sample(flushed);
+    if (!storage) return seen;
+    // A primary that refuses its agent shows no position, so its progress is not known.
+    const isPending =
+      seen.waitsFor !== null && this.#commits.look({ flushed, inserted }, syncOverdueMs <= storage.waitingMs);
+    return { ...seen, storage: isPending ? { ...storage, isCommitPending: true } : storage };
   }
 
   async #look(timeoutMs: number, activity: string, isSecond = false): Promise<MemberInspection> {

@@ -404,7 +404,7 @@ export class PostgresMember implements Database {
     await this.#operations.over;
     this.#forerunners.close();
     this.#commits.close();
-    this.#inspector.slots.close();
+    this.#inspector.close();
     this.#server.close();
   }
 

@@ -18,6 +18,7 @@ const member = z.looseObject({
   disk: text.optional().describe("that its disk is full, or nearly"),
   freePercent: whole.nullable(),
   connections: text.optional().describe("that all connections are taken, or nearly, and what to do"),
+  syncMs: millis.optional().describe("average time of a sync on its WAL volume"),
   connectionsTaken: whole.optional(),
   connectionsMax: whole.optional().describe("for clients; superusers have some more"),
   remarks: z
@@ -69,6 +70,10 @@ const dataStore = z.looseObject({
     .describe("how long a lease lasts that fits the host of its holder, and why"),
   unledMs: millis.optional().describe("since the last word of a holder, while there is no primary"),
   stalled: text.optional().describe("why commits may wait although there is a primary"),
+  commitWait: z
+    .looseObject({ ms: millis, on: word("storage", "standbys", "server", "unknown") })
+    .optional()
+    .describe("how long commits have waited, and for what; absent while they complete"),
   isStrict: z.boolean().optional().describe("commits rather wait than go on without copies"),
   frozen: z.boolean(),
   durable: z.looseObject({ acknowledgements: whole, standbys: z.array(text) }),

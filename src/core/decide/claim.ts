@@ -280,7 +280,7 @@ function couldLead(facts: ClaimFacts, name: MemberName): boolean {
  * Members that could claim, best first:
  *
  * 1. the one that a handover names;
- * 2. outside of drained regions, if all of these copies have every acknowledged write;
+ * 2. outside of drained regions and without slow storage, if all of these copies have every acknowledged write;
  * 3. with its copy replayed;
  * 4. with the furthest copy;
  * 5. with the quickest writes to the store, since a claim and a commit wait for it;
@@ -310,7 +310,8 @@ function rank(
     if (copy.member === facts.lease.primary?.member) return 2;
     // Of asynchronous copies the furthest comes first, since each byte is a write.
     const isDrained = facts.drained.has(regionOf(facts.dataStore, copy.member) ?? "");
-    return isDrained && facts.dataStore.replication === "synchronous" ? 1.5 : 1;
+    const isSlow = facts.reports.get(copy.member)?.storage?.condition === "slow";
+    return (isDrained || isSlow) && facts.dataStore.replication === "synchronous" ? 1.5 : 1;
   };
   const floor = (copy: SealedCopy) =>
     isProven(copy) ? highest : (facts.reports.get(copy.member)?.floor ?? 0);

@@ -80,6 +80,7 @@ export function decideSwitchover(facts: SwitchoverFacts): SwitchoverDecision {
       whyNot.push(`${member.name} is out of reach, because the agent of ${member.region} is silent`);
     else if (facts.silent.has(member.region)) notYet.push(`the agent of ${member.region} is silent`);
     else if (report.state === "hung") notYet.push(`the PostgreSQL of ${member.name} does not answer`);
+    else if (report.storage?.condition === "stalled") notYet.push(`the storage of ${member.name} is stalled`);
     else if (!report.streaming || report.epoch !== lease.epoch)
       notYet.push(
         `${member.name} does not stream from the primary of epoch ${lease.epoch} (its state is ${report.state})`,

@@ -97,6 +97,8 @@ function whyDegraded(turn: Transition, draft: DataStoreDraft, record: LeaseRecor
     const report = reports.get(name);
     if (!report?.streaming || report.epoch !== record.epoch) return `${name} does not stream`;
     if (report.damaged || report.full) return `the disk of ${name} is ${report.full ? "full" : "damaged"}`;
+    if (report.storage && report.storage.condition !== "ok")
+      return `the storage of ${name} is ${report.storage.condition}`;
     if (lacksGate(report)) return lacksGateText(name);
     if (!record.durable.standbys.some(({ member }) => member === name)) return `${name} is not published`;
   }

@@ -36,6 +36,8 @@ export function followPrimary(turn: Transition, draft: DataStoreDraft, lease: Se
     if (local.problem !== problem) patchLocal(draft, { problem });
     return;
   }
+  // Every operation writes to the disk first.
+  if (local.storage?.report.condition === "stalled") return;
   const reseed = takeUpReseed(turn, draft, record);
   // The usual case, ten times a second: the member streams from the right primary.
   const streams = sight.state === "standby" && sight.streaming && sight.sealedBasis === 0;

@@ -30,6 +30,7 @@ import {
 import { takeUpReseed } from "./reseed.ts";
 import { isRestoring } from "./restore.ts";
 import { touchRouting } from "./routing.ts";
+import { isBlockedByStorage, movesToRecord, stallIn, watchStorage } from "./storage.ts";
 import { advanceChange } from "./switchover.ts";
 import { type DataStoreDraft, note, patchTenure, runOp, type Transition, wakeBy } from "./turn.ts";
 
@@ -66,6 +67,7 @@ export function beginTenure(
     gateOpen: false,
     track: [],
     trackedAt: at,
+    ...(record.storageMoves && { storageMoves: record.storageMoves }),
   };
 }
 
@@ -111,6 +113,9 @@ function watchRole(turn: Transition, draft: DataStoreDraft): void {
   const giveUp = (over: string) => patchTenure(draft, { over });
   if (local.firedEpoch >= tenure.epoch)
     return giveUp(`the fencer killed ${draft.member} in epoch ${tenure.epoch}`);
+  // STORAGE-6
+  const stall = stallIn(lease.record);
+  if (stall) return giveUp(stall.because);
   const sight = local.sight;
   if (!sight || sight.state === "unknown" || isStopping(draft)) return;
   if (lease.record.phase !== "committed") {
@@ -147,6 +152,11 @@ function watchRole(turn: Transition, draft: DataStoreDraft): void {
   if (sight.state === "hung" || sight.state === "rejoining") {
     const since = tenure.hungSince ?? turn.at;
     if (tenure.hungSince === null) patchTenure(draft, { hungSince: since });
+    if (isBlockedByStorage(turn, draft, record)) {
+      // After a stall PostgreSQL gets the full time to respond again.
+      if (local.storage?.report.condition === "stalled") patchTenure(draft, { hungSince: turn.at });
+      return;
+    }
     const until = since + turn.state.timing.hungMs;
     if (turn.at < until) return wakeBy(draft, until);
     return giveUp(`${draft.member} has not answered for ${Math.round(turn.at - since)} ms`);
@@ -301,6 +311,7 @@ function advanceLeading(turn: Transition, draft: DataStoreDraft, record: LeaseRe
   // The lease is renewed only after an inspection has shown a primary (HOLDER-1).
   if (!sight || sight.state === "unknown") return;
   if (sight.state === "primary" || isStopping(draft)) renewIfDue(turn, draft);
+  if (isBlockedByStorage(turn, draft, record)) renewIfDue(turn, draft);
   advanceAsking(turn, draft);
   const tenure = draft.tenure;
   if (!tenure) return;
@@ -323,6 +334,7 @@ function advanceLeading(turn: Transition, draft: DataStoreDraft, record: LeaseRe
   if (fresh && !tenure.gateOpen && gateModeOf(tenure) !== "closed") orderGate(turn, draft);
   advanceQuorum(turn, draft, record);
   advanceChange(turn, draft, record);
+  watchStorage(turn, draft, record);
   // A holder never replaces its own copy; this only answers the request.
   takeUpReseed(turn, draft, record);
 }
@@ -340,7 +352,11 @@ function renewIfDue(turn: Transition, draft: DataStoreDraft): void {
   const nextRenewAt = turn.at + profileOf(turn, draft).renewMs;
   patchTenure(draft, { nextRenewAt });
   const { durable } = lease.record;
-  const record = { ...lease.record, durable: { ...durable, standbys: withFlushed(draft, durable.standbys) } };
+  const record = {
+    ...lease.record,
+    ...movesToRecord(turn, draft, lease.record),
+    durable: { ...durable, standbys: withFlushed(draft, durable.standbys) },
+  };
   writeLease(turn, draft, "renew", renewed(record, publishedPosition(draft)));
   wakeBy(draft, nextRenewAt);
 }

@@ -9,6 +9,7 @@ import { reportsOf } from "./reports.ts";
 import { isRestoring } from "./restore.ts";
 import { isAppliedByAll } from "./routing.ts";
 import type { LeaseWrite, OpenIncident, PlannedChange } from "./state.ts";
+import { stallIn } from "./storage.ts";
 import { endRequest } from "./switchover.ts";
 import { type DataStoreDraft, nextId, note, type Transition, wakeBy } from "./turn.ts";
 
@@ -18,7 +19,8 @@ export function openIncident(
   before: LeaseRecord | null,
   { record: claimed, sentAt }: LeaseWrite,
 ): void {
-  const stuckMs = stuckMsOf(before);
+  const stall = before ? stallIn(before) : undefined;
+  const stuckMs = stall?.stalledMs ?? stuckMsOf(before);
   const heldMs = heldMsIn(before?.phase === "vacant" ? before.because : (draft.tenure?.over ?? ""));
   const overAt = (draft.overSince ?? sentAt) - stuckMs;
   const startedAt = heldMs === null ? Math.min(lastLedAt(turn, draft), turn.at) - stuckMs : overAt - heldMs;
@@ -89,8 +91,13 @@ export function openIncident(
 }
 
 /** Who gives a lease up says why. Otherwise it is only known that it was not renewed. */
-function whyEnded({ phase, because, holder }: LeaseRecord, { dataStore }: DataStoreDraft): string {
-  return phase === "vacant" ? because : `${regionOf(dataStore, holder) ?? holder} did not renew its lease`;
+function whyEnded(lease: LeaseRecord, { dataStore }: DataStoreDraft): string {
+  const { phase, because, holder } = lease;
+  if (phase === "vacant") return because;
+  const region = regionOf(dataStore, holder) ?? holder;
+  const stall = stallIn(lease);
+  if (stall) return `${stall.because}; ${region} closed the gate of ${holder} and let its lease expire`;
+  return `${region} did not renew its lease, and the deadlines of the fencer and the gate of ${holder} have passed`;
 }
 
 /** Why a primary that has stopped in order gives its lease up. Its successor reads in it when the pause began. */

@@ -1,7 +1,9 @@
 /** Takes the results of inspections of the member beside an agent, and of operations on it, into the state. */
 
 import type { MemberInspection } from "../model/inspection.ts";
+import { storagePolicyOf } from "../model/storage.ts";
 import { copiesIn } from "../model/topology.ts";
+import { observeStorage } from "../observe/storage.ts";
 import type { MemberOp } from "./command.ts";
 import { tellRoom } from "./disk-space.ts";
 import type { MemberOutcome } from "./event.ts";
@@ -11,6 +13,7 @@ import { reportOf, tellOthers } from "./reports.ts";
 import { endReseed } from "./reseed.ts";
 import { endRestart } from "./restart.ts";
 import { failRestore } from "./restore.ts";
+import type { Local } from "./state.ts";
 import { takeRestart, takeStepReply } from "./switchover.ts";
 import { type DataStoreDraft, isAlive, note, patchLocal, patchTenure, type Transition } from "./turn.ts";
 
@@ -36,7 +39,13 @@ export function takeSight(
   if (seen.outdated && isOfAll(turn, draft, seen.passwords) && draft.member)
     turn.commands.push({ kind: "renew-passwords", member: draft.member });
   tellRoom(turn, draft, seen);
-  patchLocal(draft, { sight: seen, sightAt: startedAt });
+  const storage = observeStorage(local.storage, seen, startedAt, storagePolicyOf(turn.state.topology));
+  patchLocal(draft, { sight: seen, sightAt: startedAt, storage, late: lateOf(local, seen, startedAt) });
+}
+
+function lateOf({ sight, late }: Local, seen: MemberInspection, startedAt: number): Local["late"] {
+  if (seen.state !== "hung") return undefined;
+  return sight?.state === "primary" ? { sight, since: startedAt } : late;
 }
 
 /**

@@ -4,9 +4,11 @@
  * `act/quorum.ts` has the order of the steps. This file decides the wanted set, and when to change it.
  */
 import { nextQuorumStep, type QuorumSet, sameSet } from "../act/quorum.ts";
+import { delaysCommits } from "../decide/storage.ts";
 import { everyAgentReads } from "../model/formats.ts";
 import type { Lsn } from "../model/lsn.ts";
 import type { CopyRef, LeaseRecord } from "../model/record.ts";
+import { storagePolicyOf } from "../model/storage.ts";
 import { NEVER, type SpanMs } from "../model/time.ts";
 import { copiesIn, type DataStore, type Member, whyNotPermitted } from "../model/topology.ts";
 import { regionsGivenUp, regionsInMaintenance } from "./drains.ts";
@@ -25,6 +27,8 @@ export function advanceQuorum(turn: Transition, draft: DataStoreDraft, record: L
   const real = sight.waitsFor;
   // A server that turns its agent away says nothing of its standbys. They may all stream, and a takeover needs what is published.
   if (real === null) return;
+  // A stalled primary may stop sending, and could not apply a new set. A failover needs the standbys that are published now.
+  if (local.storage?.report.waitingMs !== undefined) return;
 
   const wanted = wantedSet(turn, draft, record);
   const published: QuorumSet = record.durable;
@@ -119,6 +123,8 @@ function configure(turn: Transition, draft: DataStoreDraft, set: QuorumSet): voi
  * be switched off at any moment, unless a person has given it up for that time. And so does one that may not lead, or
  * streams on without an agent that could seal it: if it had more than the others, nobody could take over.
  *
+ * A standby with stalled or slow storage is removed at once, like one that is gone. A strict data store keeps it if there is no other.
+ *
  * QUORUM-3. The copy of the WAL counts only while the loss of one more member would make commits wait. Otherwise a takeover would wait
  *     for its seal too.
  */
@@ -130,6 +136,7 @@ function wantedSet(turn: Transition, draft: DataStoreDraft, record: LeaseRecord)
   const wal = { standbys: [] as CopyRef[], attached: 0 };
   const leaving = regionsInMaintenance(turn.state);
   const givenUp = regionsGivenUp(turn.state);
+  const policy = storagePolicyOf(turn.state.topology);
   // Agents hear of one another through it.
   const isStoreHeard = turn.at - turn.state.storeSeenAt <= turn.state.timing.silentMs;
   for (const member of copiesIn(dataStore)) {
@@ -141,6 +148,9 @@ function wantedSet(turn: Transition, draft: DataStoreDraft, record: LeaseRecord)
     const report = turn.state.agents[member.region]?.record.members[member.name];
     if (report?.damaged && isReseedWished(turn, draft, member.region)) continue;
     if (givenUp.has(member.region) && !dataStore.strict) continue;
+    const isSick =
+      isAlive(turn, member.region) && delaysCommits(report?.storage, local.storage?.report, policy);
+    if (isSick && !dataStore.strict) continue;
     const isAttached =
       streaming && report !== undefined && report.epoch === tenure?.epoch && report.seal === null;
     const isTended = isAttached && (isAlive(turn, member.region) || !isStoreHeard);
@@ -149,7 +159,7 @@ function wantedSet(turn: Transition, draft: DataStoreDraft, record: LeaseRecord)
     const until = since + (leaving.has(member.region) ? 0 : turn.state.timing.redundancyWaitMs);
     if (!isTended) detachedSince[member.name] = since;
     const isGone = !isTended && until <= turn.at;
-    const side = isGone || isSpare(turn, draft, member) ? spare : isWalCopy ? wal : whole;
+    const side = isGone || isSick || isSpare(turn, draft, member) ? spare : isWalCopy ? wal : whole;
     const counted = record.durable.standbys.find((copy) => copy.member === member.name);
     if (isAttached && report.incarnation) {
       side.attached++;

@@ -11,6 +11,7 @@
 import type { RegionName } from "../model/id.ts";
 import type { MemberInspection } from "../model/inspection.ts";
 import type { MemberReport, ToldReport } from "../model/record.ts";
+import type { SpanMs } from "../model/time.ts";
 import { copiesIn } from "../model/topology.ts";
 import type { DataStoreDraft, Transition } from "./turn.ts";
 
@@ -57,8 +58,15 @@ export function reportsOf(turn: Transition, draft: DataStoreDraft): Map<string, 
   return reports;
 }
 
+/** A primary under load misses single inspections. It is reported as hung only after this time; the holder's own rules do not wait. */
+const lateMaxMs: SpanMs = 2000;
+
+function reportedSight({ sight, sightAt, late }: DataStoreDraft["local"]): MemberInspection | null {
+  return late && sight?.state === "hung" && sightAt < late.since + lateMaxMs ? late.sight : sight;
+}
+
 export function ownReport(draft: DataStoreDraft): MemberReport | null {
-  const sight = draft.local.sight;
+  const sight = reportedSight(draft.local);
   if (!sight) return null;
   return {
     state: sight.state,
@@ -73,13 +81,14 @@ export function ownReport(draft: DataStoreDraft): MemberReport | null {
     // A primary that turns its agent away does not tell what streams from it.
     ...(sight.state === "primary" && sight.waitsFor && { streamsTo: streamingFrom(sight) }),
     ...(sight.full && { full: true }),
+    ...(draft.local.storage && { storage: draft.local.storage.report }),
     ...(typeof sight.freePercent === "number" && { freePercent: sight.freePercent }),
     ...(sight.leastFree && { leastFree: sight.leastFree }),
     ...(sight.connections && { connections: sight.connections }),
     ...(sight.damaged && { damaged: sight.damaged }),
     ...(sight.replay && { replay: sight.replay }),
     ...(sight.refused && { refused: sight.refused }),
-    ...whyIdle(draft.local),
+    ...whyIdle(sight, draft.local.problem),
     ...(sight.pending && { pending: sight.pending }),
     ...(sight.coupled && { coupled: sight.coupled }),
     ...(sight.early && { early: sight.early }),
@@ -102,8 +111,8 @@ const streamingFrom = ({ replicas }: MemberInspection) =>
 /** Bounds the record, which every agent reads each second. */
 const becauseMax = 300;
 
-function whyIdle({ sight, problem }: DataStoreDraft["local"]): Pick<MemberReport, "because" | "isFailing"> {
-  if (!sight || sight.state === "primary" || sight.streaming || sight.adoptable || sight.follows) return {};
+function whyIdle(sight: MemberInspection, problem: string): Pick<MemberReport, "because" | "isFailing"> {
+  if (sight.state === "primary" || sight.streaming || sight.adoptable || sight.follows) return {};
   if (sight.problem !== "") return { because: sight.problem.slice(0, becauseMax) };
   return problem === "" ? {} : { because: problem.slice(0, becauseMax), isFailing: true };
 }

@@ -2,6 +2,7 @@
 import type { QuorumSet } from "../act/quorum.ts";
 import type { SagaEntry } from "../act/saga.ts";
 import type { TakenWal } from "../decide/proof.ts";
+import type { StorageHold } from "../decide/storage.ts";
 import { type Delays, delaysFrom, type KeptDelays } from "../lease/fit.ts";
 import type { SeenLease } from "../lease/lease.ts";
 import type { Ask } from "../model/ask.ts";
@@ -29,9 +30,11 @@ import type {
   ToldReport,
 } from "../model/record.ts";
 import type { SignedTable } from "../model/routing.ts";
+import type { StorageMove } from "../model/storage.ts";
 import { type InstantMs, NEVER, type SpanMs } from "../model/time.ts";
 import { copiesIn, type DataStore, type Topology } from "../model/topology.ts";
 import type { Speaks } from "../model/version.ts";
+import type { StorageWatch } from "../observe/storage.ts";
 import type { Sight, Window } from "../observe/window.ts";
 import type { IncidentRecord } from "../review/incident.ts";
 import type { MemberOp } from "./command.ts";
@@ -230,6 +233,10 @@ export interface Tenure {
   readonly hungSince: InstantMs | null;
   /** Since when its disk has been full, or its gate missed. */
   readonly fullSince: InstantMs | null;
+  /** Moves because of storage, with their ages at `since`. Absent: none. */
+  readonly storageMoves?: readonly StorageMove[];
+  /** The last decision about its stalled or slow storage. Absent: the storage is neither. */
+  readonly storageDecision?: StorageHold | "fail-over" | "switch-over" | undefined;
   /** ADOPT-3. */
   readonly adopted?: true;
   readonly promoted: {
@@ -281,6 +288,10 @@ export interface Local {
   readonly sight: MemberInspection | null;
   /** When the inspection behind `sight` began. */
   readonly sightAt: InstantMs;
+  /** Absent: the storage is not measured. */
+  readonly storage?: StorageWatch | undefined;
+  /** The last inspection of a primary whose later ones timed out, and when the first of those began. Absent: it responds. */
+  readonly late?: { readonly sight: MemberInspection; readonly since: InstantMs } | undefined;
   /** When an operation last changed the member: older inspections are dropped. */
   readonly changedAt: InstantMs;
   readonly op: RunningOp | null;

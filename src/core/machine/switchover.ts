@@ -17,6 +17,7 @@ import { advanceRestart, endRestart } from "./restart.ts";
 import { isRestored, readyRestore, settleRestores } from "./restore.ts";
 import { isAppliedByAll } from "./routing.ts";
 import type { PlannedChange } from "./state.ts";
+import { countSwitchover, dueStorageSwitchover, movesToRecord } from "./storage.ts";
 import {
   type DataStoreDraft,
   isAlive,
@@ -77,7 +78,8 @@ export function advanceChange(turn: Transition, draft: DataStoreDraft, record: L
 
 function takeUpRequest(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): void {
   if (draft.local.sight?.state !== "primary" || draft.write || draft.local.op) return;
-  endApprovals(turn, draft, record);
+  // STORAGE-5: an approval may be meant for this stall.
+  if (draft.local.storage?.report.condition !== "stalled") endApprovals(turn, draft, record);
   for (const seen of Object.values(turn.state.requests)) {
     const { record: request, revision } = seen;
     // A request that this agent has just created cannot be answered before it is in the store.
@@ -106,12 +108,16 @@ function takeUpRequest(turn: Transition, draft: DataStoreDraft, record: LeaseRec
     return beginChange(turn, draft, { request: restart, to: record.holder, inPlace: "restart" });
   // The agent was killed during a change that was cancelled since. Edges would hold writes for ever.
   if (record.handover !== null) return withdraw(turn, draft, record);
-  const due = dueFailback(turn, draft, record);
+  const due = dueStorageSwitchover(turn, draft, record) ?? dueFailback(turn, draft, record);
   if (due === null) return;
   const request: RequestRecord = { ...due, id: `${turn.state.boot}-${nextId(turn)}` };
   const decision = judgeChange(turn, draft, record, request);
-  if (decision.kind === "hand-over") handOver(turn, draft, request, 0, decision);
-  else draft.holding = decision.because;
+  if (decision.kind !== "hand-over") {
+    draft.holding = decision.because;
+    return;
+  }
+  if (request.kind === "switchover") countSwitchover(turn, draft, request.why);
+  handOver(turn, draft, request, 0, decision);
 }
 
 function handOver(
@@ -204,6 +210,7 @@ function runStep(turn: Transition, draft: DataStoreDraft, record: LeaseRecord, s
       logStep(turn, draft, step, "started");
       return writeLease(turn, draft, "announce", {
         ...record,
+        ...movesToRecord(turn, draft, record),
         renewal: record.renewal + 1,
         handover: { to: change.to, request: change.request },
       });

@@ -2,6 +2,7 @@
 import type { MemberName, Revision } from "./id.ts";
 import type { Lsn } from "./lsn.ts";
 import type { MemberFacts } from "./record.ts";
+import type { StorageSample } from "./storage.ts";
 
 export interface MemberInspection extends MemberFacts {
   /** Primary: end of the last record that is written, flushed or not; no acknowledged write is beyond it. Else 0. */
@@ -19,6 +20,8 @@ export interface MemberInspection extends MemberFacts {
   readonly full?: boolean;
   /** Usable free space of the disk in whole percent, rounded down: the least, if it has several. Absent or null: not known. */
   readonly freePercent?: number | null;
+  /** Absent: the member does not run, or its storage is not measured. */
+  readonly storage?: StorageSample | undefined;
   /** The database has other passwords than the agent. Checked now and then. */
   readonly outdated?: true | undefined;
   /** Restored data beside its own, and the request for it. Absent: there is none. */

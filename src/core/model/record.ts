@@ -15,6 +15,7 @@ import type { Lsn } from "./lsn.ts";
 import type { ConnectionCount, CoupledReport, EarlyCommits, PendingSetting } from "./postgres.ts";
 import type { Remark } from "./remark.ts";
 import type { SharedReport } from "./shared.ts";
+import type { StorageMove, StorageReport } from "./storage.ts";
 import type { SpanMs, WallMs } from "./time.ts";
 
 /**
@@ -68,6 +69,8 @@ export interface LeaseRecord {
   readonly lossMaxMs?: SpanMs | undefined;
   /** The last epoch that was claimed with restored data, and the request for it (RESTORE-4). Absent: none, or that claim was given up. */
   readonly restored?: { readonly at: Epoch; readonly request: string } | undefined;
+  /** Moves because of stalled or slow storage in the last 24 hours. Absent: none, or version 0.1.0 dropped them. */
+  readonly storageMoves?: readonly StorageMove[] | undefined;
   /** Why the record was last changed other than by renewal: one sentence for people. */
   readonly because: string;
 }
@@ -225,6 +228,8 @@ export interface MemberReport extends MemberFacts {
   readonly seal: Seal | null;
   /** Its disk takes not a page more. */
   readonly full?: true | undefined;
+  /** Absent: the member does not run, or a version before 0.4.0 wrote this. */
+  readonly storage?: StorageReport | undefined;
   /** On a primary: the copies that stream from it, as it sees them. Absent: it does not know, or an older version wrote this. */
   readonly streamsTo?: readonly MemberName[] | undefined;
   /** Of its disk that it may still use, whole percent from 0 to 100, rounded down. Absent: not known. */

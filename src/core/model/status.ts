@@ -17,6 +17,7 @@ import type { InForceView } from "./rollout.ts";
 import type { RegionState } from "./routing.ts";
 import type { RunBrief } from "./run.ts";
 import type { SharedReport } from "./shared.ts";
+import type { CommitWait } from "./storage.ts";
 import type { SpanMs, WallMs } from "./time.ts";
 import type { PolicyMode } from "./topology.ts";
 
@@ -173,6 +174,8 @@ export interface DataStoreView {
   readonly unledMs?: SpanMs;
   /** Why commits may wait although there is a primary: a sentence. Absent: they do not, or an older agent says this. */
   readonly stalled?: string;
+  /** How long commits have waited, as the agent of the primary measures it. Absent: they complete, or a version before 0.4.0 leads. */
+  readonly commitWait?: CommitWait;
   /** True: commits rather wait than go on without copies. Absent: they go on, or an older agent says this. */
   readonly isStrict?: boolean;
   readonly frozen: boolean;
@@ -207,6 +210,11 @@ export function isFullText(member: MemberName): string {
   return `the disk of ${member} is full`;
 }
 
+/** Whether commits have waited so long that writes count as not served. A standby that has just failed is replaced within 30 s. */
+export function isBlocked({ commitWait }: Pick<DataStoreView, "commitWait">): boolean {
+  return commitWait !== undefined && (commitWait.on === "standbys" ? 30_000 : 5000) <= commitWait.ms;
+}
+
 export interface TakeoverView {
   /** The region that takes over; null: none can. */
   readonly region: RegionName | null;
@@ -234,6 +242,8 @@ export interface MemberView extends RemarkFields {
   readonly remarks?: readonly Remark[];
   /** Of its disk that it may still use, 0 to 100; null: not known. */
   readonly freePercent: number | null;
+  /** Average time of a sync on its WAL volume. Absent: it does not run, or a version before 0.4.0 reports it. */
+  readonly syncMs?: SpanMs;
   readonly connectionsTaken?: number;
   /** For clients; superusers have some more. */
   readonly connectionsMax?: number;

@@ -8,6 +8,7 @@ import type { PostgresWishes } from "./postgres.ts";
 import type { LeaseProfile } from "./profile.ts";
 import type { ServiceRules } from "./rules.ts";
 import type { TableRule } from "./shared.ts";
+import type { StoragePolicy } from "./storage.ts";
 import type { SpanMs } from "./time.ts";
 import type { TrafficRules } from "./traffic.ts";
 
@@ -29,6 +30,8 @@ export interface Topology {
   readonly profile: LeaseProfile;
   readonly store: ControlStore;
   readonly failback: FailbackPolicy;
+  /** Absent: `defaultStoragePolicy`. */
+  readonly storageFailover?: StoragePolicy;
   /** Absent: primaries move only when people or failures want it. */
   readonly rehearse?: RehearsePolicy;
   /** Absent: no traces. */

@@ -2,7 +2,7 @@
 import { describeNames } from "../model/describe.ts";
 import { groupBy } from "../model/group-by.ts";
 import { lifeOf } from "../model/life.ts";
-import type { DataStoreView, StatusView } from "../model/status.ts";
+import { type DataStoreView, isBlocked, type StatusView } from "../model/status.ts";
 import { hearsMajority } from "./conditions/condition.ts";
 import { ledInSilence } from "./verdict.ts";
 
@@ -21,6 +21,7 @@ export function servedText(view: StatusView, isNextTold: boolean): readonly stri
         : stillServed(view, stores.length < view.dataStores.length ? ` to ${names}` : "");
     if (ledInSilence(view).includes(store))
       return `Writes to ${names} went to ${primary.region}, which is silent`;
+    if (isBlocked(store)) return `Writes to ${names} do not complete at ${primary.region}: ${stalled}`;
     const flow = stalled ? "may wait at" : frozen ? "wait at" : "go to";
     const now = `Writes to ${names} ${flow} ${primary.region}${stalled ? `: ${stalled}` : ""}`;
     if (!takeover || isNextTold) return now;

@@ -6,7 +6,7 @@ import type { DataStoreView, StatusView } from "../model/status.ts";
 import { type Condition, hearsMajority } from "./conditions/condition.ts";
 
 /** What customers notice: no writes, a service that answers nobody, a journey that fails. */
-const hurting = /^((writes-stopped|writes-held|journey)\/|service-down\/[^/]+$)/;
+const hurting = /^((writes-stopped|writes-held|commits-blocked|journey)\/|service-down\/[^/]+$)/;
 
 /** `key`: of a condition. */
 export function isHurting(key: string): boolean {

@@ -1,5 +1,6 @@
 /** Builds the topology from valid drafts. Their units are already converted; this file maps them to the names of the model. */
 import { leaseProfiles } from "../model/profile.ts";
+import type { StoragePolicy } from "../model/storage.ts";
 import type {
   ControlStore,
   DataStore,
@@ -29,7 +30,8 @@ import { walCopyName } from "./wal-copy-rules.ts";
 /** Requires complete drafts without any problem. */
 export function assemble(drafts: Drafts, baseDir: string, digest: (text: string) => string): Topology {
   const [topology] = drafts.Topology as readonly [Draft<"Topology">];
-  const { mode, leaseProfile, store, failback, rehearse, tracing, metrics } = whole(topology);
+  const { mode, leaseProfile, store, failback, storageFailover, rehearse, tracing, metrics } =
+    whole(topology);
   const dataStores = drafts.DataStore.flatMap((draft) => dataStore(draft, drafts.Region, baseDir));
   const isLed = (name: string) => dataStores.some((store) => store.name === name);
   return {
@@ -39,6 +41,7 @@ export function assemble(drafts: Drafts, baseDir: string, digest: (text: string)
     profile: leaseProfiles[leaseProfile],
     store: controlStore(store, baseDir),
     failback: { mode: failback.mode, stableForMs: failback.stableFor, perDayMax: failback.perDayMax },
+    ...(storageFailover && { storageFailover: storagePolicy(storageFailover) }),
     ...(rehearse && { rehearse: { hour: rehearse.hour, everyMs: rehearse.every } }),
     regions: drafts.Region.map(region),
     dataStores,
@@ -60,6 +63,17 @@ export function assemble(drafts: Drafts, baseDir: string, digest: (text: string)
     ...(drafts.Plan.length > 0 && {
       plans: drafts.Plan.map((draft) => assemblePlan(nameOf(draft), whole(draft), baseDir)),
     }),
+  };
+}
+
+function storagePolicy(spec: NonNullable<SpecOf<"Topology">["storageFailover"]>): StoragePolicy {
+  const { stalledAfter, slowAbove, slowFor, holdDown, ...same } = spec;
+  return {
+    ...same,
+    stalledAfterMs: stalledAfter,
+    slowAboveMs: slowAbove,
+    slowForMs: slowFor,
+    holdDownMs: holdDown,
   };
 }
 

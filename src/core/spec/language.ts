@@ -101,6 +101,47 @@ const topology = object({
     "{}",
     "How the primary returns to its region after a failover.",
   ),
+  storageFailover: optional(
+    object({
+      onStall: byDefault(
+        flag,
+        "true",
+        "Whether a primary with stalled storage is replaced, and commits stop waiting for a standby with stalled storage.",
+      ),
+      stalledAfter: byDefault(
+        duration("5s", 2000, 3_600_000),
+        "5s",
+        "Storage is stalled when a sync, and on a primary also a test commit, has not completed for this long. Set it above the longest freeze for a snapshot.",
+      ),
+      onSlow: byDefault(flag, "true", "The same for slow storage. The primary moves by a switchover."),
+      slowAbove: byDefault(
+        duration("250ms", 1, 60_000),
+        "250ms",
+        "Storage is slow when its average sync takes longer than this, and neither its throughput nor a lack of CPU time explains that.",
+      ),
+      slowFor: byDefault(
+        duration("1m", 5000, 86_400_000),
+        "1m",
+        "How long that must last. Storage counts as slow for up to as long after it has recovered.",
+      ),
+      slowFactor: byDefault(
+        integer(2, 1000, 10),
+        "10",
+        "Holdfast acts on slow storage only if that of the other member is this many times faster.",
+      ),
+      holdDown: byDefault(
+        duration("10m", 0, 86_400_000),
+        "10m",
+        "Least time between two such moves of the primary of a data store.",
+      ),
+      perDayMax: byDefault(
+        integer(0, 100, 3),
+        "3",
+        "Most such moves of the primary of a data store in 24 hours.",
+      ),
+    }),
+    "When stalled or slow storage moves a primary. Absent: the defaults of its fields apply.",
+  ),
   rehearse: optional(
     object({
       hour: byDefault(integer(0, 23, 3), "3", "Quiet hour of the day, UTC, in which it may begin."),

@@ -1,11 +1,13 @@
 /** A standby that stands still while nobody leads: started anew it can vouch for what it has, and lead. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { ownReport } from "../../../src/core/machine/reports.ts";
+import type { DataStoreState } from "../../../src/core/machine/state.ts";
 import { recordKeys } from "../../../src/core/model/record.ts";
 import { storeName } from "../../../src/sim/shapes.ts";
 import { startAgent } from "../parts/agent.ts";
 import { committedLease } from "../parts/lease.ts";
-import { inspectionOf } from "../parts/member.ts";
+import { inspectionOf, leadingInspection } from "../parts/member.ts";
 
 const member = "pg-central";
 
@@ -23,4 +25,15 @@ test("a standby that hangs while nobody leads is ended, and not sooner than one 
       endedAfter = agent.at - seenAt;
   }
   assert.ok(9000 < endedAfter && endedAfter < 11_000, `ended after ${endedAfter} ms`);
+});
+
+test("a primary that misses inspections is reported as hung only after 2 s", () => {
+  const agent = startAgent("west");
+  const reported = () => ownReport({ ...(agent.state.dataStores[storeName] as DataStoreState) })?.state;
+  agent.look("pg-west", leadingInspection());
+  const from = agent.at;
+  while (reported() === "primary" && agent.at < from + 10_000)
+    agent.look("pg-west", inspectionOf("w#1", { state: "hung", streaming: false }));
+  assert.equal(reported(), "hung");
+  assert.ok(from + 2000 <= agent.at && agent.at < from + 3000);
 });

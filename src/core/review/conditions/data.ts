@@ -9,6 +9,7 @@ import { type Remark, remarksOf } from "../../model/remark.ts";
 import {
   copiesOf,
   type DataStoreView,
+  isBlocked,
   isUnled,
   type MemberView,
   type StatusView,
@@ -67,6 +68,15 @@ export function ofStore(store: DataStoreView, view: StatusView): readonly Condit
         `writes to ${name} are held`,
         // Otherwise the lease was not renewed in time: it is in a moment, or another region takes over.
         store.durable.acknowledgements === 0 ? "bring back its standbys: they are too far behind" : "",
+      ),
+    );
+  if (isBlocked(store) && !frozen)
+    found.push(
+      condition(
+        `commits-blocked/${name}`,
+        "page",
+        `writes to ${name} are not served: ${stalled}`,
+        store.holding,
       ),
     );
   const isStuck = isMissingCopies(store, view);

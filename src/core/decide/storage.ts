@@ -1,0 +1,178 @@
+/**
+ * Decides whether a primary with stalled or slow storage is replaced, and whether commits stop waiting for such a standby.
+ *
+ * STORAGE-4. The primary moves only on evidence that the target is better: a standby that may take over reports a recent sync, and for slow
+ *     storage a much faster one. A stalled primary is only given up if the others have the votes and the copies to replace it.
+ * STORAGE-5. Moves keep the hold-down and the daily limit, and need mode `auto`. An operator's approval overrides all three for a stall.
+ */
+import { describeSpan } from "../model/describe.ts";
+import type { MemberName, RegionName } from "../model/id.ts";
+import type { Lsn } from "../model/lsn.ts";
+import { type LeaseRecord, type MemberReport, replayLeftMaxBytes } from "../model/record.ts";
+import { lacksGate } from "../model/remark.ts";
+import type { StoragePolicy, StorageReport } from "../model/storage.ts";
+import type { SpanMs } from "../model/time.ts";
+import {
+  type DataStore,
+  type Member,
+  type PolicyMode,
+  type Region,
+  whyNotPermitted,
+} from "../model/topology.ts";
+
+export interface StorageFacts {
+  readonly policy: StoragePolicy;
+  readonly mode: PolicyMode;
+  readonly lease: LeaseRecord;
+  readonly dataStore: DataStore;
+  readonly regions: readonly Region[];
+  /** Storage and flushed position of the primary. */
+  readonly own: StorageReport;
+  readonly position: Lsn;
+  /** Reports of the other copies whose agents were heard just now. */
+  readonly reports: ReadonlyMap<MemberName, MemberReport>;
+  /** Whether the other regions alone are a majority of the voters. */
+  readonly hasVotes: boolean;
+  readonly drained: ReadonlySet<RegionName>;
+  /** Ages of the moves of the last 24 hours. */
+  readonly moveAgesMs: readonly SpanMs[];
+  readonly isApproved: boolean;
+}
+
+export type StorageDecision =
+  | { readonly kind: "fail-over"; readonly because: string }
+  | { readonly kind: "switch-over"; readonly to: RegionName; readonly because: string }
+  | { readonly kind: "hold"; readonly code: StorageHold; readonly because: string };
+
+export type StorageHold = "off" | "no-better-target" | "no-takeover" | "mode" | "hold-down" | "daily-limit";
+
+/** Null: the storage of the primary is neither stalled nor slow. */
+export function decideStorage(facts: StorageFacts): StorageDecision | null {
+  if (facts.own.condition === "stalled") return decideStalled(facts);
+  return facts.own.condition === "slow" ? decideSlow(facts) : null;
+}
+
+function decideStalled(facts: StorageFacts): StorageDecision {
+  const { policy, lease, dataStore, own } = facts;
+  const { acknowledgements, standbys } = lease.durable;
+  const found = `the storage of ${lease.holder} has not completed a sync for ${describeSpan(wholeSeconds(own.waitingMs ?? 0))}`;
+  const isAsynchronous = dataStore.replication === "asynchronous";
+  // An asynchronous standby must have all that the primary has flushed: a voluntary move loses nothing.
+  const needs = (report: MemberReport) => {
+    if (isAsynchronous) return facts.position;
+    return report.streaming ? 0 : lease.durable.position;
+  };
+  const [target] = targetsOf(facts).filter(({ report }) => needs(report) <= report.position);
+  if (!target)
+    return hold("no-better-target", found, "no standby that could take over reports working storage");
+  const compared = `${found}, while ${target.member.name} syncs in ${target.syncMs} ms`;
+  // PROOF-1.
+  const sealable = standbys.filter(({ member }) => isSealable(facts, member)).length;
+  const isProvable =
+    isAsynchronous || (0 < acknowledgements && standbys.length - acknowledgements < sealable);
+  if (!isProvable)
+    return hold("no-takeover", compared, "too few standbys respond to prove that no write would be lost");
+  if (!facts.hasVotes) return hold("no-takeover", compared, "too few other regions can vote for a failover");
+  if (facts.isApproved) return { kind: "fail-over", because: compared };
+  const command = `to fail over, run: holdfast approve ${dataStore.name}`;
+  if (!policy.onStall) return hold("off", compared, `storageFailover.onStall is off; ${command}`);
+  return brake(facts, compared, command) ?? { kind: "fail-over", because: compared };
+}
+
+function decideSlow(facts: StorageFacts): StorageDecision {
+  const { policy, lease, dataStore, own } = facts;
+  const found = `the storage of ${lease.holder} takes ${own.syncMs} ms to sync`;
+  const target = targetsOf(facts).find(
+    ({ member, report, syncMs }) =>
+      report.storage?.condition === "ok" &&
+      isMuchFaster(syncMs, own.syncMs, policy) &&
+      !facts.drained.has(member.region),
+  );
+  if (!target)
+    return hold(
+      "no-better-target",
+      found,
+      `no standby that could take over is ${policy.slowFactor} times faster`,
+    );
+  const { name, region } = target.member;
+  const compared = `${found}, and that of ${name} ${target.syncMs} ms`;
+  const command = `to switch over, run: holdfast switchover ${dataStore.name} --to ${region}`;
+  if (!policy.onSlow) return hold("off", compared, `storageFailover.onSlow is off; ${command}`);
+  return brake(facts, compared, command) ?? { kind: "switch-over", to: region, because: compared };
+}
+
+/** STORAGE-5. */
+function brake(
+  { mode, policy, moveAgesMs }: StorageFacts,
+  found: string,
+  command: string,
+): StorageDecision | null {
+  if (mode !== "auto") return hold("mode", found, `the mode is ${mode}; ${command}`);
+  if (policy.perDayMax <= moveAgesMs.length)
+    return hold(
+      "daily-limit",
+      found,
+      `the limit of ${policy.perDayMax} such moves in 24 hours is reached; ${command}`,
+    );
+  if (moveAgesMs.some((ageMs) => ageMs < policy.holdDownMs))
+    return hold(
+      "hold-down",
+      found,
+      `the last such move was less than ${describeSpan(policy.holdDownMs)} ago; ${command}`,
+    );
+  return null;
+}
+
+function hold(code: StorageHold, found: string, why: string): StorageDecision {
+  return { kind: "hold", code, because: `${found}; the primary stays: ${why}` };
+}
+
+interface Target {
+  readonly member: Member;
+  readonly report: MemberReport;
+  readonly syncMs: SpanMs;
+}
+
+/** STORAGE-4, in the order of the topology. Agents before 0.4.0 report no storage, so their standbys are no evidence. */
+function targetsOf(facts: StorageFacts): readonly Target[] {
+  const { dataStore, regions, reports } = facts;
+  return dataStore.members.flatMap((member) => {
+    const report = reports.get(member.name);
+    if (!report?.storage || !isSealable(facts, member.name)) return [];
+    // A stall that all regions share does not end everywhere at the same moment.
+    if (report.storage.isRecovering) return [];
+    const canServe =
+      !report.damaged && !lacksGate(report) && (report.replay?.behindBytes ?? 0) <= replayLeftMaxBytes;
+    const mayLead = whyNotPermitted(dataStore, regions, member.name) === "";
+    return canServe && mayLead ? [{ member, report, syncMs: report.storage.syncMs }] : [];
+  });
+}
+
+/** Whether a published copy can write a seal now. It need not stream: a stalled primary may have stopped sending. */
+function isSealable({ lease, reports }: StorageFacts, name: MemberName): boolean {
+  const copy = lease.durable.standbys.find(({ member }) => member === name);
+  const report = reports.get(name);
+  if (!copy || report?.incarnation !== copy.incarnation) return false;
+  return report.state === "standby" && !report.full && report.storage?.waitingMs === undefined;
+}
+
+/** Whether the storage of a standby is so much worse than that of its primary that commits should not wait for it. */
+export function delaysCommits(
+  standby: StorageReport | undefined,
+  primary: StorageReport | undefined,
+  policy: StoragePolicy,
+): boolean {
+  if (!standby || primary?.condition !== "ok") return false;
+  if (standby.condition === "stalled") return policy.onStall;
+  return (
+    standby.condition === "slow" && policy.onSlow && isMuchFaster(primary.syncMs, standby.syncMs, policy)
+  );
+}
+
+function isMuchFaster(fastMs: SpanMs, slowMs: SpanMs, { slowAboveMs, slowFactor }: StoragePolicy): boolean {
+  return slowAboveMs <= slowMs && fastMs * slowFactor <= slowMs;
+}
+
+function wholeSeconds(ms: SpanMs): SpanMs {
+  return Math.floor(ms / 1000) * 1000;
+}

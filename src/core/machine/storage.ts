@@ -1,0 +1,155 @@
+/**
+ * Replaces a primary whose storage is stalled or slow, as `decide/storage.ts` decides.
+ *
+ * STORAGE-6. The holder of a stalled primary first records the move in the lease. That shows that the control store works, and passes the
+ *     reason and the limits on to the next holder. Then it gives the lease up as after a crash (HOLDER-2). Processes that wait for a disk
+ *     cannot be killed, so the lease usually expires instead of becoming vacant, and the closed gate is the fence.
+ * STORAGE-7. A frozen volume may block the agent's queries too. While a sync is outstanding, such a primary does not count as hung: its lease
+ *     is renewed, and these rules decide. That needs standbys that report their storage.
+ */
+import { decideStorage, type StorageDecision } from "../decide/storage.ts";
+import type { RegionName } from "../model/id.ts";
+import type { LeaseRecord, RequestRecord } from "../model/record.ts";
+import { type StorageMove, storagePolicyOf } from "../model/storage.ts";
+import type { InstantMs, SpanMs } from "../model/time.ts";
+import { regionOf } from "../model/topology.ts";
+import { majorityOf, votersOn } from "../model/voters.ts";
+import { drainedRegions } from "./drains.ts";
+import { askedByItself } from "./failback.ts";
+import { reportsOf } from "./reports.ts";
+import { approvalFor } from "./requests.ts";
+import { type DataStoreDraft, note, patchTenure, type Transition, wakeBy } from "./turn.ts";
+
+const dayMs: SpanMs = 24 * 3_600_000;
+/** Less than an inspection waits: the sync that starts after one has timed out explains the next. */
+const blockingMs: SpanMs = 200;
+
+/** The holder's step for a committed primary. Slow storage is left by a planned change: see `dueStorageSwitchover`. */
+export function watchStorage(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): void {
+  const { tenure } = draft;
+  if (!tenure || tenure.over) return;
+  const decision = decide(turn, draft, record);
+  const code = decision?.kind === "hold" ? decision.code : decision?.kind;
+  const isNew = code !== tenure.storageDecision;
+  if (isNew) patchTenure(draft, { storageDecision: code });
+  if (decision?.kind === "fail-over" && isNew) {
+    patchTenure(draft, { nextRenewAt: turn.at });
+    wakeBy(draft, turn.at);
+  }
+  if (decision?.kind !== "hold") return;
+  const { because } = decision;
+  draft.holding = because;
+  const isStalled = draft.local.storage?.report.condition === "stalled";
+  if (isStalled && code === "mode" && turn.state.topology.mode === "approve")
+    draft.asked = { because, ask: { kind: "approval", awaits: [] } };
+  if (isNew) note(turn, isStalled ? "alarm" : "warning", draft.dataStore.name, because);
+}
+
+/** STORAGE-7. */
+export function isBlockedByStorage(
+  turn: Transition,
+  draft: DataStoreDraft,
+  { durable }: LeaseRecord,
+): boolean {
+  const { state, storage } = draft.local.sight ?? {};
+  if (state !== "hung" || !storage || storage.isStarved || storage.waitingMs < blockingMs) return false;
+  // HOLDER-8: this agent has not seen the member lead yet.
+  if (draft.tenure?.unseenSince !== undefined) return false;
+  const reports = reportsOf(turn, draft);
+  return durable.standbys.every(
+    ({ member }) => member === draft.dataStore.walCopy?.name || reports.get(member)?.storage !== undefined,
+  );
+}
+
+/** The failover that the holder of this epoch has recorded (STORAGE-6). */
+export function stallIn({ storageMoves, epoch }: LeaseRecord): StorageMove | undefined {
+  return storageMoves?.find((move) => move.epoch === epoch && move.cause === "stalled");
+}
+
+/** The request that leaves slow storage now; null: none is due. */
+export function dueStorageSwitchover(
+  turn: Transition,
+  draft: DataStoreDraft,
+  record: LeaseRecord,
+): Omit<RequestRecord, "id"> | null {
+  const decision = decide(turn, draft, record);
+  if (decision?.kind !== "switch-over") return null;
+  return {
+    schema: 1,
+    kind: "switchover",
+    dataStore: draft.dataStore.name,
+    toRegion: decision.to,
+    ifEpoch: record.epoch,
+    by: askedByItself,
+    why: decision.because,
+    at: turn.wall,
+    status: "pending",
+    detail: "",
+  };
+}
+
+/** Counts a switchover when it begins, so that the hold-down also spaces out attempts that are cancelled. */
+export function countSwitchover(turn: Transition, draft: DataStoreDraft, because: string): void {
+  const { tenure } = draft;
+  if (!tenure) return;
+  const move = {
+    epoch: tenure.epoch,
+    cause: "slow",
+    ageMs: tenure.since - turn.at,
+    stalledMs: 0,
+    because,
+  } as const;
+  patchTenure(draft, { storageMoves: [...(tenure.storageMoves ?? []), move] });
+}
+
+/** What the next write of the lease lists: the moves of the last 24 hours, and a failover that is due now (STORAGE-6). */
+export function movesToRecord(
+  turn: Transition,
+  draft: DataStoreDraft,
+  record: LeaseRecord,
+): Pick<LeaseRecord, "storageMoves"> {
+  const moves = [...recentMoves(draft, turn.at)];
+  const decision = decide(turn, draft, record);
+  if (decision?.kind === "fail-over" && !draft.tenure?.over) {
+    const stalledMs = draft.local.storage?.report.waitingMs ?? 0;
+    moves.push({ epoch: record.epoch, cause: "stalled", ageMs: 0, stalledMs, because: decision.because });
+  }
+  if (moves.length > 0) return { storageMoves: moves };
+  return record.storageMoves ? { storageMoves: undefined } : {};
+}
+
+function recentMoves({ tenure }: DataStoreDraft, at: InstantMs): readonly StorageMove[] {
+  if (!tenure?.storageMoves) return [];
+  return tenure.storageMoves
+    .map((move) => ({ ...move, ageMs: Math.round(move.ageMs + at - tenure.since) }))
+    .filter(({ ageMs }) => ageMs < dayMs);
+}
+
+function decide(turn: Transition, draft: DataStoreDraft, lease: LeaseRecord): StorageDecision | null {
+  const { dataStore, local } = draft;
+  const own = local.storage?.report;
+  if (!own || own.condition === "ok" || !local.sight || lease.phase !== "committed") return null;
+  if (local.sight.state !== "primary" && !isBlockedByStorage(turn, draft, lease)) return null;
+  const { topology, agents, self, timing } = turn.state;
+  // An older report may be from before a fault that all regions share.
+  const isHeard = (region: RegionName) =>
+    region !== self &&
+    turn.at - (agents[region]?.seenAt ?? Number.NEGATIVE_INFINITY) <= 2 * timing.beatMs + 500;
+  const voters = votersOn(lease, topology);
+  return decideStorage({
+    policy: storagePolicyOf(topology),
+    mode: topology.mode,
+    lease,
+    dataStore,
+    regions: topology.regions,
+    own,
+    position: local.sight.position,
+    reports: new Map(
+      [...reportsOf(turn, draft)].filter(([name]) => isHeard(regionOf(dataStore, name) ?? self)),
+    ),
+    hasVotes: majorityOf(voters) <= voters.filter(isHeard).length,
+    drained: drainedRegions(turn.state),
+    moveAgesMs: recentMoves(draft, turn.at).map(({ ageMs }) => ageMs),
+    isApproved: approvalFor(turn, draft, lease) !== null,
+  });
+}
