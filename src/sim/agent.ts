@@ -283,11 +283,15 @@ export class Agent {
   #inspect(life: number, then: () => void): void {
     const member = this.#site.postgres;
     if (!member) return;
-    const hangs = member.process.alive && (member.process.stopped || member.diskHung);
+    const hangs = member.process.alive && (member.process.stopped || member.isUnreadable);
     const slow = hangs ? 1000 : this.#chance.chance(0.1) ? this.#chance.skewed(5, 300) : 0;
     const startedAt = this.#host.monotonicMs();
-    const tell = (seen: ReturnType<typeof member.inspect>, at: number) =>
+    const isMeasured = this.state?.topology.storageFailover && !this.#isFirstVersion && !member.isWalCopy;
+    const tell = (found: ReturnType<typeof member.inspect>, at: number) =>
       this.process.deliverTo(life, () => {
+        const runs = found.state === "primary" || found.state === "standby" || found.state === "hung";
+        const seen =
+          isMeasured && runs ? { ...found, storage: member.volume.sample(found.state === "primary") } : found;
         this.#take({ kind: "member-inspected", member: member.name, startedAt: at, seen });
         then();
       });

@@ -61,6 +61,11 @@ export const faultKinds = {
   "store-leader": "the store's leader is stopped, and for `size` milliseconds no other is elected",
   "disk-slow": "a member's disk takes `size` times as long",
   "disk-hung": "a member's disk does not answer",
+  "storage-stalled":
+    "a member's volume completes no write and its processes cannot be killed, but PostgreSQL responds to queries",
+  "storage-slow": "each flush of a member takes `size` milliseconds longer",
+  "storage-overloaded": "the same because of load; `size` 0: no flush completes",
+  "cpu-starved": "the same because the processes that flush get no CPU time",
   "disk-full": "a member's disk is full, and can still be read",
   wipe: "a member's disk is lost, and it is ended",
   rollback: "the primary's disk is as it was before the published position, and it is ended",

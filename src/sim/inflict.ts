@@ -6,6 +6,7 @@ import type { Disk } from "./disk.ts";
 import { type Fault, forGood } from "./fault.ts";
 import { type Micros, millis } from "./kernel.ts";
 import { storeName } from "./shapes.ts";
+import type { Cause } from "./storage.ts";
 import type { Site, World } from "./world.ts";
 
 /** WAL bytes that a primary writes in a second or two while no standby confirms them. */
@@ -42,6 +43,29 @@ export class Inflictor {
       if (fault.after) this.#reactive.push(fault);
       else this.#world.kernel.at(fault.at, () => this.inflict(fault));
     }
+  }
+
+  #stall(site: Site, { lasts }: Fault, cause: Cause): void {
+    const { kernel } = this.#world;
+    const { postgres } = site;
+    if (!postgres || postgres.volume.stall) return;
+    const { volume } = postgres;
+    volume.stall = { since: kernel.now, cause };
+    this.#until(lasts, () => {
+      volume.endStall();
+      site.wokeAt = kernel.now;
+      postgres.unhang();
+    });
+  }
+
+  #slowDown({ postgres }: Site, { lasts, size }: Fault, cause: Cause): void {
+    if (!postgres || postgres.volume.slow) return;
+    const { volume } = postgres;
+    volume.slow = { ms: size, cause };
+    this.#until(lasts, () => {
+      volume.slow = null;
+      if (cause === "fault") volume.faultEndedAt.slow = this.#world.kernel.now;
+    });
   }
 
   #onMoment(moment: string): void {
@@ -253,11 +277,21 @@ export class Inflictor {
         });
       case "disk-hung":
         if (!postgres) return;
-        postgres.diskHung = true;
+        postgres.isUnreadable = true;
         return this.#until(fault.lasts, () => {
           site.wokeAt = kernel.now;
+          postgres.isUnreadable = false;
           postgres.unhang();
         });
+      case "storage-stalled":
+        return this.#stall(site, fault, "fault");
+      case "storage-slow":
+        return this.#slowDown(site, fault, "fault");
+      case "storage-overloaded":
+      case "cpu-starved": {
+        const cause = fault.kind === "cpu-starved" ? "cpu" : "load";
+        return fault.size === 0 ? this.#stall(site, fault, cause) : this.#slowDown(site, fault, cause);
+      }
       case "disk-full":
         if (!postgres) return;
         postgres.diskFull = true;
@@ -418,7 +452,10 @@ export class Inflictor {
     if (site.host.up) return;
     const chance = this.#world.kernel.chance("boot");
     site.host.boot(chance.between(1000, 100_000));
-    if (site.postgres) site.postgres.diskHung = false;
+    if (site.postgres) {
+      site.postgres.isUnreadable = false;
+      site.postgres.volume.endStall();
+    }
     this.#world.startSite(site, chance.between(50, 2000));
     this.#world.network.changed();
   }

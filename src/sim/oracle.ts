@@ -49,6 +49,7 @@ import type { Place } from "./place.ts";
 import type { Postgres } from "./postgres.ts";
 import { longestLease, type Shape, storeName } from "./shapes.ts";
 import type { SharedStore, Stored } from "./shared-store.ts";
+import { StorageOracle } from "./storage-oracle.ts";
 import { holds, type Timeline } from "./timeline.ts";
 
 /** A claim, its reversal and a rejoin take some ten operations. A failing one is repeated at most every 50 ms to 5 s. */
@@ -97,9 +98,11 @@ export class Oracle {
   #tableGeneration = 0;
   #promotedEpochs = new Map<number, string>();
   readonly #world: Watched;
+  readonly #storage: StorageOracle;
 
   constructor(world: Watched) {
     this.#world = world;
+    this.#storage = new StorageOracle(world);
   }
 
   #violate(invariant: string, text: string): void {
@@ -130,7 +133,7 @@ export class Oracle {
 
   /** FAILBACK-3 and P8: the reported outcome of a request is the real one. */
   #onRequest(record: RequestRecord | null): void {
-    if (record?.by === askedByItself && !this.#givenBack.has(record.id)) {
+    if (record?.by === askedByItself && record.kind === "failback" && !this.#givenBack.has(record.id)) {
       this.#givenBack.add(record.id);
       this.#world.kernel.hit("a role was given back unasked");
       const { perDayMax } = this.#world.topology.failback;
@@ -160,6 +163,7 @@ export class Oracle {
       return;
     }
     const { kernel } = this.#world;
+    this.#storage.onLease(before, after);
     const quiet = kernel.now - this.#writtenAt;
     this.#writtenAt = kernel.now;
     const epochBefore = before?.epoch ?? this.#highestEpoch;

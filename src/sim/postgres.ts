@@ -11,6 +11,7 @@ import { type Disk, emptyDisk } from "./disk.ts";
 import { type Kernel, type Micros, millis } from "./kernel.ts";
 import type { Network } from "./network.ts";
 import { Process } from "./process.ts";
+import { Volume } from "./storage.ts";
 import { canFollow, lineAt, type Timeline } from "./timeline.ts";
 
 interface Sender {
@@ -61,8 +62,9 @@ export class Postgres {
   readonly disk: Disk = emptyDisk();
   /** True while the data folder is being rebuilt. */
   rejoining = false;
-  /** The disk does not respond: flushes wait, and the processes cannot be killed (state D). */
-  diskHung = false;
+  /** Reads of the disk hang too, so PostgreSQL responds to no query. */
+  isUnreadable = false;
+  readonly volume: Volume;
   diskSlowness = 1;
   /** Statements fail, a standby receives nothing more, and operations that write a file fail. PostgreSQL keeps running. */
   diskFull = false;
@@ -89,6 +91,7 @@ export class Postgres {
     this.member = member;
     this.isWalCopy = isWalCopy;
     this.region = member.region;
+    this.volume = new Volume(cluster.kernel);
     this.#chance = cluster.kernel.chance(`postgres ${member.name}`);
   }
 
@@ -102,6 +105,11 @@ export class Postgres {
 
   get isStandby(): boolean {
     return this.process.alive && this.disk.role === "standby";
+  }
+
+  /** The disk does not respond: flushes wait, and the processes cannot be killed (state D). */
+  get diskHung(): boolean {
+    return this.isUnreadable || this.volume.stall !== null;
   }
 
   get streaming(): boolean {
@@ -163,8 +171,9 @@ export class Postgres {
     this.#whenUnhung.push(act);
   }
 
+  /** Continues the work that waited for the disk, unless another fault still blocks it. */
   unhang(): void {
-    this.diskHung = false;
+    if (this.diskHung) return;
     const waiting = this.#whenUnhung;
     this.#whenUnhung = [];
     for (const act of waiting) act();
@@ -243,7 +252,8 @@ export class Postgres {
         for (const sender of this.#senders.values()) this.#send(sender);
         this.release();
       });
-    this.#cluster.kernel.after(Math.round(millis(0.3 + this.#chance.fraction()) * this.diskSlowness), flush);
+    const usual = Math.round(millis(0.3 + this.#chance.fraction()) * this.diskSlowness);
+    this.#cluster.kernel.after(usual + millis(this.volume.slow?.ms ?? 0), flush);
   }
 
   waitFor({ acknowledgements, standbys }: Pick<LeadOp, "acknowledgements" | "standbys">): void {
@@ -404,7 +414,12 @@ export class Postgres {
         );
         if (!delivered) sender.sending = false;
       });
-    sender.sending = this.#cluster.network.send(this.region, standby.region, arrived);
+    const flush = () => {
+      const { slow } = standby.volume;
+      if (slow) this.#cluster.kernel.after(millis(slow.ms), arrived);
+      else arrived();
+    };
+    sender.sending = this.#cluster.network.send(this.region, standby.region, flush);
     // The next keepalive reveals a lost message.
     if (sender.sending)
       this.#cluster.kernel.after(receiverTimeout / 2, () => {
@@ -418,7 +433,7 @@ export class Postgres {
   inspect(): MemberInspection {
     const { disk } = this;
     const up = this.process.alive;
-    const hung = up && (this.process.stopped || this.diskHung);
+    const hung = up && (this.process.stopped || this.isUnreadable);
     const state = this.rejoining
       ? "rejoining"
       : hung

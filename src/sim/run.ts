@@ -69,7 +69,10 @@ export function run(plan: Plan, coverage?: Coverage): RunResult {
 /** Mode `approve`: a person checks every few seconds, and approves. */
 function approveSoon(world: World, inflictor: Inflictor): void {
   world.kernel.after(seconds(3), () => {
-    const waits = holdingReason(world).includes("waiting for approval");
+    const waits = world.siteList.some(({ agent }) => {
+      const { asked, holding } = agent.state?.dataStores[storeName] ?? {};
+      return asked?.ask.kind === "approval" && asked.because === holding;
+    });
     if (waits) {
       world.kernel.hit("a person approved");
       inflictor.ask("approve", null);

@@ -1,5 +1,6 @@
 /** The shapes of simulated worlds: the number of regions, members and voters, and the settings of the data store. */
 import { type LeaseProfile, leaseProfiles, type ProfileName } from "../core/model/profile.ts";
+import type { StoragePolicy } from "../core/model/storage.ts";
 import type { DataStore, PolicyMode, Topology } from "../core/model/topology.ts";
 
 export interface Shape {
@@ -29,6 +30,8 @@ export interface Shape {
   readonly edges: number;
   /** Whether the last witness keeps the newest WAL. Absent: it does not. */
   readonly hasWalCopy?: boolean;
+  /** Absent: agents do not measure storage, like versions before 0.4.0. */
+  readonly storage?: StoragePolicy;
 }
 
 export const plainShape: Shape = {
@@ -109,6 +112,7 @@ export function topologyOf(shape: Shape): Topology {
     profile: leaseProfiles[shape.profile],
     store: { kind: "embedded", path: "/var/lib/holdfast/store.db" },
     failback: { mode: shape.failsBack ? "auto" : "manual", stableForMs: 5000, perDayMax: 1 },
+    ...(shape.storage && { storageFailover: shape.storage }),
     regions: [...regions, ...bystanders],
     dataStores: [dataStore],
     services: [

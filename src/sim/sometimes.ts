@@ -24,6 +24,8 @@ export const sometimes: readonly string[] = [
   "a session moved",
   "an agent found a copy of itself",
   "took over the end of the WAL",
+  "a primary was left for stalled storage",
+  "a primary was left for slow storage",
 ];
 
 /** Events that occur once in some 2,500 runs. Smaller sets may lack them. */

@@ -7,6 +7,7 @@ import { focusedPlans } from "./focus.ts";
 import { millis, seconds } from "./kernel.ts";
 import { isFair, nothingPromised, type Plan } from "./plan.ts";
 import { plainShape, type Shape } from "./shapes.ts";
+import { withStorageFaults } from "./storage-plans.ts";
 import type { WorldOptions } from "./world.ts";
 
 /** Faults that come from plans of their own, or from a function below that adds them. */
@@ -20,6 +21,10 @@ const leftOut: ReadonlySet<FaultKind> = new Set([
   "clone",
   "resume",
   "resend",
+  "storage-stalled",
+  "storage-slow",
+  "storage-overloaded",
+  "cpu-starved",
 ]);
 const lastsLong: ReadonlySet<FaultKind> = new Set(["kill-region", "isolate", "cut", "store-down"]);
 
@@ -50,6 +55,8 @@ export function planFor(seed: number, tellStory = false, profile?: ProfileName):
   // A store from before the snapshot does not know that the copy had more (PROOF-7).
   const isStorePutBack = plan.faults.some(({ kind }) => kind === "store-restored");
   if (seed % 25 === 3 && plan.changesMax === null && !isStorePutBack) return withSnapshots(plan);
+  if ([12, 13].includes(seed % 50) && plan.changesMax === null && !isStorePutBack)
+    return withStorageFaults(plan);
   if (seed % 25 === 11) return withClone(plan);
   if (seed % 25 === 22 && plan.changesMax === null) return withResumed(plan);
   if (seed % 25 === 24 && plan.changesMax === null) return withResends(plan);
