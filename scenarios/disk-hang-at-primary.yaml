@@ -1,10 +1,11 @@
-# SCENARIOS 30 and 33: whoever writes to that disk waits and cannot be killed; the gate must do without.
+# Processes that write to the disk wait and cannot be killed, so the gate is the only fence.
 name: disk-hang-at-primary
 about: >
-  The disk of the primary's member hangs for 15 s: its processes wait and cannot be killed, and nothing is acknowledged twice.
+  The disk of the primary's member hangs for 20 s: another region takes over, and the old primary acknowledges nothing when its disk
+  wakes up.
 faults:
-  - { fault: disk-hang, at: primary, for: 15s }
+  - { fault: disk-hang, at: primary, for: 20s }
 expect:
-  promotion: allowed
+  promotion: required
   leaderChangesMax: 1
-  writeGapMax: 18s
+  writeGapMax: 15s

@@ -4,6 +4,7 @@ import type { ProfileName } from "../../src/core/model/profile.ts";
 import { compileTopology } from "../../src/core/spec/spec.ts";
 import { digest } from "../../src/host/digest.ts";
 import type { RegionLayout } from "../../src/lab/layout.ts";
+import type { LabDisks } from "../../src/lab/net/disk.ts";
 import { startLab } from "../../src/lab/scenarios/lab.ts";
 
 type Lab = Awaited<ReturnType<typeof startLab>>;
@@ -16,6 +17,7 @@ export async function startBenchLab(
   profile: ProfileName,
   delay: number,
   edit = (written: string, _file: string) => written,
+  disks: LabDisks | null = null,
 ): Promise<{ readonly lab: Lab; readonly signal: AbortSignal }> {
   const stop = new AbortController();
   for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => stop.abort());
@@ -25,7 +27,7 @@ export async function startBenchLab(
       ...(profile === "fitted" && { delays: measuredMs }),
     },
     links: { delay, jitter: 0, lossPercent: 0, rateMbit: 0 },
-    disks: null,
+    disks,
     withClocks: false,
     withNames: false,
     rtoMs: 60_000,

@@ -100,7 +100,11 @@ async function untilNoticed(world: World, region: string): Promise<void> {
 type Query = <T = string>(text: string) => Promise<readonly Record<string, T>[]>;
 
 /** Connects like the agent beside the member, through the socket that only the agent may use. */
-async function withSession<T>(world: World, region: string, act: (query: Query) => Promise<T>): Promise<T> {
+export async function withSession<T>(
+  world: World,
+  region: string,
+  act: (query: Query) => Promise<T>,
+): Promise<T> {
   const { dataDir } = memberOf(world, region);
   const [, , , port, socketDir] = readFileSync(join(dataDir, "postmaster.pid"), "utf8").split("\n");
   const client = new pg.Client({

@@ -1,0 +1,79 @@
+/** Clients that insert rows through several addresses, and what their acknowledgements show: pauses, lost rows and two writers. */
+import { setTimeout as pause } from "node:timers/promises";
+import { Client } from "pg";
+
+export interface Acknowledged {
+  readonly id: number;
+  /** Epoch of the primary that committed the row. */
+  readonly epoch: number;
+  readonly writer: string;
+  readonly at: number;
+}
+
+export async function connect(url: string): Promise<Client> {
+  const client = new Client({ connectionString: url, connectionTimeoutMillis: 10_000 });
+  client.on("error", () => undefined);
+  await client.connect();
+  return client;
+}
+
+export class Writers {
+  readonly acknowledged: Acknowledged[] = [];
+  readonly #loops: Promise<void>[];
+  #nextId = 1;
+  #isStopped = false;
+
+  /** `urls`: writer name -> connection string. The table `ticks` must exist. */
+  constructor(urls: Readonly<Record<string, string>>) {
+    this.#loops = Object.entries(urls).map(([writer, url]) => this.#write(writer, url));
+  }
+
+  /** The longest time since `from` in which `writer` got no acknowledgement. */
+  longestGapMs(writer: string, from: number): number {
+    const own = this.acknowledged.filter((one) => one.writer === writer && from < one.at);
+    const times = [from, ...own.map(({ at }) => at), performance.now()];
+    return Math.round(Math.max(...times.slice(1).map((at, index) => at - (times[index] as number))));
+  }
+
+  /** Acknowledgements of an epoch that arrived after one of a later epoch. */
+  get fromOldPrimary(): number {
+    let highest = 0;
+    return this.acknowledged.filter(({ epoch }) => {
+      highest = Math.max(highest, epoch);
+      return epoch < highest;
+    }).length;
+  }
+
+  /** Acknowledged rows that the database lacks. */
+  async lost(client: Client): Promise<number> {
+    const expected = [...this.acknowledged];
+    const { rows } = await client.query<{ id: number }>("select id from ticks");
+    const stored = new Set(rows.map(({ id }) => id));
+    return expected.filter(({ id }) => !stored.has(id)).length;
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    await Promise.race([Promise.all(this.#loops), pause(15_000)]);
+  }
+
+  async #write(writer: string, url: string): Promise<void> {
+    let client: Client | null = null;
+    while (!this.#isStopped) {
+      try {
+        client ??= await connect(url);
+        const id = this.#nextId++;
+        const { rows } = await client.query<{ epoch: string }>(
+          "insert into ticks values ($1) returning (select epoch from holdfast.epoch)",
+          [id],
+        );
+        this.acknowledged.push({ id, epoch: Number(rows[0]?.epoch), writer, at: performance.now() });
+      } catch {
+        void client?.end().catch(() => undefined);
+        client = null;
+      }
+      await pause(client ? 50 : 200);
+    }
+    await client?.end();
+  }
+}
