@@ -41,7 +41,10 @@ export class BucketObjects implements Objects {
   }
 
   async get(name: string, signal: AbortSignal): Promise<Buffer | null> {
-    return this.#contentOf(name, await this.#get(name, signal));
+    const response = await this.#get(name, signal);
+    // S3 says 403 instead of 404 to a key that may list only below a prefix.
+    const listed = response.status === 403 ? await this.list(name, signal).catch(() => null) : null;
+    return listed?.every((one) => one.name !== name) ? null : this.#contentOf(name, response);
   }
 
   async list(prefix: string, signal: AbortSignal, after = ""): Promise<readonly ObjectSight[]> {

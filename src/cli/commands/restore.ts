@@ -65,6 +65,10 @@ export function register(program: Command): void {
     .option("--back", "undo the last restore in place: begin again with what it has set aside")
     .option("--why <text>", "needed with --in-place and --back: reason, recorded with the request")
     .option("--verify", "read all that a restore could need, and say what is missing or altered")
+    .option(
+      "--include-deleted",
+      "in a bucket with versioning or Object Lock: read the oldest version of each object, even if it was deleted or overwritten",
+    )
     .option("--from <place>", "place of the archive; default: the first that can, and with --verify each")
     .option(
       "--folder <folder>",
@@ -102,6 +106,12 @@ async function run(named: string | undefined, options: Options): Promise<void> {
     return complain(`--plan goes with --to, and not with ${one[1]}: nothing was done`, exit.usage);
   if (copied === undefined && (options.as ?? options.into) !== undefined)
     return complain("--as and --into go with --table, --schema or --database: nothing was done", exit.usage);
+  // The agents read the archive for a restore in place.
+  if (options.includeDeleted && (options.inPlace || options.back))
+    return complain(
+      "--include-deleted goes with --beside, --as-first or --verify: nothing was done",
+      exit.usage,
+    );
   const topology = runningToActBy(options.topology)?.topology;
   if (!topology) return;
   const store = storeOrComplain(topology, named, options.from);

@@ -80,7 +80,10 @@ export function openHere(one: ArchivePlace, store: DataStore, options: Options) 
   const because = whyNotHere(one, store, options);
   if (because !== "") throw new HoldfastError("HOLDFAST_RESTORE_IMPOSSIBLE", because);
   const outage = { ...longJob, onWait: (reason: string) => say(`retrying: ${reason}`) };
-  return openPlace(one, store.name, store.archive?.keyFile, { outage });
+  return openPlace(one, store.name, store.archive?.keyFile, {
+    outage,
+    includeDeleted: options.includeDeleted,
+  });
 }
 
 /** The newest writes are archived within this time. */

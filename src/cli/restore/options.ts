@@ -21,6 +21,7 @@ export interface Options {
   readonly why?: string;
   readonly tokenFile?: string;
   readonly verify?: boolean;
+  readonly includeDeleted?: boolean;
   readonly pgBin?: string;
   readonly pgUser?: string;
   readonly within: number;

@@ -53,6 +53,16 @@ test("a key that may only write archives to a store without conditional writes",
   assert.deepEqual(s3.objects.get("db/wal/1"), content);
 });
 
+test("a 403 means that an object is absent only if the listing agrees", async () => {
+  using s3 = await startFakeS3({
+    intercept: ({ url = "" }) => (url.includes("list-type") ? undefined : s3Error(403, "AccessDenied")),
+  });
+  s3.objects.set("db/wal/10", content);
+  const place = new BucketObjects(s3.bucket, "db");
+  assert.equal(await place.get("wal/1", signal), null);
+  await assert.rejects(place.get("wal/10", signal), refused);
+});
+
 test("a listing that cannot be continued, or that lists buckets, is an error", async () => {
   using s3 = await startFakeS3({ listing: "stuck" });
   for (const key of ["db/a", "db/b", "db/c"]) s3.objects.set(key, content);

@@ -1,7 +1,7 @@
 /**
  * Proves that an archive can be restored: to a moment chosen beforehand, in a folder of its own, with a transaction that must be there and
  * one that must not. Then every table is read, every page is checked, and every index too where `amcheck` is installed. What that
- * restore did not need is read as well.
+ * restore did not need is checked from listings, and a sample of it is read.
  */
 import { rm, statfs } from "node:fs/promises";
 import type { Damage } from "../../../core/model/backup.ts";
@@ -17,14 +17,14 @@ import { makePrivateFolder } from "../server/durable-file.ts";
 import { findOsUser } from "../server/os-user.ts";
 import { planRestore } from "./plan-restore.ts";
 import { neededBytes, restoreFromArchive } from "./restore.ts";
-import { verifyArchive } from "./verify.ts";
+import { routineSample, verifyArchive } from "./verify.ts";
 
 export interface ProofRequest {
   readonly place: Objects;
   readonly to: WallMs;
   /** Committed before that moment, and begun after it. */
   readonly xids: { readonly before: string; readonly after: string };
-  /** See `verifyArchive`. Absent: everything is read. */
+  /** See `verifyArchive`. Absent: every backup is checked. */
   readonly since?: WallMs;
   /** Removed afterwards. Its disk needs twice the space of the data, so that nobody else runs out of it. */
   readonly folder: string;
@@ -69,7 +69,7 @@ export async function proveArchive(request: ProofRequest, signal: AbortSignal): 
       const read = await readTables(server, signal);
       await server.stop(signal);
       const pages = read.hasChecksums ? await checkPages(`${folder}/data`, signal) : null;
-      const others = await verifyArchive(place, () => undefined, signal, request.since);
+      const others = await verifyArchive(place, () => undefined, signal, request.since, routineSample);
       return {
         ...{ copyMs, recoveryMs, walBytes },
         bytes: plan.backup.bytes,
