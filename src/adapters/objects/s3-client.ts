@@ -117,10 +117,10 @@ export class S3Client {
   }
 
   async #attempt(s3Request: S3Request, digests: Digests, signal: AbortSignal): Promise<S3Response> {
-    const { endpoint, bucket, region } = this.#bucket;
+    const { region } = this.#bucket;
     const { method, key, query = {}, content } = s3Request;
-    const { url: origin, dispatcher } = wayOutTo(endpoint);
-    const url = new URL(`${origin.replace(/\/$/, "")}/${bucket}${key === undefined ? "" : `/${key}`}`);
+    const { url: target, dispatcher } = wayOutTo(urlOf(this.#bucket, key));
+    const url = new URL(target);
     for (const [field, value] of Object.entries(query)) url.searchParams.set(field, value);
     const headers = { ...s3Request.headers, ...digests };
     const payload = digests["x-amz-content-sha256"];
@@ -153,12 +153,24 @@ export class S3Client {
       return `; correct ${title}`;
     if (code === "AccessDenied") return `; allow it for ${title}`;
     if (code === "NoSuchBucket") return "; create the bucket, or correct its name in the topology";
+    if (code === "SecondLevelDomainForbidden") return "; set addressing: virtual-hosted in the topology";
+    // For a listing: the store has taken the name of the bucket for that of an object.
+    if (code === "NoSuchKey") return "; remove the name of the bucket from the endpoint";
     if (code === "InvalidObjectState")
       return "; a lifecycle rule has moved the object to cold storage: restore it there, and remove the rule";
     if (/^(AuthorizationHeaderMalformed|PermanentRedirect)$/.test(code))
       return `; the topology has the region ${this.#bucket.region}: name that of the bucket`;
     return code === "RequestTimeTooSkewed" ? "; set the clock of this host" : "";
   }
+}
+
+function urlOf({ endpoint, bucket, addressing }: ArchiveBucket, key: string | undefined): URL {
+  const url = new URL(endpoint);
+  const isInHost = addressing === "virtual-hosted";
+  if (isInHost) url.hostname = `${bucket}.${url.hostname}`;
+  const below = [...(isInHost ? [] : [bucket]), ...(key === undefined ? [] : [key])];
+  url.pathname = [url.pathname.replace(/\/$/, ""), ...below].join("/");
+  return url;
 }
 
 type Digests = Readonly<Record<string, string> & { "x-amz-content-sha256": string }>;

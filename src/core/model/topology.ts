@@ -205,6 +205,8 @@ export interface ArchiveBucket {
   /** Of the store of objects, for which requests are signed. */
   readonly region: string;
   readonly jurisdiction: string;
+  /** Whether the bucket is named in the path or in the host name. Absent: `path`. */
+  readonly addressing?: "path" | "virtual-hosted";
   /** Absolute path. Absent: the default credential chain of the AWS SDK. */
   readonly credentialsFile?: string;
 }

@@ -1,7 +1,17 @@
 /** The archive of a data store: the fields, and what they compile to. */
 import type { ArchivePolicy } from "../model/topology.ts";
 import { url } from "./notification.ts";
-import { byDefault, duration, list, object, optional, required, type ValueOf, variant } from "./shape.ts";
+import {
+  byDefault,
+  choice,
+  duration,
+  list,
+  object,
+  optional,
+  required,
+  type ValueOf,
+  variant,
+} from "./shape.ts";
 import { absolutePath } from "./units.ts";
 
 const path = (example: string) => ({ kind: "path", example }) as const;
@@ -46,6 +56,10 @@ export const archiveKind = object({
               endpoint: optional(
                 url("https://s3.example.com"),
                 "Where the store answers. Absent: Amazon's address for `region`.",
+              ),
+              addressing: optional(
+                choice("path", "virtual-hosted"),
+                "`path`: requests go to `ENDPOINT/BUCKET`. `virtual-hosted`: to `BUCKET.ENDPOINT`, which some stores require. Absent: `path`.",
               ),
               prefix: byDefault(
                 text(
@@ -103,12 +117,13 @@ export function assembleArchive(spec: ValueOf<typeof archiveKind>, baseDir: stri
     ...(spec.keyFile !== null && { keyFile: absolutePath(baseDir, spec.keyFile) }),
     places: spec.places.map(({ name, to }) => {
       if (to.kind === "folder") return { name, to: { ...to, path: absolutePath(baseDir, to.path) } };
-      const { endpoint, credentialsFile, ...bucket } = to;
+      const { endpoint, addressing, credentialsFile, ...bucket } = to;
       return {
         name,
         to: {
           ...bucket,
           endpoint: endpoint ?? `https://s3.${bucket.region}.amazonaws.com`,
+          ...(addressing !== null && { addressing }),
           ...(credentialsFile !== null && { credentialsFile: absolutePath(baseDir, credentialsFile) }),
         },
       };

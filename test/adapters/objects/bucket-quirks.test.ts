@@ -42,6 +42,21 @@ for (const [name, quirks, replaces] of [
     assert.deepEqual(await listed("wal/3"), names.slice(3));
   });
 
+test("a store that requires the bucket in the host name keeps the contract with virtual-hosted addressing", async (t) => {
+  using s3 = await startFakeS3({
+    intercept: ({ headers }) =>
+      headers.host === "archive.s3.test" ? undefined : s3Error(403, "SecondLevelDomainForbidden"),
+  });
+  // The fake is the proxy too, so the name is never resolved.
+  t.mock.property(process, "env", { http_proxy: s3.bucket.endpoint });
+  const bucket = { ...s3.bucket, endpoint: "http://s3.test" };
+  await assert.rejects(new BucketObjects(bucket, "db").list("", signal), /addressing: virtual-hosted/);
+  await keepsItsPromises(
+    new PackedObjects(new BucketObjects({ ...bucket, addressing: "virtual-hosted" }, "db")),
+  );
+  assert.ok(s3.objects.has("db/a/timeline.json"));
+});
+
 test("a key that may only write archives to a store without conditional writes", async () => {
   using s3 = await startFakeS3({
     intercept: (request) =>

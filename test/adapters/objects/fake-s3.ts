@@ -47,7 +47,7 @@ export async function startFakeS3(quirks: Quirks = {}) {
   };
   const handle = ({ method, url = "", headers }: IncomingMessage, body: Buffer): Reply => {
     const { pathname, searchParams } = new URL(url, "http://localhost");
-    const key = pathname.slice("/archive/".length);
+    const key = pathname.slice(headers.host?.startsWith("archive.") ? 1 : "/archive/".length);
     if (key === "") return list(searchParams);
     const stored = objects.get(key);
     if (method === "GET") return stored ? [200, stored] : s3Error(404, "NoSuchKey");
