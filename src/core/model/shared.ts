@@ -29,6 +29,9 @@ export interface SharedReport {
   readonly lost: Readonly<Record<string, number>>;
 }
 
+/** Key of a member's remark that no rows arrive from a region. */
+export const noRowsKey = (region: RegionName) => `from ${region}`;
+
 /** A version of a row that lost against another region's, and is kept. */
 export interface LostVersion {
   /** The same in all regions that have it. */

@@ -110,6 +110,11 @@ test("what people have planned wakes nobody", () => {
   assert.deepEqual(urgencyOf({ ...calm, regions: [{ ...off, drains: [maintenance] }] }), [
     ["region-silent/east", "note"],
   ]);
+  const remarks = [{ key: "from east", urgency: "page", text: "no rows have come from east" }] as const;
+  const stalled = { ...calm, dataStores: [{ ...store, members: [member("pg-west", "west", { remarks })] }] };
+  const ofRows = (view: StatusView) => urgencyOf(view).find(([key]) => key?.startsWith("from east"))?.[1];
+  assert.equal(ofRows({ ...stalled, regions: [off] }), "page");
+  assert.equal(ofRows({ ...stalled, regions: [{ ...off, drains: [maintenance] }] }), "note");
   const released = { ...store, primary: null, phase: "released" } as const;
   assert.deepEqual(conditionsOf({ ...calm, dataStores: [released] }), []);
 });

@@ -32,6 +32,7 @@ import {
   textSettings,
   valuesOf,
 } from "./shared-table.ts";
+import { noteRelease, untrackedFoundation } from "./untracked.ts";
 
 /** Before every transaction. */
 export const nothingRead = "1:1:";
@@ -109,6 +110,7 @@ export const foundation = `
     columns jsonb not null
   );
   ${noteFoundation}
+  ${untrackedFoundation}
   ${grantSchema}
   ${alterationFoundation}
   create or replace function ${schema}.age_ms() returns double precision language sql volatile security definer set search_path = pg_catalog, pg_temp as
@@ -295,7 +297,8 @@ const triggers = ["stamp", "inserted", "updated", "removed", "emptied"];
 
 /** Its changes are no longer taken. The column stays, with what rows have seen. */
 export const releaseOf = ({ name, sql }: SharedTable) =>
-  `delete from ${schema}.definitions where name = ${quoteText(name)}; ${triggers.map((does) => `drop trigger if exists ${own(triggerFor(does))} on ${sql}`).join("; ")}; revoke all on ${sql} from ${sharingRole}`;
+  `delete from ${schema}.definitions where name = ${quoteText(name)}; ${noteRelease(name)};
+  ${triggers.map((does) => `drop trigger if exists ${own(triggerFor(does))} on ${sql}`).join("; ")}; revoke all on ${sql} from ${sharingRole}`;
 
 /**
  * What single columns need besides the version of the row, as `core/eventual/write.ts` has it. While a column was just dropped or renamed,

@@ -2,6 +2,7 @@
 import { describeSpan } from "../../../core/model/describe.ts";
 import type { Urgency } from "../../../core/model/notice.ts";
 import type { Remark } from "../../../core/model/remark.ts";
+import { noRowsKey } from "../../../core/model/shared.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import type { SharingView } from "./sharing.ts";
 import type { StreamView } from "./stream.ts";
@@ -71,7 +72,7 @@ function ofStream({
     ),
     ...when(
       because !== "" && stalledMs < behindMs,
-      `from ${region}`,
+      noRowsKey(region),
       "page",
       `no rows have come from ${region} for ${describeSpan(behindMs)}: ${because}`,
     ),

@@ -30,6 +30,7 @@ import { Intake, type Taker } from "./intake.ts";
 import { beginWith, save, tell } from "./progress.ts";
 import { activeMs, type Query, type SharedTable, schema } from "./shared-table.ts";
 import type { Source } from "./source.ts";
+import { recordReturning } from "./untracked.ts";
 
 /** The region that gets the rows. */
 export interface Receiver extends OwnTables, Taker {
@@ -291,6 +292,7 @@ export class Stream {
     const rows = await (mark.isGone
       ? there<Listed>(removalsPage, [table.name, mark.after])
       : there<Listed>(pageOf(table), [mark.after]));
+    await recordReturning(this.#receiver.query, table, rows);
     const { small, large } = bySize(rows);
     await this.#intake.take(table, sentRows(table.rule, this.#number, small));
     await this.#intake.takeLarge(there, table, large, this.#number);

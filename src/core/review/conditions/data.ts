@@ -6,6 +6,7 @@ import { howToSettle } from "../../model/loss.ts";
 import { isInMaintenance, isUnserved } from "../../model/needed.ts";
 import { lowFreePercent } from "../../model/record.ts";
 import { type Remark, remarksOf } from "../../model/remark.ts";
+import { noRowsKey } from "../../model/shared.ts";
 import {
   copiesOf,
   type DataStoreView,
@@ -128,10 +129,15 @@ export function ofMember(
 ): readonly Condition[] {
   const { name, region } = member;
   const found: Condition[] = [];
+  // A region in maintenance sends no rows, and needs no operator.
+  const urgencyOf = (key: string, urgency: Condition["urgency"]) => {
+    const source = view.regions.find((one) => key === noRowsKey(one.name));
+    return source ? unlessPlanned(view, source.name, urgency) : urgency;
+  };
   for (const { key, code, urgency, text } of remarksOf(member))
     if (urgency !== null)
       found.push({
-        ...condition(`${key}/${name}`, urgency, ...apart(name, { key, code, text })),
+        ...condition(`${key}/${name}`, urgencyOf(key, urgency), ...apart(name, { key, code, text })),
         ...(code && { code }),
         // Unlike a reader or a delay, a pause blocks the replay without limit.
         ...(((key === "connections" && isFull(member)) || code === "replay-paused") && { hurtsInMs: 0 }),

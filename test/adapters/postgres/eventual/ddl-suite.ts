@@ -9,7 +9,7 @@ import { Lab } from "../lab.ts";
 import { SharingWorld } from "./sharing-world.ts";
 
 const plain: TableRule = { row: "last-writer", columns: {} };
-const tables: Readonly<Record<string, TableRule>> = {
+const declared: Readonly<Record<string, TableRule>> = {
   "crm.notes": plain,
   people: plain,
   prices: plain,
@@ -118,6 +118,7 @@ const catalog = `select array(
 /** `withSlow`: also the cases that wait for retries. */
 export function ddlSuite(binDir: string, withSlow: boolean): void {
   const slowTest = withSlow ? test : () => undefined;
+  const tables = { ...declared };
   let lab: Lab;
   let world: SharingWorld;
   /** Of the role that owns the tables, which is no superuser. */
@@ -304,6 +305,22 @@ export function ddlSuite(binDir: string, withSlow: boolean): void {
     await world.until("it is no longer reported", () => differing().length === 0);
   });
 
+  slowTest(
+    "what was changed while a table was not replicated is recorded when it is overwritten",
+    async () => {
+      const isCaptured = "select count(*)::int from pg_trigger where tgrelid = 'prices'::regclass";
+      await apart(async () => Reflect.deleteProperty(tables, "prices"));
+      await converges(isCaptured, [{ count: 0 }]);
+      await run("east", "delete from prices where id = 1; update prices set amount = 0 where id = 2");
+      await apart(async () => Object.assign(tables, declared));
+      await converges(rowsOf("prices"));
+      const kept = (await lost("prices"))
+        .filter(({ key }) => key !== '["4"]')
+        .map(({ key, row }) => `${key} ${row?.amount}`);
+      assert.deepEqual([...new Set(kept)].sort(), ['["1"] undefined', '["2"] 0']);
+    },
+  );
+
   test("an owner's functions and operators never run as the superuser, nor in place of built-in ones", async () => {
     const trap = `
       create function crm.ordinary() returns boolean language plpgsql immutable as $$ begin
@@ -325,6 +342,7 @@ export function ddlSuite(binDir: string, withSlow: boolean): void {
       "select jsonb_typeof(holdfast->'seen'->0) as version, safe::text from files where id = 4",
       [{ version: "number", safe: "{1}" }],
     );
+    await run("west", "drop function public.trap cascade");
     for (const name of world.names) await world.user(name).query("reset role");
     await converges(catalog);
     for (const table of ["definitions", "alterations"]) {
