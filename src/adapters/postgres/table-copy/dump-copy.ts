@@ -1,7 +1,7 @@
 /**
  * Copies a schema or a database from a restored server to the primary, with `pg_dump` and `pg_restore`.
  *
- * RETURN-4. It arrives whole, in one transaction, or not at all. A schema or database that has tables on the primary is refused first.
+ * RETURN-4. Its objects and rows arrive in one transaction, or not at all. A schema or database that has tables on the primary is refused first.
  */
 import { existsSync } from "node:fs";
 import { readFile, rm, writeFile } from "node:fs/promises";
@@ -16,6 +16,7 @@ import { runTool } from "../server/postmaster.ts";
 import { quoteIdentifier } from "../server/quote.ts";
 import { conninfoText } from "../server/settings.ts";
 import { createDatabase, databaseRemarks } from "./create-database.ts";
+import { createPublicSchema, withoutExisting } from "./existing-objects.ts";
 import type { FoundScope } from "./find-scope.ts";
 import { openPrimary, openRestored, type PrimaryClient, type RestoredServer } from "./sessions.ts";
 
@@ -67,53 +68,53 @@ export async function copyScope(request: DumpCopy, signal: AbortSignal): Promise
   using source = await openRestored(server, scope.database, signal);
   const binaries = await findDumpPrograms(source, request.binDir);
   const all = await relationsIn(source, scope);
-  requireRoom(
-    folder,
-    all.reduce((sum, { bytes }) => sum + bytes, 0),
-  );
+  const dumpMaxBytes = all.reduce((sum, { bytes }) => sum + bytes, 0);
+  requireRoom(folder, dumpMaxBytes);
   await using opened = await openOrCreate(request, source, signal);
   const { target } = opened;
   await requireEmpty(target, scope);
   const [dump, list] = dumpFiles.map((name) => join(folder, name)) as [string, string];
   const run = (program: string, args: readonly string[], environment: NodeJS.ProcessEnv = {}) =>
     runProgram({ binaries, program, args, environment, scope, cwd: folder }, signal);
+  const remarks: string[] = [];
   try {
     request.onProgress(`dumping ${scope.title} from the restored copy`);
     await writeFile(dump, "", { mode: 0o600 });
-    const { host, port, user, options } = loginTo(server, scope.database, "holdfast", binaries.major);
-    const from = {
-      host: `${host}`,
-      port: `${port}`,
-      user: `${user}`,
-      dbname: scope.database,
-      options: `${options}`,
-    };
+    const { options = "" } = loginTo(server, scope.database, "holdfast", binaries.major);
+    const from = { host: server.socketDir, port: String(server.port), user: "holdfast", options };
     await run("pg_dump", [
-      ...["--format=custom", "--compress=1", `--file=${dump}`, `--dbname=${conninfoText(from)}`],
+      ...["--format=custom", "--compress=1", `--file=${dump}`],
+      `--dbname=${conninfoText({ ...from, dbname: scope.database })}`,
       // A second subscriber would take changes from the slot of the first.
       "--no-subscriptions",
       ...(await selectionOf(source, scope)),
     ]);
     await run("pg_restore", ["--list", `--file=${list}`, dump]);
-    await writeFile(list, await withoutExisting(await readFile(list, "utf8"), source, target));
+    if (scope.schema === null) await createPublicSchema(source, target);
+    const kept = await withoutExisting(await readFile(list, "utf8"), source, target);
+    await writeFile(list, kept.contents);
     request.onProgress(`loading ${scope.title} into the primary, in one transaction`);
     // The password stays out of the list of processes.
     const url = new URL(target.url);
-    const PGPASSWORD = decodeURIComponent(url.password) || process.env.PGPASSWORD;
+    const environment = {
+      PGPASSWORD: decodeURIComponent(url.password) || process.env.PGPASSWORD,
+      PGCONNECT_TIMEOUT: "20",
+      PGOPTIONS: "-c default_transaction_read_only=off",
+    };
     url.password = "";
-    await run(
-      "pg_restore",
-      ["--single-transaction", "--no-password", `--use-list=${list}`, `--dbname=${url.href}`, dump],
-      {
-        ...{ PGPASSWORD, PGCONNECT_TIMEOUT: "20" },
-        PGOPTIONS: "-c default_transaction_read_only=off",
-      },
-    );
+    const load = [
+      "--single-transaction",
+      "--no-password",
+      `--use-list=${list}`,
+      `--dbname=${url.href}`,
+      dump,
+    ];
+    remarks.push(...(await run("pg_restore", load, environment)), ...kept.remarks);
     opened.keep();
   } finally {
     for (const file of [dump, list]) await rm(file, { force: true });
   }
-  const remarks = scope.schema === null ? [...(await databaseRemarks(source))] : [];
+  if (scope.schema === null) remarks.push(...(await databaseRemarks(source)));
   const unlogged = all.filter(({ isUnlogged }) => isUnlogged).map(({ name }) => name);
   if (unlogged.length > 0) remarks.push(`No archive has the rows of unlogged tables: ${unlogged.join(", ")}`);
   request.onProgress("analyzing the tables");
@@ -188,28 +189,6 @@ async function selectionOf(source: Client, { schema }: FoundScope): Promise<read
   ];
 }
 
-/** The table of contents without the schemas and extensions that the primary has, their comments and their privileges (RETURN-1). */
-async function withoutExisting(contents: string, source: Client, target: Client): Promise<string> {
-  const query = `select 'SCHEMA' as kind, nspname as name, quote_ident(nspname) as quoted, tableoid || ' ' || oid as id from pg_namespace
-    union all select 'EXTENSION', extname, quote_ident(extname), tableoid || ' ' || oid from pg_extension`;
-  const objectsIn = async (client: Client) =>
-    (await client.query<Record<"kind" | "name" | "quoted" | "id", string>>(query)).rows;
-  const existing = new Set((await objectsIn(target)).map(({ kind, name }) => `${kind} ${name}`));
-  const skipped = (await objectsIn(source))
-    .filter(({ kind, name }) => existing.has(`${kind} ${name}`))
-    .flatMap(({ kind, quoted, id }) => [
-      `${id} ${kind} `,
-      ...["COMMENT", "ACL"].map((what) => `0 0 ${what} - ${kind} ${quoted} `),
-    ]);
-  // A line is `ID; CATALOG OID KIND SCHEMA NAME OWNER`.
-  const isSkipped = (line: string) =>
-    skipped.some((start) => `${line} `.startsWith(start, line.indexOf("; ") + 2));
-  return contents
-    .split("\n")
-    .filter((line) => !isSkipped(line))
-    .join("\n");
-}
-
 interface Program {
   readonly binaries: Binaries;
   readonly program: string;
@@ -219,18 +198,24 @@ interface Program {
   readonly cwd: string;
 }
 
-async function runProgram({ program, scope, ...rest }: Program, signal: AbortSignal): Promise<void> {
+/** Resolves with its first warnings. */
+async function runProgram(
+  { program, scope, ...rest }: Program,
+  signal: AbortSignal,
+): Promise<readonly string[]> {
   // The first lines have the reason, and the statement after them may be long.
   const lines: string[] = [];
-  const onLine = (line: string) => void (lines.length < 6 && lines.push(line));
+  const onLine = (line: string) => void (lines.length < 12 && lines.push(line));
   const account = { ...findOsUser(undefined), switches: false };
   const path = join(rest.binaries.binDir, program);
   await runTool({ ...rest, program: path, account, onLine, signal }).catch((error: Error) => {
     signal.throwIfAborted();
-    const advice = `If the reason is a privilege, give --into a role that may create all of it, such as ${scope.owner}. If the connection was lost, check the primary first`;
+    const advice =
+      "If a privilege is missing, log in with --into as a member of all roles that own its objects. If the connection was lost, check the primary first";
     throw refusal(
       [`${scope.title} was not copied:`, ...(lines.length > 0 ? lines : [error.message]), advice].join("\n"),
       error,
     );
   });
+  return lines;
 }

@@ -19,13 +19,14 @@ export class ArchivedLab {
   readonly place: Objects;
   /** The part that all restore requests share. */
   readonly request;
+  primary: Database;
   readonly #lab: Lab;
-  readonly #primary: Database;
+
   #upTo: ArchivedUpTo | null = null;
 
   constructor(lab: Lab, primary: Database, binDir: string) {
     this.#lab = lab;
-    this.#primary = primary;
+    this.primary = primary;
     const path = join(lab.root, "archive");
     mkdirSync(path);
     this.place = openPlace({ name: "disk", to: { kind: "folder", region: "region-0", path } }, "orders-db");
@@ -33,7 +34,7 @@ export class ArchivedLab {
   }
 
   async ship(): Promise<void> {
-    this.#upTo = await shipAll(this.#primary, this.place, this.#upTo, this.signal);
+    this.#upTo = await shipAll(this.primary, this.place, this.#upTo, this.signal);
   }
 
   async backUp(): Promise<void> {
@@ -43,7 +44,7 @@ export class ArchivedLab {
 
   /** A time between two commits. */
   async mark() {
-    const commit = async () => (await this.#primary.wal?.mark("pg-a", this.signal)) ?? "";
+    const commit = async () => (await this.primary.wal?.mark("pg-a", this.signal)) ?? "";
     const before = await commit();
     await sleep(5);
     const to = Date.now();

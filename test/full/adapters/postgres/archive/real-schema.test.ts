@@ -58,6 +58,9 @@ test("the fixture schema is equal after adoption, a reseed and every kind of res
   await first.query("create database shop owner shop_owner");
   await first.end();
   const inside = await old.admin("shop");
+  await inside.query(
+    "create table public.in_public as select 1 as n; alter table public.in_public owner to shop_owner",
+  );
   await loadRealSchema(inside).finally(() => inside.end());
 
   await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
@@ -182,16 +185,25 @@ test("the fixture schema is equal after adoption, a reseed and every kind of res
     },
   );
 
-  await t.test("a database is equal under another name, and after it was dropped", async () => {
-    const scope = await findDatabase(server, "shop", signal);
-    await copy(scope, "shop_before");
-    await assertEqual(loginTo(member, "shop_before"));
-    await run(loginTo(member, "postgres"), "drop database shop with (force)");
-    await copy(scope);
-    await assertEqual(live);
-    const [next] = await run(live, "select nextval('shop.invoice_numbers') > 5000 as continues");
-    assert.deepEqual(next, { continues: true });
-  });
+  await t.test(
+    "a database is equal under another name, after it was dropped, and it returns after DROP SCHEMA public",
+    async () => {
+      const scope = await findDatabase(server, "shop", signal);
+      await copy(scope, "shop_before");
+      await assertEqual(loginTo(member, "shop_before"));
+      await run(loginTo(member, "postgres"), "drop database shop with (force)");
+      await copy(scope);
+      await assertEqual(live);
+      await run(
+        live,
+        `drop schema public, ${realSchemas.map(quoteIdentifier)} cascade; select lo_unlink(oid) from pg_largeobject_metadata`,
+      );
+      await copy(scope);
+      assert.deepEqual(await run(live, "select count(*)::int as n from public.in_public"), [{ n: 1 }]);
+      const [next] = await run(live, "select nextval('shop.invoice_numbers') > 5000 as continues");
+      assert.deepEqual(next, { continues: true });
+    },
+  );
 
   await t.test("on the first member of a new installation and its standby it is equal", async () => {
     await using next = await Lab.make(binDir, ["pg-a", "pg-b"]);

@@ -1,0 +1,52 @@
+/** Fits a dump to the schemas and extensions that the primary already has. */
+import type { Client } from "pg";
+
+interface Container {
+  readonly kind: "SCHEMA" | "EXTENSION";
+  /** Quoted where necessary, as `pg_restore --list` shows it. */
+  readonly name: string;
+  /** The OIDs of its catalog and of itself. */
+  readonly id: string;
+  readonly owner: string;
+}
+
+const containers = `
+  select 'SCHEMA' as kind, quote_ident(nspname) as name, tableoid || ' ' || oid as id, nspowner::regrole::text as owner from pg_namespace
+  union all select 'EXTENSION', quote_ident(extname), tableoid || ' ' || oid, '' from pg_extension`;
+
+const containersIn = async (client: Client) => (await client.query<Container>(containers)).rows;
+
+/** The dump of a database never creates `public`, which DROP SCHEMA may have removed. If the load fails, it stays empty. */
+export async function createPublicSchema(source: Client, target: Client): Promise<void> {
+  const has = async (client: Client) =>
+    (await client.query("select from pg_namespace where nspname = 'public'")).rowCount === 1;
+  if ((await has(source)) && !(await has(target)))
+    await target.query("create schema public; grant usage on schema public to public").catch(
+      // Without the privilege, the load fails with a clear error.
+      () => undefined,
+    );
+}
+
+/** The output of `pg_restore --list` without those objects and their comments. A schema still gets the grants that it had. */
+export async function withoutExisting(
+  contents: string,
+  source: Client,
+  target: Client,
+): Promise<{ readonly contents: string; readonly remarks: readonly string[] }> {
+  const existing = await containersIn(target);
+  const remarks: string[] = [];
+  let lines = contents.split("\n");
+  for (const { kind, name, id, owner } of await containersIn(source)) {
+    const there = existing.find((one) => one.kind === kind && one.name === name);
+    if (there === undefined) continue;
+    // A line is `ID; CATALOG OID KIND SCHEMA NAME OWNER`.
+    const starts = (start: string) => (line: string) => `${line} `.startsWith(start, line.indexOf("; ") + 2);
+    const [isItself, isComment] = [starts(`${id} ${kind} `), starts(`0 0 COMMENT - ${kind} ${name} `)];
+    if (there.owner !== owner && lines.some(isItself))
+      remarks.push(
+        `The schema ${name} belongs to ${there.owner}, and belonged to ${owner}: check its grants`,
+      );
+    lines = lines.filter((line) => !isItself(line) && !isComment(line));
+  }
+  return { contents: lines.join("\n"), remarks };
+}
