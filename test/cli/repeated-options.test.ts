@@ -21,7 +21,7 @@ function parse(...args: string[]) {
     .option("--region <name>")
     .option("--within <span>")
     .option("--flag")
-    .option("--service <name>", "", (text, before: string[] = []) => [...before, text])
+    .option("--service <name>", "", (text, before?: string[]) => [...(before ?? []), text])
     .option("--list <values>", "", (text) => text.split(","))
     .option("--set <pair>", "", (text, before) => ({ ...before, [text[0] ?? ""]: text[2] }), {});
   guardRepeatedOptions(program);

@@ -38,7 +38,7 @@ export function register(program: Command): void {
     .option(
       "--table <name>",
       "copy this table from the restored copy to the primary: NAME, SCHEMA.NAME or DATABASE.SCHEMA.NAME; may be repeated",
-      (name: string, before: readonly string[] = []) => [...before, name],
+      (name: string, before?: readonly string[]) => [...(before ?? []), name],
     )
     .option(
       "--schema <name>",

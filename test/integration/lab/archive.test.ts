@@ -236,11 +236,13 @@ async function requireMoment(
   const request = { place, plan, folder, binDir: undefined, runAs: undefined, clock: systemClock };
   const { server } = await restoreFromArchive({ ...request, onProgress: () => undefined }, signal);
   try {
-    const found = await server.ask<"n">("orders", "select n from moments", 10_000, signal).catch((error) => {
-      // Before the first row there was no table.
-      if (rows.some(({ done }) => done !== null && done <= to)) throw error;
-      return [];
-    });
+    const found = await server
+      .ask<"n">("orders", "select n from public.moments", 10_000, signal)
+      .catch((error) => {
+        // Before the first row there was no table.
+        if (rows.some(({ done }) => done !== null && done <= to)) throw error;
+        return [];
+      });
     const have = new Set(found.map(({ n }) => Number(n)));
     const missing = rows.filter(({ n, done }) => done !== null && done <= to && !have.has(n));
     const late = rows.filter(({ n, sent }) => to < sent && have.has(n));

@@ -196,7 +196,7 @@ for (const { name, binDir } of places)
       const request = { place, plan, folder, binDir, runAs: undefined, clock, onProgress: () => undefined };
       const { server } = await restoreFromArchive(request, within(60_000));
       try {
-        const found = await server.ask<"n">("orders", "select n from moments", 5000, within(5000));
+        const found = await server.ask<"n">("orders", "select n from public.moments", 5000, within(5000));
         const have = new Set(found.map(({ n }) => Number(n)));
         const at = to ?? Number.POSITIVE_INFINITY;
         assert.deepEqual(

@@ -24,9 +24,8 @@ for (const { name, binDir } of await installations())
     await admin.query("begin; insert into public.pending values (1); prepare transaction 'open'");
     await admin.query("create database later strategy file_copy");
     const later = await lab.admin("pg-a", "later");
-    await later
-      .query("create table public.kept as select generate_series(1, 100)")
-      .finally(() => later.end());
+    await later.query("create table public.kept as select generate_series(1, 100)");
+    await later.end();
     await admin.query(`create tablespace moved location '${archive.directory("moved")}'`);
     await admin.query("alter database later set tablespace moved");
     const { to } = await archive.mark();

@@ -45,7 +45,7 @@ const loginTo = ({ dataDir, address }: Member, database = "shop"): Login => ({
 async function run(login: Login, text: string): Promise<readonly unknown[]> {
   const client = new Client(login);
   await client.connect();
-  return (await client.query(text).finally(() => client.end())).rows;
+  return (await client.query(text).finally(() => void client.end())).rows;
 }
 
 test("the fixture schema is equal after adoption, a reseed and every kind of restore", {
@@ -61,7 +61,7 @@ test("the fixture schema is equal after adoption, a reseed and every kind of res
   await inside.query(
     "create table public.in_public as select 1 as n; alter table public.in_public owner to shop_owner",
   );
-  await loadRealSchema(inside).finally(() => inside.end());
+  await loadRealSchema(inside).finally(() => void inside.end());
 
   await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
   const member = { ...lab.member("pg-a"), dataDir: old.dataDir };

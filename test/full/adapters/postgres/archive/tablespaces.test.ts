@@ -27,7 +27,7 @@ const alone = { acknowledgements: 0, standbys: [] };
 
 async function statesOf(lab: Lab, member: string): Promise<string> {
   const admin = await lab.admin(member);
-  return (await admin.query(states).finally(() => admin.end())).rows[0].states;
+  return (await admin.query(states).finally(() => void admin.end())).rows[0].states;
 }
 
 /** Joins as a standby of `pg-a`, and restarts: PostgreSQL checks `pg_tblspc` at each start of a recovery. */
@@ -172,7 +172,7 @@ for (const { name, binDir } of await installations())
             assert.ok(readlinkSync(join(dataDir, "pg_tblspc", link)).startsWith(`${dataDir}.holdfast/`));
         }
         const writer = await lab.admin("pg-a");
-        await writer.query("update late set state = 'again'").finally(() => writer.end());
+        await writer.query("update late set state = 'again'").finally(() => void writer.end());
         await archive.ship();
         const { server, walEdits } = await archive.restore(null);
         await using copy = server;
