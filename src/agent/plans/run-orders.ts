@@ -1,4 +1,5 @@
 /** What people want of runs of plans: that one begins, and what they answer to its questions. */
+
 import type { PlanCase } from "../../core/model/plan.ts";
 import type { AnswerBody, Run, RunBody } from "../../core/model/run.ts";
 import type { StatusView } from "../../core/model/status.ts";
@@ -11,6 +12,7 @@ import type { RunOutcome } from "../api/handlers.ts";
 import type { AgentParts } from "../parts.ts";
 import { problem, type RequestErrorCode } from "../problem.ts";
 import { keptMax, type RunRecords } from "./run-records.ts";
+import { withStartLock } from "./start-lock.ts";
 
 export interface RunOrders {
   /** The same request begins one run. */
@@ -25,7 +27,7 @@ export interface RunOrders {
 }
 
 interface Options {
-  readonly parts: Pick<AgentParts, "clock" | "digest">;
+  readonly parts: Pick<AgentParts, "clock" | "digest" | "store">;
   readonly records: RunRecords;
   readonly view: () => StatusView;
   /** null: there is no such plan. */
@@ -62,38 +64,43 @@ export function createRunOrders({ parts, records, view, expand }: Options): RunO
     }
   };
 
+  const start: RunOrders["start"] = async (request, { plan, now: wanted, by, why }, signal) => {
+    const begunBy = () => records.all().find((run) => run.request === request);
+    // The store may have a run that this agent has not heard of yet, and have forgotten some that it remembers.
+    if (!begunBy()) await records.read(signal).catch(() => undefined);
+    const known = begunBy();
+    if (known) return { kind: "taken", view: viewRun(known) };
+    const found = expand(plan);
+    if (!found) return refuse("HOLDFAST_REQUEST_INVALID", `there is no plan ${plan}`);
+    const whyNot = () => {
+      const open = records
+        .all()
+        .find((run) => run.ended === null && (run.plan === plan || found.excludes?.includes(run.plan)));
+      return open === undefined
+        ? ""
+        : `${open.plan}${open.plan === plan ? "" : `, which shares steps with ${plan},`} is under way since ${new Date(open.at).toISOString()}: see "holdfast plan runs ${open.id}"`;
+    };
+    if (whyNot() !== "") return refuse("HOLDFAST_REQUEST_CONFLICT", whyNot());
+    const now: PlanCase = wanted ?? caseOf(view(), found.region);
+    const run: Omit<Run, "id"> = {
+      ...{ schema: 1, request, writes: 0, plan, region: found.region },
+      ...{ now, by, why, at: clock.wall(), steps: inCase(found.steps, now) },
+      ...{ progress: {}, answers: [], isBack: false, ended: null },
+    };
+    const outcome = await writeFirst(run, signal);
+    await records.forgetOldest().catch(() => undefined);
+    if (outcome) return outcome;
+    // Another agent has heard the same request, or another person was faster.
+    const other = begunBy();
+    if (other) return { kind: "taken", view: viewRun(other) };
+    return refuse("HOLDFAST_REQUEST_CONFLICT", whyNot() || `${plan} was started at the same time: try again`);
+  };
+
   return {
-    async start(request, { plan, now: wanted, by, why }, signal) {
-      const begunBy = () => records.all().find((run) => run.request === request);
-      // The store may have a run that this agent has not heard of yet, and have forgotten some that it remembers.
-      if (!begunBy()) await records.read(signal).catch(() => undefined);
-      const known = begunBy();
-      if (known) return { kind: "taken", view: viewRun(known) };
-      const found = expand(plan);
-      if (!found) return refuse("HOLDFAST_REQUEST_INVALID", `there is no plan ${plan}`);
-      const whyNot = () => {
-        const open = records.all().find((run) => run.ended === null && run.plan === plan);
-        return open === undefined
-          ? ""
-          : `${plan} is under way since ${new Date(open.at).toISOString()}: see "holdfast plan runs ${open.id}"`;
-      };
-      if (whyNot() !== "") return refuse("HOLDFAST_REQUEST_CONFLICT", whyNot());
-      const now: PlanCase = wanted ?? caseOf(view(), found.region);
-      const run: Omit<Run, "id"> = {
-        ...{ schema: 1, request, writes: 0, plan, region: found.region },
-        ...{ now, by, why, at: clock.wall(), steps: inCase(found.steps, now) },
-        ...{ progress: {}, answers: [], isBack: false, ended: null },
-      };
-      const outcome = await writeFirst(run, signal);
-      await records.forgetOldest().catch(() => undefined);
-      if (outcome) return outcome;
-      // Another agent has heard the same request, or another person was faster.
-      const other = begunBy();
-      if (other) return { kind: "taken", view: viewRun(other) };
-      return refuse(
-        "HOLDFAST_REQUEST_CONFLICT",
-        whyNot() || `${plan} was started at the same time: try again`,
-      );
+    async start(request, body, signal) {
+      if (!expand(body.plan)?.excludes) return start(request, body, signal);
+      const outcome = await withStartLock(parts.store, request, signal, () => start(request, body, signal));
+      return outcome ?? refuse("HOLDFAST_REQUEST_CONFLICT", "another plan is being started: try again");
     },
     async answer(id, { step, answer, by, why }, whyNotOther, signal) {
       for (let tries = 0; tries < 5; tries++) {

@@ -35,6 +35,8 @@ export interface ExpandedPlan {
   readonly effects: readonly string[];
   /** Of both cases. */
   readonly steps: readonly PlanStep[];
+  /** Plans that must not run beside it: one includes the other, or both include the same plan. Absent: none. */
+  readonly excludes?: readonly string[];
 }
 
 /** The plan that Holdfast begins by itself (`Topology.rehearse`). */
@@ -79,9 +81,14 @@ export function expandPlan(facts: PlanFacts, name: string): ExpandedPlan | null 
     id: step.id === "served" ? freeId(steps) : step.id,
     after: step.after.length === 0 ? ends : step.after,
   }));
+  const mine = writtenIn(facts.topology, name);
+  const excludes = planNames(facts.topology).filter(
+    (other) => other !== name && writtenIn(facts.topology, other).some((one) => mine.includes(one)),
+  );
   return {
     name,
     region,
+    ...(excludes.length > 0 && { excludes }),
     effects: [...(written.about === "" ? [] : [written.about]), ...effectsOf(facts, written, region)],
     steps: isJudged ? steps : [...steps, ...own],
   };
@@ -108,6 +115,22 @@ function leftOf(steps: readonly PlanStep[], now: PlanCase, ids: readonly string[
 
 function writtenPlan({ plans = [] }: Topology, name: string): WrittenPlan | undefined {
   return plans.find((plan) => plan.name === name);
+}
+
+/** The names under which a written plan, and all that it includes, would run by themselves. */
+function writtenIn(topology: Topology, name: string): readonly string[] {
+  const [first = "", region] = name.split(" ");
+  const plan = writtenPlan(topology, first);
+  if (!plan) return [];
+  const included = plan.steps.flatMap(({ do: act }) => {
+    const inner = act.kind === "plan" ? writtenPlan(topology, act.name) : undefined;
+    if (act.kind !== "plan" || !inner) return [];
+    return writtenIn(
+      topology,
+      takesRegion(topology, inner) ? `${inner.name} ${act.region ?? region}` : inner.name,
+    );
+  });
+  return [name, ...included];
 }
 
 /** Whether a step leaves out a region that it needs. Validation has refused circles. */
