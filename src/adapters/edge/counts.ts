@@ -8,7 +8,8 @@ const held = /^holdfast_edge_held(_total)?(?:\{.*\})? (\d+)$/;
 const late = /^holdfast_edge_late_total\{.*\} (\d+)$/;
 const error = /^holdfast_edge_errors_total\{.*\bcode="([^"]*)".*\} (\d+)$/;
 
-const compared = /^holdfast_edge_version_(seconds_bucket|failures_total)\{(.*)\} (\d+)$/;
+const compared =
+  /^holdfast_edge_version_(seconds_bucket|failures_total|rejections_total|redirects_total)\{(.*)\} (\d+)$/;
 
 const labelOf = (labels: string, name: string) =>
   new RegExp(`(?:^|,)${name}="([^"]*)"`).exec(labels)?.[1] ?? "";
@@ -56,6 +57,8 @@ function versionsIn(metrics: string): readonly VersionCounts[] {
     const before = found.get(key) ?? { service, region, version, answered: 0, failed: 0, within: [] };
     const bound = labelOf(labels, "le");
     if (what === "failures_total") found.set(key, { ...before, failed: Number(count) });
+    else if (what === "rejections_total") found.set(key, { ...before, rejected: Number(count) });
+    else if (what === "redirects_total") found.set(key, { ...before, redirected: Number(count) });
     else if (bound === "+Inf") found.set(key, { ...before, answered: Number(count) });
     else found.set(key, { ...before, within: [...before.within, [Number(bound), Number(count)]] });
   }

@@ -282,6 +282,8 @@ function combine(one: Answers, other: Answers, sign: 1 | -1): Answers {
   return {
     answered: one.answered + sign * other.answered,
     failed: one.failed + sign * other.failed,
+    rejected: (one.rejected ?? 0) + sign * (other.rejected ?? 0),
+    redirected: (one.redirected ?? 0) + sign * (other.redirected ?? 0),
     within: [...times],
   };
 }

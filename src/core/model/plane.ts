@@ -55,6 +55,9 @@ export interface VersionCounts {
   readonly version: string;
   readonly answered: number;
   readonly failed: number;
+  /** With a status 4xx, and 3xx other than 304. Absent: none. */
+  readonly rejected?: number;
+  readonly redirected?: number;
   /** How many took at most so many seconds, from the shortest time on. */
   readonly within: readonly (readonly [seconds: number, count: number])[];
 }

@@ -1,9 +1,13 @@
 /** Whether something new answers as well as what was there before, from what edges have counted of both in the same time. */
+import { evidenceOfWorse } from "../model/significance.ts";
 
 export interface Answers {
   readonly answered: number;
   /** Of them, with a status of 500 or more, or none. */
   readonly failed: number;
+  /** Of them, with a status 4xx, and 3xx other than 304. Absent: none, or not counted. */
+  readonly rejected?: number;
+  readonly redirected?: number;
   /** How many took at most so many seconds, from the shortest time on. Absent: not counted. */
   readonly within?: readonly (readonly [seconds: number, count: number])[];
 }
@@ -23,15 +27,25 @@ const certain = 8;
 const leastShare = 0.001;
 /** Of the usual answers, the slowest 5 % say what is slow, and 5 % more of such answers do not matter. */
 const slowShare = 0.05;
+/** One user can cause many redirects and statuses 4xx, so this many more of them do not matter. */
+const otherStatusShare = 0.05;
+/** A version that fails this share of its requests does not pass, even if the old one does the same. */
+const unhealthyShare = 0.5;
 
 /** `here`: what is new. `least`: answers of it before it can be as good. `worseBy`: share of failures that does not matter. */
 export function compareAnswers(here: Answers, others: Answers, least: number, worseBy: number): Comparison {
   const failures = `${here.failed} of ${here.answered} requests failed, elsewhere ${others.failed} of ${others.answered}`;
-  const judged = [judge(here, others, worseBy, failures), ...judgeTimes(here, others)];
+  const judged = [
+    judge(here, others, worseBy, failures),
+    ...judgeTimes(here, others),
+    judgeStatuses(here, others, "rejected", worseBy),
+    judgeStatuses(here, others, "redirected", worseBy),
+  ];
   const worse = judged.find(({ kind }) => kind === "worse");
   if (worse) return worse;
   if (here.answered < least)
     return { kind: "undecided", because: `${here.answered} of ${least} requests were answered` };
+  if (unhealthyShare * here.answered <= here.failed) return { kind: "undecided", because: failures };
   return judged.find(({ kind }) => kind === "undecided") ?? { kind: "as-good" };
 }
 
@@ -39,9 +53,27 @@ type Share = Pick<Answers, "answered" | "failed">;
 
 function judge(here: Share, others: Share, worseBy: number, because: string): Comparison {
   const usual = others.answered === 0 ? 0 : others.failed / others.answered;
-  if (certain < surpriseOf(here, usual + worseBy)) return { kind: "worse", because };
+  // The test by which regions are compared: the share of `others` is an estimate too.
+  const shareIn = ({ answered, failed }: Share) => ({ total: answered, bad: failed });
+  const differs = others.answered === 0 || certain < evidenceOfWorse(shareIn(here), shareIn(others));
+  if (differs && certain < surpriseOf(here, usual + worseBy)) return { kind: "worse", because };
   const isSeen = here.answered > 0 && usual + worseBy < here.failed / here.answered;
   return isSeen ? { kind: "undecided", because } : { kind: "as-good" };
+}
+
+function judgeStatuses(
+  here: Answers,
+  others: Answers,
+  kind: "rejected" | "redirected",
+  worseBy: number,
+): Comparison {
+  const [mine, theirs] = [here[kind] ?? 0, others[kind] ?? 0];
+  return judge(
+    { answered: here.answered, failed: mine },
+    { answered: others.answered, failed: theirs },
+    Math.max(worseBy, otherStatusShare),
+    `${mine} of ${here.answered} requests got a status ${kind === "rejected" ? "4xx" : "3xx"}, elsewhere ${theirs} of ${others.answered}`,
+  );
 }
 
 /** Nothing where no time is usual yet. */

@@ -26,6 +26,16 @@ test("who fails as often as the others is as good, and one failure is bad luck",
   assert.equal(compareAnswers({ answered: 3, failed: 1 }, others, 50, 0).kind, "undecided");
 });
 
+test("a version that rejects or redirects what the old one serves is worse, and one that mostly fails never passes", () => {
+  const old = { answered: 900, failed: 0, rejected: 90, redirected: 180 };
+  const kindWith = (more: object, before = old) =>
+    compareAnswers({ answered: 100, failed: 0, ...more }, before, 50, 0.01).kind;
+  assert.equal(kindWith({ rejected: 100 }), "worse");
+  assert.equal(kindWith({ redirected: 100 }), "worse");
+  assert.equal(kindWith({ rejected: 12, redirected: 22 }), "as-good");
+  assert.equal(kindWith({ failed: 100 }, { ...old, failed: 900 }), "undecided");
+});
+
 /** Counts of one version as edges have them, from answers whose times and failures are drawn. */
 class Counted {
   answered = 0;
