@@ -9,6 +9,7 @@ import { type AgentState, initialState } from "../core/machine/state.ts";
 import type { CheckView } from "../core/model/checks.ts";
 import { speaks } from "../core/model/formats.ts";
 import type { MemberName, RegionName } from "../core/model/id.ts";
+import { livingOf } from "../core/model/life.ts";
 import { lookEveryMs } from "../core/model/profile.ts";
 import type { StatusView } from "../core/model/status.ts";
 import type { Topology } from "../core/model/topology.ts";
@@ -37,6 +38,7 @@ import { createReviews, type Reviews } from "./reviews.ts";
 import { createStirs, inspectRound, neighboursRound, type Round, rolesRound, startRound } from "./rounds.ts";
 import { createSecretsKeeper, type SecretsKeeper } from "./secrets.ts";
 import { withProblems } from "./service-view.ts";
+import { createTrafficFailover, trafficEveryMs } from "./traffic/traffic-failover.ts";
 import { type RunningTrail, startTrail, type TrailMemory } from "./trail.ts";
 import { shownStatus } from "./view.ts";
 import { watchStore } from "./watching.ts";
@@ -206,8 +208,11 @@ export function startAgent(options: AgentOptions): Agent {
     const archives = archiving.view();
     const alarm = notifying.alarm();
     const unsent = notifying.unsent();
+    const status = withProblems(shownStatus(controller.state(), parts, losses.isSettled), healthProblems);
+    const traffic = trafficFailover.view(livingOf(status.regions));
     return {
-      ...withProblems(shownStatus(controller.state(), parts, losses.isSettled), healthProblems),
+      ...status,
+      ...(traffic && { traffic }),
       saidAt: parts.clock.wall(),
       ...(alarm && {
         alarm: {
@@ -231,6 +236,10 @@ export function startAgent(options: AgentOptions): Agent {
       }),
     };
   };
+  const trafficFailover = createTrafficFailover({
+    ...{ topology, region, parts, view, signal: stopping.signal },
+    state: controller.state,
+  });
   const trail = startTrail(view, parts.clock, stopping.signal, options.seenBefore);
   const notifying: Notifying = createNotifying({
     topology,
@@ -244,6 +253,7 @@ export function startAgent(options: AgentOptions): Agent {
     secrets.hear(record);
     notifying.hear(record);
     losses.hear(record);
+    trafficFailover.hear(record);
     archiving.hear(record);
     planning.hear(record);
     options.onOther?.(record);
@@ -308,6 +318,12 @@ export function startAgent(options: AgentOptions): Agent {
     "demand",
     startRound(countEveryMs, () => started.then(demand.look), stopping.signal),
   );
+
+  if (topology.services.length > 0)
+    rounds.set(
+      "traffic",
+      startRound(trafficEveryMs, () => started.then(trafficFailover.look), stopping.signal),
+    );
 
   rounds.set("secrets", startRound(secretsEveryMs, secrets.look, stopping.signal));
 

@@ -262,6 +262,15 @@ const drainOrder = z.looseObject({
   forMs: z.number().nonnegative(),
   ended: z.looseObject({ at: z.number(), because: z.string() }).nullable(),
   version: z.string().optional(),
+  automatic: z
+    .looseObject({
+      owner: z.string(),
+      cause: z.string(),
+      relapses: whole,
+      failedShare: z.number(),
+      meanMs: z.number(),
+    })
+    .optional(),
   maintenance: z
     .looseObject({ led: z.array(z.string()).max(1000), alone: z.literal(true).optional() })
     .optional(),

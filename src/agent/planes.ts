@@ -7,6 +7,7 @@
  * Every agent also manages the planes of regions without an agent, but never waits for them. The agent that publishes a table sends it to
  * them, and the others check that they have it.
  */
+
 import type { Neighbours } from "../core/model/formats.ts";
 import type { Generation, StoreName } from "../core/model/id.ts";
 import type { PlaneKind, PlaneSight, PlaneView, RoutersView, TableMark } from "../core/model/plane.ts";
@@ -14,6 +15,7 @@ import type { SignedTable } from "../core/model/routing.ts";
 import type { SignedTrust } from "../core/model/secrets.ts";
 import type { MoveTerms } from "../core/model/session.ts";
 import type { InstantMs, SpanMs } from "../core/model/time.ts";
+import type { ServiceTraffic } from "../core/model/traffic-failover.ts";
 import type { Speaks } from "../core/model/version.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { ApplyOutcome, Router } from "../ports/router.ts";
@@ -45,6 +47,11 @@ export interface Planes {
   tellRoles(store: StoreName, terms: MoveTerms, signal: AbortSignal): Promise<void>;
   /** Reads the state of all planes, without changes. Never rejects. */
   view(signal: AbortSignal): Promise<RoutersView>;
+  /** Name -> recent traffic, of those among the named planes that measure it and respond. Never rejects. */
+  traffic(
+    names: readonly string[],
+    signal: AbortSignal,
+  ): Promise<ReadonlyMap<string, readonly ServiceTraffic[]>>;
   /** Sends our edges the tokens and keys to accept. Resolves with a sentence for each edge that failed. Never rejects. */
   trust(notice: SignedTrust, signal: AbortSignal): Promise<readonly string[]>;
   /** Latest reports of our edges about themselves, by name. */
@@ -192,6 +199,15 @@ export function createPlanes({ region, planes, clock, log }: PlanesOptions): Pla
         tookMs: Math.round(clock.now() - beganAt),
         planes: views,
       };
+    },
+    async traffic(names, signal) {
+      const each = watched
+        .filter(({ name }) => names.includes(name))
+        .map(async ({ name, router }) => {
+          const traffic = await router.traffic?.(within(signal, lookTimeoutMs)).catch(() => null);
+          return traffic ? [[name, traffic] as const] : [];
+        });
+      return new Map((await Promise.all(each)).flat());
     },
     async trust(notice, signal) {
       const each = watched.map(async ({ name, router }) => {

@@ -1,8 +1,11 @@
 /** All services: where they are served, what is wrong, and at which level they run. */
+
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import type { ChecksView, CheckView, DependencyView } from "../core/model/checks.ts";
 import type { JourneyView, ServiceView, StatusView } from "../core/model/status.ts";
+import type { ClientResults } from "../core/model/traffic-failover.ts";
+import { tellResults } from "../core/review/conditions/traffic.ts";
 import { begin } from "./act.ts";
 import { degrade } from "./acts.ts";
 import { useAnswer } from "./answer.ts";
@@ -23,7 +26,15 @@ export function Services({ view, focus }: { readonly view: StatusView; readonly 
       failed > 0 ? [service] : [],
     ),
   );
-  const bad = new Set(view.services.filter((one) => toneOf(one, failing.has(one.name)) !== "good"));
+  const troubled = new Set([
+    ...[...(view.traffic?.failing ?? []), ...(view.traffic?.held ?? [])].map(({ service }) => service),
+    ...view.regions.flatMap(({ drains = [] }) =>
+      drains.flatMap(({ service, automatic }) => (automatic ? [service] : [])),
+    ),
+  ]);
+  const bad = new Set(
+    view.services.filter((one) => toneOf(one, failing.has(one.name) || troubled.has(one.name)) !== "good"),
+  );
   const found = view.services.filter(
     (service) =>
       (service.name.includes(word) || service.targets.some((region) => region.includes(word))) &&
@@ -41,7 +52,8 @@ export function Services({ view, focus }: { readonly view: StatusView; readonly 
       <tbody>${shown.map(
         (service) =>
           html`<${Row} key=${service.name} service=${service} journeys=${ofService(view.journeys, service)}
-            dependencies=${ofService(view.dependencies, service)} history=${ofService(answer?.checks, service)} />`,
+            dependencies=${ofService(view.dependencies, service)} history=${ofService(answer?.checks, service)}
+            results=${ofService(view.traffic?.clients, service)} isTroubled=${troubled.has(service.name)} />`,
       )}</tbody>
     </table>
     ${more}
@@ -65,15 +77,19 @@ const Row = memo(function ServiceRow(props: {
   readonly journeys: readonly JourneyView[];
   readonly dependencies: readonly DependencyView[];
   readonly history: readonly CheckView[];
+  readonly results: readonly ClientResults[];
+  /** Its requests fail, or its traffic has left a region. */
+  readonly isTroubled: boolean;
 }): VNode {
-  const { service, journeys, dependencies, history } = props;
+  const { service, journeys, dependencies, history, results, isTroubled } = props;
   const { name, mode, targets, level, levelName, levels, order, down = [], unled } = service;
-  const isFailing = [...journeys, ...dependencies].some(({ failed }) => failed > 0);
+  const isFailing = isTroubled || [...journeys, ...dependencies].some(({ failed }) => failed > 0);
   return html`<tr id=${`service-${name}`}>
     <th><${Mark} tone=${toneOf(service, isFailing)} /> ${name}</th>
     <td data-name="served from">${targets.length === 0 ? "nowhere" : targets.join(", ")}${mode === "ro" ? "; reads only" : mode === "rw" ? "" : `; ${mode}`}
       ${unled && html`<br /><span class="bad">${unled.join(", ")} without a known primary</span>`}
       ${down.map(({ region, seenBy }) => html`<br /><span class="bad">down in ${region}</span> <span class="quiet">(seen by ${seenBy.length > 3 ? `${seenBy.length} regions` : seenBy.join(", ")})</span>`)}
+      ${results.map((one) => html`<br /><span class="quiet">at the edges of ${one.region}: ${tellResults(one)}</span>`)}
       <${Checks} journeys=${journeys} dependencies=${dependencies} history=${history} /></td>
     <td data-name=${levels > 0 && "level"}>${levels === 0 ? "" : level === 0 ? "everything on" : `${level} of ${levels}: ${levelName}`}
       ${order && order.level > 0 && html`<br /><span class="quiet">ordered by ${order.by}, <${Ago} at=${order.at} />${order.why && `: ${order.why}`}</span>`}</td>

@@ -27,6 +27,7 @@ export interface AdminWorld {
   readonly trust: Trust;
   readonly certificate: OwnCertificate;
   state(): Promise<unknown>;
+  traffic(): Promise<unknown>;
   /** Stores the roles of a data store with their password hashes, as PostgreSQL keeps them (LOGIN-1). */
   knowRoles(store: string, terms: MoveTerms): void;
   /** In the Prometheus text format. */
@@ -143,6 +144,8 @@ export class AdminServer {
         return holderAnswer(await this.#world.holder.apply(await readBytes(request)));
       case "GET /v1/state":
         return { status: 200, body: await this.#world.state() };
+      case "GET /v1/traffic":
+        return { status: 200, body: await this.#world.traffic() };
       case "GET /v1/sessions":
         return {
           status: 200,

@@ -153,6 +153,7 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
     trust,
     certificate,
     state,
+    traffic: async () => ({ services: await front.traffic() }),
     knowRoles: (store, terms) => front.knowRoles(store, terms),
     metrics: async () => front.metrics(),
     whyNotReady,

@@ -1,10 +1,12 @@
 /** Port to a data plane (edge or HAProxy), which applies routing tables, and to the gate in front of a member. */
+
 import type { Epoch, Generation, MemberName, RegionName, StoreName } from "../core/model/id.ts";
 import type { Abilities, GateMode, PlaneSight, TrafficCounts } from "../core/model/plane.ts";
 import type { SignedTable } from "../core/model/routing.ts";
 import type { SignedTrust } from "../core/model/secrets.ts";
 import type { MoveTerms, NextPrimary, SessionSight } from "../core/model/session.ts";
 import type { InstantMs } from "../core/model/time.ts";
+import type { ServiceTraffic } from "../core/model/traffic-failover.ts";
 
 export type ApplyOutcome =
   | { readonly kind: "applied"; readonly generation: Generation }
@@ -24,6 +26,8 @@ export interface Router {
   look(signal: AbortSignal): Promise<PlaneSight>;
   /** Absent: it counts nothing that we know of. Rejects without an answer. */
   counts?(signal: AbortSignal): Promise<TrafficCounts>;
+  /** What the services did in the last seconds; null, or absent: it does not measure that. Rejects without an answer. */
+  traffic?(signal: AbortSignal): Promise<readonly ServiceTraffic[] | null>;
   /** For our own edges: sets the trusted authorities. Resolves with the reason if that failed, else with "". */
   trust?(notice: SignedTrust, signal: AbortSignal): Promise<string>;
   /** Absent: it serves no SQL clients. */

@@ -108,7 +108,7 @@ test("what a full region cannot take is not tried at one that is known to be gon
     ejectionMaxMs: 60_000,
     shareMax: 0.5,
   } as const;
-  const route = service(targets, { rules, classes, outliers });
+  const route = service(targets, { rules, classes, traffic: { outliers } });
   await edge.apply(signed(table(1, { services: { orders: route } })));
   const pool = new Pool(edge.http, { connections: 100 });
   try {

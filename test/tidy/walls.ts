@@ -48,6 +48,7 @@ const mayKnow: Readonly<Record<string, readonly string[]>> = {
   "adapters/adapters.ts": ["core/model", "core/traffic", "ports", "host", "adapters/*", "node:"],
   agent: [
     "core/model",
+    "core/traffic",
     "core/spec",
     "core/observe",
     "core/lease",
@@ -131,9 +132,6 @@ const doors: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   },
   "src/host/fetch-outside.ts": {
     undici: "fetch; loaded only by what speaks to services of others",
-  },
-  "src/agent/readers.ts": {
-    "src/core/traffic/copy-lag.ts": "one rule of how late a copy may be, for agents and edges",
   },
   "src/adapters/postgres/server/given-settings.ts": {
     "src/core/spec/near.ts": "one measure of what a misspelt word was meant to be",

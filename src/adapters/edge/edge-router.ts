@@ -1,9 +1,11 @@
 /** The port `router`, implemented by Holdfast's own edge. */
+
 import type { StoreName } from "../../core/model/id.ts";
 import type { Abilities, PlaneSight, TableMark, TrafficCounts } from "../../core/model/plane.ts";
 import type { SignedTable } from "../../core/model/routing.ts";
 import type { SignedTrust } from "../../core/model/secrets.ts";
 import type { MoveTerms } from "../../core/model/session.ts";
+import type { ServiceTraffic } from "../../core/model/traffic-failover.ts";
 import { firstVersion, type Speaks } from "../../core/model/version.ts";
 import type { ApplyOutcome, Router } from "../../ports/router.ts";
 import { AdminClient, type EdgeClientOptions } from "./admin-client.ts";
@@ -76,6 +78,12 @@ export class EdgeRouter implements Router {
 
   async counts(signal: AbortSignal): Promise<TrafficCounts> {
     return countsIn(await this.#client.text("/metrics", signal));
+  }
+
+  /** An edge before 0.4.0 responds with 404. */
+  async traffic(signal: AbortSignal): Promise<readonly ServiceTraffic[] | null> {
+    const { status, body } = await this.#client.call("GET", "/v1/traffic", undefined, signal);
+    return status === 200 ? (body as { readonly services: readonly ServiceTraffic[] }).services : null;
   }
 
   async trust(notice: SignedTrust, signal: AbortSignal): Promise<string> {

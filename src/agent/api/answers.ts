@@ -83,6 +83,16 @@ export const drainOrder = z.looseObject({
   version: text
     .optional()
     .describe("of the service in the same region, where the requests go; absent: to other regions"),
+  automatic: z
+    .looseObject({
+      owner: text.describe("the region whose agent gave the order, and brings the traffic back"),
+      cause: text.describe("errors, latency, journey or dependency"),
+      relapses: whole.describe("returns that were rolled back"),
+      failedShare: z.number().describe("of the region's requests when traffic left it, 0 to 1"),
+      meanMs: millis.describe("their mean latency at that time"),
+    })
+    .optional()
+    .describe("set by traffic failover; absent: an operator or a plan gave the order"),
   maintenance: z
     .looseObject({
       led: z.array(text).describe("data stores whose primary goes back there at the end"),

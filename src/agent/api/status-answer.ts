@@ -196,6 +196,21 @@ const todos = z.array(
   }),
 );
 
+const clientResults = z.array(
+  z.looseObject({ service: text, region: text, responses: whole, failed: whole, meanMs: millis }),
+);
+
+const traffic = z.looseObject({
+  clients: clientResults.describe("what clients got at the edges of this region in the last 10 s"),
+  succeededMsAgo: millis.nullable().describe("since one of them got a status below 500; null: over a minute"),
+  failing: clientResults.describe("of all regions: services whose clients keep getting errors"),
+  held: z
+    .array(
+      z.looseObject({ service: text, region: text, cause: text, brake: text, evidence: text, because: text }),
+    )
+    .describe("regions that serve users worse than another, and why their traffic stays"),
+});
+
 export const statusAnswer = z.looseObject({
   version: text.optional().describe("of the agent that says this"),
   topology: text,
@@ -246,6 +261,7 @@ export const statusAnswer = z.looseObject({
     )
     .optional()
     .describe("the last scheduled run of each through the edge of this region"),
+  traffic: traffic.optional(),
   dependencies: z
     .array(
       z.looseObject({

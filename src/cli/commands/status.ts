@@ -22,6 +22,7 @@ import { restText } from "../../core/review/account.ts";
 import { revocationListAdvice, tellRevocationList } from "../../core/review/conditions/people.ts";
 import { adviceOnSilent, tellAwaits } from "../../core/review/conditions/regions.ts";
 import { failsEverywhere, isOutOfSight } from "../../core/review/conditions/services.ts";
+import { tellResults } from "../../core/review/conditions/traffic.ts";
 import { lateMs } from "../../host/trust/credentials.ts";
 import { askAgents, type Connection, type ConnectOptions, complain, withConnection } from "../connect.ts";
 import { tellDrain } from "../drains.ts";
@@ -335,7 +336,10 @@ function serviceRow(
   view: StatusView,
   paint: Paint,
 ): Row {
-  const isWhole = level === 0 && mode === "rw" && down.length === 0 && !unled;
+  const { clients = [], failing = [], held = [] } = view.traffic ?? {};
+  const results = clients.find(({ service }) => service === name);
+  const isFailing = [...failing, ...held].some(({ service }) => service === name);
+  const isWhole = level === 0 && mode === "rw" && down.length === 0 && !unled && !isFailing;
   const but = unled ? ` but ${unled.join(", ")} without a known primary` : "";
   const mark = `  ${isDown ? paint("red", "×") : isWhole ? paint("green", "●") : paint("yellow", "●")}`;
   const unreached = down.flatMap(({ region }) => (!isDown && isOutOfSight(view, region) ? [region] : []));
@@ -350,7 +354,7 @@ function serviceRow(
         : "no region serves it";
   const unsure =
     unreached.length === 0 ? "" : `; ${view.region} does not reach it in ${unreached.join(", ")}`;
-  const where = `${mode}${but}, ${from}${tellDown(failed, isDown)}${unsure}`;
+  const where = `${mode}${but}, ${from}${tellDown(failed, isDown)}${unsure}${results ? `; ${tellResults(results)}` : ""}`;
   // An agent of the version before says nothing of levels.
   if (!levels) return { mark, name, text: where };
   const at = level === 0 ? `level 0 of ${levels}` : `level ${level} of ${levels} (${levelName})`;

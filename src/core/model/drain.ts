@@ -1,6 +1,8 @@
 /** Regions out of which people have led requests for a while: whole regions, or one service there. */
+
 import type { RegionName, ServiceName, StoreName } from "./id.ts";
 import type { OrderRecord, TimedOrder } from "./order.ts";
+import type { AutomaticDrain } from "./traffic-failover.ts";
 
 /** One for each region, and one for each service of it that was drained by itself. */
 export interface DrainRecord extends OrderRecord<DrainOrder> {
@@ -16,6 +18,8 @@ export interface DrainOrder extends TimedOrder {
   readonly maintenance?: Maintenance | undefined;
   /** They go to this version of the service in the same region. Absent: to other regions. */
   readonly version?: string | undefined;
+  /** Absent: an operator or a plan gave the order. */
+  readonly automatic?: AutomaticDrain | undefined;
 }
 
 export interface Maintenance {

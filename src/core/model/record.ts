@@ -383,6 +383,9 @@ export const recordKeys = {
   drill: (id: string) => `drill/${id}`,
   /** What the edges of a region are asked for: see `demand.ts`. Read by `agent/demand.ts` alone. */
   demand: (region: RegionName) => `demand/${region}`,
+  /** What an agent's edges show of requests, and the evacuations of the last day. Read by `agent/traffic/` alone. */
+  traffic: (region: RegionName) => `traffic/${region}`,
+  evacuations: "evacuations",
   /** How a place of an archive stands: see `archive.ts`. Read by `agent/archive/` alone. */
   archive: (store: StoreName, place: string) => `archive/${store}/${place}`,
   /** A plan that is carried out, or was: see `model/run.ts`. Read by `agent/plans/` alone. */

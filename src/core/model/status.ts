@@ -1,4 +1,5 @@
 /** What is shown: one agent's view of the whole, for the API, the command line and the console. */
+
 import type { AccountView } from "./account.ts";
 import type { ArchiveView } from "./archive.ts";
 import type { Ask } from "./ask.ts";
@@ -20,6 +21,7 @@ import type { SharedReport } from "./shared.ts";
 import type { CommitWait } from "./storage.ts";
 import type { SpanMs, WallMs } from "./time.ts";
 import type { PolicyMode } from "./topology.ts";
+import type { TrafficView } from "./traffic-failover.ts";
 
 export interface StatusView {
   /** Of the agent that says this. Absent: 0.1.0. */
@@ -87,6 +89,8 @@ export interface StatusView {
   readonly journeys?: readonly JourneyView[];
   /** The last look of this region at what services need of others. Absent: they need nothing, or it has not looked yet. */
   readonly dependencies?: readonly DependencyView[];
+  /** What the requests of users show. Absent: no edge measures them, or an older agent says this. */
+  readonly traffic?: TrafficView;
   /** Of each place of each archive. Absent: there are none, or an older agent says this. */
   readonly archives?: readonly ArchiveView[];
   /** Plans that are being carried out. Absent: none. */

@@ -1,6 +1,8 @@
 /** How edges choose among a service's upstreams and how hard they lean on each; every part is absent unless it is asked for. */
+
 import type { RegionName } from "./id.ts";
 import type { SpanMs } from "./time.ts";
+import type { TrafficFailoverRules } from "./traffic-failover.ts";
 
 export interface TrafficRules {
   readonly sovereignty?: RequestSovereignty;
@@ -14,6 +16,8 @@ export interface TrafficRules {
   /** All of a request: what it waits, its tries and repeats, up to the head of its answer. */
   readonly deadlineMs?: SpanMs;
   readonly hedge?: HedgeRules;
+  /** Absent: the defaults, see `rulesOf`. */
+  readonly failover?: TrafficFailoverRules;
 }
 
 /** Whose request it is decides where it may be served: a limit below the service's own (SAFE-14). */

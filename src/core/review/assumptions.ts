@@ -1,9 +1,12 @@
 /** What the topology takes for granted, beside what was measured of it. */
+
 import { describeNames, describeSize, describeSpan } from "../model/describe.ts";
 import { groupBy } from "../model/group-by.ts";
 import type { Assumption } from "../model/readiness.ts";
 import type { StatusView } from "../model/status.ts";
 import type { SpanMs } from "../model/time.ts";
+import { rulesOf } from "../model/traffic-failover.ts";
+import { ofTraffic } from "./conditions/traffic.ts";
 import { peakDemand } from "./demand.ts";
 import { crashesIn, silencesIn, unaidedMs } from "./incident.ts";
 import { type ProofFacts, recentMax } from "./proofs.ts";
@@ -21,7 +24,14 @@ export interface AssumedFacts extends ProofFacts {
 }
 
 export function assumptionsOf(facts: AssumedFacts): readonly Assumption[] {
-  return [...recoveries(facts), ...links(facts), ...demands(facts), ...growth(facts), ...dependencies(facts)];
+  return [
+    ...recoveries(facts),
+    ...links(facts),
+    ...demands(facts),
+    ...growth(facts),
+    ...dependencies(facts),
+    ...traffic(facts),
+  ];
 }
 
 const span = (ms: SpanMs) => describeSpan(Math.round(ms));
@@ -157,6 +167,21 @@ function dependencies({ topology, view }: AssumedFacts): readonly Assumption[] {
         ];
   });
   return [...slow, ...shared];
+}
+
+/** The forecasts assume that each region serves as well as the others. */
+function traffic({ topology, view }: AssumedFacts): readonly Assumption[] {
+  const what = "regions serve users equally well";
+  const found = ofTraffic(view).map(({ text, advice }) => ({
+    what,
+    says: "yes",
+    is: text,
+    holds: false,
+    advice,
+  }));
+  const off = topology.services.filter((service) => !rulesOf(service).enabled).map(({ name }) => name);
+  const is = `not compared for ${describeNames(off)}: trafficFailover is turned off`;
+  return off.length === 0 ? found : [...found, { what, says: "yes", is, holds: true, advice: "" }];
 }
 
 /** The core knows no `URL`. */

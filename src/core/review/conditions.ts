@@ -3,12 +3,14 @@
  *
  * CONDITION-1. The same fault has the same key for as long as it lasts, whichever agent sees it.
  */
+
 import type { StatusView } from "../model/status.ts";
 import { type Condition, order } from "./conditions/condition.ts";
 import { ofArchives, ofMember, ofStore, ofWalCopy } from "./conditions/data.ts";
 import { ofPeople, ofTrust } from "./conditions/people.ts";
 import { ofControl, ofRegions } from "./conditions/regions.ts";
 import { ofClientCertificates, ofDependencies, ofJourneys, ofServices } from "./conditions/services.ts";
+import { ofTraffic } from "./conditions/traffic.ts";
 
 export function conditionsOf(view: StatusView): readonly Condition[] {
   return [
@@ -18,6 +20,7 @@ export function conditionsOf(view: StatusView): readonly Condition[] {
       ...ofWalCopy(store, view),
     ]),
     ...ofServices(view),
+    ...ofTraffic(view),
     ...ofJourneys(view),
     ...ofClientCertificates(view),
     ...ofDependencies(view),

@@ -6,7 +6,7 @@ import type { DataStoreView, StatusView } from "../model/status.ts";
 import { type Condition, hearsMajority } from "./conditions/condition.ts";
 
 /** What customers notice: no writes, a service that answers nobody, a journey that fails. */
-const hurting = /^((writes-stopped|writes-held|commits-blocked|journey)\/|service-down\/[^/]+$)/;
+const hurting = /^((writes-stopped|writes-held|commits-blocked|journey|region-worse)\/|service-down\/[^/]+$)/;
 
 /** `key`: of a condition. */
 export function isHurting(key: string): boolean {
@@ -27,6 +27,8 @@ export function verdictOf(view: StatusView, conditions: readonly Condition[]): V
   const silent = ledInSilence(view);
   const slow = dataStores.filter((store) => store.stalled || silent.includes(store));
   if (slow.length > 0) return unsure(`Writes to ${describeNames(slow.map(({ name }) => name))} may wait`);
+  const failing = conditions.find(({ key }) => /^requests-(failing|differ)\//.test(key));
+  if (failing) return unsure(headline([failing]));
   if (view.unpublished)
     return unsure("Requests may go where they went before: the newest routing table is not published");
   const waiting = dataStores.filter(({ primary }) => primary === null);
@@ -36,16 +38,21 @@ export function verdictOf(view: StatusView, conditions: readonly Condition[]): V
   }
   if (conditions.some(({ key, urgency }) => key.startsWith("client-certificate/") && urgency === "page"))
     return unsure(`Clients of ${region} may get a certificate that has ended`);
+  // Without requests only the health checks are known.
+  const lead =
+    view.traffic?.succeededMsAgo === null
+      ? `Health checks pass (${region} served no request in the last minute)`
+      : "Customers are served";
   const paused = conditions.flatMap(({ key, hurtsInMs }) =>
     key.startsWith("replay-held/") && hurtsInMs === 0 ? key.split("/").slice(1) : [],
   );
   if (paused.length > 0) {
-    const text = `Customers are served, but reads from ${describeNames(paused)} get older and older`;
+    const text = `${lead}, but reads from ${describeNames(paused)} get older and older`;
     return { tone: "warn", text, served: "yes" };
   }
   if (conditions.some(({ urgency }) => urgency === "page"))
-    return { tone: "warn", text: "Customers are served, with less protection than usual", served: "yes" };
-  return { tone: "good", text: "Customers are served", served: "yes" };
+    return { tone: "warn", text: `${lead}, with less protection than usual`, served: "yes" };
+  return { tone: "good", text: lead, served: "yes" };
 }
 
 function unsure(text: string): Verdict {

@@ -219,6 +219,33 @@ export const trafficFields = {
     }),
     "A second try at another upstream when the first takes longer than usual. Safe methods only, within the retry budget.",
   ),
+  trafficFailover: optional(
+    object({
+      enabled: byDefault(
+        { kind: "boolean" } as const,
+        "true",
+        "`false`: edges do not compare regions, and traffic leaves a region only when its health check fails.",
+      ),
+      errorRate: byDefault(
+        share("5%"),
+        "5%",
+        "A region is worse when its share of failed requests exceeds that of the next region by this much; at least 0.1%.",
+      ),
+      slowdown: byDefault(
+        { kind: "number", min: 1.5, max: 1000, example: 3 } as const,
+        "3",
+        "A region is worse when requests take this many times as long as in the next region, and longer than `slowAbove`.",
+      ),
+      slowAbove: byDefault(duration("100ms"), "100ms", "Requests that take less never count as slow."),
+      holdDown: byDefault(
+        duration("2m", 5000),
+        "2m",
+        "How long traffic stays away before it begins to return, and how long after a move no other region is evacuated.",
+      ),
+      movesPerDay: byDefault(integer(1, 100, 4), "4", "Most evacuations of the service in 24 hours."),
+    }),
+    "When traffic leaves a region that serves users worse than another ([guide](../guide/gray-failures.md)). Absent: on, with these defaults.",
+  ),
 } as const;
 
 export type RequestLimits = ValueOf<typeof requestLimits>;
@@ -232,7 +259,7 @@ export function assembleTraffic(
   requests: RequestLimits | null,
   regionsOf: (limit: RequestLimits["limits"][number]) => readonly RegionName[],
 ): TrafficRules | undefined {
-  const { balance, affinity, slowStart, outliers, checks, bulkhead, deadline, hedge } = spec;
+  const { balance, affinity, slowStart, outliers, checks, bulkhead, deadline, hedge, trafficFailover } = spec;
   const rules: TrafficRules = {
     ...(requests && {
       sovereignty: {
@@ -248,12 +275,23 @@ export function assembleTraffic(
     ...(bulkhead && { bulkhead }),
     ...(deadline !== null && { deadlineMs: timerSpan(deadline) }),
     ...(hedge && { hedge }),
+    ...(trafficFailover && { failover: compileFailover(trafficFailover) }),
   };
   return Object.keys(rules).length === 0 ? undefined : rules;
 }
 
 function compileOutliers({ ejection, ejectionMax, ...rest }: NonNullable<TrafficSpec["outliers"]>) {
   return { ...rest, ejectionMs: timerSpan(ejection), ejectionMaxMs: timerSpan(ejectionMax) };
+}
+
+function compileFailover({ slowAbove, holdDown, ...rest }: NonNullable<TrafficSpec["trafficFailover"]>) {
+  // With a threshold of 0 equal regions would never count as the same, and traffic would not return.
+  return {
+    ...rest,
+    errorRate: Math.max(0.001, rest.errorRate),
+    slowAboveMs: slowAbove,
+    holdDownMs: holdDown,
+  };
 }
 
 function compileChecks({ every, timeout, ...rest }: NonNullable<TrafficSpec["checks"]>) {

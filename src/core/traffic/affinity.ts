@@ -20,6 +20,15 @@ export function affinityKey(
   }
 }
 
+/** The attributes with which a response sets the cookie `name`, from the first `;` on; null: it does not set it. */
+export function attributesOfSetCookie(headers: readonly string[], name: string): string | null {
+  const value = headers.findLast(
+    (text, at) =>
+      at % 2 === 1 && text.startsWith(`${name}=`) && headers[at - 1]?.toLowerCase() === "set-cookie",
+  );
+  return value?.replace(/^[^;]*/, "") ?? null;
+}
+
 function fieldOf(headers: readonly string[], name: string): string | null {
   const lower = name.toLowerCase();
   for (let at = 0; at < headers.length; at += 2) {

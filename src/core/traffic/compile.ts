@@ -6,6 +6,7 @@
  * - TABLE-5. If all targets of a service are down, the table keeps all of them, so that edges still try.
  * - SAFE-5: The epoch of a data store never goes down. If the facts are older than the previous table, the route stays as it was.
  */
+
 import { type Drain, drainName, keptShare, type Trial } from "../model/drain.ts";
 import type { Generation, RegionName, ServiceName, StoreName } from "../model/id.ts";
 import type {
@@ -18,6 +19,7 @@ import type {
 } from "../model/routing.ts";
 import type { WallMs } from "../model/time.ts";
 import type { DataStore, Service, Topology } from "../model/topology.ts";
+import { rulesOf } from "../model/traffic-failover.ts";
 import { type Digest, digestOf } from "./accept.ts";
 import { inCanonicalOrder, isSameJson } from "./canonical.ts";
 import { orderedStep, stricter } from "./degrade.ts";
@@ -83,7 +85,7 @@ export function compileTable(request: CompileArguments): RoutingTable {
     topology.services.map((service) => {
       const known = previous?.services[service.name];
       if (isSteady && known && isWellAsEver(known, service, facts, regions)) return [service.name, known];
-      const whole = serviceRoute(service, facts, regions, drained, plan, places);
+      const whole = serviceRoute(withinMode(service, topology), facts, regions, drained, plan, places);
       const route = isLarge ? { ...whole, allow: allowedEndpoints(service) } : whole;
       const before = previous?.services[service.name];
       // The same object as in the previous table, so that a comparison of both is fast.
@@ -94,6 +96,13 @@ export function compileTable(request: CompileArguments): RoutingTable {
   const orders = Object.fromEntries(followed.map((order) => [drainName(order), order.number]));
   const drains = followed.length === 0 ? undefined : orders;
   return issue(request, { regions, stores, services, drains });
+}
+
+/** In mode `observe` edges send no request to another region for a comparison. */
+function withinMode(service: Service, { mode }: Topology): Service {
+  if (mode !== "observe") return service;
+  const failover = { ...rulesOf(service), enabled: false };
+  return { ...service, traffic: { ...service.traffic, failover } };
 }
 
 function issue(request: CompileArguments, content: TableContent): RoutingTable {

@@ -55,7 +55,7 @@ export function drainTargets(
 }
 
 /** DRAIN-1, also for requests that a limit keeps in a few regions. Where nobody answers, the regions that are not drained are tried. */
-function needs(service: Service, region: RegionName, facts: DrainFacts): boolean {
+export function needs(service: Service, region: RegionName, facts: DrainFacts): boolean {
   const usable = service.endpoints
     .filter((endpoint) => endpoint.weight > 0 && mayServe(facts.regions[endpoint.region]))
     .map((endpoint) => endpoint.region);

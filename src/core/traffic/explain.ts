@@ -33,7 +33,7 @@ function explainDrains(
   return [
     ...ended.map((name) => `the drain of ${name} has ended`),
     ...begun.map((name) =>
-      isToVersion(name) ? `a person leads requests of ${name} to another version` : `a person drains ${name}`,
+      isToVersion(name) ? `requests of ${name} go to another version` : `${name} is drained`,
     ),
   ];
 }

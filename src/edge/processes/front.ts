@@ -3,6 +3,7 @@
 import type { RoutingTable } from "../../core/model/routing.ts";
 import type { MoveTerms } from "../../core/model/session.ts";
 import type { Address } from "../../core/model/topology.ts";
+import type { ServiceTraffic } from "../../core/model/traffic-failover.ts";
 import type { ExpectedWriter } from "../sql/session-host.ts";
 import type { SqlAddresses } from "../sql/sql-listeners.ts";
 import type { ServingState } from "./serving-state.ts";
@@ -31,6 +32,8 @@ export interface Front {
   /** Resolves with the processes that may not use the newest table yet; empty: all do. */
   whatLags(): Promise<string> | string;
   state(): Promise<ServingState> | ServingState;
+  /** What the services did in the last seconds. */
+  traffic(): Promise<readonly ServiceTraffic[]> | readonly ServiceTraffic[];
   /** In the Prometheus text format. */
   metrics(): Promise<string> | string;
   reload(): Promise<void>;

@@ -1,5 +1,7 @@
 /** The state of an edge for operators, and how the states of several processes are merged. */
+
 import { groupBy } from "../../core/model/group-by.ts";
+import { mergeTraffic, type ServiceTraffic } from "../../core/model/traffic-failover.ts";
 
 export interface ServingState {
   readonly held: number;
@@ -29,6 +31,7 @@ export interface ServingState {
   /** Why not all addresses for SQL clients are as configured; empty: they are. */
   readonly sqlTrouble: string;
   readonly certificates: unknown;
+  readonly traffic: readonly ServiceTraffic[];
 }
 
 /** Adds up the numbers. Of what each process finds out for itself the worst value counts. */
@@ -70,5 +73,6 @@ export function together(states: readonly ServingState[]): ServingState {
     })),
     sqlTrouble: states.find((state) => state.sqlTrouble !== "")?.sqlTrouble ?? "",
     certificates: states[0]?.certificates ?? [],
+    traffic: mergeTraffic(states.flatMap(({ traffic }) => traffic)),
   };
 }

@@ -2,9 +2,11 @@
 
 import type { RoutingTable } from "../../core/model/routing.ts";
 import type { MoveTerms } from "../../core/model/session.ts";
+import type { ServiceTraffic } from "../../core/model/traffic-failover.ts";
 import { version } from "../../core/model/version.ts";
 import { concurrencyRules } from "../../core/traffic/concurrency.ts";
 import { type Part, partOf, whole } from "../../core/traffic/part.ts";
+import { monotonicNow } from "../../host/monotonic.ts";
 import { SpanExporter } from "../../host/span-exporter.ts";
 import { LiveTrust } from "../../host/trust/live-trust.ts";
 import { Challenges } from "../acme/account.ts";
@@ -14,6 +16,7 @@ import { Certificates } from "../clients/certificates.ts";
 import type { EdgeConfig } from "../config.ts";
 import { EdgeLevels } from "../levels.ts";
 import { AccessLog } from "../requests/access-log.ts";
+import { ServingCheck } from "../requests/can-serve.ts";
 import { HoldQueue } from "../requests/hold-queue.ts";
 import { HttpProxy } from "../requests/http-proxy.ts";
 import { WebSockets } from "../requests/websockets.ts";
@@ -27,6 +30,7 @@ import type { LineTaker } from "../telemetry/log-sink.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
 import { RequestSpans } from "../telemetry/request-spans.ts";
 import { TrafficCounters } from "../telemetry/traffic-counters.ts";
+import { PrimaryOutages } from "../upstreams/primary-outages.ts";
 import { type ServicePlan, ServicePlans } from "../upstreams/service-plan.ts";
 import type { Front, ServingAddresses } from "./front.ts";
 import type { ServingState } from "./serving-state.ts";
@@ -53,6 +57,7 @@ export class Serving implements Front {
   readonly #plans: ServicePlans;
   readonly #holdQueue: HoldQueue;
   readonly #writers: WriterWatch;
+  readonly #outages: PrimaryOutages;
   readonly #webSockets: WebSockets;
   readonly #proxy: HttpProxy;
   readonly #certificates: Certificates | null;
@@ -74,9 +79,11 @@ export class Serving implements Front {
       () => this.served,
       (store, wasShut) => {
         if (wasShut) for (const plan of plansOn([store], plans)) plan.writes.writerFailed();
+        if (wasShut) outages.ended(store);
         wakeAll();
       },
     );
+    const outages = new PrimaryOutages(writers, () => this.served);
     const stale = new StaleStore(config.name, config.cache, partOf(staleBytesMax, part));
     const levels = new EdgeLevels(() => plans.all, metrics, wakeAll);
     const webSockets = new WebSockets(config.region, metrics, {
@@ -85,9 +92,12 @@ export class Serving implements Front {
       drainMs: config.drainMs,
     });
     const counters = new TrafficCounters(metrics);
-    const world = { edge: config.name, holdQueue, writers, counters, stale, levels, webSockets };
+    const world = { edge: config.name, holdQueue, writers, outages, counters, stale, levels, webSockets };
     const connectionsMax = partOf(config.connectionsMax, part);
-    const proxy = new HttpProxy(plans, world, { ...config, connectionsMax });
+    const proxy = new HttpProxy(plans, world, new ServingCheck(plans, outages, config.region), {
+      ...config,
+      connectionsMax,
+    });
     proxy.challenges = Challenges.of(config);
     this.#certificates = config.tls
       ? new Certificates({ ...config.tls, ordered: orderedFile(config, "tls") }, metrics)
@@ -107,10 +117,11 @@ export class Serving implements Front {
     const sessionsMax = partOf(tcpSessionsMax, part);
     const gates = new GateDialer(trust, config.region);
     const common = { region: config.region, holdMaxMs, sessionsMax, tls: sqlTls, gates };
-    this.#sql = new SqlListeners(config, common, metrics, (store) => writers.suspect([store]));
+    this.#sql = new SqlListeners(config, common, metrics, (store) => outages.lostSession(store));
     this.#plans = plans;
     this.#holdQueue = holdQueue;
     this.#writers = writers;
+    this.#outages = outages;
     this.levels = levels;
     this.stale = stale;
     this.#webSockets = webSockets;
@@ -130,7 +141,8 @@ export class Serving implements Front {
       (name) => (epochs.get(name) ?? table.stores[name]?.epoch) !== table.stores[name]?.epoch,
     );
     for (const [name, { epoch }] of Object.entries(table.stores)) epochs.set(name, epoch);
-    for (const plan of plansOn(changed, this.#plans)) plan.writes.writerChanged();
+    for (const plan of plansOn(changed, this.#plans)) plan.primaryChanged(monotonicNow());
+    for (const store of changed) this.#outages.ended(store);
     this.#webSockets.follow(table, changed);
     this.#writers.tableChanged();
     this.#holdQueue.wakeAll();
@@ -169,6 +181,11 @@ export class Serving implements Front {
     return this.#metrics.text();
   }
 
+  traffic(): readonly ServiceTraffic[] {
+    const now = monotonicNow();
+    return [...this.#plans.all].flatMap((plan) => plan.trafficAt(now) ?? []);
+  }
+
   state(): ServingState {
     return {
       held: this.#holdQueue.held,
@@ -190,6 +207,7 @@ export class Serving implements Front {
       stores: this.#sql.stores,
       sqlTrouble: this.#sql.trouble,
       certificates: [...(this.#certificates?.state ?? []), ...(this.#sqlTls?.state ?? [])],
+      traffic: this.traffic(),
     };
   }
 

@@ -17,6 +17,7 @@ import cluster from "node:cluster";
 import type { RoutingTable } from "../../core/model/routing.ts";
 import type { MoveTerms } from "../../core/model/session.ts";
 import type { Address } from "../../core/model/topology.ts";
+import type { ServiceTraffic } from "../../core/model/traffic-failover.ts";
 import { version } from "../../core/model/version.ts";
 import { type Deferred, deferred } from "../../host/deferred.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
@@ -185,6 +186,10 @@ export class Workers implements Front, WorkerOwner {
   async state(): Promise<ServingState> {
     await this.#askAll("tell", toldWithinMs);
     return this.#together();
+  }
+
+  async traffic(): Promise<readonly ServiceTraffic[]> {
+    return (await this.state()).traffic;
   }
 
   #together(): ServingState {

@@ -1,10 +1,12 @@
 /** The input of an exchange: the request, and what all exchanges of an edge share. */
+
 import type { TrafficClass } from "../../core/model/degradation.ts";
 import type { StaleStore } from "../cache/stale-store.ts";
 import type { EdgeLevels, ServiceLevel } from "../levels.ts";
 import type { WriterWatch } from "../sql/writer-watch.ts";
 import type { RequestSpan } from "../telemetry/request-spans.ts";
 import type { TrafficCounters } from "../telemetry/traffic-counters.ts";
+import type { PrimaryOutages } from "../upstreams/primary-outages.ts";
 import type { ServicePlan } from "../upstreams/service-plan.ts";
 import type { UpstreamRequest } from "../upstreams/upstream-connection.ts";
 import type { AccessRecord } from "./access-log.ts";
@@ -30,6 +32,7 @@ export interface ExchangeWorld {
   readonly edge: string;
   readonly holdQueue: HoldQueue;
   readonly writers: WriterWatch;
+  readonly outages: PrimaryOutages;
   readonly counters: TrafficCounters;
   readonly stale: StaleStore;
   readonly levels: EdgeLevels;

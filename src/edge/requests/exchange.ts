@@ -14,6 +14,7 @@
  * - EXCHANGE-7. An answer that is no valid HTTP ends the exchange, because the request would get it again and again.
  * - EXCHANGE-8. So does a request that is lost three times at services that live on: it may be what ends their connections, or them.
  */
+
 import type { TrafficClass, Treatment } from "../../core/model/degradation.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import { classOf } from "../../core/traffic/classes.ts";
@@ -38,7 +39,9 @@ import { CachedResponse } from "./cached-response.ts";
 import { divertedTo } from "./divert.ts";
 import type { ExchangeRequest, ExchangeScope, ExchangeWorld } from "./exchange-world.ts";
 import { HeldRequest, type Pause } from "./held-request.ts";
+import { Measurement } from "./measurement.ts";
 import { OutgoingRequest } from "./outgoing-request.ts";
+import { mayRetryForPrimary, takeRetryForPrimary } from "./primary-retry.ts";
 import { type Problem, problemBody } from "./problem.ts";
 import { refresh } from "./refresh.ts";
 import {
@@ -53,6 +56,7 @@ import {
   withoutAnswer,
 } from "./refusals.ts";
 import { RequestAccounting } from "./request-accounting.ts";
+import { rememberedUpstream, rememberUpstream } from "./route-cookie.ts";
 import { Tries } from "./tries.ts";
 import type { Try } from "./try.ts";
 import { complainOf } from "./unreadable.ts";
@@ -76,6 +80,10 @@ export class Exchange implements AttemptListener {
   readonly #outgoing: OutgoingRequest;
   readonly #kept: CachedResponse;
   readonly #tries: Tries;
+  readonly #measurement: Measurement;
+  /** Retries after a 5xx that a missing primary caused, and whether the last response was refused for that. */
+  #primaryRetries = 0;
+  #isRefusedForPrimary = false;
   #isOver = false;
 
   constructor(world: ExchangeWorld, plan: ServicePlan, request: ExchangeRequest, responder: Responder) {
@@ -93,6 +101,7 @@ export class Exchange implements AttemptListener {
     this.#outgoing = new OutgoingRequest(request);
     this.#kept = new CachedResponse(scope, this.#outgoing);
     this.#tries = new Tries(scope, this.#outgoing, this.#account, this);
+    this.#measurement = new Measurement(scope);
     plan.active++;
     plan.ledger.request(this.#account.arrivedAt);
     responder.onGone = () => this.#leave();
@@ -127,8 +136,9 @@ export class Exchange implements AttemptListener {
     }
     if (treatment === "stale" && this.#serveStale(`level ${stand.level}`)) return false;
     if (this.#reuse()) return false;
-    const writerFailing = !safe && this.#world.writers.isFailing(route.dataStores);
-    const write = holdForWriter(table, route, { safe, idempotent, writerFailing });
+    const needsPrimary = !safe || 0 < this.#primaryRetries;
+    const writerFailing = needsPrimary && this.#world.writers.isFailing(route.dataStores);
+    const write = holdForWriter(table, route, { safe: !needsPrimary, idempotent, writerFailing });
     if (write.kind === "hold") {
       this.#hold(write.because, { isTold: true });
       return false;
@@ -146,7 +156,10 @@ export class Exchange implements AttemptListener {
       this.#picker = this.#plan.pickerWithin(divertedTo(this.#class, this.#allowed));
     const { affinity } = this.#plan.rules;
     const key = affinity === null ? null : this.#outgoing.keyHash(affinity);
-    const first = this.#besideWriter(key) ?? this.#picker.choose(this.#tries.tried, key);
+    const isFresh = this.#tries.tried.length === 0;
+    const bound =
+      (isFresh ? rememberedUpstream(this.#scope, this.#picker, key) : null) ?? this.#besideWriter(key);
+    const first = bound ?? this.#picker.choose(this.#tries.tried, key);
     if (!first) {
       this.#tries.forget();
       this.#hold("every target failed");
@@ -166,7 +179,10 @@ export class Exchange implements AttemptListener {
       this.#hold("the retry budget is spent");
       return;
     }
-    this.#tries.begin(upstream, this.#picker);
+    const isBound = upstream !== first || bound !== null;
+    const isFirst = this.#account.tries === 0;
+    const target = isFirst ? this.#measurement.begin(upstream, this.#picker, key, isBound) : upstream;
+    this.#tries.begin(target, this.#picker);
   }
 
   /** The target in the writer's region, which a write tries first while the writer comes back; null: choose as usual. */
@@ -206,9 +222,13 @@ export class Exchange implements AttemptListener {
 
   // --- AttemptListener ---
 
-  refuses(status: number, hint: RetryHint): boolean {
+  refuses(status: number, hint: RetryHint, attempt: Attempt): boolean {
     const next = afterTry(this.#tries.repeatable, { kind: "answered", status, hint });
     if (next.kind === "hold") return holdLeftMs(this.#plan, this.#account.arrivedAt) > 0;
+    if (!this.#tries.isHedged && this.#mayRetryForPrimary) {
+      this.#isRefusedForPrimary = takeRetryForPrimary(this.#scope, this.#tries.of(attempt)?.since ?? 0);
+      if (this.#isRefusedForPrimary) return true;
+    }
     if (next.kind !== "repeat") return false;
     // An error status is repeated once on each other target. If all return it, or the budget is spent, the client gets it.
     const isElsewhere = this.#tries.isHedged || this.#picker.choose(this.#tries.tried, null) !== null;
@@ -216,20 +236,26 @@ export class Exchange implements AttemptListener {
   }
 
   late(attempt: Attempt): SpanMs | TryEnd {
+    this.#measurement.late();
     return this.#tries.late(attempt);
   }
 
   ended(attempt: Attempt, end: TryEnd): void {
     const one = this.#tries.of(attempt);
     if (one === null) return;
+    if (this.#isRefusedForPrimary) {
+      this.#retryForPrimary(one);
+      return;
+    }
     if (end.kind === "unreadable") complainOf(one.at, this.#plan.name, end.because);
     const isLost = end.kind === "no-answer" && !attempt.isStarved;
     const isWriters = isLost && this.#tries.isOfWriter(one);
     if (isLost && !isWriters) one.learn(true);
     this.#tries.settle(one);
     this.#world.counters.tried(attempt.upstream.region, end);
-    if (!isWriters) this.#compare(one, true);
+    if (!isWriters) this.#compare(one, null);
     const next = afterTry(this.#tries.repeatable, end);
+    this.#measurement.failed(end, isWriters || attempt.isStarved || next.kind === "hold");
     // The service waited for its writer, so its targets may be tried again.
     if (isWriters) this.#tries.forget();
     else if (isLost || end.kind === "not-sent" || next.kind === "repeat") one.at.failed();
@@ -266,7 +292,39 @@ export class Exchange implements AttemptListener {
     }
   }
 
+  get #mayRetryForPrimary(): boolean {
+    return mayRetryForPrimary(this.#scope, this.#primaryRetries, this.#account.arrivedAt);
+  }
+
+  /** The try counts against neither its target nor its region. `#admit` holds the next one while there is no primary. */
+  #retryForPrimary(one: Try): void {
+    this.#isRefusedForPrimary = false;
+    this.#primaryRetries++;
+    this.#measurement.over();
+    this.#tries.settle(one);
+    this.#tries.forget();
+    this.#hold("the primary was lost during the request");
+  }
+
+  /** A 5xx may be the first that this process sees of an outage, so it asks the primary before it passes the response on. */
   whole(attempt: Attempt, head: ParsedHead, body: Buffer | null): void {
+    const one = 500 <= head.status && !this.#tries.isHedged ? this.#tries.of(attempt) : null;
+    const asking = one && this.#mayRetryForPrimary && this.#world.outages.ask(this.#plan.route.dataStores);
+    if (!one || !asking) {
+      this.#deliver(attempt, head, body);
+      return;
+    }
+    const kept = body && Buffer.from(body);
+    this.#tries.settleOther(one);
+    void asking.then(() => {
+      if (this.#isOver) return;
+      if (this.#mayRetryForPrimary && takeRetryForPrimary(this.#scope, one.since)) this.#retryForPrimary(one);
+      else this.#deliver(attempt, head, kept);
+    });
+  }
+
+  #deliver(attempt: Attempt, head: ParsedHead, body: Buffer | null): void {
+    this.#measurement.responded(head.status);
     const holds = this.#kept.confirmedBy(head);
     if (holds !== null) {
       const one = this.#tries.of(attempt);
@@ -334,24 +392,26 @@ export class Exchange implements AttemptListener {
 
   #answered(attempt: Attempt, { status, headers }: ParsedHead): void {
     const one = this.#tries.of(attempt);
+    this.#measurement.responded(status);
     if (one !== null) this.#tries.learn(one, status);
-    if (one !== null) this.#compare(one, 500 <= status);
+    if (one !== null) this.#compare(one, status);
     if (one?.isWrite && status < 500 && this.#plan.writes.areLimited) {
       this.#plan.writes.succeeded(one);
       this.#world.holdQueue.wakeSome(1);
     }
     if (!this.#request.safe && 200 <= status && status < 400) this.#kept.invalidate(headers);
+    if (one !== null) rememberUpstream(this.#scope, one.at, headers);
     headers.push("x-holdfast-region", attempt.upstream.region);
     this.#account.sign(headers);
     this.#account.count(attempt.upstream.region, status);
   }
 
   /** A request that another instance has answered in the end says nothing good of the version that failed it. */
-  #compare({ at, elapsedMs }: Try, isFailed: boolean): void {
+  #compare({ at, elapsedMs }: Try, status: number | null): void {
     const version = this.#plan.versions?.get(at.url);
     if (version === undefined) return;
     const labels = { service: this.#plan.name, region: at.region, version };
-    this.#world.counters.compared(labels, isFailed, elapsedMs / 1000);
+    this.#world.counters.compared(labels, status, elapsedMs / 1000);
   }
 
   /** TABLE-5: an old cached response is better than a wait or an error, if the limits permit it. */
@@ -432,6 +492,7 @@ export class Exchange implements AttemptListener {
     if (this.#isOver) return;
     this.#isOver = true;
     this.#tries.over();
+    this.#measurement.over();
     this.#plan.active--;
     this.#account.over();
   }

@@ -1,4 +1,5 @@
 /** Routes each request: to an endpoint of the edge itself, or through an exchange to the service that it names. */
+
 import { randomUUID } from "node:crypto";
 import type { Readable } from "node:stream";
 import { isIdempotent, isSafe } from "../../core/traffic/repeat.ts";
@@ -10,6 +11,7 @@ import type { RequestSpans } from "../telemetry/request-spans.ts";
 import { newTraceparent } from "../telemetry/trace-ids.ts";
 import type { ServicePlans } from "../upstreams/service-plan.ts";
 import { type AccessLog, AccessRecord } from "./access-log.ts";
+import type { ServingCheck } from "./can-serve.ts";
 import { Exchange } from "./exchange.ts";
 import type { ExchangeWorld } from "./exchange-world.ts";
 import { type Problem, problemBody } from "./problem.ts";
@@ -23,6 +25,7 @@ export class HttpProxy implements RequestHandler {
   readonly listener: HttpListener;
   readonly #plans: ServicePlans;
   readonly #world: ExchangeWorld;
+  readonly #serving: ServingCheck;
   readonly #beginsTraces: boolean;
   /** null: this edge orders no certificates. */
   challenges: Challenges | null = null;
@@ -33,7 +36,8 @@ export class HttpProxy implements RequestHandler {
   readonly #idPrefix = randomUUID().slice(0, 18);
   #ids = 0;
 
-  constructor(plans: ServicePlans, world: ExchangeWorld, options: ProxyOptions) {
+  constructor(plans: ServicePlans, world: ExchangeWorld, serving: ServingCheck, options: ProxyOptions) {
+    this.#serving = serving;
     this.#plans = plans;
     this.#world = world;
     this.#beginsTraces = options.traceparent === "begin";
@@ -107,6 +111,19 @@ export class HttpProxy implements RequestHandler {
   }
 
   #serveOwn(path: string, responder: Responder): void {
+    const asked = /^\/\.holdfast\/servez(?:\/([^/?]+))?(?:\?|$)/.exec(path);
+    if (asked) {
+      let isGone = false;
+      responder.onGone = () => {
+        isGone = true;
+      };
+      void this.#serving.check(asked[1] ?? null).then((ability) => {
+        const body = Buffer.from(`${ability}\n`);
+        const status = ability === "ok" ? 200 : ability === "unknown-service" ? 404 : 503;
+        if (!isGone) responder.whole(status, headOf("text/plain", body), body);
+      });
+      return;
+    }
     const isLive = path === "/.holdfast/livez" || (path === "/.holdfast/readyz" && this.#plans.hasTable);
     const isKnown = isLive || path === "/.holdfast/readyz";
     const body = Buffer.from(isLive ? "ok\n" : isKnown ? "no routing table yet\n" : "not found\n");

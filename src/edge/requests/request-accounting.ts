@@ -4,6 +4,14 @@ import { monotonicNow } from "../../host/monotonic.ts";
 import type { Outcome } from "./access-log.ts";
 import type { ExchangeScope } from "./exchange-world.ts";
 
+/** Refusals that a mode or a degradation level asks for. They count neither as served nor as failed. */
+const intended: ReadonlySet<string> = new Set([
+  "HOLDFAST_READ_ONLY",
+  "HOLDFAST_STATIC",
+  "HOLDFAST_OFF",
+  "HOLDFAST_DEGRADED",
+]);
+
 export class RequestAccounting {
   readonly #of: ExchangeScope;
   readonly arrivedAt = monotonicNow();
@@ -33,7 +41,9 @@ export class RequestAccounting {
     request.span?.answered(region, status);
     const { name: service, table } = plan;
     const { name, latencyTargetMs } = this.#of.class;
-    const tookMs = monotonicNow() - this.arrivedAt;
+    const now = monotonicNow();
+    const tookMs = now - this.arrivedAt;
+    if (!intended.has(code)) plan.sampler.responded(500 <= status, tookMs, now);
     const isLate = latencyTargetMs !== undefined && latencyTargetMs < tookMs;
     const about = { service, region, class: name, generation: table.generation };
     world.counters.answered(about, { status, code, seconds: tookMs / 1000, isLate });

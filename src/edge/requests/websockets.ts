@@ -3,8 +3,8 @@
  *
  * - WEBSOCKET-1. The edge copies bytes in both directions after the 101 and does not parse frames. So it sends no close frame
  *   either: the client sees its connection close, and reconnects along the current route.
- * - WEBSOCKET-2. A WebSocket closes at once when its region is fenced or forbidden, its service becomes `static` or `off`, or a
- *   data store of its service gets another writer, because the client may write through it.
+ * - WEBSOCKET-2. A WebSocket closes at once when its region is fenced or forbidden, or its service becomes `static` or `off`. It
+ *   survives a change of primary, unless its instance is lost at that time.
  * - WEBSOCKET-3. A WebSocket closes after `drainMs` when its region, or that of the edge, is drained, or its target or service is
  *   gone.
  * - A WebSocket closes after `quietForMs` without traffic.
@@ -19,6 +19,8 @@ import type { Metrics } from "../telemetry/metrics.ts";
 import type { ServicePlan } from "../upstreams/service-plan.ts";
 
 const sweepEveryMs = 500;
+/** A target that leaves the table this soon after a change of primary, and is not drained, was lost with its region. */
+const lostWithinMs = 60_000;
 
 /** The route that a WebSocket was opened on. */
 export interface WebSocketRoute {
@@ -80,9 +82,12 @@ export class WebSockets {
 
   /** `changed`: the data stores that have another writer than before. */
   follow(table: RoutingTable, changed: readonly string[]): void {
-    const leavesAt = monotonicNow() + this.#limits.drainMs;
+    const now = monotonicNow();
+    const leavesAt = now + this.#limits.drainMs;
     for (const session of this.#open) {
-      const because = whyOver(session.route, table, changed);
+      if (session.route.plan.route.dataStores.some((store) => changed.includes(store)))
+        session.changedAt = now;
+      const because = whyOver(session.route, table, now < session.changedAt + lostWithinMs);
       if (because !== null) session.end(because);
       else session.leave(whyLeaving(session.route, table, this.#ownRegion), leavesAt);
     }
@@ -104,13 +109,15 @@ export class WebSockets {
 function whyOver(
   { plan, region }: WebSocketRoute,
   table: RoutingTable,
-  changed: readonly string[],
+  isAfterChange: boolean,
 ): string | null {
-  const { mode, dataStores } = plan.route;
+  const { mode, targets } = plan.route;
   if (mode === "static" || mode === "off") return "mode";
   const state = table.regions[region];
   if (state === "forbidden" || state === "fenced") return `region ${state}`;
-  return dataStores.some((store) => changed.includes(store)) ? "writer changed" : null;
+  const hasDrain = [region, `${region}/${plan.name}`].some((name) => table.drains?.[name] !== undefined);
+  const isLost = !hasDrain && !targets.some((target) => target.region === region);
+  return isAfterChange && isLost ? "writer changed" : null;
 }
 
 /** WEBSOCKET-3. */
@@ -128,6 +135,8 @@ function isDrained(state: RegionState | undefined): boolean {
 
 class WebSocketSession {
   readonly route: WebSocketRoute;
+  /** When a data store of its service last got another primary. */
+  changedAt = Number.NEGATIVE_INFINITY;
   readonly #client: WebSocketEnd;
   readonly #upstream: WebSocketEnd;
   readonly #onEnd: (because: string) => void;

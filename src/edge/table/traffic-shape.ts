@@ -65,4 +65,14 @@ export const trafficRules = z.object({
   bulkhead: z.object({ connections: count, pending: z.number().int().min(0), requests: count }).optional(),
   deadlineMs: spanMs.optional(),
   hedge: z.object({ after: share }).optional(),
+  failover: z
+    .object({
+      enabled: z.boolean(),
+      errorRate: share,
+      slowdown: z.number().min(1),
+      slowAboveMs: spanMs,
+      holdDownMs: spanMs,
+      movesPerDay: count,
+    })
+    .optional(),
 });

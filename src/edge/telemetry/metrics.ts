@@ -146,6 +146,8 @@ const helpTexts: Readonly<Record<string, string>> = {
   holdfast_edge_version_seconds:
     "Tries at a service of which a region has two versions, from their beginning to the head of the answer.",
   holdfast_edge_version_failures_total: "Those of them without an answer, or with a status of 500 or more.",
+  holdfast_edge_version_rejections_total: "Those of them with a status 4xx.",
+  holdfast_edge_version_redirects_total: "Those of them with a status 3xx other than 304.",
   holdfast_edge_repeats_total: "Requests repeated, by reason.",
   holdfast_edge_hedges_total: "Second tries beside a first that took longer than usual.",
   holdfast_edge_held: "Requests held now.",

@@ -134,14 +134,17 @@ export class TrafficCounters {
     this.#metrics.count("holdfast_edge_tries_total", { region, end: how });
   }
 
-  /** Counts a try at one of two versions that share the requests of a region. */
+  /** Counts a try at one of two versions that share the requests of a region. `status` null: it had no response. */
   compared(
     of: Readonly<Record<"service" | "region" | "version", string>>,
-    isFailed: boolean,
+    status: number | null,
     seconds: number,
   ): void {
     this.#metrics.histogram("holdfast_edge_version_seconds", of).observe(seconds);
-    if (isFailed) this.#metrics.count("holdfast_edge_version_failures_total", of);
+    if (status === null || 500 <= status) this.#metrics.count("holdfast_edge_version_failures_total", of);
+    else if (400 <= status) this.#metrics.count("holdfast_edge_version_rejections_total", of);
+    else if (300 <= status && status !== 304)
+      this.#metrics.count("holdfast_edge_version_redirects_total", of);
   }
 
   repeated(because: string): void {

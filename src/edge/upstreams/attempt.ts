@@ -28,7 +28,7 @@ export interface AttemptTarget {
 /** The events of an attempt. `ended` is the last one; `head` is followed by chunks, and then by `finished` or `broken`. */
 export interface AttemptListener {
   /** True: the response is dropped, because the request will be repeated. */
-  refuses(status: number, hint: RetryHint): boolean;
+  refuses(status: number, hint: RetryHint, attempt: Attempt): boolean;
   /** The attempt has had its time. Returns how much longer it may take, or how it ends. Absent: it is given up. */
   late?(attempt: Attempt): SpanMs | TryEnd;
   /** An interim response, such as 103 (Early Hints). */
@@ -145,7 +145,7 @@ export class Attempt implements ResponseReceiver {
 
   head(head: ParsedHead): void {
     const { status, hint, contentLength } = head;
-    if (500 < status && status < 505 && this.#listener.refuses(status, hint)) {
+    if (500 <= status && this.#listener.refuses(status, hint, this)) {
       // The timer goes on, because nobody else would end a response that stops in the middle.
       this.#phase = "discarding";
       this.#listener.ended(this, { kind: "answered", status, hint });

@@ -35,8 +35,8 @@ export class HealthCheck {
 
   async ask(path: string, timeoutMs: number): Promise<boolean> {
     if (this.#isClosed) return false;
-    // One connection for the periodic check, one for the probe of the circuit breaker.
-    this.#pool ??= new UpstreamPool(this.#url, { connections: 2, pending: 0, countsStreaming: true });
+    // One connection for the periodic check, one for the probe of the circuit breaker, one for `/.holdfast/servez`.
+    this.#pool ??= new UpstreamPool(this.#url, { connections: 3, pending: 0, countsStreaming: true });
     const target = { region: this.#region, pool: this.#pool };
     const headers = ["host", new URL(this.#url).host];
     const request = { method: "GET", path, headers, body: null, bodyLength: null };

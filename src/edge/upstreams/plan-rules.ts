@@ -28,7 +28,7 @@ export const plainPlan: PlanRules = {
 };
 
 export function planRules(traffic: TrafficRules | undefined): PlanRules {
-  if (!traffic) return plainPlan;
+  if (!traffic || Object.keys(traffic).every((name) => name === "failover")) return plainPlan;
   const { sovereignty, balance, affinity, outliers, deadlineMs, hedge } = traffic;
   return {
     arrange: balance ?? plainArrangement,

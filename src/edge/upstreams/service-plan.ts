@@ -1,9 +1,13 @@
 /** The services of the current routing table with their upstreams, their rules, and their load. */
+
 import type { RoutingTable, ServiceRoute, Target } from "../../core/model/routing.ts";
+import type { InstantMs } from "../../core/model/time.ts";
+import { rulesOf, type ServiceTraffic } from "../../core/model/traffic-failover.ts";
 import { RetryLedger } from "../../core/traffic/budget.ts";
 import { canonicalJson } from "../../core/traffic/canonical.ts";
 import { mayServe } from "../../core/traffic/choose.ts";
 import { type ConcurrencyRules, concurrencyRules } from "../../core/traffic/concurrency.ts";
+import { type SamplingWorld, TrafficSampler } from "../../core/traffic/failover/sampler.ts";
 import { type Part, partOf, whole } from "../../core/traffic/part.ts";
 import { serviceFor } from "../../core/traffic/service.ts";
 import type { AllowedRegions } from "../../core/traffic/sovereignty.ts";
@@ -32,8 +36,14 @@ export class ServicePlan {
   readonly writes = new Writes();
   /** Address -> version, while a region has two of them; null: none has. */
   versions: ReadonlyMap<string, string> | null;
+  /** Whether a region keeps only a part of its requests, as during a gradual return. */
+  isDrainedInPart: boolean;
+  readonly #sampling: SamplingWorld;
+  #sampler: TrafficSampler | null = null;
 
-  constructor(name: string, route: ServiceRoute, world: LaneWorld) {
+  constructor(name: string, route: ServiceRoute, world: LaneWorld, sampling: SamplingWorld) {
+    this.#sampling = sampling;
+    this.isDrainedInPart = isDrainedInPart(route);
     this.name = name;
     this.route = route;
     this.versions = versionsOf(route);
@@ -46,7 +56,25 @@ export class ServicePlan {
     return this.#world.table;
   }
 
+  /** Made for the first request, since most of thousands of services have none at a given edge. */
+  get sampler(): TrafficSampler {
+    this.#sampler ??= new TrafficSampler(rulesOf(this.route), this.#sampling);
+    return this.#sampler;
+  }
+
+  primaryChanged(now: InstantMs): void {
+    this.writes.writerChanged();
+    this.#sampler?.primaryChanged(now);
+  }
+
+  /** null: the service had no recent requests. */
+  trafficAt(now: InstantMs): ServiceTraffic | null {
+    return this.#sampler?.report(this.name, now) ?? null;
+  }
+
   follow(route: ServiceRoute): void {
+    if (this.#sampler) this.#sampler.rules = rulesOf(route);
+    this.isDrainedInPart = isDrainedInPart(route);
     this.route = route;
     this.versions = versionsOf(route);
     this.rules = planRules(route.traffic);
@@ -68,6 +96,10 @@ export class ServicePlan {
     this.#limited.set(limit, picker);
     return picker;
   }
+}
+
+function isDrainedInPart({ targets }: ServiceRoute): boolean {
+  return targets.some(({ keeps }) => keeps !== undefined);
 }
 
 function versionsOf({ targets }: ServiceRoute): ServicePlan["versions"] {
@@ -92,6 +124,7 @@ export class ServicePlans {
   readonly #drainMs: number;
   readonly #limits: ConcurrencyRules;
   readonly #part: Part;
+  readonly #sampling: SamplingWorld;
   #world: LaneWorld | null = null;
   #only: ServicePlan | null = null;
 
@@ -108,6 +141,7 @@ export class ServicePlans {
     this.#drainMs = drainMs;
     this.#limits = { ...limits, least: partOf(limits.least, part), most: partOf(limits.most, part) };
     this.#part = part;
+    this.#sampling = { ownRegion, part, chance: Math.random, sampling: new Map() };
   }
 
   get all(): Iterable<ServicePlan> {
@@ -167,7 +201,7 @@ export class ServicePlans {
   }
 
   #add(name: string, route: ServiceRoute, world: LaneWorld): ServicePlan {
-    const plan = new ServicePlan(name, route, world);
+    const plan = new ServicePlan(name, route, world, this.#sampling);
     this.#plans.set(name, plan);
     return plan;
   }

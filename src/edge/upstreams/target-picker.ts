@@ -66,6 +66,18 @@ export class TargetPicker {
     return this.#now().ordered;
   }
 
+  /** The healthy targets in the best state, with their upstreams. */
+  get healthy(): Arrangement<Upstream>["keyed"] {
+    return this.#now().keyed;
+  }
+
+  /** Whether chance, or the hash of an affinity key, chooses among several regions. */
+  spreadsOverRegions(isKeyed: boolean): boolean {
+    const { levels, keyed } = this.#now();
+    const drawn = isKeyed ? keyed.map(({ who }) => who) : levels.flatMap(({ who }) => who);
+    return drawn.some(({ region }) => region !== drawn[0]?.region);
+  }
+
   /** A healthy upstream with room in `region` that is not in `tried`, or null. */
   chooseIn(region: string, tried: readonly Upstream[], priority: Priority): Upstream | null {
     const fits = (each: Upstream) =>

@@ -59,6 +59,7 @@ export class Upstream implements AttemptTarget {
   #probing: NodeJS.Timeout | null = null;
   #hardEnd: NodeJS.Timeout | null = null;
   #retired = false;
+  #asking: Promise<boolean> | null = null;
 
   /** `onTurned` is called when the upstream is ejected and when it is back. */
   constructor(target: Target, limits: ConcurrencyRules, onTurned: () => void) {
@@ -150,6 +151,15 @@ export class Upstream implements AttemptTarget {
   /** Lets requests in flight finish until the hard end, because the region is drained. */
   drain(hardEndMs: number): void {
     this.#hardEnd ??= setTimeout(() => this.pool.cut(), hardEndMs).unref();
+  }
+
+  /** Requests the health path once. The result ejects nothing. */
+  passesCheck(withinMs: number): Promise<boolean> {
+    // Services that share the upstream may ask at once, and there is one connection for it.
+    this.#asking ??= this.#check.ask(this.#rules.checks?.path ?? this.#healthPath, withinMs).finally(() => {
+      this.#asking = null;
+    });
+    return this.#asking;
   }
 
   costAt(now: InstantMs): number {

@@ -32,9 +32,9 @@ test("of two versions each has its own tries, failures and times", () => {
   const metrics = new Metrics();
   const counters = new TrafficCounters(metrics);
   const old = { service: "orders", region: "eu-west", version: "" };
-  counters.compared(old, false, 0.004);
-  counters.compared(old, false, 0.04);
-  counters.compared({ ...old, version: "2.1" }, true, 7);
+  counters.compared(old, 200, 0.004);
+  counters.compared(old, 200, 0.04);
+  counters.compared({ ...old, version: "2.1" }, 500, 7);
   const { versions = [] } = countsIn(metrics.text());
   assert.deepEqual(
     versions.map(({ version, answered, failed }) => [version, answered, failed]),

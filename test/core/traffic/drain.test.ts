@@ -36,7 +36,7 @@ test("a drained region gets no requests, even of its own edges, and the table sa
   assert.deepEqual(ways(table), ["central", "east"]);
   assert.equal(table.regions.west, "drained");
   assert.deepEqual(table.drains, { west: 1 });
-  assert.equal(table.because, "a person drains west; region west: active -> drained");
+  assert.equal(table.because, "west is drained; region west: active -> drained");
   const after = compile({ previous: table });
   assert.deepEqual(ways(after), ["west", "central", "east"]);
   assert.equal(after.because, "the drain of west has ended; region west: drained -> active");
@@ -107,7 +107,7 @@ test("one service leaves a region, and the region goes on", () => {
 
 test("a region that is drained in part keeps its share of the requests, and gets all when it is alone", () => {
   const table = drained([drain("west", { percent: 75 })]);
-  assert.equal(table.because, "a person drains west; service orders: west keeps 25 % of its requests");
+  assert.equal(table.because, "west is drained; service orders: west keeps 25 % of its requests");
   const arranged = (regions: readonly string[]) =>
     arrange(
       (table.services.orders?.targets ?? [])

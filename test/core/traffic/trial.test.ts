@@ -56,7 +56,7 @@ test("a tenth of a region's requests gets the new version, and other regions sen
     west: 450,
     new: 50,
   });
-  assert.match(table.because, /leads requests of west\/orders to another version/);
+  assert.match(table.because, /requests of west\/orders go to another version/);
   assert.deepEqual(table.drains, { "west/orders": 4 });
 });
 

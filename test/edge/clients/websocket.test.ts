@@ -118,7 +118,7 @@ const ends: readonly (readonly [
   ],
   ["its service is off", "mode", (orders) => ({ services: { orders: { ...orders, mode: "off" } } })],
   [
-    "the writer changes",
+    "its instance is lost with the primary",
     "writer changed",
     (orders) => ({ services: { orders }, stores: { db: { ...store, epoch: 2 } }, epoch: 2 }),
   ],
@@ -142,15 +142,13 @@ for (const [what, because, next] of ends)
     await apply(1, { services: { orders: route } });
     using client = askForWebSocket(edge.http);
     await until(() => client.text.includes("hello"), "it is open");
-    await apply(2, { services: { orders: { ...route, rules: { ...route.rules, ttlMs: 1 } } } });
+    const moved = { epoch: 2, stores: { db: { ...store, epoch: 2 } } };
+    await apply(2, { ...moved, services: { orders: { ...route, rules: { ...route.rules, ttlMs: 1 } } } });
     client.socket.write("still here");
-    await until(
-      () => client.text.endsWith("still here"),
-      "a table that changes nothing for it leaves it alone",
-    );
-    const isGone = because === "region fenced";
+    await until(() => client.text.endsWith("still here"), "another primary leaves it alone");
+    const isGone = because === "region fenced" || because === "writer changed";
     const after = isGone ? { ...route, targets: [central] } : route;
-    await apply(3, typeof next === "function" ? next(after) : next);
+    await apply(3, { ...moved, ...(typeof next === "function" ? next(after) : next) });
     await until(() => client.isClosed && echo.open.size === 0, "it ends");
     assert.ok(await endedBecause(edge, because), `because ${because}`);
   });

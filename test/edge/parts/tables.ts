@@ -1,7 +1,9 @@
 /** Signed routing tables for tests, with a key pair of their own. */
+
 import { generateKeyPairSync, sign as signBytes } from "node:crypto";
 import type { RoutingTable, ServiceRoute, SignedTable, Target } from "../../../src/core/model/routing.ts";
 import type { SignedTrust } from "../../../src/core/model/secrets.ts";
+import { rulesOf } from "../../../src/core/model/traffic-failover.ts";
 import { digestOf } from "../../../src/core/traffic/accept.ts";
 import { sha256, signTable } from "../../../src/edge/table/signature.ts";
 
@@ -29,6 +31,7 @@ export function target(region: string, port: number, weight = 1): Target {
   return { region, url: `http://127.0.0.1:${port}`, healthPath: "/healthz", weight };
 }
 
+/** Unless `more` turns it on, the edge does not compare regions, for which chance would choose the region of a request. */
 export function service(targets: readonly Target[], more: Partial<ServiceRoute> = {}): ServiceRoute {
   return {
     mode: "rw",
@@ -37,6 +40,7 @@ export function service(targets: readonly Target[], more: Partial<ServiceRoute> 
     allow: ["west", "central", "east"],
     rules,
     ...more,
+    traffic: { failover: { ...rulesOf({}), enabled: false }, ...more.traffic },
   };
 }
 

@@ -26,6 +26,10 @@ test("the table of any topology has the shape that edges ask for", () => {
         const route = services[service.name];
         // Also read it is what it was: nothing is taken for something else.
         assert.deepEqual(readRoute(service.name, route), { kind: "fits", route });
+        if (topology.mode === "observe") {
+          assert.equal(table.services[service.name]?.traffic?.failover?.enabled, false);
+          continue;
+        }
         // Absent and not empty where nothing is asked for: a table costs what it says.
         assert.deepEqual(route?.traffic, service.traffic);
         assert.equal(Object.hasOwn(route ?? {}, "traffic"), service.traffic !== undefined);

@@ -62,6 +62,6 @@ test("a status that has waited on a slow line is not called live, and a new one 
   isSlow = false;
   clockAheadMs = -3_600_000;
   status = whole;
-  await page.getByRole("heading", { name: "Customers are served", exact: true }).waitFor();
+  await page.getByRole("heading", { name: /^(Customers are served|Health checks pass .*\))$/ }).waitFor();
   await live.waitFor();
 });

@@ -62,7 +62,7 @@ async function barriers(at: Page): Promise<readonly string[]> {
 test("the first page says who serves, and each page can be read by everybody", {
   timeout: 120_000,
 }, async () => {
-  await page.getByRole("heading", { name: "Customers are served" }).waitFor();
+  await page.getByRole("heading", { name: /Customers are served|Health checks pass/ }).waitFor();
   await page.getByText("Writes to orders-db go to eu-west").waitFor();
   assert.equal(new URL(page.url()).hash.includes("token"), false, "the token stays in the address");
   for (const name of ["Services", "Data", "Traffic", "Incidents", "Drills", "Now"]) {
@@ -82,7 +82,7 @@ test("who has no token is asked for it, and a wrong one is refused", { timeout: 
   await stranger.getByText("the bearer token is not the agent's").waitFor();
   // The same tab, and only the part behind the # is new.
   await stranger.goto(await addressAt("eu-west"));
-  await stranger.getByRole("heading", { name: "Customers are served" }).waitFor();
+  await stranger.getByRole("heading", { name: /Customers are served|Health checks pass/ }).waitFor();
   await context.close();
 });
 

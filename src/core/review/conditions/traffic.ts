@@ -1,0 +1,67 @@
+/** What the requests of users show: errors, regions that are worse than others, and evacuations. */
+import { describeSpan } from "../../model/describe.ts";
+import type { StatusView } from "../../model/status.ts";
+import { type ClientResults, type HeldEvacuation, totalsOverMs } from "../../model/traffic-failover.ts";
+import { type Condition, condition } from "./condition.ts";
+
+export function ofTraffic(view: StatusView): readonly Condition[] {
+  const { held = [], failing = [] } = view.traffic ?? {};
+  const unexplained = failing.filter(
+    (one) =>
+      !held.some(({ service, region }) => service === one.service && region === one.region) &&
+      !view.services.some(({ name, isDown }) => name === one.service && isDown),
+  );
+  // Several agents may judge the same region.
+  const distinct = new Map(held.map(ofHeld).map((one) => [one.key, one]));
+  return [...distinct.values(), ...unexplained.map(ofFailing), ...ofEvacuations(view)];
+}
+
+/** `4 of 200 requests failed in the last 10 s, mean 12 ms` */
+export function tellResults({ responses, failed, meanMs }: ClientResults): string {
+  return `${failed} of ${responses} requests failed in the last ${describeSpan(totalsOverMs)}, mean ${describeSpan(meanMs)}`;
+}
+
+/** These wake nobody: the other users are served well, or the change of primary has its own alert. */
+const quiet: readonly string[] = ["one-client", "one-route", "database"];
+
+function ofHeld({ service, region, brake, evidence, because }: HeldEvacuation): Condition {
+  const isQuiet = quiet.includes(brake);
+  const drain = `holdfast drain ${region} --service ${service} --reason TEXT`;
+  const advice: Readonly<Record<string, string>> = {
+    approval: `to approve the move: ${drain}`,
+    sovereignty: `repair ${service} in ${region}`,
+    capacity: `repair ${service} in ${region}, or add capacity`,
+    database: "",
+  };
+  return condition(
+    `${isQuiet ? "requests-differ" : "region-worse"}/${service}/${region}`,
+    isQuiet ? "look" : "page",
+    `${service} serves users worse in ${region}: ${evidence}. Traffic stays, because ${because}`,
+    advice[brake] ?? `look at ${service} in ${region}; to move its traffic anyway: ${drain}`,
+  );
+}
+
+/** One client can cause any number of errors, so they page only through the alerts on the objectives. */
+function ofFailing(results: ClientResults): Condition {
+  const { service, region } = results;
+  return condition(
+    `requests-failing/${service}/${region}`,
+    "look",
+    `requests for ${service} fail at the edges of ${region}: ${tellResults(results)}. No other region is known to serve them better`,
+    "look for a bad release, a shared dependency, or one failing route or client in the access log",
+  );
+}
+
+function ofEvacuations({ regions }: StatusView): readonly Condition[] {
+  return regions.flatMap(({ name, drains = [] }) =>
+    drains.flatMap(({ service, automatic, percent, why }) => {
+      if (!automatic) return [];
+      const action =
+        percent === 100
+          ? `traffic of ${service} has left ${name}`
+          : `traffic of ${service} is returning to ${name}, which gets ${100 - percent} %`;
+      const advice = `it returns by itself once ${service} is healthy there; to return it now: holdfast undrain ${name} --service ${service}`;
+      return [condition(`evacuated/${service}/${name}`, "look", `${action}: ${why}`, advice)];
+    }),
+  );
+}

@@ -1,0 +1,176 @@
+/**
+ * Compares a region with the others, from requests for which chance chose the region. Both sides then had the same clients and routes at
+ * the same time, so a difference is due to the region.
+ *
+ * - COMPARE-1. A region is worse only by more than chance, and by more than the service's threshold. Equally bad regions do not differ.
+ * - COMPARE-2. The difference must have lasted for `lastsMs`, and must still be there.
+ * - COMPARE-3. A region that rejects or fails the requests instead is not better.
+ * - COMPARE-4. If the other clients, or the other routes, are served well, one client or one route is the cause and not the region.
+ * - COMPARE-5. Requests that fail in every region do not hide a difference among the others.
+ */
+import { describeSpan } from "../../model/describe.ts";
+import { groupBy } from "../../model/group-by.ts";
+import type { RegionName } from "../../model/id.ts";
+import { evidenceOfWorse, type Share, shareOf } from "../../model/significance.ts";
+import type { SpanMs } from "../../model/time.ts";
+import type { RequestSample, TrafficFailoverRules } from "../../model/traffic-failover.ts";
+
+export type RegionComparison =
+  /** `compared`: requests of the region that were compared; 0: nothing is known. */
+  | { readonly kind: "same"; readonly compared: number }
+  /** The region looks worse, but that may be chance. */
+  | { readonly kind: "unclear" }
+  | {
+      readonly kind: "worse";
+      readonly cause: "errors" | "latency";
+      readonly evidence: string;
+      /** COMPARE-4 */
+      readonly source: "region" | "one-client" | "one-route";
+    };
+
+export interface Strictness {
+  /** See `evidenceOfWorse`. */
+  readonly evidence: number;
+  readonly lastsMs: SpanMs;
+}
+
+/** To leave a region. Agents test once a second, so chance has many tries. A snapshot freezes a host for up to 3 s. */
+export const toLeave: Strictness = { evidence: 10, lastsMs: 4000 };
+/** To roll back a return. A mistake costs only another hold-down. */
+export const toRollBack: Strictness = { evidence: 7, lastsMs: 0 };
+
+/** The short window finds a new fault in much traffic, the long one a fault in little. */
+export const samplesKeptMs: SpanMs = 60_000;
+const windowsMs: readonly SpanMs[] = [10_000, samplesKeptMs];
+/** The share of slow requests must exceed that of the other regions by this much. */
+const slowExcess = 0.25;
+/** Of the latency elsewhere. The upper quartile needs fewer requests, and the median is not moved by a long tail. */
+const quantiles = [0.75, 0.5];
+/** COMPARE-2: one of this many newest requests must be bad. */
+const newestCount = 30;
+/** COMPARE-4: fewer other requests do not show that the region serves them well. */
+const othersMin = 10;
+
+/** `isBad` null: the sample does not show it yet. */
+interface Measure {
+  readonly cause: "errors" | "latency";
+  readonly excess: number;
+  readonly what: string;
+  isBadHere(sample: RequestSample): boolean | null;
+  isBadElsewhere(sample: RequestSample): boolean | null;
+}
+
+export interface ComparisonArguments {
+  readonly samples: readonly RequestSample[];
+  readonly region: RegionName;
+  readonly rules: TrafficFailoverRules;
+  readonly strictness: Strictness;
+  /** Only for a region that has become slower, since distance from the edge or the primary would look like a fault. */
+  readonly comparesLatency: boolean;
+}
+
+export function compareRegion(request: ComparisonArguments): RegionComparison {
+  const { samples, region, rules, comparesLatency } = request;
+  const results = windowsMs.flatMap((windowMs) => {
+    const recent = samples.filter(({ ageMs }) => ageMs <= windowMs);
+    const randomized = withoutHopeless(recent.filter(({ isRandomized }) => isRandomized));
+    const here = randomized.filter((sample) => sample.region === region);
+    const elsewhere = randomized.filter((sample) => sample.region !== region);
+    const all = recent.filter((sample) => sample.region === region);
+    const latencies = comparesLatency
+      ? quantiles.map((quantile) => latencyOf(elsewhere, quantile, rules))
+      : [];
+    const measures = [errorsOf(rules), ...latencies];
+    return measures.map((measure) => compareBy(measure, { here, elsewhere, all }, request));
+  });
+  const compared = Math.max(...results.map((result) => (result.kind === "same" ? result.compared : 0)));
+  return (
+    results.find((result) => result.kind === "worse" && result.source !== "region") ??
+    results.find(({ kind }) => kind === "worse") ??
+    results.find(({ kind }) => kind === "unclear") ?? { kind: "same", compared }
+  );
+}
+
+function errorsOf({ errorRate }: TrafficFailoverRules): Measure {
+  const isBad = ({ outcome }: RequestSample) => (outcome === "open" ? null : outcome === "failed");
+  return { cause: "errors", excess: errorRate, what: "failed", isBadHere: isBad, isBadElsewhere: isBad };
+}
+
+/** Elsewhere a request counts as slow `slowdown` times sooner, so that a small difference near the limit does not count. */
+function latencyOf(
+  elsewhere: readonly RequestSample[],
+  quantile: number,
+  rules: TrafficFailoverRules,
+): Measure {
+  const times = elsewhere.map(({ tookMs }) => tookMs).sort((a, b) => a - b);
+  const usualMs = times[Math.floor(times.length * quantile)] ?? 0;
+  const limitMs = Math.max(rules.slowAboveMs, rules.slowdown * usualMs);
+  // Of the requests that began less than the limit ago, only the fast ones have ended.
+  const isAbove =
+    (boundMs: SpanMs) =>
+    ({ ageMs, tookMs, outcome }: RequestSample) =>
+      ageMs <= boundMs || (outcome === "open" && tookMs <= boundMs) ? null : boundMs < tookMs;
+  return {
+    cause: "latency",
+    excess: slowExcess,
+    what: `took longer than ${describeSpan(limitMs)}`,
+    isBadHere: isAbove(limitMs),
+    isBadElsewhere: isAbove(limitMs / rules.slowdown),
+  };
+}
+
+type Sides = Readonly<Record<"here" | "elsewhere" | "all", readonly RequestSample[]>>;
+
+function compareBy(
+  measure: Measure,
+  { here, elsewhere, all }: Sides,
+  { region, strictness }: ComparisonArguments,
+): RegionComparison {
+  const [ours, theirs] = [count(here, measure.isBadHere), count(elsewhere, measure.isBadElsewhere)];
+  // COMPARE-1
+  if (shareOf(ours) < shareOf(theirs) + measure.excess) return { kind: "same", compared: ours.total };
+  if (evidenceOfWorse(ours, theirs) < strictness.evidence) return { kind: "unclear" };
+  // COMPARE-2
+  const known = here.filter((sample) => measure.isBadHere(sample) !== null).sort((a, b) => a.ageMs - b.ageMs);
+  const ages = known.filter(measure.isBadHere).map(({ ageMs }) => ageMs);
+  if (ages.length < 2 || (ages.at(-1) ?? 0) - (ages[0] ?? 0) < strictness.lastsMs) return { kind: "unclear" };
+  if (!known.slice(0, newestCount).some(measure.isBadHere)) return { kind: "unclear" };
+  // COMPARE-3
+  const isUnserved = ({ outcome }: RequestSample) => (outcome === "open" ? null : outcome !== "ok");
+  const gain = shareOf(count(here, isUnserved)) - shareOf(count(elsewhere, isUnserved));
+  if (gain < (measure.cause === "errors" ? measure.excess / 2 : -slowExcess / 2))
+    return { kind: "same", compared: ours.total };
+  const others = [...new Set(elsewhere.map((sample) => sample.region))].sort().join(" and ");
+  const evidence = `${ours.bad} of ${ours.total} compared requests ${measure.what} in ${region}, ${count(elsewhere, measure.isBadHere).bad} of ${theirs.total} in ${others}`;
+  const source = isOnlySource(all, "client", measure)
+    ? "one-client"
+    : isOnlySource(all, "route", measure)
+      ? "one-route"
+      : "region";
+  return { kind: "worse", cause: measure.cause, evidence, source };
+}
+
+function count(samples: readonly RequestSample[], isBad: Measure["isBadHere"]): Share {
+  const known = samples.map(isBad).filter((result) => result !== null);
+  return { total: known.length, bad: known.filter(Boolean).length };
+}
+
+/** COMPARE-4 */
+function isOnlySource(all: readonly RequestSample[], key: "client" | "route", measure: Measure): boolean {
+  const groups = [...groupBy(all.filter(measure.isBadHere), (sample) => sample[key]).values()];
+  const top = groups.sort((a, b) => b.length - a.length)[0]?.[0]?.[key];
+  const others = count(
+    all.filter((sample) => sample[key] !== top),
+    measure.isBadHere,
+  );
+  return othersMin <= others.total && shareOf(others) < measure.excess / 2;
+}
+
+/** COMPARE-5. Both sides count together, so that leaving a route out favours neither. */
+function withoutHopeless(samples: readonly RequestSample[]): readonly RequestSample[] {
+  return [...groupBy(samples, ({ route }) => route).values()].flatMap((route) => {
+    const ended = route.filter(({ outcome }) => outcome !== "open");
+    const isEverywhere = 1 < new Set(ended.map(({ region }) => region)).size;
+    return isEverywhere && ended.every(({ outcome }) => outcome === "failed") ? [] : route;
+  });
+}

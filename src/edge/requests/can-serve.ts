@@ -1,0 +1,78 @@
+/**
+ * Finds out whether this edge can serve requests now, for load balancers and anycast (`/.holdfast/servez`).
+ *
+ * It checks targets and primaries itself, because an edge that was taken out of service has no requests that would show their return.
+ */
+import type { InstantMs, SpanMs } from "../../core/model/time.ts";
+import { monotonicNow } from "../../host/monotonic.ts";
+import type { PrimaryOutages } from "../upstreams/primary-outages.ts";
+import type { ServicePlan, ServicePlans } from "../upstreams/service-plan.ts";
+
+export type Ability =
+  | "ok"
+  | "no-table"
+  | "unknown-service"
+  | "region-drained"
+  | "service-off"
+  | "no-target"
+  | "no-primary";
+
+/** Anybody may ask, so a result is reused for this long. */
+const reusedForMs: SpanMs = 500;
+const checkWithinMs: SpanMs = 1000;
+/** Services that are checked when none is named, and targets of each. */
+const servicesMax = 5;
+const targetsMax = 3;
+
+export class ServingCheck {
+  readonly #plans: ServicePlans;
+  readonly #outages: PrimaryOutages;
+  readonly #ownRegion: string;
+  readonly #results = new WeakMap<ServicePlan, { readonly result: Promise<Ability>; until: InstantMs }>();
+
+  constructor(plans: ServicePlans, outages: PrimaryOutages, ownRegion: string) {
+    this.#plans = plans;
+    this.#outages = outages;
+    this.#ownRegion = ownRegion;
+  }
+
+  /** `service` null: any service will do, so that one that is down everywhere does not take all edges out of service. */
+  async check(service: string | null): Promise<Ability> {
+    if (!this.#plans.hasTable) return "no-table";
+    const named = [...this.#plans.all].filter(({ name }) => service === null || name === service);
+    const [first] = named;
+    if (first === undefined) return "unknown-service";
+    const state = first.table.regions[this.#ownRegion] ?? "active";
+    if (state !== "active" && state !== "standby") return "region-drained";
+    const on = named.filter(({ route }) => route.mode !== "off").slice(0, servicesMax);
+    const results = await Promise.all(on.map((plan) => this.#resultOf(plan)));
+    return results.includes("ok") ? "ok" : (results[0] ?? "service-off");
+  }
+
+  #resultOf(plan: ServicePlan): Promise<Ability> {
+    const known = this.#results.get(plan);
+    if (known && monotonicNow() < known.until) return known.result;
+    const entry = { result: this.#checkNow(plan), until: Number.POSITIVE_INFINITY };
+    this.#results.set(plan, entry);
+    return entry.result.finally(() => {
+      entry.until = monotonicNow() + reusedForMs;
+    });
+  }
+
+  async #checkNow({ route, picker }: ServicePlan): Promise<Ability> {
+    if (route.mode === "static") return "ok";
+    const stores = route.mode === "rw" ? route.dataStores : [];
+    const targets = picker.ordered.slice(0, targetsMax).map(async (upstream) => {
+      if (!(await upstream.passesCheck(checkWithinMs)))
+        throw new Error(`${upstream.url} fails its health check`);
+    });
+    const anyTarget = Promise.any(targets).then(
+      () => true,
+      () => false,
+    );
+    const [hasTarget] = await Promise.all([anyTarget, this.#outages.ask(stores)]);
+    // The edge holds requests through an ordinary failover, during which no other edge would do better.
+    const hasPrimary = this.#outages.outForMs(stores) <= route.rules.holdMaxMs / 2;
+    return !hasTarget ? "no-target" : hasPrimary ? "ok" : "no-primary";
+  }
+}

@@ -1,0 +1,32 @@
+/**
+ * Decides whether a safe request is retried after a status 5xx, because its data store had no primary. Most frameworks respond with 500
+ * when their SQL connection breaks, and do not say so in `x-holdfast-retry`.
+ *
+ * The request is held until there is a primary. Each retry counts against the retry budget; without budget or hold time the client gets
+ * the service's response.
+ */
+import type { InstantMs } from "../../core/model/time.ts";
+import { monotonicNow } from "../../host/monotonic.ts";
+import { holdLeftMs, mayResendNow } from "./allowance.ts";
+import { type ExchangeScope, isStream } from "./exchange-world.ts";
+
+/** One for the outage, and the others for dead connections in a pool. */
+const retriesMax = 3;
+
+/** Whether an outage of the primary would allow a retry. `retries`: those made so far. */
+export function mayRetryForPrimary(
+  { plan, request }: ExchangeScope,
+  retries: number,
+  arrivedAt: InstantMs,
+): boolean {
+  if (!request.safe || isStream(request) || plan.route.dataStores.length === 0) return false;
+  return retries < retriesMax && 0 < holdLeftMs(plan, arrivedAt) && mayResendNow(plan);
+}
+
+/** Takes the retry from the budget if there was an outage during the try that began at `since`. */
+export function takeRetryForPrimary({ world, plan }: ExchangeScope, since: InstantMs): boolean {
+  if (!world.outages.touched(plan.route.dataStores, since)) return false;
+  plan.ledger.resent(monotonicNow());
+  world.counters.repeated("no primary");
+  return true;
+}

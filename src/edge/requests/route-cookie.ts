@@ -1,0 +1,62 @@
+/**
+ * Keeps a user with the instance that first served them, by a cookie of the edge.
+ *
+ * - STICKY-1. With affinity by a cookie, the edge sets its own whenever the service sets that one. The hash of a session's id could not
+ *   name the region that created the session.
+ * - STICKY-2. During a canary the edge sets it for every user of the region, so that none alternates between two versions.
+ * - STICKY-3. The cookie chooses only among healthy targets that may serve the request. If its instance is gone, its region is next.
+ */
+import type { Target } from "../../core/model/routing.ts";
+import { affinityKey, attributesOfSetCookie } from "../../core/traffic/affinity.ts";
+import { hashOf } from "../../core/traffic/rendezvous.ts";
+import type { TargetPicker } from "../upstreams/target-picker.ts";
+import type { Upstream } from "../upstreams/upstream.ts";
+import type { ExchangeScope } from "./exchange-world.ts";
+
+/** `key`: the hash of the request's affinity key. null: no cookie applies. */
+export function rememberedUpstream(
+  scope: ExchangeScope,
+  picker: TargetPicker,
+  key: number | null,
+): Upstream | null {
+  const { rules, versions } = scope.plan;
+  const hasSession = rules.affinity?.kind === "cookie" && key !== null;
+  if (!hasSession && (versions === null || key !== null)) return null;
+  const [region, instance] = cookieOf(scope)?.split(".") ?? [];
+  // Of a region that is drained in part, as many sessions stay as it keeps.
+  const stays = ({ keeps = 1 }: Target) => (key ?? 0) / 2 ** 32 < keeps;
+  // STICKY-3
+  const there = picker.healthy.filter(({ target }) => target.region === region && stays(target));
+  const same = there.find(({ target }) => instanceOf(scope, target.url) === instance);
+  return (same ?? (hasSession ? there.find(({ target }) => !target.isTrial) : undefined))?.who ?? null;
+}
+
+/** Adds the cookie to the fields of a response if it is due. */
+export function rememberUpstream(scope: ExchangeScope, { region, url }: Upstream, headers: string[]): void {
+  const { rules, versions, name } = scope.plan;
+  if (rules.affinity?.kind !== "cookie" && versions === null) return;
+  const value = `${region}.${instanceOf(scope, url)}`;
+  // STICKY-1: it lasts as long as the session's cookie, and is deleted with it.
+  const ofSession =
+    rules.affinity?.kind === "cookie" ? attributesOfSetCookie(headers, rules.affinity.name) : null;
+  const isKeyed = rules.affinity !== null && affinityKey(rules.affinity, marksOf(scope)) !== null;
+  // STICKY-2
+  const isNew = !isKeyed && versions?.has(url) && cookieOf(scope) !== value;
+  const attributes = ofSession ?? (isNew ? "; Path=/; HttpOnly; SameSite=Lax" : null);
+  if (attributes !== null) headers.push("set-cookie", `${nameFor(name)}=${value}${attributes}`);
+}
+
+const nameFor = (service: string) => `holdfast-route-${service}`;
+
+function marksOf({ request }: ExchangeScope) {
+  return { headers: request.upstream.headers, client: request.client };
+}
+
+function cookieOf(scope: ExchangeScope): string | null {
+  return affinityKey({ kind: "cookie", name: nameFor(scope.plan.name) }, marksOf(scope));
+}
+
+/** With the version, since the next canary may run at the same address. */
+function instanceOf({ plan }: ExchangeScope, url: string): string {
+  return hashOf(`${url} ${plan.versions?.get(url) ?? ""}`).toString(36);
+}

@@ -1,0 +1,75 @@
+/** Remembers when this edge last saw a data store without a primary, to tell the errors that this causes from a service's own. */
+import { setTimeout as sleep } from "node:timers/promises";
+import type { RoutingTable } from "../../core/model/routing.ts";
+import type { InstantMs, SpanMs } from "../../core/model/time.ts";
+import { monotonicNow } from "../../host/monotonic.ts";
+import type { WriterWatch } from "../sql/writer-watch.ts";
+
+/** A connection pool hands out dead connections for a moment after the primary is back. */
+const aftermathMs: SpanMs = 2000;
+/** A little longer than a gate has to respond. */
+const askWithinMs: SpanMs = 600;
+const pollMs: SpanMs = 2;
+
+export class PrimaryOutages {
+  readonly #writers: WriterWatch;
+  readonly #tableOf: () => RoutingTable | null;
+  readonly #endedAt = new Map<string, InstantMs>();
+  readonly #lostSessionAt = new Map<string, InstantMs>();
+  readonly #failingSince = new Map<string, InstantMs>();
+
+  constructor(writers: WriterWatch, tableOf: () => RoutingTable | null) {
+    this.#writers = writers;
+    this.#tableOf = tableOf;
+  }
+
+  /** The primary is back, or another one has taken over. */
+  ended(store: string): void {
+    this.#endedAt.set(store, monotonicNow());
+    this.#failingSince.delete(store);
+  }
+
+  /** The primary ended a SQL session without notice. That is the first sign of an outage. */
+  lostSession(store: string): void {
+    this.#lostSessionAt.set(store, monotonicNow());
+    this.#writers.suspect([store]);
+  }
+
+  /** Whether one of the data stores is known to have lacked a primary during a request that began at `since`. */
+  touched(stores: readonly string[], since: InstantMs): boolean {
+    const never = Number.NEGATIVE_INFINITY;
+    return stores.some(
+      (name) =>
+        this.#isOut(name) ||
+        since <= (this.#lostSessionAt.get(name) ?? never) ||
+        since <= (this.#endedAt.get(name) ?? never) + aftermathMs,
+    );
+  }
+
+  /** Asks the gates of the primaries, and resolves when each has responded or one has not. null: they have just responded. */
+  ask(stores: readonly string[]): Promise<void> | null {
+    const led = stores.filter((name) => this.#tableOf()?.stores[name]?.writer);
+    if (this.#writers.areWell(led)) return null;
+    this.#writers.suspect(led);
+    const until = monotonicNow() + askWithinMs;
+    const isOpen = () => !this.#writers.areWell(led) && !this.#writers.isFailing(led);
+    return (async () => {
+      while (isOpen() && monotonicNow() < until) await sleep(pollMs);
+    })();
+  }
+
+  /** For how long one of the data stores has been without a primary that this edge reaches, counted from the first call that found so. */
+  outForMs(stores: readonly string[]): SpanMs {
+    const now = monotonicNow();
+    const spans = stores.map((name) => {
+      if (!this.#isOut(name)) this.#failingSince.delete(name);
+      else if (!this.#failingSince.has(name)) this.#failingSince.set(name, now);
+      return now - (this.#failingSince.get(name) ?? now);
+    });
+    return Math.max(0, ...spans);
+  }
+
+  #isOut(name: string): boolean {
+    return this.#tableOf()?.stores[name]?.changing === true || this.#writers.isFailing([name]);
+  }
+}

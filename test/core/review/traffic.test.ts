@@ -1,0 +1,28 @@
+/** What the verdict says when the requests of users are measured. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { TrafficView } from "../../../src/core/model/traffic-failover.ts";
+import { ofTraffic } from "../../../src/core/review/conditions/traffic.ts";
+import { verdictOf } from "../../../src/core/review/verdict.ts";
+import { seen } from "../plan/seen.ts";
+
+function verdictWith(traffic: Partial<TrafficView>) {
+  const view = {
+    ...seen({}),
+    traffic: { clients: [], succeededMsAgo: 0, failing: [], held: [], ...traffic },
+  };
+  return verdictOf(view, ofTraffic(view));
+}
+
+test("customers count as served only while their requests succeed", () => {
+  const about = { service: "web", region: "west" };
+  const held = { ...about, cause: "errors", evidence: "9 of 9", because: "a brake" };
+  assert.equal(verdictWith({}).served, "yes");
+  assert.equal(verdictWith({ held: [{ ...held, brake: "capacity" }] }).served, "no");
+  assert.equal(verdictWith({ held: [{ ...held, brake: "one-route" }] }).served, "unknown");
+  assert.equal(
+    verdictWith({ failing: [{ ...about, responses: 9, failed: 9, meanMs: 1 }] }).served,
+    "unknown",
+  );
+  assert.notEqual(verdictWith({ succeededMsAgo: null }).text, verdictWith({}).text);
+});

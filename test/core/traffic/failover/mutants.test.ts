@@ -1,0 +1,68 @@
+/** Breaks each rule of traffic failover in a copy of its source, and expects a simulated scenario to notice. */
+import assert from "node:assert/strict";
+import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { fileURLToPath, pathToFileURL } from "node:url";
+import { scenarios } from "./scenarios.ts";
+import { type Modules, play } from "./world.ts";
+
+const core = fileURLToPath(new URL("../../../../src/core", import.meta.url));
+
+/** File, text, its replacement, and the beginning of the name of the scenario that notices. */
+const mutants: readonly (readonly [string, string, string, string])[] = [
+  ["compare", "evidenceOfWorse(ours, theirs) < strictness.evidence", "false", "a bad release"],
+  ["compare", "lastsMs: 4000", "lastsMs: 0", "a freeze"],
+  ["compare", "if (gain < ", "if (gain + 9 < ", "a region that rejects"],
+  ["compare", 'isOnlySource(all, "client", measure)', "false", "one client"],
+  ["compare", 'isOnlySource(all, "route", measure)', "false", "one route"],
+  ["compare", "rules.slowdown * usualMs", "99 * usualMs", "a region that is ten times"],
+  ["suspicion", "return isAffected ?", "return true ?", "a crawler on a URL"],
+  ["suspicion", "if (!fails && !isSlow) return;", "", "healthy regions"],
+  ["sampler", "suspicion.accept(now)", "void 0", "a slow release"],
+  ["sampler", "if (!this.rules.enabled) return null;", "", "turned off"],
+  ["surge", "2 * usual.perSecond", "20 * usual.perSecond", "ten busy minutes in one"],
+  ["evacuation", "ageMs < databaseCalmMs - settleMs", "true", "a database failover"],
+  ["evacuation", "traffic?.slowed.includes(region) ?? false", "true", "a region that was always slower"],
+  ["evacuation", "if (facts.isNeeded)", "if (false)", "sovereignty"],
+  ["evacuation", 'facts.shortage !== ""', "false", "capacity"],
+  ["evacuation", "if (otherRegion)", "if (false)", "the hold-down"],
+  [
+    "evacuation",
+    "rules.movesPerDay <= facts.movesToday",
+    "rules.movesPerDay < facts.movesToday",
+    "the daily limit",
+  ],
+  ["evacuation", 'mode === "approve"', "false", "mode approve"],
+  ["evacuation", "holdDownMs <= stoodMs", "true", "traffic returns in steps"],
+  ["evacuation", "2 ** order.relapses", "1", "a region that stays bad"],
+  ["evacuation", "return isNoBetter(facts)", "return false", "traffic returns early"],
+];
+
+async function mutated(folder: string, file: string, text: string, replacement: string): Promise<Modules> {
+  const rules = join(folder, "traffic/failover");
+  cpSync(join(core, "traffic/failover"), rules, { recursive: true });
+  symlinkSync(join(core, "model"), join(folder, "model"));
+  symlinkSync(join(core, "traffic/part.ts"), join(folder, "traffic/part.ts"));
+  const source = readFileSync(join(rules, `${file}.ts`), "utf8");
+  assert.ok(source.includes(text), `${file}.ts no longer contains ${text}`);
+  writeFileSync(join(rules, `${file}.ts`), source.replace(text, replacement));
+  const load = (name: string) => import(pathToFileURL(join(rules, `${name}.ts`)).href);
+  return { evacuation: await load("evacuation"), sampler: await load("sampler"), surge: await load("surge") };
+}
+
+for (const [file, text, replacement, noticedBy] of mutants)
+  test(`a scenario notices a change of "${text}" in ${file}.ts`, async () => {
+    const folder = mkdtempSync(join(tmpdir(), "holdfast-mutant-"));
+    try {
+      const modules = await mutated(folder, file, text, replacement);
+      const [, scenario] = Object.entries(scenarios).find(([name]) => name.startsWith(noticedBy)) ?? [];
+      assert.ok(scenario);
+      assert.throws(() => {
+        for (const seed of [1, 2]) scenario.check(play(scenario, seed, modules));
+      }, assert.AssertionError);
+    } finally {
+      rmSync(folder, { recursive: true });
+    }
+  });

@@ -1,0 +1,209 @@
+/** What traffic failover has to do in each simulated situation. The tests play them on the production rules and on mutants of them. */
+import assert from "node:assert/strict";
+import type { Random } from "../../../../src/core/model/random.ts";
+import type { Brake } from "../../../../src/core/model/traffic-failover.ts";
+import type { Outcome, Request, Scenario } from "./world.ts";
+
+export interface Expectation extends Scenario {
+  check(outcome: Outcome): void;
+}
+
+const isSick = ({ t, region }: Request) => t >= 0 && region === "west";
+const fails = (share: number, when: (request: Request) => boolean) => (request: Request, random: Random) =>
+  when(request) && random.chance(share) ? 500 : 200;
+const slows = (factor: number, when: (request: Request) => boolean) => (request: Request, usualMs: number) =>
+  when(request) ? usualMs * factor : usualMs;
+
+const leavesWithin = (seconds: number) => (outcome: Outcome) => {
+  assert.equal(outcome.orders[0]?.percent, 100);
+  assert.ok((outcome.orders[0]?.t ?? 0) <= seconds, `left after ${outcome.orders[0]?.t} s`);
+};
+
+const stays = (brake?: Brake) => (outcome: Outcome) => {
+  assert.deepEqual(outcome.orders, []);
+  if (brake) assert.ok(outcome.brakes.has(brake), [...outcome.brakes].join());
+};
+
+const elsewhere = ({ requests }: Outcome) => requests.filter(({ region }) => region !== "west");
+const broken = { seconds: 20, status: fails(1, isSick) };
+const heldBy = (brake: Brake, more: Partial<Scenario>): Expectation => ({
+  ...broken,
+  ...more,
+  check: stays(brake),
+});
+
+export const scenarios: Readonly<Record<string, Expectation>> = {
+  "a region that fails every request is left": { ...broken, check: leavesWithin(7) },
+  "a region that fails a fifth of its requests is left": {
+    ...{ seconds: 20, rate: () => 100, status: fails(0.2, isSick) },
+    check: leavesWithin(10),
+  },
+  "a region that is ten times slower is left": {
+    seconds: 20,
+    latency: slows(10, isSick),
+    check: leavesWithin(10),
+  },
+  "a region that is ten times slower is left although its latency has a long tail": {
+    ...{ seconds: 20, rate: () => 100, check: leavesWithin(10) },
+    latency: (one, usualMs, random) =>
+      slows(10, isSick)(one, usualMs) + (random.chance(0.3) ? random.below(300) : 0),
+  },
+  "a service with fast and slow pages and few requests sends none elsewhere": {
+    ...{ seconds: 600, rate: () => 3, latency: (one, usualMs) => (one.route === 0 ? 30 * usualMs : usualMs) },
+    check: (outcome) =>
+      assert.deepEqual([outcome.orders, elsewhere(outcome).filter(({ t }) => t > 0)], [[], []]),
+  },
+  "a region that takes 30 s is left before it responds": {
+    ...{ seconds: 20, latency: slows(1500, isSick) },
+    check: leavesWithin(10),
+  },
+  "a region with one request a second is left": {
+    ...broken,
+    seconds: 60,
+    rate: () => 1,
+    check: leavesWithin(50),
+  },
+  "a region in which two of four routes fail is left": {
+    ...{ seconds: 20, status: fails(1, (one) => isSick(one) && one.route < 2) },
+    check: leavesWithin(7),
+  },
+  "a crawler on a failing URL does not hide a region that fails": {
+    ...{ seconds: 70, crawler: { rate: 200, route: 9 } },
+    status: (one, random) => (one.route === 9 ? 500 : fails(0.3, (r) => isSick(r) && r.t >= 40)(one, random)),
+    check: leavesWithin(65),
+  },
+  "healthy regions exchange no request": {
+    ...{ seconds: 120, status: fails(0.002, () => true) },
+    check: (outcome) => assert.deepEqual([outcome.orders, elsewhere(outcome)], [[], []]),
+  },
+  "a bad release in all regions moves nothing": {
+    seconds: 300,
+    status: fails(0.3, ({ t }) => t >= 0),
+    check: stays(),
+  },
+  "a slow release in all regions moves nothing, and its comparison ends": {
+    ...{ seconds: 120, latency: slows(20, ({ t }) => t >= 0) },
+    check(outcome) {
+      stays()(outcome);
+      assert.deepEqual(
+        elsewhere(outcome).filter(({ t }) => t > 60),
+        [],
+      );
+    },
+  },
+  "a crawler on a URL that fails everywhere sends no user elsewhere": {
+    ...{ seconds: 120, crawler: { rate: 100, route: 0 }, status: fails(1, ({ client }) => client === 1000) },
+    check(outcome) {
+      stays()(outcome);
+      assert.deepEqual(
+        elsewhere(outcome).filter(({ client }) => client !== 1000),
+        [],
+      );
+    },
+  },
+  "one client whose requests fail in one region moves nothing": {
+    ...{
+      seconds: 40,
+      crawler: { rate: 20, route: 0 },
+      status: fails(1, (one) => isSick(one) && one.client === 1000),
+    },
+    check: stays("one-client"),
+  },
+  "one route that fails in one region moves nothing": {
+    ...{ seconds: 40, status: fails(1, (one) => isSick(one) && one.route === 0) },
+    check: stays("one-route"),
+  },
+  "ten busy minutes in all regions move nothing": {
+    ...{ seconds: 600, rate: (t) => (t < 0 ? 20 : 60), latency: slows(8, ({ t }) => t >= 0) },
+    status: fails(0.06, ({ t }) => t >= 0),
+    check: stays(),
+  },
+  "ten busy minutes in one region move nothing": {
+    ...{ seconds: 600, rate: (t) => (t < 0 ? 20 : 100), latency: slows(10, isSick) },
+    check: stays("surge"),
+  },
+  "a freeze of 3 s moves nothing": {
+    seconds: 40,
+    latency: (one, usualMs) => (isSick(one) && one.t < 3 ? (3 - one.t) * 1000 + usualMs : usualMs),
+    check: stays(),
+  },
+  "a database failover moves nothing, although one region reconnects later": {
+    ...{ seconds: 60, isDatabaseDown: (t) => 1 <= t && t < 8 },
+    status: fails(1, (one) => one.t >= 0 && one.t < (one.region === "west" ? 12 : 3)),
+    check: stays(),
+  },
+  "a region that rejects what another fails is not better": {
+    ...{ seconds: 40, status: (one) => (one.t < 0 ? 200 : one.region === "west" ? 500 : 401) },
+    check: stays(),
+  },
+  "a region that is twice as slow is not left": {
+    ...{ seconds: 60, latency: (one, usualMs) => (one.t < 0 ? usualMs : one.region === "west" ? 400 : 200) },
+    check: stays(),
+  },
+  "errors below the threshold that was set move nothing": {
+    ...{ seconds: 60, rules: { errorRate: 0.5 }, status: fails(0.2, isSick) },
+    check: stays(),
+  },
+  "turned off, it sends no request elsewhere": {
+    ...{ ...broken, rules: { enabled: false } },
+    check: (outcome) => assert.deepEqual([outcome.orders, elsewhere(outcome)], [[], []]),
+  },
+  "sovereignty holds a move": heldBy("sovereignty", { brakes: { isNeeded: true } }),
+  "capacity holds a move": heldBy("capacity", { brakes: { shortage: "too small" } }),
+  "an evacuated region holds the move of another": heldBy("other-region", {
+    brakes: { otherRegion: { name: "north", isEvacuated: true } },
+  }),
+  "the hold-down holds a move": heldBy("hold-down", {
+    brakes: { otherRegion: { name: "north", isEvacuated: false } },
+  }),
+  "the daily limit holds a move": heldBy("daily-limit", { brakes: { movesToday: 4 } }),
+  "an operator's drain holds a move": heldBy("operator", { brakes: { operatorOrder: "stands" } }),
+  "mode approve asks first": heldBy("approval", { mode: "approve" }),
+  "mode advise only reports": heldBy("advice", { mode: "advise" }),
+  "traffic returns in steps after the hold-down": {
+    ...{ seconds: 200, status: fails(1, (one) => isSick(one) && one.t < 30) },
+    check({ orders }) {
+      assert.deepEqual(
+        orders.map(({ percent }) => percent),
+        [100, 95, 75, 50, 0],
+      );
+      assert.ok((orders[1]?.t ?? 0) - (orders[0]?.t ?? 0) >= 120);
+    },
+  },
+  "a region that stays bad is tried ever more rarely, at a cost below 1 %": {
+    ...{ seconds: 480, rate: () => 100, status: fails(0.2, isSick) },
+    check({ orders, requests }) {
+      const starts = orders.filter(({ percent }) => percent === 95).map(({ t }) => t);
+      assert.equal(starts.length, 2);
+      assert.ok((starts[1] ?? 0) - (starts[0] ?? 0) >= 240);
+      const late = requests.filter(({ t }) => t >= 10);
+      assert.ok(late.filter(({ isBad }) => isBad).length < late.length / 100);
+    },
+  },
+  "a region that was always slower gets its traffic back after errors": {
+    ...{ seconds: 200, status: fails(1, (one) => isSick(one) && one.t < 30) },
+    latency: slows(10, ({ region }) => region === "west"),
+    check: ({ orders }) =>
+      assert.deepEqual(
+        orders.map(({ percent }) => percent),
+        [100, 95, 75, 50, 0],
+      ),
+  },
+  "a region that stays slow does not get its traffic back": {
+    ...{ seconds: 200, latency: slows(10, isSick) },
+    check: ({ orders }) =>
+      assert.deepEqual(
+        orders.map(({ percent }) => percent),
+        [100, 95, 100],
+      ),
+  },
+  "traffic returns early if the fault follows it": {
+    seconds: 60,
+    status: (one) => (one.t >= 0 && one.t >= 8 === (one.region !== "west") ? 500 : 200),
+    check: ({ orders }) =>
+      assert.deepEqual(
+        orders.slice(0, 2).map(({ percent }) => percent),
+        [100, 95],
+      ),
+  },
+};

@@ -1,0 +1,56 @@
+/** A real edge compares a suspected region with the next one, and reports what it has measured. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { EdgeRouter } from "../../src/adapters/adapters.ts";
+import type { ServiceRoute } from "../../src/core/model/routing.ts";
+import { rulesOf } from "../../src/core/model/traffic-failover.ts";
+import { edgeConfig, folder, startHere } from "./parts/edges.ts";
+import { startOrigin } from "./parts/origins.ts";
+import { adminToken, patient, service, signed, table, target } from "./parts/tables.ts";
+
+/** No request is slow, however loaded the machine is. */
+const failover = { ...rulesOf({}), slowAboveMs: 600_000 };
+
+/** Sends 40 requests to each of two routes, of which west fails one. Returns those that central got, and the edge's report. */
+async function play(traffic: NonNullable<ServiceRoute["traffic"]>) {
+  using state = folder();
+  const inCentral: string[] = [];
+  await using west = await startOrigin(({ url }, response) =>
+    response.writeHead(url === "/bad" ? 500 : 200).end(),
+  );
+  await using central = await startOrigin(({ url = "" }, response) =>
+    response.end(String(inCentral.push(url))),
+  );
+  await using edge = await startHere(edgeConfig(state.path));
+  const orders = service([target("west", west.port), target("central", central.port)], {
+    rules: patient,
+    traffic,
+  });
+  await edge.apply(signed(table(1, { services: { orders } })));
+  for (let n = 0; n < 80; n++)
+    await (await fetch(`${edge.http}${n % 2 ? "/bad" : "/good"}`, { method: "POST" })).text();
+  const router = new EdgeRouter({
+    admin: { host: "127.0.0.1", port: Number(new URL(edge.admin).port) },
+    token: adminToken,
+  });
+  const [report] = (await router.traffic(AbortSignal.timeout(20_000))) ?? [];
+  await router.close();
+  return { inCentral, report };
+}
+
+test("only requests of the failing route go to the next region, once each, and the report has both sides", async () => {
+  const { inCentral, report } = await play({ failover });
+  assert.deepEqual([...new Set(inCentral)], ["/bad"]);
+  const compared = report?.samples.filter(({ isRandomized }) => isRandomized) ?? [];
+  assert.deepEqual([...new Set(compared.map(({ region, outcome }) => `${region} ${outcome}`))].sort(), [
+    "central ok",
+    "west failed",
+  ]);
+  assert.equal(compared.filter(({ region }) => region === "central").length, inCentral.length);
+});
+
+test("no request is compared where that is turned off, or where sovereignty allows one region only", async () => {
+  assert.deepEqual((await play({ failover: { ...failover, enabled: false } })).inCentral, []);
+  const limits = [{ when: { kind: "path", prefix: "/bad" }, regions: ["west"] }] as const;
+  assert.deepEqual((await play({ failover, sovereignty: { limits, others: "allow" } })).inCentral, []);
+});

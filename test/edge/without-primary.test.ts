@@ -1,0 +1,100 @@
+/** An edge whose data store has no primary: it retries safe requests that failed for that, and says when it cannot serve. */
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { type AddressInfo, createServer } from "node:net";
+import { test } from "node:test";
+import type { RoutingTable, ServiceRoute } from "../../src/core/model/routing.ts";
+import { edgeConfig, folder, startHere, until } from "./parts/edges.ts";
+import { startOrigin } from "./parts/origins.ts";
+import { patient, service, signed, table, target } from "./parts/tables.ts";
+
+/** An edge before a service that responds with `fault.status`. The primary of epoch 1 is dead; that of later epochs responds. */
+async function startWorld(rules: Partial<ServiceRoute["rules"]> = {}) {
+  const state = folder();
+  const fault = { status: 500, health: 200, requests: 0, isChunked: false };
+  const origin = await startOrigin(({ url }, response) => {
+    if (url !== "/healthz") fault.requests++;
+    response.statusCode = url === "/healthz" ? fault.health : fault.status;
+    if (fault.isChunked) response.write("a page");
+    response.end();
+  });
+  const gate = createServer((socket) =>
+    socket.on("error", () => undefined).on("data", () => socket.end("N")),
+  );
+  await once(gate.listen(0, "127.0.0.1"), "listening");
+  const edge = await startHere(edgeConfig(state.path));
+  const orders = service([target("west", origin.port)], {
+    dataStores: ["db"],
+    rules: { ...patient, holdMaxMs: 60_000, ...rules },
+  });
+  let generation = 0;
+  return {
+    fault,
+    edge,
+    async lead(epoch: number, more: Partial<RoutingTable> = {}) {
+      const port = epoch === 1 ? 1 : (gate.address() as AddressInfo).port;
+      const db = {
+        epoch,
+        writer: { member: "pg", region: "central", gate: { host: "127.0.0.1", port } },
+        changing: false,
+      };
+      await edge.apply(signed(table(++generation, { epoch, services: { orders }, stores: { db }, ...more })));
+    },
+    async ask(path = "/", method = "GET") {
+      const response = await fetch(`${edge.http}${path}`, { method });
+      return `${response.status} ${await response.text()}`.trim();
+    },
+    async [Symbol.asyncDispose]() {
+      await edge[Symbol.asyncDispose]();
+      await origin[Symbol.asyncDispose]();
+      gate.close();
+      state[Symbol.dispose]();
+    },
+  };
+}
+
+test("GETs that got a 500 without a primary wait for the next one, also with a chunked error page", async () => {
+  await using world = await startWorld();
+  const held = (count: number) =>
+    until(async () => (await world.edge.state()).held === count, "it is held", 30_000);
+  await world.lead(1);
+  const first = world.ask();
+  await held(1);
+  world.fault.isChunked = true;
+  const second = world.ask();
+  await held(2);
+  Object.assign(world.fault, { status: 200, isChunked: false });
+  await world.lead(2);
+  assert.deepEqual([await first, await second, world.fault.requests], ["200", "200", 4]);
+});
+
+test("a 500 is passed on while there is a primary, for a POST, and without hold time", async () => {
+  for (const [epoch, method, holdMaxMs] of [
+    [2, "GET", 60_000],
+    [1, "POST", 60_000],
+    [1, "GET", 0],
+  ] as const) {
+    await using world = await startWorld({ holdMaxMs });
+    await world.lead(epoch);
+    assert.deepEqual([await world.ask("/", method), world.fault.requests], ["500", 1]);
+  }
+});
+
+test("servez names why an edge cannot serve, and recovers without any request of a user", async () => {
+  await using world = await startWorld({ holdMaxMs: 200 });
+  const becomes = (result: string) =>
+    until(async () => (await world.ask("/.holdfast/servez")) === result, result, 30_000);
+  await becomes("503 no-table");
+  await world.lead(1);
+  await becomes("503 no-primary");
+  assert.equal(await world.ask("/.holdfast/readyz"), "200 ok");
+  await world.lead(2);
+  await becomes("200 ok");
+  assert.equal(await world.ask("/.holdfast/servez/nothing"), "404 unknown-service");
+  world.fault.health = 503;
+  await becomes("503 no-target");
+  world.fault.health = 200;
+  await becomes("200 ok");
+  await world.lead(2, { regions: { west: "draining", central: "active", east: "standby" } });
+  assert.equal(await world.ask("/.holdfast/servez/orders"), "503 region-drained");
+});
