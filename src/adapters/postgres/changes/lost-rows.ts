@@ -40,6 +40,16 @@ const describe = `
 
 const references = `select conrelid::int8::float8 as "from", confrelid::int8::float8 as "to" from pg_constraint where contype = 'f' and conrelid = any($1::oid[])`;
 
+/** The planner evaluates constant parts of index and statistics expressions, with the rights of the session (SQL-3). */
+const callsUserCode = `
+  select from pg_depend as d
+    left join pg_operator as o on d.refclassid = 'pg_operator'::regclass and o.oid = d.refobjid
+    join pg_proc as p on p.oid = case when d.refclassid = 'pg_proc'::regclass then d.refobjid else o.oprcode::oid end
+    join pg_roles as r on r.oid = p.proowner and not r.rolsuper
+  where (d.classid, d.objid) in (
+    select 'pg_class'::regclass::oid, indexrelid from pg_index where indrelid = $1::oid
+    union all select 'pg_statistic_ext'::regclass::oid, oid from pg_statistic_ext where stxrelid = $1::oid)`;
+
 /** Resolves with the number of rows. `until`: by CLOCK_MONOTONIC; what is not read by then is left out, and the file says so. */
 export async function saveLostRows(
   session: Session,
@@ -68,6 +78,12 @@ export async function saveLostRows(
       const columns = await session.query<Column>(describe, [table.id], answerWithinMs);
       const names = columns.map(({ name }) => quoteIdentifier(name));
       if (names.length === 0) continue;
+      if ((await session.query(callsUserCode, [table.id], answerWithinMs)).length > 0) {
+        await write(
+          `\n${onlyInWal(table)}-- An index or statistics object of it calls a user's function, which a superuser must not run.\n`,
+        );
+        continue;
+      }
       const lost = `lost_${number + 1}`;
       await write(
         `\n${ifMissing(table.path, columns)}\ncreate temp table ${lost} (like ${table.path}) on commit drop;\n`,
@@ -75,7 +91,7 @@ export async function saveLostRows(
       const pages = [...table.pages].sort((a, b) => a - b);
       for (let at = 0; at < pages.length; at += pagesAtOnce) {
         if (place.until < performance.now() || bytesMax < bytes) {
-          await write(`-- ${table.path} has more, which only the WAL beside this file holds.\n`);
+          await write(onlyInWal(table));
           break;
         }
         // `format` uses the type's output function. A cast to text could be a user's function.
@@ -102,6 +118,10 @@ export async function saveLostRows(
     await file.close();
   }
 }
+
+/** A line break in the table's name would end the comment. */
+const onlyInWal = ({ path }: ChangedTable) =>
+  `-- ${path.replace(/[\r\n]/g, " ")} has more, which only the WAL beside this file holds.\n`;
 
 /** The primary may never have heard of a table that was made in these seconds. */
 function ifMissing(path: string, columns: readonly Column[]): string {

@@ -14,7 +14,7 @@ export function unreadRemark(server: Server, slots: readonly Slot[]): Remark | n
     ({ name, isActive, status }) => !isActive && !isOurSlot(name) && keepingMuch.includes(status ?? ""),
   );
   if (slot === undefined) return null;
-  const drop = byHand(server, `select pg_drop_replication_slot('${slot.name}')`);
+  const drop = byHand(server, `select pg_catalog.pg_drop_replication_slot('${slot.name}')`);
   const text = `nobody reads the replication slot ${slot.name}, for which PostgreSQL keeps more WAL than max_wal_size; start its consumer, or if it has none, ${drop}`;
   return { key: "unread-slot", urgency: "look", text };
 }

@@ -6,8 +6,13 @@ export function byHand(server: Server, statement: string, database?: string | nu
   const { account, conf } = server.place;
   const words = [
     `${typedAs(account)} psql -h ${conf.socketDir} -p ${conf.member.address.port} -U holdfast`,
-    database ?? conf.database,
-    `-c '${statement.replaceAll("'", "'\\''")}'`,
+    shellWord(database ?? conf.database),
+    `-c ${shellWord(statement)}`,
   ];
   return `on the host of ${conf.member.region} run: ${words.join(" ")}`;
+}
+
+/** Users choose the names of their databases. */
+function shellWord(text: string): string {
+  return /^\w[\w.-]*$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }

@@ -12,14 +12,14 @@ import { Client, type ClientConfig } from "pg";
 
 type SessionSettings = Readonly<Record<string, string | number>>;
 
-/** No caller can override these. `pg_temp` is searched first unless it is named. */
+/** SQL-1. No caller can override these. `pg_temp` is searched first unless it is named. */
 const enforced: SessionSettings = {
   search_path: "pg_catalog,pg_temp",
   role: "none",
   standard_conforming_strings: "on",
 };
 
-/** Settings that a database's owner may change for all its sessions. Every role may set them, in every version from 11 on. */
+/** SQL-2. A database's owner may change these for all its sessions. Every role may set them, in every version from 11 on. */
 const defaults: SessionSettings = {
   statement_timeout: 0,
   lock_timeout: 0,
@@ -38,6 +38,8 @@ const defaults: SessionSettings = {
   IntervalStyle: "postgres",
   extra_float_digits: 3,
   bytea_output: "hex",
+  // With "on", the planner evaluates a table's check constraints.
+  constraint_exclusion: "partition",
   xmloption: "content",
   default_tablespace: "",
   temp_tablespaces: "",

@@ -154,6 +154,23 @@ test("saving lost rows calls no cast of a user, and its file enters them under a
   assert.deepEqual((await app.query(`table ${path}`)).rows, [{ id: 1, mood: "fine", note: null }]);
 });
 
+test("saving lost rows does not plan a query on a table whose index calls a user's function", async () => {
+  await app.query(`
+    create function public.fixed() returns int language plpgsql immutable as 'begin perform public.trap(); return 1; end';
+    create table public.indexed (id int);
+    create index on public.indexed ((id + public.fixed()))`);
+  const { rows } = await app.query(
+    "insert into public.indexed values (1) returning tableoid::int as id, xmin::text::int as xid",
+  );
+  const place = { path: join(lab.root, "indexed.sql"), account: findOsUser(undefined), until: Infinity };
+  const table = { id: rows[0].id, path: "public.indexed", pages: new Set([0]) };
+  assert.equal(await saveLostRows(session, [table], [rows[0].xid], place), 0);
+  await assertNoEscalation();
+  // Any query would have called it.
+  await ask("select from only public.indexed");
+  await assert.rejects(assertNoEscalation());
+});
+
 test("a schema named holdfast that a user created is neither written nor granted on", async () => {
   await admin.query("drop schema holdfast cascade");
   await app.query(`
