@@ -108,7 +108,7 @@ groups:
 
       # Those that edges order may be valid for hours: HoldfastCertificateRefused tells if one is not renewed.
       - alert: HoldfastCertificateEnds
-        expr: min by (instance) (holdfast_edge_certificate_not_after_seconds{certificate!~".*/acme-(https|sql)[.]pem"}) - time() < 14 * 86400
+        expr: min by (instance) (holdfast_edge_certificate_not_after_seconds{certificate!~".*/(own|acme-(https|sql))[.]pem"}) - time() < 14 * 86400
         for: 1h
         labels: { severity: warning }
         annotations:

@@ -1,16 +1,18 @@
 /** Generates the configurations of all processes of a region from the topology. */
 
-import { existsSync, mkdirSync, readFileSync } from "node:fs";
+import { mkdirSync, rmSync } from "node:fs";
 import { readFile } from "node:fs/promises";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { groupBy } from "../core/model/group-by.ts";
 import type { EdgeName } from "../core/model/id.ts";
 import { leaseProfiles } from "../core/model/profile.ts";
 import { type DnsZone, type Edge, type Member, type Topology, tendsZone } from "../core/model/topology.ts";
 import { edgesTendedIn, votersOf } from "../core/model/voters.ts";
 import { reachedAt } from "../core/spec/reached-at.ts";
-import { replaceFile } from "../host/atomic-file.ts";
+import { readFileIfAny, replaceFile } from "../host/atomic-file.ts";
+import { digest } from "../host/digest.ts";
 import type { TrustTexts } from "../host/trust/credentials.ts";
+import { preparedConfigFile, writePreparedConfig } from "./prepared-edge.ts";
 
 const longestLeaseMs = Math.max(...Object.values(leaseProfiles).map(({ leaseMs }) => leaseMs));
 
@@ -79,7 +81,7 @@ export function writeFencerConfig(place: UnitPlace, members: readonly Member[]):
 
 /**
  * `secrets`: tokens and keys that the edge accepts. `name`: the edge, if the region has several. `clients`: settings for clients that the
- * topology does not have. A setting in both places is an error.
+ * topology does not have. A setting in both places is an error. `hasOwnAccount`: see `prepared-edge.ts`.
  */
 export function writeEdgeConfig(
   place: UnitPlace,
@@ -95,6 +97,7 @@ export function writeEdgeConfig(
   },
   name: string | null,
   clients: object = {},
+  hasOwnAccount = false,
 ): string {
   const { topology, region } = place;
   const edges = topology.edges.filter(
@@ -120,7 +123,7 @@ export function writeEdgeConfig(
     );
   const { acmeAccount } = secrets;
   const listeners = Object.values({ ...clients, ...serving }) as readonly { readonly acme?: unknown }[];
-  return writeConfig(place, `${edge.name}.json`, {
+  const config = {
     ...clients,
     ...serving,
     ...(topology.tracing && { tracing: topology.tracing }),
@@ -134,7 +137,8 @@ export function writeEdgeConfig(
     ...dnsOf(topology, edge),
     names: [...hostsOf(topology)],
     keys: secrets.publicKeys,
-    adminToken: secrets.token,
+    // The edge only checks the token. With the token itself it could also call agents.
+    adminToken: hasOwnAccount ? `sha256:${digest(secrets.token)}` : secrets.token,
     ...(acmeAccount && listeners.some((one) => one?.acme) && { acmeAccount }),
     processTls: {
       topology: topology.name,
@@ -144,7 +148,28 @@ export function writeEdgeConfig(
       ...(secrets.certificate && { first: secrets.certificate }),
       ...(secrets.certificateFiles && { files: secrets.certificateFiles }),
     },
-  });
+  };
+  const [plainFile, preparedFile] = configFilesOf(place.stateDir, edge);
+  const path = saveEdgeConfig(place, hasOwnAccount ? preparedFile : plainFile, config);
+  // The agent updates the one that exists.
+  if (hasOwnAccount) rmSync(plainFile, { force: true });
+  else if (isConfigOf(edge, readFileIfAny(preparedFile))) rmSync(preparedFile);
+  return path;
+}
+
+function configFilesOf(stateDir: string, { name }: Edge): readonly [plain: string, prepared: string] {
+  return [join(stateDir, `${name}.json`), preparedConfigFile(stateDir)];
+}
+
+/** The prepared file may be that of another edge of the region. Throws if the text is damaged. */
+function isConfigOf({ name }: Edge, text: string | null): text is string {
+  return text !== null && ((JSON.parse(text) as { readonly name?: string }).name ?? name) === name;
+}
+
+function saveEdgeConfig(place: UnitPlace, path: string, config: object): string {
+  return path === preparedConfigFile(place.stateDir)
+    ? writePreparedConfig(place.stateDir, `${JSON.stringify(config, null, 2)}\n`)
+    : writeConfig(place, basename(path), config);
 }
 
 /**
@@ -153,14 +178,14 @@ export function writeEdgeConfig(
  */
 export function renewEdgeConfigs(place: UnitPlace): void {
   const { topology, region, stateDir } = place;
-  for (const edge of topology.edges) {
-    const file = `${edge.name}.json`;
-    const path = join(stateDir, file);
-    if (edge.region !== region || !existsSync(path)) continue;
-    const before = JSON.parse(readFileSync(path, "utf8")) as object;
-    const next = { ...before, ...sqlOf(topology, edge) };
-    if (JSON.stringify(next) !== JSON.stringify(before)) writeConfig(place, file, next);
-  }
+  for (const edge of topology.edges.filter((one) => one.region === region))
+    for (const path of configFilesOf(stateDir, edge)) {
+      const text = readFileIfAny(path);
+      if (!isConfigOf(edge, text)) continue;
+      const before = JSON.parse(text) as object;
+      const next = { ...before, ...sqlOf(topology, edge) };
+      if (JSON.stringify(next) !== JSON.stringify(before)) saveEdgeConfig(place, path, next);
+    }
 }
 
 /** Fields of an `Edge` that it reads only when it starts. */
@@ -184,8 +209,11 @@ export async function awaitedByEdges({
   const found: Record<EdgeName, readonly string[]> = {};
   for (const edge of topology.edges) {
     if (edge.region !== region) continue;
-    const text = await readFile(join(stateDir, `${edge.name}.json`), "utf8").catch(() => null);
-    if (text === null) continue;
+    const texts = await Promise.all(
+      configFilesOf(stateDir, edge).map((path) => readFile(path, "utf8").catch(() => null)),
+    );
+    const text = texts.find((one) => isConfigOf(edge, one));
+    if (text === undefined) continue;
     const before = JSON.parse(text) as Readonly<Record<string, unknown>>;
     const next: Readonly<Record<string, unknown>> = { ...edge, dns: undefined, ...dnsOf(topology, edge) };
     // A field that the topology lacks may come from the file of --clients.

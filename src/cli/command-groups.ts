@@ -80,6 +80,7 @@ export const groups = {
   },
   "Processes of a host:": {
     run: () => import("./commands/run.ts"),
+    harden: () => import("./commands/harden.ts"),
     uninstall: () => import("./commands/uninstall.ts"),
     units: () => import("./commands/units.ts"),
     agent: () => import("./commands/agent.ts"),

@@ -16,7 +16,8 @@ import {
   writeFileSync,
 } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
-import { packageFolder } from "../host/program-file.ts";
+import { preparedConfigFile } from "../agent/prepared-edge.ts";
+import { packageFolder, programFile } from "../host/program-file.ts";
 
 export const unitNames = ["fencer", "agent", "edge", "backup", "etcd"] as const;
 export type UnitName = (typeof unitNames)[number];
@@ -27,7 +28,14 @@ export interface UnitPlaces {
   readonly topology: string;
   readonly stateDir: string;
   readonly user: string;
+  /** The units are sandboxed, and the edge runs as `edgeUser`. */
+  readonly isHardened?: boolean;
 }
+
+export const edgeUser = "holdfast-edge";
+
+/** Of Node. */
+export const edgeArguments = (config: string) => [programFile("src/edge/main.ts"), "--config", config];
 
 export interface Unit {
   readonly file: string;
@@ -35,7 +43,8 @@ export interface Unit {
 }
 
 /** More than one where a timer starts it. */
-export function makeUnits(name: UnitName, { region, topology, stateDir, user }: UnitPlaces): Unit[] {
+export function makeUnits(name: UnitName, places: UnitPlaces): Unit[] {
+  const { region, topology, stateDir, user, isHardened } = places;
   const etcd = findProgram("etcd") ?? "/usr/bin/etcd";
   const path = (text: string) => text.replaceAll("%", "%%");
   const values: Readonly<Record<string, string>> = {
@@ -48,11 +57,18 @@ export function makeUnits(name: UnitName, { region, topology, stateDir, user }: 
     TOPOLOGY: word(topology),
     STATE: word(stateDir),
     USER: user,
+    EDGE: [process.execPath, ...edgeArguments(preparedConfigFile(stateDir))].map(word).join(" "),
+    EDGE_USER: edgeUser,
+    SETPRIV: word(findProgram("setpriv") ?? "/usr/bin/setpriv"),
   };
   const folder = join(packageFolder, "systemd");
   const files = readdirSync(folder).filter((file) => file.startsWith(`holdfast-${name}.`));
   return files.sort().map((file) => {
-    const template = readFileSync(join(folder, file), "utf8");
+    const sandbox = isHardened && file.endsWith(".service") ? ["common", name] : [];
+    const template = [join(folder, file), ...sandbox.map((part) => join(folder, "sandbox", `${part}.conf`))]
+      .filter((part) => existsSync(part))
+      .map((part) => readFileSync(part, "utf8"))
+      .join("");
     const text = template.replace(/@([A-Z_]+)@/g, (_, key: string) => values[key] as string);
     return { file, text: `${markOf(file, text)}\n${text}` };
   });
@@ -85,6 +101,7 @@ export function installedPlaces(folder: string): Partial<UnitPlaces> {
     user: /^User=(.*)$/m.exec(text)?.[1],
     topology: after("--topology"),
     stateDir: after("--state-dir"),
+    isHardened: /^# Least privilege, by "holdfast harden"/m.test(text) || undefined,
   };
   return Object.fromEntries(Object.entries(found).filter(([, value]) => value !== undefined));
 }

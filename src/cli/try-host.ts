@@ -42,7 +42,14 @@ export async function tryHost(text: string, given: GivenHost): Promise<void> {
   process.stderr.write(`measuring this host as ${region} of ${topology.name}; nothing is changed\n`);
   const isOurEtcd = seen.hasOwnEtcd !== false;
   const member = isOurEtcd ? ownMember(topology, region) : null;
-  const { obstacles, lacks, installer } = await surveyHost(topology, region, member, withUser(given), false);
+  const { obstacles, lacks, installer } = await surveyHost(
+    topology,
+    region,
+    member,
+    withUser(given),
+    false,
+    seen.etcdVersion,
+  );
   // A new host has neither PostgreSQL nor etcd, and fits all the same.
   const isInstalledLater = installer !== null;
   const usedBefore = whyUsedBefore(given, topology, region, member);

@@ -52,14 +52,12 @@ const without = { path: ["certificates"], message: "there is neither a certifica
 
 const tls = z.strictObject({ listen: address, ...certificates }).refine(hasCertificate, without);
 
-/** TLS for SQL clients, on the addresses of `tcp` and `gates`. */
-const tcpTls = z
-  .strictObject({
-    ...certificates,
-    /** Whether the addresses of `tcp` refuse clients without TLS. */
-    required: z.boolean().default(false),
-  })
-  .refine(hasCertificate, without);
+/** TLS for SQL clients, on the addresses of `tcp` and `gates`. Without a certificate it shows that of `processTls`. */
+const tcpTls = z.strictObject({
+  ...certificates,
+  /** Whether the addresses of `tcp` refuse clients without TLS. */
+  required: z.boolean().default(false),
+});
 
 /** See `Http2Limits` and `ListenerOptions`. */
 const http2 = z.strictObject({

@@ -13,12 +13,14 @@ import type { IncomingMessage } from "node:http";
 import { join } from "node:path";
 import { z } from "zod";
 import type { SignedTrust } from "../core/model/secrets.ts";
+import { replaceFileLater } from "../host/atomic-file.ts";
 import { jsonIfAny } from "../host/json.ts";
 import { Credentials } from "../host/trust/credentials.ts";
 import { LiveTrust } from "../host/trust/live-trust.ts";
 import { whyNot } from "../host/trust/peer.ts";
 import { isRevoked, revocationsIn } from "../host/trust/revocations.ts";
 import { askerOf, isLatePlainText } from "../host/trust/serve-both.ts";
+import { ownPairFile } from "./clients/certificates.ts";
 import { readIfThere, writeWhole } from "./table/kept-tables.ts";
 import { type PublicKeys, sha256, verifyText } from "./table/signature.ts";
 import { textOf } from "./table/table-reading.ts";
@@ -56,6 +58,7 @@ export class OwnCertificate {
   readonly #config: CertificateConfig | null;
   #key = "";
   #number = 0;
+  #offered = "";
   /** What is not on disk yet; null: all is. */
   #unsaved: z.infer<typeof kept> | null = null;
   /** One after another: an older one never takes the place of a newer one. */
@@ -104,6 +107,7 @@ export class OwnCertificate {
    */
   async look(): Promise<void> {
     await this.#save();
+    await this.#offerToListeners();
     const { files } = this.#config ?? {};
     if (files === undefined) return;
     const bytesAt = async (path: string) => (await readIfThere(path)) ?? Buffer.alloc(0);
@@ -155,6 +159,20 @@ export class OwnCertificate {
     this.#unsaved = { ...texts, number, isRequired };
     await this.#save();
     return "";
+  }
+
+  /** Listeners run in other processes too, and reload their files. */
+  async #offerToListeners(): Promise<void> {
+    const { texts } = this.live.credentials ?? {};
+    const pair = texts && `${texts.leaf}\n${texts.authorities}`;
+    if (pair === undefined || pair === this.#offered) return;
+    try {
+      await mkdir(this.#folder, { recursive: true, mode: 0o700 });
+      await replaceFileLater(ownPairFile(this.#folder), pair);
+      this.#offered = pair;
+    } catch {
+      // The next look tries again. A disk that takes nothing is reported with the certificate itself.
+    }
   }
 
   /** OWN-CERTIFICATE-2 */

@@ -3,7 +3,7 @@
  *
  * Changes travel between hosts encrypted, with a key derived from the signing key, which never leaves its host.
  */
-import { createCipheriv, createDecipheriv, createHash, createHmac, randomBytes } from "node:crypto";
+import { createHash, createHmac } from "node:crypto";
 import { statSync } from "node:fs";
 import { chown, mkdir, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
@@ -25,11 +25,20 @@ import { readTextIfAny } from "../../host/text-file.ts";
 import { loadOrMakeToken, makeToken } from "../../host/token.ts";
 import { certificatesIn } from "../../host/trust/credentials.ts";
 import { revokedIn } from "../../host/trust/revocations.ts";
+import {
+  hasPasswordsKey,
+  isWithheld,
+  passwordsFile,
+  rolesFile,
+  sealedPasswordsFile,
+  withheldPasswords,
+} from "../../host/witness-secrets.ts";
 import type { NextSecrets, Secrets, SecretsChange } from "../../ports/secrets.ts";
 import { acmeAccountFile, loadOrMakeAcmeAccount } from "./acme-account.ts";
 import { type Authority, makeAuthority } from "./authority.ts";
 import { loadOrMakeSigningKey, makeSigningKey, publicKeysOf, type SigningKey, signingKeyIn } from "./keys.ts";
 import { readRolePasswords } from "./role-passwords.ts";
+import { type Files, hidePasswords, revealPasswords, seal, unseal } from "./sealed-files.ts";
 import { loadOrMakePasswords, makePassword, type Passwords, passwordsIn } from "./secrets.ts";
 import { readTrust, trustFolderOf } from "./trust-folder.ts";
 import {
@@ -44,8 +53,6 @@ import {
 
 const code = "HOLDFAST_SECRET_INVALID";
 
-const passwordsFile = "postgres.json";
-const rolesFile = "roles.json";
 const tokenFile = "token";
 const keyFile = "holdfast.key";
 const publicKeyFile = "holdfast.pub";
@@ -60,6 +67,9 @@ export class SecretsFolder implements Secrets {
 
   /** For the next change of the authority. */
   #made: Promise<Authority> | null = null;
+
+  /** A witness that still has the passwords gives them up with the first change that hides them. */
+  isWitness: () => boolean = () => false;
 
   /** Creates missing secrets, as the first agent of the first region does. */
   constructor(folder: string, wall: () => number = Date.now) {
@@ -81,6 +91,11 @@ export class SecretsFolder implements Secrets {
 
   get postgres(): Passwords {
     return this.#read.postgres;
+  }
+
+  /** False: it has only the replicator's (`witness-secrets.ts`). */
+  get hasPasswords(): boolean {
+    return !isWithheld(this.#read.texts[passwordsFile]);
   }
 
   /** Tokens that are accepted, including the one in use. */
@@ -151,7 +166,7 @@ export class SecretsFolder implements Secrets {
       return { name, digest: digest.slice(0, 12), changedAt };
     };
     const authority = authorityIn(this.folder);
-    return [
+    const sights = [
       ...(authority === "" ? [] : [sightOf("authority", trustKeyFile, digestOf(authority))]),
       sightOf("app", passwordsFile, digestOf(`${postgres.app}\n${app_b}`)),
       sightOf("replicator", passwordsFile, digestOf(postgres.replicator)),
@@ -159,6 +174,7 @@ export class SecretsFolder implements Secrets {
       sightOf("token", tokenFile, digestOf(this.#read.token)),
       sightOf("signing-key", keyFile, signingKey.keyId),
     ];
+    return sights.filter(({ name }) => this.hasPasswords || (name !== "app" && name !== "holdfast"));
   }
 
   async look(): Promise<void> {
@@ -176,11 +192,41 @@ export class SecretsFolder implements Secrets {
     const { "signing-key": next } = rotation.next;
     // If an earlier attempt was interrupted, the next key may already have replaced this host's own.
     const keys = [signingKey, ...(next === undefined ? [] : [signingKeyIn(next, rotationFile)])];
-    const files = unseal(record, keys, this.folder);
+    const files = this.#ownPartOf(filesOf(record, keys, this.folder));
     // Checks the passwords before anything is written.
-    passwordsIn(files[passwordsFile] ?? "", `${passwordsFile} of ${record.did}`);
+    passwordsIn(files[passwordsFile] ?? this.#read.texts[passwordsFile], `${passwordsFile} of ${record.did}`);
     await this.#write(files);
     this.#made = null;
+  }
+
+  #ownPartOf(files: Files): Files {
+    const passwords = files[passwordsFile] ?? "";
+    const isHidden = isWithheld(passwords);
+    // With the key, a witness is the first host, which passes the passwords on, or is about to get a member.
+    const givesUp = isHidden && this.isWitness() && !hasPasswordsKey(this.folder);
+    if (this.hasPasswords && !givesUp) return isHidden ? revealPasswords(files, this.folder) : files;
+    const { [rolesFile]: _roles, ...others } = files;
+    const hadRoles = readTextIfAny(join(this.folder, rolesFile)) !== null;
+    return {
+      ...others,
+      [passwordsFile]: withheldPasswords(passwords),
+      ...(hadRoles && { [rolesFile]: "{}\n" }),
+    };
+  }
+
+  /** The password files for a change. A witness passes on what it has. */
+  #passwordFiles({ postgres, roles }: SecretsContents): Files {
+    const text = this.#read.texts[passwordsFile];
+    if (!this.hasPasswords) {
+      const sealed = readTextIfAny(join(this.folder, sealedPasswordsFile));
+      return { [passwordsFile]: text, ...(sealed !== null && { [sealedPasswordsFile]: sealed }) };
+    }
+    const files = {
+      // Keeps fields that a later version has written.
+      [passwordsFile]: textOf({ ...(JSON.parse(text) as object), ...postgres }),
+      ...(Object.keys(roles).length > 0 && { [rolesFile]: textOf(roles) }),
+    };
+    return hidePasswords(files, this.folder);
   }
 
   async change(
@@ -203,16 +249,16 @@ export class SecretsFolder implements Secrets {
     };
     const changed = next(contents, { ...makers, authority: () => made }, at);
     if (changed.kind === "unchanged") return changed;
+    if (!this.hasPasswords && (changed.contents.postgres !== postgres || changed.contents.roles !== roles))
+      throw new HoldfastError(
+        code,
+        "a witness cannot change passwords: ask the agent of a region with a database",
+      );
     // Checks that the folder is writable, before other files change.
     await this.#replace(rotationFile, texts[rotationFile] ?? textOf(rotation));
     const { signingKey } = changed.contents;
     const files = {
-      // Keeps fields that a later version has written.
-      [passwordsFile]: textOf({
-        ...(JSON.parse(texts[passwordsFile]) as object),
-        ...changed.contents.postgres,
-      }),
-      ...(Object.keys(changed.contents.roles).length > 0 && { [rolesFile]: textOf(changed.contents.roles) }),
+      ...this.#passwordFiles(changed.contents),
       [acmeAccountFile]: loadOrMakeAcmeAccount(this.folder, this.signingKey),
       [tokenFile]: `${changed.contents.token}\n`,
       [keyFile]: signingKey,
@@ -224,7 +270,7 @@ export class SecretsFolder implements Secrets {
       [rotationFile]: textOf(changed.contents.rotation),
     };
     // Encrypted with the key that all hosts have by the time that it is used (ROTATE-3).
-    const sealed = seal(files, signingKeyIn(signingKey, keyFile), told.number);
+    const sealed = seal(files, signingKeyIn(signingKey, keyFile).derive("secrets"), told.number);
     return { kind: "changed", record: { schema: 1, ...told, at, sealed } };
   }
 
@@ -266,9 +312,6 @@ export class SecretsFolder implements Secrets {
   }
 }
 
-/** Name -> text. */
-type Files = Readonly<Record<string, string>>;
-
 interface Read {
   readonly token: string;
   readonly signingKey: SigningKey;
@@ -292,7 +335,7 @@ const makers: Omit<Makers, "authority"> = {
 const watched = [passwordsFile, tokenFile, keyFile, rotationFile] as const;
 /** The files that a change may replace, in this order. */
 const written = [
-  ...[passwordsFile, rolesFile, acmeAccountFile, tokenFile, keyFile, publicKeyFile],
+  ...[passwordsFile, rolesFile, sealedPasswordsFile, acmeAccountFile, tokenFile, keyFile, publicKeyFile],
   // The key first: an authority without one would pass for a person's. Then the lists: OpenSSL believes no authority that lacks one.
   ...[trustKeyFile, trustRevokedFile, trustAuthoritiesFile, rotationFile],
 ] as const;
@@ -342,35 +385,10 @@ function rotationIn(text: string, path: string): Rotation {
   };
 }
 
-const nonceBytes = 12;
-const tagBytes = 16;
-
-/** AES-256-GCM: nonce, tag, text. The number is authenticated too, so that an older change cannot pass for a newer one. */
-function seal(files: Files, key: SigningKey, number: number): string {
-  const nonce = randomBytes(nonceBytes);
-  const cipher = createCipheriv("aes-256-gcm", key.derive("secrets"), nonce).setAAD(
-    Buffer.from(String(number)),
-  );
-  const text = Buffer.concat([cipher.update(JSON.stringify(files), "utf8"), cipher.final()]);
-  return Buffer.concat([nonce, cipher.getAuthTag(), text]).toString("base64");
-}
-
-function unseal({ sealed, number, did }: SecretsRecord, keys: readonly SigningKey[], folder: string): Files {
-  const bytes = Buffer.from(sealed, "base64");
-  const [nonce, tag, rest] = [
-    bytes.subarray(0, nonceBytes),
-    bytes.subarray(nonceBytes, nonceBytes + tagBytes),
-    bytes.subarray(nonceBytes + tagBytes),
-  ];
+function filesOf({ sealed, number, did }: SecretsRecord, keys: readonly SigningKey[], folder: string): Files {
   for (const key of keys) {
-    try {
-      const decipher = createDecipheriv("aes-256-gcm", key.derive("secrets"), nonce)
-        .setAAD(Buffer.from(String(number)))
-        .setAuthTag(tag);
-      return JSON.parse(Buffer.concat([decipher.update(rest), decipher.final()]).toString("utf8")) as Files;
-    } catch {
-      // The change is from another installation, or incomplete.
-    }
+    const files = unseal(sealed, key.derive("secrets"), number);
+    if (files !== null) return files;
   }
   throw new HoldfastError(
     code,

@@ -6,6 +6,7 @@ import { readOrMakeFile } from "../../host/atomic-file.ts";
 import { parseJson } from "../../host/json.ts";
 import { makeId } from "../../host/random.ts";
 import { loadTextIfAny, readTextFile } from "../../host/text-file.ts";
+import { isWithheld, whyNoPasswords } from "../../host/witness-secrets.ts";
 
 export interface Passwords {
   /** Password of PostgreSQL's superuser `holdfast`, which only agents use. */
@@ -33,13 +34,29 @@ export function loadOrMakePasswords(folder: string): Passwords {
 /** 120 bits. */
 export const makePassword = () => makeId() + makeId();
 
-/** For commands that copy from members. Only agents create secrets. */
+/** For commands that copy from members. Only agents create secrets. On a witness, reading a withheld password throws. */
 export function readPasswords(folder: string): Passwords {
   const path = join(folder, "postgres.json");
-  return passwordsIn(readTextFile(path), path);
+  const passwords = passwordsIn(readTextFile(path), path);
+  const because = whyNoPasswords(folder);
+  if (because === "") return passwords;
+  const refuse = (): never => {
+    throw new HoldfastError(code, `${because}: run this command on a host with a database`);
+  };
+  return {
+    replicator: passwords.replicator,
+    get admin() {
+      return refuse();
+    },
+    get app() {
+      return refuse();
+    },
+  };
 }
 
+/** Those that a witness lacks are empty. */
 export function passwordsIn(text: string, path: string): Passwords {
+  if (isWithheld(text)) return { admin: "", app: "", ...textsIn(text, path, ["replicator"]) };
   const required = textsIn(text, path, passwordNames);
   const hasSecond = Object.hasOwn(JSON.parse(text) as object, "app_b");
   return hasSecond ? { ...required, ...textsIn(text, path, ["app_b"]) } : required;

@@ -17,8 +17,9 @@ export function livePasswords(secrets: SecretsFolder) {
     get app_b() {
       return secrets.postgres.app_b;
     },
+    /** A witness has none to compare, and holds up no change of passwords. */
     get digest() {
-      return passwordsDigest(secrets);
+      return secrets.hasPasswords ? passwordsDigest(secrets) : undefined;
     },
   };
 }

@@ -13,11 +13,14 @@ import {
   sealOf,
   systemClock,
 } from "../../adapters/adapters.ts";
+import { HoldfastError } from "../../core/model/error-code.ts";
+import type { Topology } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
 import { votingRegions } from "../../core/model/voters.ts";
 import { logResource } from "../../host/log-resource.ts";
 import { keepNames, namesFile } from "../../host/names.ts";
 import { comeFirst } from "../../host/priority.ts";
+import { isWitness } from "../../host/witness-secrets.ts";
 import type { Log } from "../log.ts";
 import type { OrderTimes } from "../orders.ts";
 import { createRollout } from "../rollout.ts";
@@ -64,6 +67,15 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
     for (const hidden of all) log("warning", describeHidden(hidden));
   });
   const secrets = new SecretsFolder(options.secretsDir);
+  secrets.isWitness = () => isWitness(inForce.topology, region);
+  const lackingPasswords = (topology: Topology) =>
+    secrets.hasPasswords || membersIn(topology, region).length === 0
+      ? []
+      : [
+          `${region} was a witness, and a member needs the passwords: copy postgres.json, roles.json and passwords.key into ${secrets.folder} from a host with a database`,
+        ];
+  const [unfit] = lackingPasswords(inForce.topology);
+  if (unfit !== undefined) throw new HoldfastError("HOLDFAST_SECRET_INVALID", unfit);
   const trust = await AgentTrust.open(inForce.topology, region, secrets, log);
   const journal = new FileJournal({ path: join(stateDir, "journal.jsonl"), packed: true, gatherMs: 200 });
   const kept = new KeptMembers();
@@ -89,7 +101,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
         settings: options.pgSettings,
       });
       const ofArchives = [...(await lackingFolders(next, region)), ...lackingKeys(next, region)];
-      return { refused, missing: [...missing, ...ofArchives] };
+      return { refused: [...refused, ...lackingPasswords(next)], missing: [...missing, ...ofArchives] };
     },
     healthProblems: () => life.agent.healthProblems,
     inHand: () => life.agent.planning.runs?.inHand() ?? "",

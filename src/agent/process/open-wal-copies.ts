@@ -25,7 +25,7 @@ interface Options {
   readonly kept: KeptMembers;
   /** Of the agent that runs by then; null: the first one is still starting. */
   readonly state: () => AgentState | null;
-  readonly passwords: { readonly replicator: string; readonly digest: string };
+  readonly passwords: { readonly replicator: string; readonly digest: string | undefined };
   /** Ends what still uses a copy that is to be opened again. */
   readonly release: () => Promise<void>;
 }

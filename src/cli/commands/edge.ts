@@ -10,15 +10,16 @@ import {
   trustFiles,
   trustFolderOf,
 } from "../../adapters/adapters.ts";
+import { shareWithEdge, whyNotShared } from "../../agent/prepared-edge.ts";
 import { writeEdgeConfig } from "../../agent/units.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { become } from "../../host/become.ts";
 import { parseJson } from "../../host/json.ts";
-import { programFile } from "../../host/program-file.ts";
 import { readTextFile } from "../../host/text-file.ts";
 import type { TrustTexts } from "../../host/trust/credentials.ts";
 import { exit, exitWith } from "../exit.ts";
 import { hasRegionOrComplains, secretsDir, stateDir } from "../place.ts";
+import { edgeArguments } from "../systemd-units.ts";
 import { inForceOrComplain } from "../topology-in-force.ts";
 
 interface Options {
@@ -34,9 +35,19 @@ export function register(program: Command): void {
   const edge = program
     .command("edge")
     .description("run the data plane: HTTP and TCP proxy, and the gates in front of PostgreSQL");
-  edge
-    .command("run")
+  configuring(edge.command("run"))
     .description("run one edge; it starts with the routing table on its disk, even if no agent runs")
+    .action(async (options: Options) => {
+      const config = await configure(options, false);
+      if (config !== null) await become(edgeArguments(config));
+    });
+  configuring(edge.command("prepare"))
+    .description("write the configuration for an edge that runs under its own account")
+    .action(async (options: Options) => void (await configure(options, true)));
+}
+
+function configuring(command: Command): Command {
+  return command
     .requiredOption("--topology <file>", "topology file")
     .requiredOption("--region <name>", "region of this host")
     .option("--edge <name>", "name of the edge; needed if the region has several")
@@ -47,29 +58,38 @@ export function register(program: Command): void {
     .addOption(
       stateDir("folder for its configuration; its routing tables are in the stateDir of the topology"),
     )
-    .addOption(secretsDir("folder with token, keys and passwords"))
-    .action(async (options: Options) => {
-      const inForce = inForceOrComplain(options.topology, options.stateDir);
-      if (!inForce) return;
-      if (!hasRegionOrComplains(inForce.topology, options.region, options.topology)) return;
-      let config: string;
-      try {
-        config = writeEdgeConfig(
-          { ...options, topology: inForce.topology },
-          {
-            ...readEdgeSecrets(options.secretsDir),
-            certificate: await firstCertificate(inForce.topology, options),
-            certificateFiles: certificateFiles(inForce.topology, options),
-          },
-          options.edge ?? null,
-          options.clients === undefined ? {} : readClients(options.clients),
-        );
-      } catch (error) {
-        process.stderr.write(`cannot run the edge: ${(error as Error).message}\n`);
-        return exitWith(exit.invalid);
-      }
-      await become([programFile("src/edge/main.ts"), "--config", config]);
-    });
+    .addOption(secretsDir("folder with token, keys and passwords"));
+}
+
+/** Resolves with the configuration's path; null after printing why there is none. */
+async function configure(options: Options, hasOwnAccount: boolean): Promise<string | null> {
+  const topology = inForceOrComplain(options.topology, options.stateDir)?.topology;
+  if (!topology || !hasRegionOrComplains(topology, options.region, options.topology)) return null;
+  try {
+    const own = ownIn(topology, options);
+    if (hasOwnAccount && own !== undefined) {
+      if (process.getuid?.() === 0)
+        throw new Error("prepare it as the owner of the secrets and with the edge's group, not as root");
+      const because = whyNotShared(topology, own, [options.stateDir, options.secretsDir]);
+      if (because !== "") throw new Error(because);
+      shareWithEdge(options.stateDir, own.stateDir, process.getgid?.() ?? -1);
+    }
+    return writeEdgeConfig(
+      { ...options, topology },
+      {
+        ...readEdgeSecrets(options.secretsDir),
+        certificate: await firstCertificate(topology, options),
+        certificateFiles: certificateFiles(topology, options),
+      },
+      options.edge ?? null,
+      options.clients === undefined ? {} : readClients(options.clients),
+      hasOwnAccount,
+    );
+  } catch (error) {
+    process.stderr.write(`cannot run the edge: ${(error as Error).message}\n`);
+    exitWith(exit.invalid);
+    return null;
+  }
 }
 
 function ownIn(topology: Topology, { region, edge }: Options) {

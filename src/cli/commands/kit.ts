@@ -1,7 +1,9 @@
 /** `holdfast kit`: write down what a restore from nothing needs besides the archive. */
 import { type Command, Option } from "commander";
 import { replaceFile } from "../../host/atomic-file.ts";
-import { orComplain } from "../connect.ts";
+import { whyNoPasswords } from "../../host/witness-secrets.ts";
+import { complain, orComplain } from "../connect.ts";
+import { exit } from "../exit.ts";
 import { fromHere, secretsDir } from "../place.ts";
 import { makeKit } from "../setup/kit.ts";
 import { defaultFile } from "../topology-file.ts";
@@ -25,6 +27,8 @@ export function register(program: Command): void {
 function write(file: string, { topology: named, secretsDir }: Options): void {
   const loaded = runningToActBy(named);
   if (!loaded) return;
+  const lacking = whyNoPasswords(secretsDir);
+  if (lacking !== "") return complain(`${lacking}: make the kit on a host with a database`, exit.refused);
   const { topology, text } = loaded;
   replaceFile(file, `${JSON.stringify(makeKit(topology, text, secretsDir), null, 2)}\n`, 0o600);
   const places = topology.dataStores.flatMap(({ archive }) => archive?.places ?? []);

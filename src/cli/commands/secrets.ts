@@ -3,12 +3,15 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { Argument, type Command } from "commander";
 import { SecretsFolder } from "../../adapters/adapters.ts";
+import { HoldfastError } from "../../core/model/error-code.ts";
 import {
   retiredByPeople,
   roleOf,
   type SecretName,
   type SecretsBody,
+  type SecretsView,
   secretNames,
+  stagedNames,
 } from "../../core/model/secrets.ts";
 import { userName } from "../../host/accounts.ts";
 import { askAgents, type Connection, type ConnectOptions, complain, withConnection } from "../connect.ts";
@@ -180,7 +183,18 @@ async function ask(
   survey: Survey,
 ): Promise<void> {
   const body = { act, name, after: numberOf(survey), by: userName() };
-  const { because } = await connection.ask((client) => client.changeSecrets(body));
+  const isPassword = !stagedNames.some((one) => one === name);
+  const hasPasswords = (view: SecretsView) => view.secrets.some((sight) => sight.name === "holdfast");
+  const mayMeetWitness = isPassword && survey.some(({ view }) => view !== null && !hasPasswords(view));
+  const { because } = await connection.ask(async (client) => {
+    // With this code the next agent is asked.
+    if (mayMeetWitness && !hasPasswords(await client.secrets()))
+      throw new HoldfastError(
+        "HOLDFAST_AGENT_UNREACHABLE",
+        "it is a witness, which has no passwords to change",
+      );
+    return client.changeSecrets(body);
+  });
   if (because !== "") process.stderr.write(`nothing changed: ${because}\n`);
 }
 
@@ -223,13 +237,13 @@ function whatNow(act: SecretsBody["act"], name: SecretName, survey: Survey): str
   const { login, before } = loginsOf(name, survey);
   const file = join(folder, role === null ? "postgres.json" : "roles.json");
   if (act === "rotate" && !view?.alsoBefore.includes(name))
-    return `${login} has its first password: "${login}" in ${file}, the same in all regions`;
+    return `${login} has its first password: "${login}" in ${file}, on any host with a database`;
   if (act === "retire") return `PostgreSQL now refuses the old password of ${before}; services use ${login}`;
   return `${login} can log in, with the same rights as ${before}, which still works.
 
 Move your services, one after the other, to
   user      ${login}
-  password  "${login}" in ${file}, the same in all regions
+  password  "${login}" in ${file}, on any host with a database
 "holdfast secrets" counts the sessions that still use ${before}. When there are none:
   holdfast secrets retire ${role ?? name}`;
 }

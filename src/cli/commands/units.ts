@@ -1,9 +1,10 @@
 /** `holdfast units`: systemd units for agent, fencer, edge and backups, and for etcd as an example. */
 import { existsSync } from "node:fs";
-import { join, resolve } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { Argument, type Command } from "commander";
 import { complain } from "../connect.ts";
 import { exit } from "../exit.ts";
+import { isHardened } from "../setup/host.ts";
 import { processesIn } from "../setup/processes.ts";
 import {
   findClosedFolder,
@@ -89,6 +90,7 @@ export function register(program: Command): void {
         topology: resolve(options.topology),
         stateDir: resolve(options.stateDir),
         user: options.user,
+        isHardened: before.isHardened ?? isHardened(dirname(resolve(options.topology))),
       };
       const needed = names.length === 0 ? neededIn(options) : names;
       if (needed === null) return;

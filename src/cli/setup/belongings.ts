@@ -28,11 +28,11 @@ export interface Belongings {
 
 /** Names in the state folders of each kind, and in the secrets folder. Each folder may hold more: the topology can name any. */
 const names = {
-  host: /^(audit|etcd|invitations|compile-cache|\.cache|plans|journal\.jsonl.*|(people|names|topology|fencers|runs|delays)\.json|fencer-.*\.(json|sock)|run\.pid|holdfast\.log)$/,
-  edge: /^(tables|evacuate|(names|trust|certificate)\.json|acme-(https|sql)\.pem)$/,
+  host: /^(audit|etcd|invitations|compile-cache|edge\.d|\.cache|plans|journal\.jsonl.*|(people|names|topology|fencers|runs|delays)\.json|fencer-.*\.(json|sock)|run\.pid|holdfast\.log)$/,
+  edge: /^(tables|evacuate|(names|trust|certificate)\.json|(own|acme-(https|sql))\.pem)$/,
   router: /^(router\.lock|haproxy\.(cfg|sock)|holdfast\.map|servers\.state)$/,
   secrets:
-    /^(token|holdfast\.(key|pub)|(postgres|rotation)\.json|acme\.key|etcd-(ca|cert|key)\.(pem|key)|trust)$/,
+    /^(token|holdfast\.(key|pub)|(postgres|rotation)\.json|acme\.key|passwords\.(key|sealed)|etcd-(ca|cert|key)\.(pem|key)|trust)$/,
 } as const;
 
 /** What `replaceFile` leaves beside a file when its process is killed. */
@@ -100,6 +100,7 @@ export function belongingsOf(host: HostFolders, topology: Topology | null, regio
     files.topology,
     files.region,
     files.etcd,
+    files.hardened,
     join(configDir, "joining"),
     // The certificates of another etcd are a person's.
     ...ours(files.secrets, "secrets").filter(

@@ -1,19 +1,11 @@
 /** Where Holdfast keeps its files on this host, and the user that owns them and runs everything. */
 import { execFileSync } from "node:child_process";
-import {
-  accessSync,
-  chownSync,
-  constants,
-  existsSync,
-  lstatSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-} from "node:fs";
+import { accessSync, chownSync, constants, existsSync, lstatSync, mkdirSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { Option } from "commander";
 import { nearestFolder } from "../../adapters/adapters.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
+import { readAccounts } from "../../host/accounts.ts";
 import { replaceFile } from "../../host/atomic-file.ts";
 import { readEnvironment } from "../../host/text-file.ts";
 import { fromHere } from "../place.ts";
@@ -69,10 +61,14 @@ export function filesIn(configDir: string) {
     topology: join(configDir, "holdfast.yaml"),
     region: join(configDir, "region"),
     etcd: join(configDir, "etcd"),
+    hardened: join(configDir, "hardened"),
     secrets: join(configDir, "secrets"),
     token: join(configDir, "secrets", "token"),
   };
 }
+
+/** Whether the host runs with least privilege (`harden.ts`). */
+export const isHardened = (configDir: string) => existsSync(filesIn(configDir).hardened);
 
 /** The region of this host; null: it has none yet. */
 export function regionOf(configDir: string): string | null {
@@ -119,7 +115,7 @@ export function prepareHost({ configDir, stateDir, user }: HostOptions): void {
   mkdirSync(configDir, { recursive: true, mode: 0o755 });
   mkdirSync(stateDir, { recursive: true, mode: 0o755 });
   if (!isRoot()) return;
-  const owner = findUser(user) ?? createUser(user, stateDir);
+  const owner = ensureUser(user, stateDir);
   // A disk of another host has its numbers of users. What belongs to root there is not ours: the folder may hold anything.
   const former = lstatSync(stateDir).uid;
   if (former !== 0 && isOfElsewhere({ configDir, stateDir })) giveTree(stateDir, owner, former);
@@ -147,7 +143,7 @@ export function giveTree(path: string, owner: Runner, former?: number): void {
  * that was there before.
  */
 export function withUser<T extends GivenHost>(options: T): T & HostOptions {
-  const users = readUsers();
+  const users = readAccounts();
   const isOfThisHost = existsSync(options.stateDir) && !isOfElsewhere(options);
   const owner = isOfThisHost ? lstatSync(options.stateDir).uid : 0;
   const kept = owner === 0 ? undefined : users.find(({ uid }) => uid === owner)?.name;
@@ -160,18 +156,14 @@ function isOfElsewhere({ configDir, stateDir }: HostFolders): boolean {
   return existsSync(stateDir) && readdirSync(stateDir).length > 0 && !existsSync(filesIn(configDir).region);
 }
 
-function findUser(wanted: string): Runner | null {
-  return readUsers().find(({ name }) => name === wanted) ?? null;
+export function findUser(wanted: string): Runner | null {
+  const found = readAccounts().find(({ name }) => name === wanted);
+  return found ? { uid: found.uid, gid: found.gid } : null;
 }
 
-function readUsers(): readonly (Runner & { readonly name: string })[] {
-  return readFileSync("/etc/passwd", "utf8")
-    .split("\n")
-    .map((line) => line.split(":"))
-    .map(([name = "", , uid, gid]) => ({ name, uid: Number(uid), gid: Number(gid) }));
-}
-
-function createUser(name: string, home: string): Runner {
+export function ensureUser(name: string, home: string): Runner {
+  const found = findUser(name);
+  if (found !== null) return found;
   const args = [
     "--system",
     "--user-group",
@@ -186,7 +178,7 @@ function createUser(name: string, home: string): Runner {
   } catch (error) {
     throw new HoldfastError(
       "HOLDFAST_PG_USER",
-      `cannot create the user ${name}: ${(error as Error).message.trim()}; create it, or name another with --user`,
+      `cannot create the user ${name}: ${(error as Error).message.trim()}; create it yourself, with a group of the same name`,
       error,
     );
   }

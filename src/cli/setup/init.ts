@@ -1,6 +1,7 @@
 /** The steps of `holdfast init`. Each leaves alone what exists, so that the command can be repeated after an interruption. */
 import { lookup } from "node:dns/promises";
 import { existsSync } from "node:fs";
+import { join } from "node:path";
 import { knock, loadOrMakeSecrets, makeTrust, trustFolderOf } from "../../adapters/adapters.ts";
 import { ownAddresses } from "../../agent/process/addresses.ts";
 import { hasOwnEtcd, ownMember } from "../../agent/process/own-member.ts";
@@ -10,6 +11,8 @@ import { votersOf } from "../../core/model/voters.ts";
 import { type StarterRegion, starterText } from "../../core/spec/starter.ts";
 import { formatAddress } from "../../core/spec/units.ts";
 import { replaceFile } from "../../host/atomic-file.ts";
+import { loadOrMakeToken } from "../../host/token.ts";
+import { passwordsKeyFile } from "../../host/witness-secrets.ts";
 import { complain } from "../connect.ts";
 import { exit } from "../exit.ts";
 import { statusOf } from "../status-of.ts";
@@ -20,6 +23,7 @@ import { whyUsedBefore } from "./earlier.ts";
 import { makeEtcdAuthority, makeEtcdCertificate } from "./etcd-certificates.ts";
 import { writeFirstMember } from "./etcd-member.ts";
 import { absentIn, follow, isProtected } from "./follow.ts";
+import { hardenNewHost } from "./harden.ts";
 import {
   filesIn,
   type GivenHost,
@@ -113,7 +117,9 @@ export async function init(given: GivenInit): Promise<void> {
   if (kit) unpackKit(kit, files.secrets, runnerOf(options.stateDir));
   const hadSecrets = existsSync(files.token);
   loadOrMakeSecrets(files.secrets);
+  if (isNew && !kit) loadOrMakeToken(join(files.secrets, passwordsKeyFile));
   await makeTrust(trustFolderOf(files.secrets), topology.name);
+  if (isNew) hardenNewHost(topology, region, options);
   // Before the topology: a run that is interrupted in between must still know whose etcd it is.
   if (member !== null) await makeEtcdAuthority(files.secrets, topology);
   if (!isNew) say("kept", files.topology);

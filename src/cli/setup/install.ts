@@ -17,13 +17,17 @@ export async function surveyAndInstall(
   region: string,
   member: OwnMember | null,
   given: GivenHost,
+  etcdVersion?: string,
 ): Promise<HostSurvey> {
   // PostgreSQL's package brings the user who runs everything.
-  const look = () => surveyHost(topology, region, member, withUser(given), isHostRunning(given));
+  const look = () => surveyHost(topology, region, member, withUser(given), isHostRunning(given), etcdVersion);
   const first = await look();
   const { installer } = first;
   if (installer === null || !(given.install || (await wants(installer.join(" "))))) return first;
-  install(installer);
+  // The image of a new host has no lists of packages, or lists of versions that are gone. With new ones the choice may differ.
+  run(installer[0] === "apt-get" ? ["apt-get", "update"] : ["dnf", "makecache"]);
+  const { installer: chosen } = await look();
+  if (chosen !== null) install(chosen);
   return look();
 }
 
@@ -39,23 +43,23 @@ const clusterSettings = "/etc/postgresql-common/createcluster.d";
 function install([program = "", ...args]: readonly string[]): void {
   const hadEtcd = findProgram("etcd") !== null;
   const noCluster = join(clusterSettings, "holdfast.conf");
-  const run = (...words: readonly string[]) =>
-    spawnSync(program, words, {
-      stdio: ["ignore", process.stderr, process.stderr],
-      env: { ...process.env, DEBIAN_FRONTEND: "noninteractive" },
-    });
   const isApt = program === "apt-get";
   if (isApt) {
-    // The image of a new host has no lists of packages, or lists of versions that are gone.
-    run("update");
     mkdirSync(clusterSettings, { recursive: true });
     writeFileSync(noCluster, "create_main_cluster = false\n");
   }
   try {
     // In its first minutes a new host installs updates by itself.
-    run(...args, ...(isApt ? ["-o", "DPkg::Lock::Timeout=300"] : []));
+    run([program, ...args, ...(isApt ? ["-o", "DPkg::Lock::Timeout=300"] : [])]);
   } finally {
     rmSync(noCluster, { force: true });
   }
   if (!hadEtcd && hasSystemd()) spawnSync("systemctl", ["disable", "--now", "etcd.service"]);
+}
+
+function run([program = "", ...args]: readonly string[]): void {
+  spawnSync(program, args, {
+    stdio: ["ignore", process.stderr, process.stderr],
+    env: { ...process.env, DEBIAN_FRONTEND: "noninteractive" },
+  });
 }

@@ -7,6 +7,7 @@ import { timeOf } from "../../agent/process/guests/welcome.ts";
 import { ownMember } from "../../agent/process/own-member.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
+import { isWitness, whyNoPasswords } from "../../host/witness-secrets.ts";
 import { complain } from "../connect.ts";
 import { exit } from "../exit.ts";
 import { statusOf } from "../status-of.ts";
@@ -57,6 +58,12 @@ export async function inviteOne(region: string, options: HostFolders): Promise<v
   if (!voters.includes(region)) return complain(whyNobody(topology, region), exit.invalid);
   if (region === own)
     return complain(`this is the host of ${own}: name the region of the other host`, exit.refused);
+  const lacking = isWitness(topology, region) ? "" : whyNoPasswords(files.secrets);
+  if (lacking !== "")
+    return complain(
+      `${lacking}, which ${region} needs: run this command on a host with a database`,
+      exit.refused,
+    );
   const view = await statusOf(topology, files.token);
   if (view?.regions.find(({ name }) => name === region)?.agentAlive)
     return complain(

@@ -18,6 +18,7 @@ import { setEarlierWalAside, whyUsedBefore } from "./earlier.ts";
 import { makeEtcdCertificate } from "./etcd-certificates.ts";
 import { giveVote, joinCluster } from "./etcd-member.ts";
 import { absentAgents, follow, isProtected } from "./follow.ts";
+import { hardenNewHost } from "./harden.ts";
 import {
   filesIn,
   type GivenHost,
@@ -138,7 +139,7 @@ async function arrive(token: Token, given: GivenJoin): Promise<KnownHost | null>
     complain(`${usedBefore}. Nothing was changed, and the invitation is still valid.`, exit.refused);
     return null;
   }
-  const { found, obstacles: own } = await surveyAndInstall(topology, region, member, given);
+  const { found, obstacles: own } = await surveyAndInstall(topology, region, member, given, seen.etcdVersion);
   for (const line of found) say("found", line);
   const obstacles = [...own, ...(await closedPorts(topology, region, token.address.host, isOurEtcd))];
   if (obstacles.length > 0) {
@@ -154,6 +155,7 @@ async function arrive(token: Token, given: GivenJoin): Promise<KnownHost | null>
   if (welcome.kind !== "welcome") return refused(welcome);
   for (const moved of setEarlierWalAside(topology, region)) say("moved", moved);
   writeBaggage(files.secrets, welcome.secrets);
+  hardenNewHost(topology, region, given);
   writeRegion(given, region);
   replaceFile(files.topology, seen.topology, 0o644);
   rmSync(guestFile(configDir));

@@ -2,13 +2,15 @@
 
 import { existsSync } from "node:fs";
 import { join } from "node:path";
+import { preparedConfigFile } from "../../agent/prepared-edge.ts";
 import { hasOwnEtcd, ownMember } from "../../agent/process/own-member.ts";
 import { membersIn } from "../../agent/units.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
 import { packageFolder } from "../../host/program-file.ts";
 import { readEnvironment } from "../../host/text-file.ts";
-import { filesIn, type HostFolders } from "./host.ts";
+import { edgeArguments, edgeUser } from "../systemd-units.ts";
+import { filesIn, findUser, type HostFolders, isHardened, type Runner, runnerOf } from "./host.ts";
 
 export const processNames = ["etcd", "fencer", "edge", "agent"] as const;
 export type ProcessName = (typeof processNames)[number];
@@ -19,6 +21,10 @@ export interface HostProcess {
   readonly args: readonly string[];
   /** Read for each start, as systemd does: "holdfast join" may have changed it. */
   readonly env: () => Readonly<Record<string, string>>;
+  /** Absent: the host's user. */
+  readonly account?: Runner;
+  /** Runs before each start, which follows also if it fails. */
+  readonly prepare?: HostProcess;
 }
 
 /**
@@ -48,6 +54,21 @@ export function commandsOf(
     agent: ["agent", ...place, ...secrets],
   };
   const program = join(packageFolder, "bin", "holdfast.mjs");
+  const runner = isHardened(configDir) ? runnerOf(stateDir) : null;
+  const edge = findUser(edgeUser);
+  // As in the sandboxed unit.
+  const ownAccount: Partial<HostProcess> | null = runner &&
+    edge && {
+      args: edgeArguments(preparedConfigFile(stateDir)),
+      account: edge,
+      prepare: {
+        name: "edge",
+        command: process.execPath,
+        args: [program, "edge", "prepare", ...place, ...secrets],
+        env: () => ({}),
+        account: { uid: runner.uid, gid: edge.gid },
+      },
+    };
   return [
     ...(existsSync(files.etcd) || joinsLater(topology, region, files.secrets)
       ? [
@@ -68,6 +89,7 @@ export function commandsOf(
       args: [program, ...args[name]],
       // As in the units: an agent makes little garbage.
       env: () => (name === "agent" ? { NODE_OPTIONS: "--max-semi-space-size=2", MALLOC_ARENA_MAX: "2" } : {}),
+      ...(name === "edge" && ownAccount),
     })),
   ];
 }

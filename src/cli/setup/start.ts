@@ -12,7 +12,7 @@ import {
   unitFolder,
 } from "../systemd-units.ts";
 import { runInBackground, runningIn } from "./background.ts";
-import { filesIn, type HostFolders, type HostOptions, isRoot, usualConfigDir } from "./host.ts";
+import { filesIn, type HostFolders, type HostOptions, isHardened, isRoot, usualConfigDir } from "./host.ts";
 import { processesIn } from "./processes.ts";
 import { hasSystemd } from "./survey.ts";
 
@@ -42,7 +42,13 @@ export function startHost(topology: Topology, region: string, host: HostOptions)
   }
   const { stateDir, user } = host;
   const units = names.flatMap((name) =>
-    makeUnits(name, { region, topology: filesIn(host.configDir).topology, stateDir, user }),
+    makeUnits(name, {
+      region,
+      topology: filesIn(host.configDir).topology,
+      stateDir,
+      user,
+      isHardened: isHardened(host.configDir),
+    }),
   );
   for (const unit of units)
     if (["absent", "outdated"].includes(findInstalled(unit, unitFolder))) installUnit(unit, unitFolder);

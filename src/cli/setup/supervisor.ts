@@ -67,16 +67,17 @@ async function keepRunning(
 }
 
 async function runOnce(
-  { command, args, env }: HostProcess,
+  { command, args, env, account, prepare }: HostProcess,
   runner: Supervised["runner"],
   signal: AbortSignal,
 ): Promise<string> {
+  if (prepare) await runOnce(prepare, runner, signal);
   // In a session of its own, so that Ctrl-C reaches only the supervisor, which ends all in their order.
   const child = spawn(command, args, {
     detached: true,
     stdio: ["ignore", "inherit", "inherit"],
     env: { ...process.env, ...env() },
-    ...runner,
+    ...(account ?? runner),
   });
   return await endOf(child, signal);
 }

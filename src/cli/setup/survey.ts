@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { existsSync, readdirSync, statfsSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
-import { canIssue, discover, nearestFolder } from "../../adapters/adapters.ts";
+import { canIssue, nearestFolder } from "../../adapters/adapters.ts";
 import { describeHidden, hiddenNames, ownAddresses } from "../../agent/process/addresses.ts";
 import type { OwnMember } from "../../agent/process/own-member.ts";
 import { membersIn } from "../../agent/units.ts";
@@ -11,6 +11,7 @@ import type { Address, Topology } from "../../core/model/topology.ts";
 import { formatAddress } from "../../core/spec/units.ts";
 import { findClosedFolder, findProgram } from "../systemd-units.ts";
 import { type HostOptions, isRoot } from "./host.ts";
+import { findEtcd, findPackages, findPostgres, remedyFor } from "./programs.ts";
 import { silentStore } from "./reach.ts";
 
 export interface HostSurvey {
@@ -38,6 +39,7 @@ export const hasSystemd = () => existsSync("/run/systemd/system");
 
 /**
  * `member`: of etcd, which is to run here. `isRunning`: Holdfast already runs here, and uses its ports and its disk.
+ * `etcdVersion`: of the cluster that the member joins.
  */
 export async function surveyHost(
   topology: Topology,
@@ -45,24 +47,27 @@ export async function surveyHost(
   member: OwnMember | null,
   { user, stateDir }: HostOptions,
   isRunning: boolean,
+  etcdVersion?: string,
 ): Promise<HostSurvey> {
   const hasData = membersIn(topology, region).length > 0;
-  const found: string[] = [];
-  const missing: string[] = [];
-  const obstacles: string[] = [];
-  if (hasData) {
-    const { found: programs } = await discover({ account: { name: "", uid: -1, gid: -1, switches: false } });
-    if (programs === null || programs.origin === "embedded") missing.push("postgresql");
-    else found.push(`PostgreSQL ${programs.version} in ${programs.binDir}`);
-  }
-  if (member !== null) {
-    const etcd = findProgram("etcd");
-    if (etcd === null) missing.push("etcd");
-    else found.push(`etcd in ${etcd}`);
-  }
-  const installer = missing.length > 0 ? installerOf(missing) : null;
-  const how = installer ? `${installer.join(" ")}, or add --install` : "install them from your distribution";
-  const lacks = missing.length > 0 ? `this host lacks ${missing.join(" and ")}: ${how}` : "";
+  const programs = [
+    ...(hasData ? [await findPostgres()] : []),
+    ...(member === null ? [] : [findEtcd(etcdVersion)]),
+  ];
+  const found = programs.filter((one) => typeof one === "string");
+  const packages = findPackages();
+  const remedies = programs.filter((one) => typeof one !== "string").map((need) => remedyFor(need, packages));
+  const obstacles = remedies.flatMap((one) =>
+    one.kind === "manual" ? [`${one.because}: ${one.steps}`] : [],
+  );
+  const installable = remedies.filter((one) => one.kind === "install");
+  const installer =
+    packages && installable.length > 0
+      ? [packages.manager, "install", "-y", ...installable.flatMap((one) => one.packages)]
+      : null;
+  const lacks = installer
+    ? `${installable.map(({ because }) => because).join("; ")}: ${installer.join(" ")}, or add --install`
+    : "";
   if (lacks !== "") obstacles.push(lacks);
   if (!canIssue())
     obstacles.push(
@@ -90,19 +95,6 @@ export async function surveyHost(
 
 /** Of a new member: an empty cluster with its first WAL, and the two WAL files that etcd reserves. */
 const megabytes = { postgres: 100, etcd: 130 } as const;
-
-/** Package names of Debian and Ubuntu, and of Fedora and its relatives. */
-const packages = {
-  apt: { postgresql: "postgresql", etcd: "etcd-server" },
-  dnf: { postgresql: "postgresql-server postgresql-contrib", etcd: "etcd" },
-} as const;
-
-function installerOf(missing: readonly string[]): readonly string[] | null {
-  const manager = findProgram("apt-get") ? "apt" : findProgram("dnf") ? "dnf" : null;
-  if (manager === null) return null;
-  const names = missing.flatMap((one) => packages[manager][one as "postgresql" | "etcd"].split(" "));
-  return [manager === "apt" ? "apt-get" : "dnf", "install", "-y", ...names];
-}
 
 async function findTaken(
   topology: Topology,

@@ -200,3 +200,6 @@ export interface ConnectionCount {
   /** For clients; superusers have some more. */
   readonly max: number;
 }
+
+/** Major versions of PostgreSQL that Holdfast runs, oldest first. */
+export const supportedMajors: readonly number[] = [15, 16, 17, 18];

@@ -28,7 +28,7 @@ function certificates(draft: Draft<"Edge">): readonly Breach[] {
     const listener = draft.spec[part];
     if (!listener) return [];
     const { acme } = listener;
-    if (acme === null && listener.certificates === null) {
+    if (part === "tls" && acme === null && listener.certificates === null) {
       const message = `${part} has no certificate`;
       const hint = "name the files of one (certificates), or an authority that issues one (acme)";
       return [{ draft, path: ["spec", part], message, hint }];

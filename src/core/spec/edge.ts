@@ -87,7 +87,7 @@ export const servingFields = {
       minVersion,
       required: byDefault({ kind: "boolean" }, "false", "Whether the edge refuses SQL clients without TLS."),
     }),
-    "TLS for SQL clients, at the addresses of `tcp` and at the gates beside the edge. Absent: plain connections only.",
+    "TLS for SQL clients, at the addresses of `tcp` and at the gates beside the edge. Without `certificates` and `acme` the edge shows its certificate from Holdfast's own CA, which names the host of `admin`. Absent: plain connections only.",
   ),
   tcpReads: optional(
     map({ kind: "reference", to: "DataStore" }, { kind: "address", example: "10.1.0.8:5433" }),

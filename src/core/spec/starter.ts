@@ -130,6 +130,7 @@ export function starterText(starter: Starter): string {
       document("Edge", `edge-${region}`, [
         `  region: ${word(region)}`,
         `  tcp: { ${name}-db: "${at(host, "sql")}" } # SQL`,
+        "  tcpTls: { required: false } # offers TLS to SQL clients, with a certificate from secrets/trust/authority.pem",
         `  http: "${at(host, "http")}" # your services`,
         `  admin: "${at(host, "edgeAdmin")}" # its agent and Prometheus`,
         `  stateDir: ${JSON.stringify(`${stateDir}/edge-${region}`)}`,

@@ -13,6 +13,7 @@ import { basename, dirname, join } from "node:path";
 import type { AcmeOrder } from "../../core/model/topology.ts";
 import { loadBounded } from "../../host/bounded-file.ts";
 import { type CertificatePair, pairOf } from "../../host/certificate-pair.ts";
+import { ownPairFile } from "../clients/certificates.ts";
 import type { EdgeConfig } from "../config.ts";
 import { writeWhole } from "../table/kept-tables.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
@@ -29,12 +30,17 @@ const afterStartPauseMs = 60_000;
 
 type Listeners = Pick<EdgeConfig, "stateDir" | "tls" | "tcpTls">;
 
-/** Where the certificate lies that this edge orders for a listener; undefined: it orders none. Listeners with the same order share one. */
+/**
+ * The certificate file that this edge writes for a listener; undefined: none. Listeners with the same order share one. A SQL listener
+ * without any certificate gets the edge's own.
+ */
 export function orderedFile(
   { stateDir, tls, tcpTls }: Listeners,
   listener: "tls" | "tcpTls",
 ): string | undefined {
   const [https, sql] = [tls?.acme, tcpTls?.acme];
+  if (listener === "tcpTls" && sql === undefined && tcpTls?.certificates.length === 0)
+    return ownPairFile(stateDir);
   if ((listener === "tls" ? https : sql) === undefined) return undefined;
   const isShared = listener === "tls" || JSON.stringify(https) === JSON.stringify(sql);
   return join(stateDir, isShared ? "acme-https.pem" : "acme-sql.pem");

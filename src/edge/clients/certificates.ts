@@ -6,6 +6,7 @@
  * - Open connections are not affected, because a certificate matters only in the handshake.
  */
 import { createHash } from "node:crypto";
+import { join } from "node:path";
 import { createSecureContext, type SecureContext, type SecureVersion } from "node:tls";
 import { readAccounts } from "../../host/accounts.ts";
 import { loadBounded, readBounded } from "../../host/bounded-file.ts";
@@ -13,6 +14,9 @@ import { type CertificatePair, pairOf } from "../../host/certificate-pair.ts";
 import { ConfigError } from "../config-error.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
 import { announce, complain } from "../telemetry/own-log.ts";
+
+/** Key and certificate that the edge has from the installation's CA, for listeners. */
+export const ownPairFile = (stateDir: string) => join(stateDir, "own.pem");
 
 export interface CertificateFiles {
   /** PEM: the certificate and its intermediate authorities, in any order. */

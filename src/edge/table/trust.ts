@@ -32,6 +32,7 @@ const trustNotice = z.object({
 const keptTrust = z.object({ over: z.string(), notice: trustNotice, ever: z.record(z.string(), z.string()) });
 
 export interface GivenTrust {
+  /** The token, or `sha256:` and its digest in hexadecimal. */
   readonly token: string;
   readonly keys: PublicKeys;
 }
@@ -52,7 +53,8 @@ export class Trust {
   private constructor(folder: string, given: GivenTrust, ever: PublicKeys) {
     this.#folder = folder;
     this.#over = sha256(JSON.stringify([given.token, Object.entries(given.keys).sort()]));
-    this.#notice = { number: 0, tokens: [sha256(given.token)], keys: given.keys };
+    const digest = /^sha256:([0-9a-f]{64})$/.exec(given.token)?.[1] ?? sha256(given.token);
+    this.#notice = { number: 0, tokens: [digest], keys: given.keys };
     this.#saved = this.#notice;
     this.#ever = { ...ever, ...given.keys };
   }

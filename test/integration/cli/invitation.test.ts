@@ -24,7 +24,7 @@ import { until } from "../../edge/parts/edges.ts";
 
 const home = mkdtempSync(join(tmpdir(), "holdfast-invite-"));
 const secretsDir = join(home, "secrets");
-const topology = { name: "shop" } as Topology;
+const topology = { name: "shop", regions: [], dataStores: [] } as unknown as Topology;
 const guest = "a-host-of-its-own";
 let address = { host: "127.0.0.1", port: 0 };
 let pin = "";

@@ -51,10 +51,30 @@ test("systemd has nothing against any unit, whatever the paths in it are", async
   const odd = { ...places, topology: "/etc/our shop/100 % $HOME.yaml", stateDir: "/srv/a;b" };
   for (const unit of unitNames.flatMap((name) => makeUnits(name, odd))) installUnit(unit, folder);
   assert.equal(objectionsOfSystemd(folder), "");
+  for (const unit of unitNames.flatMap((name) => makeUnits(name, { ...odd, isHardened: true })))
+    installUnit(unit, folder);
+  assert.equal(objectionsOfSystemd(folder), "");
   // That it would have said something.
   const file = join(folder, "holdfast-edge.service");
   writeFileSync(file, readFileSync(file, "utf8").replace("Restart=always", "Restart=perhaps"));
   assert.match(objectionsOfSystemd(folder), /perhaps/);
+});
+
+test("systemd rates every sandboxed service as OK, and an upgrade keeps the sandbox but never adds it", async (t) => {
+  for (const isHardened of [true, false]) {
+    const folder = folderFor(t);
+    const older = { ...places, isHardened };
+    for (const unit of unitNames.flatMap((name) => makeUnits(name, older))) installUnit(unit, folder);
+    const run = await holdfast(["units", "--install", "--folder", folder, "--state-dir", "/srv/newer"]);
+    assert.equal(run.code, 0, run.stderr);
+    for (const name of unitNames) {
+      const file = join(folder, `holdfast-${name}.service`);
+      const { status } = spawnSync("systemd-analyze", ["security", "--offline=true", "--threshold=40", file]);
+      assert.equal(status === 0, isHardened, name);
+    }
+    const users = readFileSync(join(folder, "holdfast-edge.service"), "utf8").match(/(?<=^User=).*/gm);
+    assert.deepEqual(users, isHardened ? ["holdfast", "holdfast-edge"] : ["holdfast"]);
+  }
 });
 
 test("what a unit starts is this holdfast", () => {

@@ -9,6 +9,7 @@ import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { basename, delimiter, dirname, join } from "node:path";
 import { promisify } from "node:util";
+import { supportedMajors } from "../../../core/model/postgres.ts";
 import { homeFolder } from "../../../host/home-folder.ts";
 import { DatabaseError } from "../database-error.ts";
 import { findBarrier, type OsUser } from "./os-user.ts";
@@ -29,26 +30,40 @@ export interface Discovery {
   readonly found: Binaries | null;
   /** Every place in the order of the search, with the result. */
   readonly looked: readonly { readonly place: string; readonly result: string }[];
+  /** Versions that were found, and are too old or too new. */
+  readonly unsupported?: readonly string[];
   /** What to do if nothing was found; otherwise empty. */
   readonly advice: string;
 }
 
-const oldestMajor = 15;
-const newestMajor = 18;
+const oldestMajor = Math.min(...supportedMajors);
+const newestMajor = Math.max(...supportedMajors);
 
 /**
  * Looks in `binDir`, HOLDFAST_PG_BIN, the newest system installation and the npm package, in this order, so that one machine
  * always gives the same result. `major`: the version of existing data; the first installation that can run it is used.
  */
 export async function discover(
-  request: {
-    readonly binDir?: string | undefined;
-    readonly account: OsUser;
-    readonly major?: number | undefined;
-    /** Ignores system installations, as on a clean machine. */
-    readonly onlyEmbedded?: boolean;
-  },
+  request: Request,
   environment: NodeJS.ProcessEnv = process.env,
+): Promise<Discovery> {
+  const unsupported = new Set<string>();
+  const discovery = await search(request, environment, unsupported);
+  return unsupported.size === 0 ? discovery : { ...discovery, unsupported: [...unsupported] };
+}
+
+interface Request {
+  readonly binDir?: string | undefined;
+  readonly account: OsUser;
+  readonly major?: number | undefined;
+  /** Ignores system installations, as on a clean machine. */
+  readonly onlyEmbedded?: boolean;
+}
+
+async function search(
+  request: Request,
+  environment: NodeJS.ProcessEnv,
+  unsupported: Set<string>,
 ): Promise<Discovery> {
   const looked: { place: string; result: string }[] = [];
   const { major } = request;
@@ -56,7 +71,7 @@ export async function discover(
   const named = request.binDir ?? environment.HOLDFAST_PG_BIN;
   if (named) {
     const origin = request.binDir ? "configured" : "environment";
-    const tried = await inspectFolder(named, origin);
+    const tried = await inspectFolder(named, origin, unsupported);
     looked.push({ place: `${origin} ${named}`, result: typeof tried === "string" ? tried : tried.version });
     if (typeof tried !== "string" && isFit(tried)) return { found: tried, looked, advice: "" };
     if (typeof tried !== "string") {
@@ -72,7 +87,7 @@ export async function discover(
   }
   let best: Binaries | null = null;
   for (const folder of request.onlyEmbedded === true ? [] : systemFolders(environment)) {
-    const tried = await inspectFolder(folder, "system");
+    const tried = await inspectFolder(folder, "system", unsupported);
     looked.push({ place: folder, result: typeof tried === "string" ? tried : tried.version });
     if (typeof tried === "string") continue;
     const barrier = findBarrier(tried.postgres, request.account);
@@ -140,7 +155,11 @@ function packageAdvice(major: number): string {
   return `install PostgreSQL ${major} beside what is there (Debian and Ubuntu: "apt-get install postgresql-${major}"; Red Hat, from PostgreSQL's own packages: "dnf install postgresql${major}-server"; Homebrew: "brew install postgresql@${major}"), or name its programs with binDir or HOLDFAST_PG_BIN`;
 }
 
-async function inspectFolder(binDir: string, origin: Binaries["origin"]): Promise<Binaries | string> {
+async function inspectFolder(
+  binDir: string,
+  origin: Binaries["origin"],
+  unsupported?: Set<string>,
+): Promise<Binaries | string> {
   const [postgres, initdb, pgRewind] = ["postgres", "initdb", "pg_rewind"].map((name) => join(binDir, name));
   if (!postgres || !initdb || !pgRewind || !existsSync(postgres)) return "no postgres there";
   if (!existsSync(initdb)) return "no initdb there";
@@ -153,8 +172,10 @@ async function inspectFolder(binDir: string, origin: Binaries["origin"]): Promis
   const version = /\(PostgreSQL\) (\d+(?:\.\d+)?)/.exec(text)?.[1];
   if (version === undefined) return `unknown version: ${text.trim()}`;
   const major = Number.parseInt(version, 10);
-  if (major < oldestMajor || newestMajor < major)
+  if (major < oldestMajor || newestMajor < major) {
+    unsupported?.add(version);
     return `version ${version} is not ${oldestMajor} to ${newestMajor}`;
+  }
   return {
     binDir,
     origin,

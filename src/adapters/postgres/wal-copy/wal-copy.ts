@@ -67,7 +67,7 @@ const nothing: Memory = {
 export interface WalCopyRequest {
   readonly walCopy: WalCopy;
   readonly dataStore: string;
-  readonly secrets: { readonly replicator: string; readonly digest?: string };
+  readonly secrets: { readonly replicator: string; readonly digest?: string | undefined };
   readonly trust: LiveTrust;
   /** The first position that a member still lacks; null: not known. */
   readonly neededFrom: () => Lsn | null;

@@ -1,8 +1,19 @@
 /** The files of the secrets folder that a new host needs: all but the certificates of this host's own processes. */
 import { mkdirSync, readdirSync, statSync } from "node:fs";
-import { dirname, join, normalize } from "node:path";
+import { dirname, join, normalize, relative } from "node:path";
+import type { RegionName } from "../../../core/model/id.ts";
+import type { Topology } from "../../../core/model/topology.ts";
 import { replaceFile } from "../../../host/atomic-file.ts";
 import { readTextFile } from "../../../host/text-file.ts";
+import {
+  hasPasswordsKey,
+  isWitness,
+  passwordsFile,
+  passwordsKeyFile,
+  rolesFile,
+  withheldPasswords,
+} from "../../../host/witness-secrets.ts";
+import { filesNamedIn } from "../../prepared-edge.ts";
 
 /** `trust/agent-eu-west.pem`: each host makes its own. */
 const ownOnly = /^trust\/(agent|edge|member|operator)-/;
@@ -18,6 +29,25 @@ export function readBaggage(secretsDir: string): Readonly<Record<string, string>
     ownOnly.test(name) || (ownOfEtcd.test(name) && names.includes("etcd-ca.key")) || name.endsWith(".tmp");
   const wanted = names.filter((name) => !isOwn(name) && statSync(join(secretsDir, name)).isFile());
   return Object.fromEntries(wanted.map((name) => [name, readTextFile(join(secretsDir, name))]));
+}
+
+/** For the host of `region`. A witness gets neither the passwords nor the keys and credentials of archives. */
+export function readBaggageFor(
+  topology: Topology,
+  region: RegionName,
+  secretsDir: string,
+): Readonly<Record<string, string>> {
+  const all = readBaggage(secretsDir);
+  if (!isWitness(topology, region)) return all;
+  const ofArchives = filesNamedIn(topology.dataStores.map(({ archive }) => archive)).map((path) =>
+    relative(secretsDir, path),
+  );
+  const hides = hasPasswordsKey(secretsDir);
+  const withheld = [...ofArchives, ...(hides ? [rolesFile, passwordsKeyFile] : [])];
+  return {
+    ...Object.fromEntries(Object.entries(all).filter(([name]) => !withheld.includes(name))),
+    ...(hides && { [passwordsFile]: withheldPasswords(all[passwordsFile] ?? "") }),
+  };
 }
 
 export function writeBaggage(secretsDir: string, files: Readonly<Record<string, string>>): void {

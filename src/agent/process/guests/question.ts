@@ -30,6 +30,8 @@ export type Answer =
       readonly topology: string;
       /** Whether each host of a region gets a member of etcd; absent: yes. */
       readonly hasOwnEtcd?: boolean;
+      /** Of the cluster that it would join. Absent: not known. */
+      readonly etcdVersion?: string;
       /** Absent: not known yet, or the host is of an earlier version. */
       readonly needs?: HostNeeds;
     }

@@ -10,6 +10,7 @@ import type { ServerResponse } from "node:http";
 import { createServer, type Server } from "node:https";
 import { dirname, join } from "node:path";
 import { text } from "node:stream/consumers";
+import { askEtcd } from "../../../adapters/adapters.ts";
 import type { RegionName } from "../../../core/model/id.ts";
 import type { Address, Topology } from "../../../core/model/topology.ts";
 import { version } from "../../../core/model/version.ts";
@@ -17,7 +18,7 @@ import { formatAddress } from "../../../core/spec/units.ts";
 import type { Log } from "../../log.ts";
 import { bindToData } from "../etcd-settings.ts";
 import { hasOwnEtcd, ownMember } from "../own-member.ts";
-import { readBaggage } from "./baggage.ts";
+import { readBaggageFor } from "./baggage.ts";
 import {
   findInvitation,
   type Invitation,
@@ -43,6 +44,7 @@ export interface Host {
 
 const lookEveryMs = 1000;
 const bytesMax = 4096;
+const etcdWithinMs = 1500;
 
 /** Returns how to end it. */
 export function welcomeGuests(host: Host): () => void {
@@ -112,8 +114,11 @@ async function listen(host: Host, address: Address): Promise<Server> {
         if (said.kind !== "seen") return reply(200, said);
         if (asked.step === "load") return await sendLoad(response);
         // A host may join while the control store has no majority without it.
-        const needs = await host.needs?.(said.region).catch(() => null);
-        reply(200, { ...said, ...(needs && { needs }) });
+        const [needs, etcdVersion] = await Promise.all([
+          host.needs?.(said.region).catch(() => null),
+          clusterVersion(host).catch(() => undefined),
+        ]);
+        reply(200, { ...said, ...(needs && { needs }), ...(etcdVersion && { etcdVersion }) });
       })
       .catch((error: Error) => {
         host.log("warning", "an invited host got no answer", { error: error.message });
@@ -131,6 +136,14 @@ async function listen(host: Host, address: Address): Promise<Server> {
     server.on("error", reject).listen(address.port, address.host, resolve);
   });
   return server;
+}
+
+/** An etcd cluster runs at the version of its oldest member. undefined: no member told it. */
+async function clusterVersion({ topology: { store }, secretsDir }: Host): Promise<string | undefined> {
+  if (store.kind !== "etcd" || !hasOwnEtcd(secretsDir)) return undefined;
+  const members = await askEtcd(store.endpoints, secretsDir, etcdWithinMs);
+  const versions = members.flatMap((status) => (status && status !== "refused" ? [status.version] : []));
+  return versions.sort((a, b) => a.localeCompare(b, "en", { numeric: true }))[0];
 }
 
 /** Enough for a connection to find its speed, and no more than a moment of the link of a host that serves. */
@@ -172,7 +185,7 @@ function answer(host: Host, { secret, guest, step }: Question): Answer {
   if (takeInvitation(folder, secret, guest, now).guest !== guest)
     return refuse("another host has just used this invitation, which works once");
   log("info", `a host has joined as ${invitation.region}`, {});
-  return { kind: "welcome", secrets: readBaggage(secretsDir) };
+  return { kind: "welcome", secrets: readBaggageFor(host.topology, invitation.region, secretsDir) };
 }
 
 /** `18:05 UTC`: hosts may have different time zones. */

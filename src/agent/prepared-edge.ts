@@ -1,0 +1,73 @@
+/**
+ * The files of an edge that runs under its own account. The owner of the secrets writes them, and shares them through the account's group.
+ * No step needs root.
+ */
+import { chmodSync, chownSync, lstatSync, mkdirSync, readdirSync, statSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { type Edge, type Topology, tendsZone } from "../core/model/topology.ts";
+import { replaceFile } from "../host/atomic-file.ts";
+
+export const preparedConfigFile = (stateDir: string) => join(stateDir, "edge.d", "config.json");
+
+/** The folder's group passes to new files, so the agent can replace the file without being a member. */
+const setGroup = 0o2000;
+
+/** `gid`: the edge's group, of which this process is a member. */
+export function shareWithEdge(stateDir: string, edgeStateDir: string, gid: number): void {
+  const folder = dirname(preparedConfigFile(stateDir));
+  mkdirSync(folder, { recursive: true });
+  chownSync(folder, -1, gid);
+  chmodSync(folder, setGroup | 0o750);
+  mkdirSync(edgeStateDir, { recursive: true });
+  // Only once: afterwards the edge can put links there.
+  if (statSync(edgeStateDir).gid !== gid || (statSync(edgeStateDir).mode & 0o070) !== 0o070)
+    shareTree(`${edgeStateDir}/.`, gid);
+}
+
+/** The folder itself comes last, so that an interrupted run is repeated. */
+function shareTree(path: string, gid: number): void {
+  const found = lstatSync(path);
+  if (found.isSymbolicLink() || found.uid !== process.getuid?.()) return;
+  if (found.isDirectory()) for (const name of readdirSync(path)) shareTree(join(path, name), gid);
+  chmodSync(path, found.isDirectory() ? 0o770 : 0o660);
+  chownSync(path, -1, gid);
+}
+
+export function writePreparedConfig(stateDir: string, text: string): string {
+  const path = preparedConfigFile(stateDir);
+  replaceFile(path, text, 0o640);
+  // Whatever the umask is.
+  chmodSync(path, 0o640);
+  return path;
+}
+
+/** Why the edge must not get write access to its state folder; empty: it may. `folders`: of the host. */
+export function whyNotShared(
+  { dataStores, store, routers }: Topology,
+  edge: Edge,
+  folders: readonly string[],
+): string {
+  const paths = [...folders, ...textsIn([dataStores, store, routers], () => true)];
+  const inside = paths.find((path) => `${path}/`.startsWith(`${edge.stateDir}/`));
+  return inside === undefined
+    ? ""
+    : `the stateDir of ${edge.name}, ${edge.stateDir}, contains ${inside}: give the edge a folder of its own`;
+}
+
+/** Certificates, keys and credentials that the topology tells the edge to read. */
+export function filesReadBy({ dnsZones = [] }: Topology, edge: Edge): readonly string[] {
+  const zones = dnsZones.filter((zone) => tendsZone(zone, edge.name));
+  return filesNamedIn([edge, zones]);
+}
+
+/** The values of all fields such as `keyFile` in a part of the topology. */
+export function filesNamedIn(part: unknown): readonly string[] {
+  return [...new Set(textsIn(part, (key) => key.endsWith("File")))];
+}
+
+function textsIn(value: unknown, isWanted: (key: string) => boolean): readonly string[] {
+  if (typeof value !== "object" || value === null) return [];
+  return Object.entries(value).flatMap(([key, inner]) =>
+    typeof inner === "string" && isWanted(key) ? [inner] : textsIn(inner, isWanted),
+  );
+}

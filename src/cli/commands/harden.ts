@@ -1,0 +1,104 @@
+/** `holdfast harden`: give an existing host the least privilege that `init` and `join` give a new one. */
+import { execFileSync, spawnSync } from "node:child_process";
+import type { Command } from "commander";
+import { complain, orComplain } from "../connect.ts";
+import { exit } from "../exit.ts";
+import { fromHere, hasRegionOrComplains } from "../place.ts";
+import { runningIn } from "../setup/background.ts";
+import { unitsOf } from "../setup/belongings.ts";
+import { harden, undoHardening } from "../setup/harden.ts";
+import { filesIn, hostOptions, isRoot, regionOf, runnerOf, whyNoState } from "../setup/host.ts";
+import { say } from "../setup/say.ts";
+import { hasSystemd } from "../setup/survey.ts";
+import {
+  findInstalled,
+  installedPlaces,
+  installUnit,
+  makeUnits,
+  unitFolder,
+  unitNames,
+} from "../systemd-units.ts";
+import { inForceOrComplain } from "../topology-in-force.ts";
+
+interface Options {
+  readonly configDir: string;
+  readonly stateDir?: string;
+  readonly undo?: true;
+}
+
+export function register(program: Command): void {
+  program
+    .command("harden")
+    .description("give the edge its own account, and sandbox the units of this host")
+    .addOption(hostOptions.configDir())
+    .option(
+      "--state-dir <folder>",
+      "folder for data and state (default: that of the installed units, else /var/lib/holdfast)",
+      fromHere,
+    )
+    .option("--undo", "go back to one account and no sandbox, as before a downgrade; stop the edge first")
+    .action((options: Options) => orComplain(async () => run(options)));
+}
+
+function run({ configDir, undo, ...given }: Options): void {
+  if (!isRoot())
+    return complain("only root can create accounts and units: run this command with sudo", exit.refused);
+  const installed = unitsOf({ configDir, stateDir: "" });
+  const places = installed.length > 0 ? installedPlaces(unitFolder) : {};
+  const host = { configDir, stateDir: given.stateDir ?? places.stateDir ?? "/var/lib/holdfast" };
+  const file = places.topology ?? filesIn(configDir).topology;
+  const region = places.region ?? regionOf(configDir);
+  if (region === null)
+    return complain(
+      `${filesIn(configDir).region} does not name the region of this host: set the host up first`,
+      exit.invalid,
+    );
+  const stateless = whyNoState(host);
+  if (stateless !== "") return complain(stateless, exit.invalid);
+  const topology = inForceOrComplain(file, host.stateDir)?.topology;
+  if (!topology || !hasRegionOrComplains(topology, region, file)) return;
+  const refuse = (obstacles: readonly string[]) =>
+    complain(`${obstacles.join("\n")}\nThen run this command again. The host runs as before.`, exit.refused);
+  if (runnerOf(host.stateDir) === null || places.user === "root")
+    return refuse([
+      `Holdfast runs as root here: give ${host.stateDir}, ${configDir} and the units to another user`,
+    ]);
+
+  const { user = "holdfast" } = places;
+  const wanted = {
+    region: places.region ?? null,
+    topology: file,
+    stateDir: host.stateDir,
+    user,
+    isHardened: !undo,
+  };
+  const units = unitNames
+    .flatMap((name) => makeUnits(name, wanted))
+    .filter((unit) => installed.includes(unit.file));
+  const edited = units.filter((unit) => findInstalled(unit, unitFolder) === "changed");
+  if (edited.length > 0)
+    return refuse(
+      edited.map(
+        (unit) =>
+          `${unit.file} was edited by hand: move the changes to "systemctl edit ${unit.file}", and run "holdfast units --install --force"`,
+      ),
+    );
+  if (undo) {
+    if (runningIn(host.stateDir) !== null) return refuse(['the edge is running: "holdfast run --stop"']);
+    if (installed.length > 0 && spawnSync("systemctl", ["is-active", "holdfast-edge"]).status === 0)
+      return refuse(['the edge is running: "systemctl stop holdfast-edge"']);
+    undoHardening(topology, region, host);
+  } else {
+    const obstacles = harden(topology, region, host);
+    if (obstacles.length > 0) return refuse(obstacles);
+  }
+  for (const unit of units) {
+    const isCurrent = findInstalled(unit, unitFolder) === "current";
+    if (!isCurrent) installUnit(unit, unitFolder);
+    say(isCurrent ? "kept" : "written", `${unitFolder}/${unit.file}`);
+  }
+  if (units.length > 0 && hasSystemd()) execFileSync("systemctl", ["daemon-reload"]);
+  const services = units.filter(({ file }) => !file.startsWith("holdfast-backup.")).map((unit) => unit.file);
+  const restart = units.length > 0 ? `systemctl restart ${services.join(" ")}` : 'restart "holdfast run"';
+  say("next", `on one host at a time, while it has no primary: ${restart}`);
+}

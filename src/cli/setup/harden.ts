@@ -1,0 +1,107 @@
+/** Least privilege for a host: an account of its own for the edge, and sandboxed units. Each step can be repeated. */
+import { spawnSync } from "node:child_process";
+import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { nearestFolder, readAuthority, readTrust, trustFolderOf } from "../../adapters/adapters.ts";
+import { filesReadBy, whyNotShared } from "../../agent/prepared-edge.ts";
+import type { Edge, Topology } from "../../core/model/topology.ts";
+import { replaceFile } from "../../host/atomic-file.ts";
+import { edgeUser, findProgram, unitFolder } from "../systemd-units.ts";
+import {
+  ensureUser,
+  filesIn,
+  findUser,
+  giveTree,
+  type HostFolders,
+  runnerOf,
+  usualConfigDir,
+} from "./host.ts";
+import { say } from "./say.ts";
+
+/** For `init` and `join`, on a new host. The host works without it, so an obstacle is only a warning. */
+export function hardenNewHost(topology: Topology, region: string, host: HostFolders): void {
+  // As with the units, an installation in other folders leaves the system alone.
+  if (host.configDir !== usualConfigDir || runnerOf(host.stateDir) === null) return;
+  const obstacles = harden(topology, region, host);
+  if (obstacles.length > 0)
+    process.stderr.write(
+      `warning: this host runs without least privilege, because ${obstacles.join("; ")}. Afterwards run "holdfast harden"\n`,
+    );
+}
+
+/** Takes effect when the processes next start. Returns the obstacles, each with its fix; then only the account may have been created. */
+export function harden(topology: Topology, region: string, host: HostFolders): readonly string[] {
+  const edges = topology.edges.filter((edge) => edge.region === region);
+  const obstacles = edges.flatMap((edge) => findObstacles(topology, edge, host));
+  if (edges.length > 1) obstacles.push(`${region} has ${edges.length} edges, and the units run one per host`);
+  if (obstacles.length > 0) return obstacles;
+  const { hardened } = filesIn(host.configDir);
+  if (existsSync(hardened)) return [];
+  replaceFile(
+    hardened,
+    'This host runs with least privilege. To turn that off: "holdfast harden --undo".\n',
+    0o644,
+  );
+  if (edges.length > 0) say("created", `the account ${edgeUser} for the edge, which cannot read the secrets`);
+  return [];
+}
+
+/** The edge must be stopped. Its account stays. */
+export function undoHardening(topology: Topology, region: string, host: HostFolders): void {
+  const [account, runner] = [findUser(edgeUser), runnerOf(host.stateDir)];
+  if (account !== null && runner !== null)
+    for (const edge of topology.edges.filter((one) => one.region === region))
+      giveTree(`${edge.stateDir}/.`, runner, account.uid);
+  rmSync(filesIn(host.configDir).hardened, { force: true });
+}
+
+function findObstacles(
+  topology: Topology,
+  edge: Edge,
+  { configDir, stateDir }: HostFolders,
+): readonly string[] {
+  const setpriv = findProgram("setpriv");
+  if (setpriv === null) return ["this host lacks the program setpriv: install the package util-linux"];
+  const { secrets } = filesIn(configDir);
+  const trust = trustFolderOf(secrets);
+  if (readTrust(trust).authorities !== null && readAuthority(trust) === null)
+    return [`${trust} has no CA key, so the edge reads its renewed certificate from the secrets folder`];
+  const shared = whyNotShared(topology, edge, [stateDir, secrets]);
+  if (shared !== "") return [shared];
+  ensureUser(edgeUser, "/nonexistent");
+  const asEdge = [`--reuid=${edgeUser}`, `--regid=${edgeUser}`, "--init-groups"];
+  const can = (right: string, path: string) =>
+    spawnSync(setpriv, [...asEdge, "test", right, path]).status === 0;
+  const folders = new Set([stateDir, nearestFolder(dirname(edge.stateDir)) ?? "/"]);
+  const keys = ["token", "holdfast.key", "postgres.json", "passwords.key", "trust/authority.key"].map(
+    (name) => join(secrets, name),
+  );
+  return [
+    ...[...folders]
+      .filter((folder) => !can("-x", folder))
+      .map(
+        (folder) => `${edgeUser} cannot enter ${folder}: run "chmod o+x" on it and on the folders above it`,
+      ),
+    ...filesReadBy(topology, edge)
+      .filter((file) => existsSync(file) && !can("-r", file))
+      .map(
+        (file) =>
+          `${edgeUser} cannot read ${file}: keep it outside of ${secrets}, with group ${edgeUser} and mode 0640`,
+      ),
+    ...keys
+      .filter((file) => can("-r", file))
+      .map((file) => `every user can read ${file}: run "chmod o-r" on it`),
+    ...overridesOfEdge().map(
+      (file) =>
+        `${file} replaces the edge's command or user: remove that, and give options such as --clients to "holdfast edge prepare" in ExecStartPre`,
+    ),
+  ];
+}
+
+function overridesOfEdge(): readonly string[] {
+  const folder = join(unitFolder, "holdfast-edge.service.d");
+  const files = existsSync(folder) ? readdirSync(folder).map((name) => join(folder, name)) : [];
+  return files.filter(
+    (file) => file.endsWith(".conf") && /^\s*(ExecStart|User)\s*=/m.test(readFileSync(file, "utf8")),
+  );
+}

@@ -1,0 +1,151 @@
+/** A witness has no password but the replicator's: not when it joins, and not after any change of the secrets. */
+import assert from "node:assert/strict";
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { readOwnPasswords, readReplicatorPassword, SecretsFolder } from "../../../src/adapters/adapters.ts";
+import { unseal } from "../../../src/adapters/system/sealed-files.ts";
+import { readBaggage, readBaggageFor, writeBaggage } from "../../../src/agent/process/guests/baggage.ts";
+import { changeSecrets } from "../../../src/agent/rotation.ts";
+import type { SecretName, SecretsRecord } from "../../../src/core/model/secrets.ts";
+import { compileTopology } from "../../../src/core/spec/spec.ts";
+import { starterText } from "../../../src/core/spec/starter.ts";
+import { digest } from "../../../src/host/digest.ts";
+import { makeToken } from "../../../src/host/token.ts";
+
+const root = mkdtempSync(join(tmpdir(), "holdfast-witness-"));
+after(() => rmSync(root, { recursive: true, force: true }));
+
+const userSecrets = { "roles.json": '{"clerk": "password of clerk"}', "archive.key": "key of the archive" };
+
+function topologyWith(keyFile: string) {
+  const regions = ["west", "east", "north"].map((name, at) => ({
+    name,
+    host: `10.0.0.${at + 1}`,
+    votesOnly: at === 2,
+  }));
+  const text = starterText({
+    name: "shop",
+    mode: "auto",
+    regions,
+    servicePort: null,
+    etcd: [],
+    stateDir: "/srv",
+  }).replace(
+    "  members:",
+    `  archive: { keyFile: ${keyFile}, places: [{ name: nas, to: { folder: { region: west, path: /nas } } }] }\n  members:`,
+  );
+  const compiled = compileTopology({ text, file: "holdfast.yaml", baseDir: "/etc/holdfast" }, digest);
+  assert.ok(compiled.kind === "valid", JSON.stringify(compiled));
+  return compiled.topology;
+}
+
+/** As `init` and `join` set them up. */
+function installation(name: string, hasKey = true) {
+  const west = new SecretsFolder(join(root, name, "west"));
+  writeBaggage(west.folder, { ...userSecrets, ...(hasKey && { "passwords.key": makeToken() }) });
+  const topology = topologyWith(join(west.folder, "archive.key"));
+  const joined = (region: string) => {
+    writeBaggage(join(root, name, region), readBaggageFor(topology, region, west.folder));
+    return new SecretsFolder(join(root, name, region));
+  };
+  return { west, east: joined("east"), north: joined("north") };
+}
+
+async function rotate(
+  from: SecretsFolder,
+  name: SecretName,
+  ...takers: SecretsFolder[]
+): Promise<SecretsRecord> {
+  const number = from.number + 1;
+  const change = await from.change(
+    (contents, make, at) => changeSecrets(contents, { act: "rotate", name }, make, number, at),
+    { number, did: `rotate ${name}`, by: "ann" },
+    "shop",
+  );
+  assert.ok(change.kind === "changed");
+  for (const folder of [from, ...takers]) await folder.take(change.record);
+  return change.record;
+}
+
+/** The secrets of `full` that `witness` finds in its folder, or in what it can decrypt of `record`. */
+function leaked(witness: SecretsFolder, full: SecretsFolder, record?: SecretsRecord): readonly string[] {
+  const opened = record && unseal(record.sealed, witness.signingKey.derive("secrets"), record.number);
+  assert.notEqual(opened, null);
+  const seen = JSON.stringify([readBaggage(witness.folder), opened]);
+  const key = readFileSync(join(full.folder, "passwords.key"), "utf8");
+  const secrets = { ...full.postgres, key, clerk: "password of clerk", archive: "key of the archive" };
+  return Object.entries(secrets).flatMap(([name, value]) => (seen.includes(value) ? [name] : []));
+}
+
+test("a witness joins with the replicator's password only, and a region with a member gets everything", () => {
+  const { west, east, north } = installation("join");
+  assert.deepEqual(leaked(north, west), ["replicator"]);
+  assert.deepEqual(readBaggage(east.folder), readBaggage(west.folder));
+  assert.equal(readReplicatorPassword(north.folder), west.postgres.replicator);
+  assert.throws(() => readOwnPasswords(north.folder).admin, { code: "HOLDFAST_SECRET_INVALID" });
+});
+
+test("no rotation brings a witness another password", async () => {
+  const { west, east, north } = installation("rotations");
+  for (const name of [
+    "app",
+    "holdfast",
+    "replicator",
+    "role:clerk",
+    "token",
+    "token",
+    "signing-key",
+    "signing-key",
+  ] as const) {
+    const record = await rotate(west, name, east, north);
+    assert.deepEqual(leaked(north, west, record), ["replicator"], name);
+    assert.deepEqual(readBaggage(east.folder), readBaggage(west.folder), name);
+    assert.deepEqual([north.token, north.keyId, north.number], [west.token, west.keyId, west.number]);
+  }
+});
+
+test("a witness changes other secrets, and its change carries the passwords to a region that was away", async () => {
+  const { west, east, north } = installation("away");
+  const first = west.postgres;
+  await rotate(north, "token", west, east);
+  assert.deepEqual(west.postgres, first);
+  await assert.rejects(rotate(north, "holdfast"), { code: "HOLDFAST_SECRET_INVALID" });
+  await rotate(west, "holdfast", north);
+  await rotate(north, "token", west, east);
+  assert.notEqual(west.postgres.admin, first.admin);
+  assert.deepEqual([east.postgres, east.token], [west.postgres, north.token]);
+});
+
+test("a witness that was the first host keeps the passwords, which no other host may have yet", async () => {
+  const { west: first } = installation("first");
+  const before = first.postgres;
+  first.isWitness = () => true;
+  await rotate(first, "token");
+  assert.deepEqual(first.postgres, before);
+});
+
+test("a witness's change does not undo passwords that were edited by hand", async () => {
+  const { west, north } = installation("edited");
+  await rotate(west, "holdfast", north);
+  writeFileSync(join(west.folder, "postgres.json"), JSON.stringify({ ...west.postgres, app: "by hand" }));
+  await rotate(north, "token", west);
+  assert.equal(west.postgres.app, "by hand");
+});
+
+test("an earlier installation shares all passwords until its database hosts get the key; a host without it loses nothing", async () => {
+  const { west, east, north } = installation("earlier", false);
+  north.isWitness = () => true;
+  await rotate(west, "holdfast", east, north);
+  assert.deepEqual(north.postgres, west.postgres);
+  writeFileSync(join(west.folder, "passwords.key"), makeToken());
+  const before = readBaggage(east.folder);
+  const record = await rotate(west, "holdfast", north);
+  assert.deepEqual(leaked(north, west, record), ["replicator"]);
+  await assert.rejects(east.take(record), { code: "HOLDFAST_SECRET_INVALID" });
+  assert.deepEqual(readBaggage(east.folder), before);
+  cpSync(join(west.folder, "passwords.key"), join(east.folder, "passwords.key"));
+  await east.take(record);
+  assert.deepEqual(east.postgres, west.postgres);
+});
