@@ -19,7 +19,9 @@ export const warningsSetting = "client_min_messages";
 const hiding =
   /(?<!\bshow\s+)client_min_messages\b(?!\W+(?:to\W+)?(?:debug[1-5]?|log|info|notice|warning)\b)/i;
 /** PostgreSQL's own functions by their numbers. */
-const functions = { currentSetting: 2077, setConfig: 2078, emitMessage: 3577 } as const;
+const functions = { currentSetting: 2077, setConfig: 2078, queryToXml: 2924 } as const;
+/** In SQL, because a call by number must give all arguments, and PostgreSQL 17 has added one. */
+const emitMessage = "select pg_catalog.pg_logical_emit_message(true, 'holdfast', ''::pg_catalog.text)";
 /** A longer statement may have waited for standbys. Shorter: more sessions are asked for their setting, which takes 0.1 ms. */
 const slowMs: SpanMs = 1000;
 /** A request to cancel may find one of the next statements: another process of PostgreSQL brings it. */
@@ -138,7 +140,7 @@ export class CommitProof {
     const level = (await this.#call(functions.currentSetting, warningsSetting)) ?? "";
     this.#mayHide = level === "error";
     if (this.#mayHide) await this.#call(functions.setConfig, warningsSetting, "warning", "f");
-    if (this.#mayHide || mustProve) await this.#call(functions.emitMessage, "t", "holdfast", "");
+    if (this.#mayHide || mustProve) await this.#call(functions.queryToXml, emitMessage, "f", "f", "");
     if (this.#mayHide) await this.#call(functions.setConfig, warningsSetting, level, "f");
     if (late) clearTimeout(late);
     this.#isNamed = false;
