@@ -218,10 +218,20 @@ function factsOf(turn: Transition): RoutingFacts {
       stores[current.dataStore.name] = { epoch: record.epoch, writer: null, changing: false };
       continue;
     }
+    const fork = record.primary?.fork;
+    const history = {
+      intactSince: Math.max(record.lossAt ?? 0, record.restored?.at ?? 0),
+      ...(fork && { fork }),
+    };
     // During a claim the table still names the last primary. It is fenced, and edges need its name to hold requests.
     stores[current.dataStore.name] = committed
-      ? { epoch: record.epoch, writer: record.holder, changing: record.handover !== null }
-      : { epoch: record.primary?.epoch ?? 0, writer: record.primary?.member ?? null, changing: true };
+      ? { epoch: record.epoch, writer: record.holder, changing: record.handover !== null, history }
+      : {
+          epoch: record.primary?.epoch ?? 0,
+          writer: record.primary?.member ?? null,
+          changing: true,
+          history,
+        };
   }
   const vantages = votersOf(topology).map((name) => vantageOf(turn, name));
   const trusted = believed(vantages);

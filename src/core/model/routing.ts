@@ -1,6 +1,7 @@
 /** The routing table: who serves what and who may write, computed by the core, applied by every data plane. */
 import type { Levels, TrafficClass } from "./degradation.ts";
 import type { Epoch, Generation, MemberName, RegionName, ServiceName, StoreName } from "./id.ts";
+import type { TimelineFork } from "./record.ts";
 import type { ServiceRules } from "./rules.ts";
 import type { WallMs } from "./time.ts";
 import type { Address } from "./topology.ts";
@@ -45,6 +46,16 @@ export interface StoreRoute {
   } | null;
   /** True during a planned change: edges hold unsafe requests that they have not sent yet. */
   readonly changing: boolean;
+  /** Absent: SQL session continuity is off for this data store, or an agent before 0.4 has published the table. */
+  readonly history?: StoreHistory | undefined;
+}
+
+/** How the writer's data descend from those of earlier epochs. Edges need it to recover SQL sessions (ADR 0055). */
+export interface StoreHistory {
+  /** The writer has every write that was acknowledged in this epoch or a later one. */
+  readonly intactSince: Epoch;
+  /** Of the writer's promotion. Absent: not known. */
+  readonly fork?: TimelineFork | undefined;
 }
 
 export interface ServiceRoute {

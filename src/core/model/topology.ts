@@ -121,6 +121,8 @@ export interface DataStore extends PostgresWishes {
   readonly seedMegabytesPerSecondMax?: number;
   /** How old what clients read from a standby may be. Absent: `readLagMaxMs` of `core/traffic/copy-lag.ts`. */
   readonly readLagMaxMs?: SpanMs;
+  /** Absent: busy SQL sessions continue after a failover, if the data are synchronous (ADR 0055). */
+  readonly sessionContinuity?: false;
   /** Absent: none are asked for. */
   readonly backups?: BackupPolicy;
   /** Absent: none. */

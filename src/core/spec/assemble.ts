@@ -108,6 +108,7 @@ function dataStore(
     replication,
     sovereignty,
     seeding,
+    sessionContinuity,
     readLagMax,
     backups,
     archive,
@@ -129,6 +130,7 @@ function dataStore(
     ...promise,
     jurisdictions: sovereignty.jurisdictions,
     ...(seeding.megabytesPerSecondMax > 0 && { seedMegabytesPerSecondMax: seeding.megabytesPerSecondMax }),
+    ...(sessionContinuity === false && { sessionContinuity }),
     ...(readLagMax !== null && { readLagMaxMs: readLagMax }),
     ...(backups && {
       backups: {

@@ -243,6 +243,10 @@ const dataStoreKind = object({
     "{}",
     "How a new standby copies the data.",
   ),
+  sessionContinuity: optional(
+    flag,
+    "Whether busy SQL sessions continue after a failover of synchronous data: edges resolve commits in flight and replay open transactions. An autocommit write then takes one more round trip to the primary. `false`: only idle sessions continue. Absent: `true`.",
+  ),
   readLagMax: optional(
     duration("15s", 2000),
     "How old the data may be that clients read from a standby (`tcpReads` of an Edge). An older standby sends them to the next one, or to the primary. Absent: 15 seconds.",

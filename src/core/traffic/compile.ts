@@ -14,6 +14,7 @@ import type {
   RoutingTable,
   ServiceMode,
   ServiceRoute,
+  StoreHistory,
   StoreRoute,
   Target,
 } from "../model/routing.ts";
@@ -51,6 +52,7 @@ export interface StoreFact {
   /** Committed primary, or null. */
   readonly writer: string | null;
   readonly changing: boolean;
+  readonly history?: StoreHistory | undefined;
 }
 
 export interface CompileArguments {
@@ -164,15 +166,19 @@ function storeRoute(
         epoch: before?.epoch ?? 0,
         writer: before?.writer?.member ?? null,
         changing: before?.changing ?? false,
+        history: before?.history,
       }
     : fact;
   const member = store.members.find((candidate) => candidate.name === known.writer);
   const state = member && regions[member.region];
   const allowed = member !== undefined && state !== "forbidden" && state !== "fenced";
+  const hasContinuity =
+    store.replication === "synchronous" && !store.shared && store.sessionContinuity !== false;
   return {
     epoch: known.epoch,
     writer: allowed ? { member: member.name, region: member.region, gate: member.gate } : null,
     changing: known.changing,
+    ...(hasContinuity && known.history && { history: known.history }),
   };
 }
 

@@ -157,6 +157,7 @@ export class GateSide implements SessionOwner<GateSession> {
    */
   async prepareMoves(next: NextPrimary): Promise<number> {
     const sessions = [...this.#sessions].filter((session) => session.interview !== null);
+    this.setters.forgetAll();
     const pauseMs = Math.min(loginTakesMs, prepareWithinMs / sessions.length);
     for (const session of sessions) {
       if (this.verdict() !== "pass") break;

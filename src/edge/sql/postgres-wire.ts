@@ -189,6 +189,12 @@ export class SessionFollower {
     return this.#started && !this.#unsynced && this.#queries + this.#syncs === readies;
   }
 
+  /** One whole request waits, which an error at its beginning and one ReadyForQuery would answer. */
+  get awaitsOneRequest(): boolean {
+    const skipped = 0 < this.#syncs ? this.#queriesBehind : 0;
+    return this.isAnsweredBy(1 + skipped) && this.isBetweenRequests;
+  }
+
   /** The client sends what a statement under way takes in. */
   get isCopying(): boolean {
     return this.#isCopying;

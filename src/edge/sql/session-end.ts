@@ -30,6 +30,13 @@ export const cancelled = Buffer.concat([
   error("ERROR", "canceling statement due to user request", "It was waiting for the next primary.", "57014"),
   Buffer.from("Z\0\0\0\x05I"),
 ]);
+/** CONTINUITY-6. Applications already retry a transaction after this SQLSTATE. */
+export const serializationFailure = error(
+  "ERROR",
+  "the primary has changed, and the transaction could not be replayed with the same results: it is rolled back",
+  "Retry the transaction. The connection is still usable.",
+  "40001",
+);
 /** SESSION-9. */
 export const noSequence = fatal(
   "the primary has changed since this session used the sequence: its last value is not known any more, and this connection ends",
@@ -96,6 +103,23 @@ export function isLastWord(chunk: Buffer): boolean {
   if (chunk.equals(notExecuted)) return true;
   if (chunk.length < 5 || !["E", "N"].includes(chunk.toString("latin1", 0, 1))) return false;
   return errorIn(chunk.subarray(5, 1 + chunk.readUInt32BE(1))).code === "57P02";
+}
+
+/** Where a message begins that ends the session because its PostgreSQL or its gate's lease is gone; -1: there is none. */
+export function lossAt(chunk: Buffer): number {
+  // Errors and notices end with a zero byte, and ReadyForQuery does not.
+  if (chunk[chunk.length - 1] !== 0) return -1;
+  // The gate's error may arrive together with the last response.
+  for (const last of [notExecuted, rolledBack])
+    if (last.length <= chunk.length && last.equals(chunk.subarray(-last.length)))
+      return chunk.length - last.length;
+  return isLastWord(chunk) || isOrphaned(chunk) ? 0 : -1;
+}
+
+/** The postmaster was killed or shut down immediately. `pg_terminate_backend` has the same SQLSTATE, from another routine. */
+function isOrphaned(chunk: Buffer): boolean {
+  const text = chunk.length < 1024 ? chunk.toString("latin1") : "";
+  return /^[EN].*\0C57P01(?=\0).*\0R(?:secure_read|quickdie)\0/s.test(text);
 }
 
 /** Of a gate that was left: neither its last word nor the same offer again. */

@@ -1,8 +1,11 @@
 /** What a client's session at an edge asks of the listener that it came to. */
 import type { Epoch, RegionName } from "../../core/model/id.ts";
+import type { TimelineFork } from "../../core/model/record.ts";
 import type { StoreRoute } from "../../core/model/routing.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { Address } from "../../core/model/topology.ts";
+import type { RecoveryEnd } from "./continuity/recovery.ts";
+import type { JournalBudget } from "./continuity/transaction.ts";
 import type { Copies } from "./copies.ts";
 import type { GateDialer } from "./gate-dialer.ts";
 import type { SqlTls } from "./sql-tls.ts";
@@ -29,6 +32,12 @@ export interface SessionHost<Session> {
   sessionToCancel(request: Buffer): Session | null;
   /** SESSIONMOVE-2: whatever was acknowledged is there. */
   readonly outlivesPrimary: boolean;
+  /** Whether sessions are followed, so that they can go on after a failover in the middle of their work (ADR 0055). */
+  readonly hasContinuity: boolean;
+  readonly journals: JournalBudget;
+  /** The promotions after `epoch` up to the route's, in order; null: not all are known. */
+  forksSince(epoch: Epoch): readonly TimelineFork[] | null;
+  recovered(outcome: RecoveryEnd["kind"]): void;
   /** What PostgreSQL keeps of the role's password (RFC 5802: StoredKey); null: not known. */
   storedKeyOf(role: string): Buffer | null;
   /** A session has taken the place of another, or could not, after so long. */

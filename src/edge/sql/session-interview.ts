@@ -126,7 +126,11 @@ export class SessionInterview {
 
   /** It is to be asked as soon as it has nothing under way. */
   get isAwaited(): boolean {
-    return this.#owner.isDraining || this.#next !== null || this.#mustLeave || this.isBehind;
+    return this.#isWanted || this.isBehind;
+  }
+
+  get #isWanted(): boolean {
+    return this.#owner.isDraining || this.#next !== null || this.#mustLeave || this.#traces.wantsReport;
   }
 
   /** Its client has said nothing since it told what it holds. */
@@ -178,6 +182,9 @@ export class SessionInterview {
   /** EARLY-1. At once, or when it has nothing under way any more. */
   tellNext(next: NextPrimary): void {
     this.#next = next;
+    // Its database or role may have got new defaults since it was last queried.
+    this.#isWarm = this.isWarm;
+    this.#known = null;
     this.askHoldings();
   }
 
@@ -190,7 +197,7 @@ export class SessionInterview {
   /** It has nothing under way any more. */
   rest(): void {
     if (this.#owner.isForReaders) this.#catchUp();
-    if (this.#owner.isDraining || this.#next !== null || this.#mustLeave) this.askHoldings();
+    if (this.#isWanted) this.askHoldings();
   }
 
   /** It has answered before, and takes a fifth of the time now. */
@@ -300,6 +307,7 @@ export class SessionInterview {
   }
 
   #offer(decision: MoveDecision): void {
+    this.#traces.wantsReport = false;
     if (this.isLeaving) return;
     const next = this.#next;
     this.#next = null;

@@ -2,6 +2,7 @@
  * What an edge remembers of a client's session, so that another one can take its place: how it logged in, what it held when it was asked,
  * and what it has said without an answer.
  */
+import type { Remake } from "../../core/traffic/move.ts";
 import type { Piece } from "../clients/slab.ts";
 import { clientKeyOf, LoginWitness, type SeenLogin } from "./login.ts";
 import type { MoveOffer } from "./move-offer.ts";
@@ -10,8 +11,15 @@ import { SessionMove } from "./session-move.ts";
 import { startOf } from "./startup-packet.ts";
 import { Unanswered } from "./unanswered.ts";
 
+interface LoginAgain {
+  readonly login: SeenLogin;
+  readonly clientKey: Buffer | null;
+}
+
+const idle = Buffer.from("Z\0\0\0\x05I");
+
 export class SessionMemory {
-  readonly #follower = new SessionFollower();
+  #follower = new SessionFollower();
   readonly unanswered = new Unanswered();
   #witness: LoginWitness | null = new LoginWitness();
   /** null: nobody can log in for its client. */
@@ -30,8 +38,19 @@ export class SessionMemory {
     this.#isLeaving = true;
   }
 
-  get hasTold(): boolean {
-    return this.#held !== null;
+  /** PostgreSQL has let the client in. */
+  get hasStarted(): boolean {
+    return this.#follower.hasStarted;
+  }
+
+  /** PostgreSQL has ended the session with an error, or the client has. */
+  get isAtEnd(): boolean {
+    return this.#follower.isAtEnd;
+  }
+
+  /** No transaction is open, and no request is in flight. */
+  get isQuiet(): boolean {
+    return this.#follower.isQuiet;
   }
 
   /** What its client was told to cancel it by; null: not known. */
@@ -49,9 +68,7 @@ export class SessionMemory {
 
   /** One request is kept, whole, and nothing else waits for an answer. */
   get keepsOneRequest(): boolean {
-    return (
-      this.#follower.isAnsweredBy(1) && this.#follower.isBetweenRequests && this.unanswered.keptBytes > 0
-    );
+    return this.#follower.awaitsOneRequest && this.unanswered.keptBytes > 0;
   }
 
   /** Returns what of it is the client's: what follows is the gate's word to us (OFFER-1). */
@@ -94,11 +111,22 @@ export class SessionMemory {
     return new SessionMove(again.login, again.clientKey, remake);
   }
 
+  /** `hasStoredKey`: of its role. */
+  mayLogInAgain(hasStoredKey: boolean): boolean {
+    return this.#login !== null && (this.#login.scram === null || hasStoredKey);
+  }
+
+  /** For a session that `Continuity` recovers: nothing that is kept here is sent again. */
+  moveWith(remake: Remake, again: LoginAgain): SessionMove {
+    this.#held = null;
+    this.#follower = new SessionFollower();
+    this.#follower.fromServer(idle);
+    this.unanswered.answered();
+    return new SessionMove(again.login, again.clientKey, remake);
+  }
+
   /** `clientKey`: null if no question is asked. null: nobody can log in for its client. */
-  loginAgain(
-    start: Buffer,
-    storedKeyOf: (role: string) => Buffer | null,
-  ): { readonly login: SeenLogin; readonly clientKey: Buffer | null } | null {
+  loginAgain(start: Buffer, storedKeyOf: (role: string) => Buffer | null): LoginAgain | null {
     const login = this.#login;
     const storedKey = storedKeyOf(startOf(start).user);
     const clientKey = login?.scram && storedKey ? clientKeyOf(login.scram, storedKey) : null;

@@ -42,6 +42,9 @@ const stateless = [
   ),
 ];
 
+/** A condition on `pg_extension`. */
+export const unknownExtension = `extname not in (${stateless.map((name) => `'${name}'`).join(", ")})`;
+
 /** As `session-traces.ts` reads the texts of clients, and as PostgreSQL writes the bodies that it keeps as trees. Between dollars no setting of the session changes what they mean. */
 const setsNamed = String.raw`\mset_config\s*\(\s*'([A-Za-z_][\w$]*(?:\.[A-Za-z_][\w$]*)+)'(?:::text)?\s*,`;
 const setsAlso = String.raw`\mset\s+(?:session\s+|local\s+)?([A-Za-z_][\w$]*(?:\.[A-Za-z_][\w$]*)+)\s*(?:=|:=|to\M)`;
@@ -63,7 +66,7 @@ union select 'default', lower(split_part(one, '=', 1)), null, null from pg_catal
 union all (select 'function', proname, null, null from setters
   where lanname not in ('sql', 'plpgsql') or body ~* $r$${setsHidden}$r$ limit 1)
 union all (select 'extension', extname, null, null from pg_catalog.pg_extension
-  where extname not in (${stateless.map((name) => `'${name}'`).join(", ")}) limit 1)`;
+  where ${unknownExtension} limit 1)`;
 
 /** Of a session that reads: the next one must show all that it has seen, and what it waits for. */
 const onlyReads = "current_setting('holdfast.reads', true)";
@@ -86,7 +89,7 @@ const listOf = (names: readonly string[]): string => `'{${[...new Set(names)].jo
 const ofSession = ({ names, defaults }: MayBeSet): string => `
 select 'user', session_user::text, null, null
 union all select 'setting', 'role', current_setting('role'), null
-union all select 'setting', 'search_path', current_setting('search_path'), null
+union all select 'setting', 'search_path', search_path, null from caller
 union all select case source when 'session' then 'setting' else 'default' end, name, current_setting(name), null
   from pg_catalog.pg_show_all_settings()
   where name not in ('role', 'search_path', 'transaction_isolation', 'transaction_read_only', 'transaction_deferrable')
@@ -136,10 +139,21 @@ export const questionAbout = (mayBeSet: MayBeSet): Buffer => asked(ofSession(may
 const column = (name: string): string =>
   `coalesce(encode(convert_to(${name}, current_setting('client_encoding')), 'hex'), '-')`;
 
-function asked(query: string): Buffer {
+/**
+ * `query` returns the four columns of a `Holding`. It runs with `pg_catalog` alone on the search path, so that no function, operator or type
+ * of a user can take part, not even behind IN or CASE, which cannot be qualified. The session's own path is `caller.search_path`.
+ * The path and `settings` last until the end of the call, which is a transaction of its own.
+ */
+export function asked(query: string, settings: Readonly<Record<string, string>> = {}): Buffer {
   const columns = ["what", "name", "value", "types"];
   const rows = `string_agg(concat_ws(',', ${columns.map(column).join(", ")}), ' ')`;
-  const whole = `select ${rows} as held from (${query}) rows (${columns.join(", ")})`;
+  const inner = `select ${rows} as held from (${query}) rows (${columns.join(", ")})`;
+  const set = Object.entries({ search_path: "pg_catalog, pg_temp", ...settings }).map(
+    ([name, value]) => `pg_catalog.set_config('${name}', '${value}', true) is not null`,
+  );
+  const text = `pg_catalog.concat('with caller (search_path) as (select ', pg_catalog.quote_literal(path), '::text) ', $holdfast$${inner}$holdfast$)`;
+  const whole = `select pg_catalog.query_to_xml(${text}, false, false, '') as answer
+    from (select pg_catalog.current_setting('search_path') as path offset 0) caller where ${set.join(" and ")}`;
   return calledFunction(queryToXml, whole, "f", "f", "");
 }
 
@@ -163,6 +177,11 @@ export class SessionAnswer {
   /** Somebody's request to cancel a statement has ended the question instead. */
   get wasCancelled(): boolean {
     return this.#said.some(({ type, body }) => type === "E" && errorIn(body).code === queryCancelled);
+  }
+
+  /** Also if only its commit failed, after the result. */
+  get hasFailed(): boolean {
+    return this.#said.some(({ type }) => type === "E");
   }
 
   /** null: it refused to answer. */

@@ -7,6 +7,7 @@
  */
 import type { Holding } from "../../core/traffic/move.ts";
 import { MessageReader } from "../../host/postgres-messages.ts";
+import { reportRequest } from "./continuity/tracker.ts";
 import { afterSetting } from "./session-question.ts";
 
 /** With the name in plain sight. */
@@ -30,7 +31,7 @@ export function namesAfter(text: string): boolean {
 }
 
 /** Nearly every statement has none of them. */
-const mentions = /set[\s_/-]|setseed|load|create/i;
+const mentions = /set[\s_/-]|setseed|load|create|holdfast: /i;
 const makesFunctions = /\bcreate\s+(?:or\s+replace\s+)?(?:function|procedure|extension)\b/i;
 const namesMax = 50;
 /** Statements that are longer are not read, and leave the session in doubt. */
@@ -57,6 +58,8 @@ export class SessionTraces {
   #isComing = false;
   #isInDoubt = false;
   #namesAfter = false;
+  /** Its edge has asked for a report, and has not got it. */
+  wantsReport = false;
   #isEarly: boolean | null = null;
 
   /** To be shown each chunk with (a part of) a text, from there on. `isWhole`: the text goes on in no other. True: it makes functions. */
@@ -130,6 +133,7 @@ export class SessionTraces {
     const bodies = new MessageReader().read(Buffer.from(messages, "latin1")).map(({ body }) => body);
     const text = bodies.map((body) => body.toString("latin1")).join("\0");
     if (doubtful.test(text)) this.#isInDoubt = true;
+    if (text.includes(reportRequest)) this.wantsReport = true;
     if (namesAfter(text)) this.#namesAfter = true;
     this.#isEarly = commitsEarly(text) ?? this.#isEarly;
     for (const [, called = "", set = ""] of text.matchAll(named))

@@ -44,6 +44,10 @@ export class Setters {
     return this.#hiding.has(database);
   }
 
+  forgetAll(): void {
+    for (const [database, { known }] of this.#databases) if (known.kind === "known") this.forget(database);
+  }
+
   forget(database: string): void {
     this.#databases.delete(database);
   }

@@ -2,7 +2,7 @@
 import type { Socket } from "node:net";
 import type { SpanMs } from "../../core/model/time.ts";
 import { reset } from "../clients/reset.ts";
-import { acceptWithSlab, kept, writeNow } from "../clients/slab.ts";
+import { acceptWithSlab, kept, writeNow, writePiece } from "../clients/slab.ts";
 import { ClientOpening } from "./client-opening.ts";
 import { closeInOrder, plainRefused } from "./session-end.ts";
 import { silentPeers } from "./silent-peers.ts";
@@ -51,6 +51,11 @@ export class SqlClient {
   /** False: wait until it has `drained`. */
   write(bytes: Buffer): boolean {
     return writeNow(this.#socket, bytes);
+  }
+
+  /** One byte per character. */
+  writeText(text: string): boolean {
+    return writePiece(this.#socket, text);
   }
 
   pause(): void {

@@ -15,6 +15,7 @@ import {
   sized,
   textsIn,
 } from "../../host/postgres-messages.ts";
+import type { Restore } from "./continuity/session-state.ts";
 import type { Login } from "./login.ts";
 
 const text = int32(25);
@@ -118,14 +119,19 @@ function requestsFor({
   defaults = [],
   statements,
   unnamed,
-}: Remake): readonly (readonly Buffer[])[] {
+  commands = "",
+}: Restore): readonly (readonly Buffer[])[] {
   const execute = [message("B", "\0\0", 0, 0, 0), message("E", "\0", int32(0))];
   return [
     [
       ...settings.flatMap((one) => setAgain(one, () => "")),
       ...defaults.flatMap((one) =>
-        setAgain(one, (value) => ` where pg_catalog.current_setting('${one[0]}') <> ${value}`),
+        setAgain(
+          one,
+          (value) => ` where pg_catalog.current_setting('${one[0]}') operator(pg_catalog.<>) ${value}`,
+        ),
       ),
+      Buffer.from(commands, "latin1"),
     ],
     ...statements.map(({ name, text: sql, types }) => [
       message("P", `${name}\0${sql}\0`, types.length, ...types.map(int32)),

@@ -6,13 +6,16 @@
  *   meanwhile: its gate lets nothing else pass (GATE-5).
  */
 import { createServer, type Server, type Socket } from "node:net";
-import type { RegionName, StoreName } from "../../core/model/id.ts";
+import type { Epoch, RegionName, StoreName } from "../../core/model/id.ts";
+import type { TimelineFork } from "../../core/model/record.ts";
 import type { RoutingTable, StoreRoute } from "../../core/model/routing.ts";
 import type { MoveTerms } from "../../core/model/session.ts";
 import type { Address } from "../../core/model/topology.ts";
 import { reset } from "../clients/reset.ts";
 import { listen } from "../listen.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
+import type { RecoveryEnd } from "./continuity/recovery.ts";
+import { journalsMaxBytes } from "./continuity/transaction.ts";
 import { Copies, type Copy } from "./copies.ts";
 import { EdgeHeartbeat } from "./edge-heartbeat.ts";
 import type { GateDialer } from "./gate-dialer.ts";
@@ -28,6 +31,8 @@ const refusedMax = 100;
 /** Of sessions that go over to TLS at a time: each is a log-in at the primary, and takes it some milliseconds. */
 const movesMax = 50;
 const movesEveryMs = 1000;
+/** More failovers than fit into the time that a session waits. */
+const forksMax = 16;
 
 export interface TcpProxyConfig {
   readonly store: string;
@@ -60,6 +65,9 @@ export class TcpProxy implements SessionHost<TcpSession> {
   /** Of roles, base64. In memory alone (LOGIN-1). */
   #storedKeys: ReadonlyMap<string, string> = new Map();
   outlivesPrimary = false;
+  readonly journals = { freeBytes: journalsMaxBytes };
+  /** Of the last epochs. */
+  readonly #forks = new Map<Epoch, TimelineFork>();
   #goingOver: NodeJS.Timeout | null = null;
   /** Since TLS began. */
   #hasMoved = false;
@@ -94,6 +102,10 @@ export class TcpProxy implements SessionHost<TcpSession> {
     return this.#route;
   }
 
+  get hasContinuity(): boolean {
+    return this.copies === null && this.#route?.history !== undefined;
+  }
+
   listen(): Promise<Address> {
     return listen(this.#server, this.config.listen, `data store ${this.config.store}`);
   }
@@ -104,6 +116,8 @@ export class TcpProxy implements SessionHost<TcpSession> {
     const others = this.or.flatMap((store) => table.stores[store] ?? []);
     const next = own?.writer ? own : (others.find(({ writer }) => writer !== null) ?? own);
     this.#route = next;
+    if (next?.history?.fork) this.#forks.set(next.epoch, next.history.fork);
+    for (const epoch of this.#forks.keys()) if (this.#forks.size > forksMax) this.#forks.delete(epoch);
     this.copies?.follow(table, next?.writer?.member);
     if (before && next && isSameWriter(before, next)) {
       if (before.changing && !next.changing) for (const session of this.#sessions) session.writerStays();
@@ -177,6 +191,20 @@ export class TcpProxy implements SessionHost<TcpSession> {
     this.#metrics
       .histogram("holdfast_edge_tcp_session_move_seconds", { store: this.config.store })
       .observe(tookMs / 1000);
+  }
+
+  forksSince(epoch: Epoch): readonly TimelineFork[] | null {
+    const forks: TimelineFork[] = [];
+    for (let next = epoch + 1; next <= (this.#route?.epoch ?? 0); next++) {
+      const fork = this.#forks.get(next);
+      if (fork === undefined) return null;
+      forks.push(fork);
+    }
+    return forks;
+  }
+
+  recovered(outcome: RecoveryEnd["kind"]): void {
+    this.#metrics.count("holdfast_edge_tcp_sessions_recovered_total", { store: this.config.store, outcome });
   }
 
   lost(): void {

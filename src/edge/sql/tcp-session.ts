@@ -6,8 +6,9 @@
  * - SESSIONMOVE-1. Before a planned change its gate may say how another session can take its place (OFFER-1). Then the client keeps its
  *   connection and waits, and what PostgreSQL was not given of its words goes to the next one. Where that cannot be, the session
  *   ends as if there had been no offer.
- * - SESSIONMOVE-2. When a primary is lost unannounced, a session goes on at the next one only if its gate has told what it holds, it has
- *   said nothing since, and the next primary has all that was acknowledged. Any other ends.
+ * - SESSIONMOVE-2. When a primary is lost unannounced, a session goes on at the next one only if that has all that was acknowledged,
+ *   and the session's state is known: its gate has reported it and the client has sent nothing since, or `Continuity` has followed it. Any
+ *   other ends.
  * - SESSIONMOVE-3. What a session was told by one member it finds at the next.
  * - SESSIONMOVE-4. A statement that its client cancels while it waits for the next primary is not executed.
  * - LEFTGATE-1. What was on its way to a gate when its session left is said elsewhere only once that gate has ended the connection without an
@@ -17,14 +18,15 @@
  */
 import type { Socket } from "node:net";
 import { TLSSocket } from "node:tls";
-import type { RegionName } from "../../core/model/id.ts";
+import type { Epoch, RegionName } from "../../core/model/id.ts";
 import type { StoreRoute } from "../../core/model/routing.ts";
 import type { NextPrimary } from "../../core/model/session.ts";
 import type { Address } from "../../core/model/topology.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import { reset } from "../clients/reset.ts";
-import { kept, pieceOf, writePiece } from "../clients/slab.ts";
+import { kept, type Piece, pieceOf, writePiece } from "../clients/slab.ts";
 import { announce } from "../telemetry/own-log.ts";
+import { ContinuityLink, type LinkedSession } from "./continuity/continuity-link.ts";
 import type { Copy } from "./copies.ts";
 import { EarlyLogin } from "./early-login.ts";
 import { Login } from "./login.ts";
@@ -33,7 +35,7 @@ import {
   cancelled,
   closeInOrder,
   isAnswer,
-  isLastWord,
+  lossAt,
   noPrimary,
   notExecuted,
   withAdvice,
@@ -42,7 +44,7 @@ import { type ExpectedWriter, isIt, type SessionHost } from "./session-host.ts";
 import { SessionMemory } from "./session-memory.ts";
 import type { SessionMove } from "./session-move.ts";
 import { SqlClient, type SqlClientOwner } from "./sql-client.ts";
-import { addressOf, type ClientPlace, located } from "./startup-packet.ts";
+import { addressOf, type ClientPlace, located, startOf } from "./startup-packet.ts";
 
 /** 64 KB: six times PostgreSQL's longest start-up packet. */
 const firstMaxBytes = 64 * 1024;
@@ -60,6 +62,8 @@ interface Place {
   readonly copy: Copy | null;
   /** The writer that it was sent to before a table named it; null: to the writer of the table. */
   expected: ExpectedWriter | null;
+  /** Of that writer. */
+  epoch: Epoch;
 }
 
 /** For a gate that takes the client. */
@@ -99,7 +103,7 @@ type Phase =
   | (Trying & { readonly kind: "dialing"; readonly timer: NodeJS.Timeout })
   /** The gate has the start-up packet, and PostgreSQL has not let the client in. */
   | Introduced
-  /** The next session has all that the last one held, and waits for the end of a gate that was left (LEFTGATE-1). */
+  /** The next session has all that the last one held, and waits for the end of a gate that was left (LEFTGATE-1), or for the table. */
   | (Trying & { readonly kind: "ready"; readonly goOn: () => void })
   | Served
   | { readonly kind: "over" };
@@ -119,6 +123,8 @@ export class TcpSession implements SqlClientOwner {
   #early: EarlyLogin | null = null;
   /** The gate that it has left while something of its client was on its way there; null: none may still execute anything. */
   #leftGate: Socket | null = null;
+  /** All bytes of the client pass through it, in both directions; null: they pass as they are. */
+  #continuity: ContinuityLink | null = null;
 
   constructor(accepted: Socket, host: SessionHost<TcpSession>, refusal: Buffer | null) {
     this.#host = host;
@@ -139,8 +145,12 @@ export class TcpSession implements SqlClientOwner {
     return this.#at?.copy ?? null;
   }
 
+  get #isRecovering(): boolean {
+    return this.#continuity?.isRecovering === true;
+  }
+
   get isMoving(): boolean {
-    return this.#search !== null && this.#search.move !== null;
+    return this.#isRecovering || (this.#search !== null && this.#search.move !== null);
   }
 
   /** What its client was told to cancel it by; null: not known. */
@@ -150,8 +160,10 @@ export class TcpSession implements SqlClientOwner {
 
   /** SESSIONMOVE-4. Between two sessions PostgreSQL has nothing of it to cancel: later, a request would meet another statement. */
   cancelWaiting(): void {
-    if (this.#leftGate === null && this.#memory.keepsOneRequest)
-      this.#client.write(this.#memory.fromServer(cancelled));
+    if (this.#leftGate !== null) return;
+    this.#continuity?.cancelWaiting();
+    if (!this.#isRecovering && this.#memory.keepsOneRequest)
+      this.#toClient(this.#memory.fromServer(cancelled));
   }
 
   /** Who has had an answer stays with the one that gave it, until a table names another. */
@@ -176,7 +188,8 @@ export class TcpSession implements SqlClientOwner {
       else if (phase.kind === "introduced" && phase.search.move?.isEarly)
         this.#enter({ ...phase, timer: setTimeout(() => this.#lost(at.upstream), earlyAnswersWithinMs) });
     } else if ("search" in phase) this.#seekAnew(phase.search);
-    else if (phase.kind === "served" && !isInPlace && !this.#outlives(phase.at)) this.destroy();
+    else if (phase.kind === "served" && isInPlace) phase.at.epoch = route?.epoch ?? phase.at.epoch;
+    else if (phase.kind === "served" && !this.#outlives(phase.at)) this.destroy();
   }
 
   /** A planned change was cancelled. */
@@ -212,15 +225,21 @@ export class TcpSession implements SqlClientOwner {
       waiting.cancelWaiting();
       return this.#finish();
     }
+    if (waiting !== null) waiting.#continuity?.cancels();
     this.#isCancel = isCancel;
     this.#start = packet;
     this.#connect(this.#seek(null, null));
   }
 
   said(bytes: Buffer): void {
+    if (this.#phase.kind === "over") return;
+    if (this.#continuity === null) this.#toServer(bytes, pieceOf(bytes));
+    else this.#continuity.fromClient(bytes);
+  }
+
+  #toServer(bytes: Buffer, piece: Piece): void {
     const phase = this.#phase;
     if (phase.kind === "over") return;
-    const piece = pieceOf(bytes);
     const isServed = phase.kind === "served";
     this.#memory.fromClient(bytes, piece, isServed);
     // Nobody says so much before an answer: no more is read until one comes.
@@ -235,7 +254,10 @@ export class TcpSession implements SqlClientOwner {
 
   ended(): void {
     this.#memory.leave();
-    if (this.#phase.kind === "served") this.#phase.at.upstream.end();
+    if (this.#phase.kind === "served" && !this.#isRecovering) {
+      if (this.#continuity === null) this.#phase.at.upstream.end();
+      else this.#continuity.clientEnded();
+    }
     // Who asks to cancel may leave at once: nobody answers, and it must still arrive.
     else if (!this.#isCancel) this.destroy();
   }
@@ -266,6 +288,7 @@ export class TcpSession implements SqlClientOwner {
     this.#enter({ kind: "over" });
     this.#dropEarly();
     if (this.#leftGate !== null) reset(this.#leftGate);
+    this.#continuity?.end();
     this.#host.leave(this);
   }
 
@@ -274,6 +297,7 @@ export class TcpSession implements SqlClientOwner {
     if (move !== null) this.#host.moved("failed", monotonicNow() - move.since);
     // LEFTGATE-1.
     if (this.#leftGate !== null) return this.destroy();
+    if (this.#continuity?.isRecovering) return this.#continuity.giveUp("no primary has taken it");
     if (!this.#isCancel) this.#client.write(move === null ? noPrimary : notExecuted);
     this.#finish();
   }
@@ -292,6 +316,7 @@ export class TcpSession implements SqlClientOwner {
 
   #connect(search: Search): void {
     const { config, expected, route } = this.#host;
+    if (this.#continuity?.endIfWritesAreLost()) return;
     const copy = this.#chooseCopy(search);
     const gate = copy?.gate ?? expected?.gate ?? route?.writer?.gate;
     if (!gate) return this.#retryLater(search);
@@ -303,7 +328,7 @@ export class TcpSession implements SqlClientOwner {
       this.#enter({ kind: "introduced", search, at });
       this.#introduce(upstream, search.move);
     });
-    const at: Place = { upstream, region, copy, expected };
+    const at: Place = { upstream, region, copy, expected, epoch: (expected ?? route)?.epoch ?? 0 };
     // A handshake takes another round trip, and some processor time.
     const withinMs = upstream instanceof TLSSocket ? 2 * connectTimeoutMs : connectTimeoutMs;
     this.#enter({ kind: "dialing", search, at, timer: setTimeout(() => this.#lost(upstream), withinMs) });
@@ -377,10 +402,47 @@ export class TcpSession implements SqlClientOwner {
   #pass(phase: Served, chunk: Buffer): void {
     const { at, offer } = phase;
     if (offer !== null) return this.#hearOffer(phase, Buffer.concat([offer, chunk]));
-    if (this.#memory.hasTold && isLastWord(chunk) && this.#outlives(at)) return this.#tellLost(at);
+    const lostAt = lossAt(chunk);
+    if (lostAt > 0) {
+      this.#pass(phase, chunk.subarray(0, lostAt));
+      return this.#fromUpstream(at.upstream, chunk.subarray(lostAt));
+    }
+    if (lostAt === 0 && this.#outlives(at, chunk)) return this.#tellLost(at);
+    const { hasStarted } = this.#memory;
     const own = this.#memory.fromServer(chunk);
-    if (own.length > 0 && !this.#client.write(withAdvice(own))) at.upstream.pause();
-    if (own !== chunk) this.#hearOffer(phase, kept(chunk.subarray(own.length)));
+    if (own.length > 0) this.#toClient(own);
+    if (!hasStarted) this.#follow();
+    if (own !== chunk && phase === this.#phase) this.#hearOffer(phase, kept(chunk.subarray(own.length)));
+  }
+
+  #toClient(bytes: Buffer): void {
+    if (this.#continuity !== null) this.#continuity.fromServer(bytes);
+    else if (!this.#client.write(withAdvice(bytes))) this.#at?.upstream.pause();
+  }
+
+  /** Begins to follow a session whose state is known: it is new, or its gate has just reported it. */
+  #follow(): void {
+    if (this.#continuity !== null || !this.#host.hasContinuity || !this.#memory.isQuiet) return;
+    const { user, isReplication } = startOf(this.#start);
+    if (!isReplication) this.#continuity = new ContinuityLink(this.#linked(user), this.#host);
+  }
+
+  #linked(user: string): LinkedSession {
+    const upstream = () => (this.#phase.kind === "served" ? this.#phase.at.upstream : null);
+    return {
+      address: this.#place.address,
+      mayLogInAgain: () => this.#memory.mayLogInAgain(this.#host.storedKeyOf(user) !== null),
+      toServer: (text) => this.#toServer(Buffer.from(text, "latin1"), text),
+      toClient: (text) => void (this.#client.writeText(text) || upstream()?.pause()),
+      pauseClient: () => this.#client.pause(),
+      resumeClient: () => this.#client.resume(),
+      endServer: () => void upstream()?.end(),
+      close: (lastWord) => {
+        if (lastWord === null) return this.destroy();
+        this.#client.write(lastWord);
+        this.#finish();
+      },
+    };
   }
 
   /** SESSIONMOVE-1. */
@@ -390,7 +452,13 @@ export class TcpSession implements SqlClientOwner {
     if (phase.offer !== null) return;
     const offer = offerIn(bytes.subarray(5, length));
     this.#memory.hold(offer);
-    const move = offer.isPlanned ? this.#memory.move(offer, this.#start, this.#storedKeyOf) : null;
+    this.#follow();
+    this.#continuity?.report(offer.remake);
+    // A recovery begins again when the gate ends this session.
+    const move =
+      offer.isPlanned && !this.#isRecovering
+        ? this.#memory.move(offer, this.#start, this.#storedKeyOf)
+        : null;
     if (move !== null) return this.#moveAsPlanned(phase.at, move);
     if (!offer.isPlanned && offer.next) this.#logInEarly(offer.next);
     if (length < bytes.length) this.#fromUpstream(phase.at.upstream, bytes.subarray(length));
@@ -407,18 +475,34 @@ export class TcpSession implements SqlClientOwner {
     if (!early?.isBegun || !this.#host.route?.changing) return this.#moveOn(search);
     this.#early = null;
     const expected = { ...early.next, epoch: this.#host.route.epoch + 1 };
-    const at = { upstream: early.upstream, region: early.next.region, copy: null, expected };
+    const { region, epoch } = expected;
+    const at = { upstream: early.upstream, region, copy: null, expected, epoch };
     this.#enter({ kind: "introduced", search, at });
     move.goOnWith(early);
   }
 
   /** SESSIONMOVE-2. True: it waits for the next primary, or for another copy. */
-  #outlives({ copy }: Place): boolean {
-    return (copy !== null || this.#host.outlivesPrimary) && this.#moveFromRest(copy);
+  #outlives({ copy, epoch }: Place, lastWord: Buffer | null = null): boolean {
+    if (copy === null && !this.#host.outlivesPrimary) return false;
+    return this.#continuity !== null && this.#host.hasContinuity && this.#continuity.isFollowing
+      ? this.#recover(this.#continuity, epoch, lastWord)
+      : this.#moveFromRest(copy);
+  }
+
+  /** False: `Continuity` cannot recover it, and nothing has changed. `lastWord`: of its gate. */
+  #recover(continuity: ContinuityLink, epoch: Epoch, lastWord: Buffer | null): boolean {
+    // An error that PostgreSQL has ended the session with is no failover.
+    if (this.#memory.isAtEnd && !this.#isRecovering) return false;
+    const again = this.#memory.loginAgain(this.#start, this.#storedKeyOf);
+    const restore = again && continuity.interrupt(epoch, lastWord);
+    if (again === null || restore === null) return false;
+    this.#moveOn(this.#seek(this.#memory.moveWith(restore, again), null));
+    return true;
   }
 
   /** `left`: the copy that it does not go back to. False: nobody can take its place, and nothing has changed. */
   #moveFromRest(left: Copy | null): boolean {
+    if (this.#isRecovering) return false;
     const move = this.#memory.moveFromRest(this.#start, this.#storedKeyOf);
     if (move !== null) this.#moveOn(this.#seek(move, left));
     return move !== null;
@@ -462,7 +546,9 @@ export class TcpSession implements SqlClientOwner {
         return this.#refuse(search);
       case "ready": {
         const goOn = () => this.#goOn(at, move, step.settings, step.rest);
-        if (this.#leftGate === null) return goOn();
+        // Only a table tells whether the next primary has all acknowledged writes.
+        const awaitsTable = this.#isRecovering && at.expected !== null;
+        if (this.#leftGate === null && !awaitsTable) return goOn();
         at.upstream.pause();
         return this.#enter({ kind: "ready", search, at, goOn });
       }
@@ -472,6 +558,7 @@ export class TcpSession implements SqlClientOwner {
   }
 
   #goOn(at: Place, move: SessionMove, settings: ReadonlyMap<string, string>, rest: Buffer): void {
+    if (this.#continuity?.endIfWritesAreLost()) return;
     this.#enter({ kind: "served", at, offer: null });
     for (const news of move.news(settings)) this.#client.write(news);
     this.#memory.moved(move, settings);
@@ -479,6 +566,7 @@ export class TcpSession implements SqlClientOwner {
     at.upstream.resume();
     this.#client.resume();
     this.#host.moved("moved", monotonicNow() - move.since);
+    this.#continuity?.resume(settings);
     if (rest.length > 0) this.#fromUpstream(at.upstream, rest);
   }
 
@@ -491,7 +579,7 @@ export class TcpSession implements SqlClientOwner {
     if (phase.kind === "served") {
       if (!this.#memory.isLeaving) this.#tellLost(at);
       if (this.#outlives(at)) return;
-      return isInOrder ? this.#finish() : this.destroy();
+      return isInOrder && !this.#isRecovering ? this.#finish() : this.destroy();
     }
     // A request to cancel is answered by closing, and must not be sent again.
     if (this.#isCancel && (isInOrder || at.copy !== null)) return this.#finish();

@@ -25,6 +25,7 @@ const claim: LeaseRecord = {
   phase: "claimed",
   holder: member,
   basis,
+  lossAt: 2,
   because: "the lease expired",
 };
 
@@ -113,6 +114,7 @@ test("the table that names the new writer is sent with the commit, and after it"
     position: provenAt + 10,
     incarnation: "c#1",
     timeline: 2,
+    fork: { timeline: 2, parent: 1, at: provenAt },
   } as const;
   tell({ kind: "member-replied", member, id: promotion.id, outcome });
   const since = ordered.slice(before);
@@ -127,6 +129,7 @@ test("the table that names the new writer is sent with the commit, and after it"
   assert.deepEqual(published.table.stores[storeName], {
     epoch: claim.epoch,
     changing: false,
+    history: { intactSince: 2, fork: outcome.fork },
     writer: { member, region: "central", gate: topologyOf(plainShape).dataStores[0]?.members[1]?.gate },
   });
   assert.ok(commit < table);

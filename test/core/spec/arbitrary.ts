@@ -296,6 +296,7 @@ export const topologyArb: fc.Arbitrary<Omit<Topology, "digest">> = fc.noShrink(
           seedMegabytesPerSecondMax: gen(() => fc.constantFrom(0.04, 20, 1000)),
         }),
         ...(gen(() => fc.boolean()) && { readLagMaxMs: gen(() => spanArb(2000)) }),
+        ...(gen(() => fc.boolean()) && { sessionContinuity: false as const }),
         ...gen(() => postgresArb),
         ...(gen(() => fc.boolean()) && {
           backups: {

@@ -101,6 +101,7 @@ function dataStore(store: DataStore): string {
     ...(store.seedMegabytesPerSecondMax !== undefined && {
       seeding: { megabytesPerSecondMax: store.seedMegabytesPerSecondMax },
     }),
+    ...(store.sessionContinuity === false && { sessionContinuity: false }),
     ...(store.readLagMaxMs !== undefined && { readLagMax: formatDuration(store.readLagMaxMs) }),
     ...(store.backups && {
       backups: {

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import type { RegionState } from "../../../src/core/model/routing.ts";
+import type { DataStore } from "../../../src/core/model/topology.ts";
 import { accept } from "../../../src/core/traffic/accept.ts";
 import type { RoutingFacts } from "../../../src/core/traffic/compile.ts";
 import { compile, facts, sha256, topology } from "./tables.ts";
@@ -25,6 +26,19 @@ test("the same facts give the same object, and other facts the next generation w
   assert.equal(next.digestBefore, first.digest);
   assert.equal(next.because, "writer of orders-db: pg-west -> pg-central in epoch 4");
   assert.equal(accept(first, next, sha256).kind, "take");
+});
+
+test("a route has its history only if SQL sessions of its data store may be recovered", () => {
+  const history = { intactSince: 2, fork: { timeline: 3, parent: 2, at: 100 } };
+  const stores = { "orders-db": { epoch: 4, writer: "pg-central", changing: false, history } };
+  const historyWith = (change: Partial<DataStore>) => {
+    const dataStores = topology.dataStores.map((store) => ({ ...store, ...change }));
+    return compile({ topology: { ...topology, dataStores }, facts: { ...facts, stores } }).stores["orders-db"]
+      ?.history;
+  };
+  assert.deepEqual(historyWith({ replication: "synchronous" }), history);
+  assert.equal(historyWith({ replication: "asynchronous" }), undefined);
+  assert.equal(historyWith({ replication: "synchronous", sessionContinuity: false }), undefined);
 });
 
 test("a region judged down is left out, and when all are down all are kept (TABLE-5)", () => {

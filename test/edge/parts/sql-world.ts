@@ -126,7 +126,7 @@ export class SqlWorld {
   async #tell(changing: boolean): Promise<void> {
     const gate = this.edge.gates[this.#member] ?? anyPort;
     const writer = { member: this.#member, region: "west", gate };
-    const stores = { "orders-db": { epoch: this.#epoch, writer, changing } };
+    const stores = { "orders-db": { epoch: this.#epoch, writer, changing, history: { intactSince: 0 } } };
     const services = { orders: service([target("west", 1)]) };
     const next = table(++this.#generation, { epoch: this.#epoch, services, stores });
     assert.equal((await this.edge.apply(signed(next))).kind, "applied");

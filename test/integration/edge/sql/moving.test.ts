@@ -35,6 +35,10 @@ const madeAgain: Readonly<Record<string, readonly [does: string, asks: string]>>
     "select current_setting('client_encoding') as it",
   ],
   "SET app.tenant": ["set app.tenant = '7'", "select current_setting('app.tenant', true) as it"],
+  "a setting with a name in quotes": [
+    `set app."Shop" = '7'`,
+    "select current_setting('app.shop', true) as it",
+  ],
   "set_config('app.tenant')": [
     "select set_config('app.tenant', 'it''s \\ ours', false)",
     "select current_setting('app.tenant', true) as it",
@@ -86,7 +90,7 @@ const ends: Readonly<Record<string, string>> = {
   "an advisory lock": "select pg_advisory_lock(7)",
   "a shared advisory lock of two keys": "select pg_advisory_lock_shared(7, 8)",
   "a setting whose name is put together": "select set_config('app.' || 'tenant', '7', false)",
-  "a setting with a name in quotes": `set app."Tenant" = '7'`,
+  "a setting with a name in quotes, beside a statement of unknown effect": `set app."Tenant" = '7'; analyze rows_of_tenants`,
   "a setting by DO": "do $$ begin execute 'set app.tenant = 7'; end $$",
   setseed: "select setseed(0.5)",
   "SET seed": "set seed = 0.3",
@@ -201,6 +205,13 @@ for (const major of [15, 18]) {
       await until(async () => before < (await world.countAsked()), "it has told what it holds", 20_000);
       const { rows } = await world.observer.query("select query from pg_stat_activity where pid = $1", [pid]);
       assert.deepEqual(rows, [{ query: "select 'mine' as last" }]);
+      await client.end();
+    });
+
+    test("PROOFSQL-1: the gate proves the writes of a session that hides warnings", async () => {
+      const client = await world.connect({ options: "-c client_min_messages=error" });
+      await client.query("create table proven (n int); drop table proven");
+      assert.deepEqual((await client.query("select 1 as it")).rows, [{ it: 1 }]);
       await client.end();
     });
 
@@ -371,7 +382,7 @@ for (const major of [15, 18]) {
       await world.tellRoles();
     });
 
-    test("after a loss that nobody planned those go on that were at rest and have told all; others end", async () => {
+    test("after an unplanned loss sessions go on if their state is known, and others end", async () => {
       const connect = async (does: string) => {
         const client = await world.connect();
         const errors: Error[] = [];
@@ -389,13 +400,14 @@ for (const major of [15, 18]) {
       );
       const open = await connect("begin");
       const busy = await connect("select 1");
-      const asleep = assert.rejects(busy.client.query("select pg_sleep(20)"));
-      const running =
-        "select 1 from pg_stat_activity where query = 'select pg_sleep(20)' and state = 'active'";
+      const asleep = assert.rejects(busy.client.query("do 'begin perform pg_sleep(20); end'"));
+      const running = "select 1 from pg_stat_activity where query like 'do %' and state = 'active'";
       await until(async () => (await world.observer.query(running)).rows.length > 0, "it sleeps");
       await world.open();
       await asleep;
-      for (const { errors } of [listens, open]) await until(() => errors.length > 0, "it ends");
+      await until(() => listens.errors.length > 0, "it ends");
+      assert.equal((await open.client.query("commit")).command, "COMMIT");
+      await open.client.end();
       const { rows } = await rests.client.query("select current_setting('app.tenant', true) as it");
       assert.deepEqual(rows, [{ it: "5" }]);
       assert.deepEqual(rests.errors, []);

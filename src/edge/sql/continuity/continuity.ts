@@ -1,0 +1,216 @@
+/**
+ * SQL session continuity for one client (ADR 0055): stands between the client and its sessions, and continues in a new session when
+ * one is lost. Without sockets or timers: bytes come in as arguments, and the caller takes what is to be sent.
+ */
+import type { TimelineFork } from "../../../core/model/record.ts";
+import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
+import type { Remake } from "../../../core/traffic/move.ts";
+import { cancelled } from "../session-end.ts";
+import { assess, type Interruption, type Obstacle } from "./interruption.ts";
+import { Recovery, type RecoveryEnd } from "./recovery.ts";
+import { RequestQueue } from "./request.ts";
+import { type Restore, SessionState } from "./session-state.ts";
+import { Tracker, type TrackerOutput } from "./tracker.ts";
+import type { JournalBudget } from "./transaction.ts";
+import { stringAt, uint32At, wire } from "./wire.ts";
+
+export interface ContinuityOwner {
+  readonly budget: JournalBudget;
+  /** Whether the session could go on at another primary. If not, tickets would be of no use. */
+  isProtected(): boolean;
+  now(): InstantMs;
+}
+
+/** A report costs PostgreSQL some milliseconds. The pause doubles while the gate finds state that cannot be restored. */
+const reportEveryMs: SpanMs = 1000;
+const reportAtLeastEveryMs: SpanMs = 60_000;
+const queuedMaxBytes = 64 * 1024;
+
+export class Continuity {
+  readonly #owner: ContinuityOwner;
+  #tracker: Tracker;
+  /** From the loss of a session until the client is served again. */
+  #lost: Interruption | null = null;
+  #recovery: Recovery | null = null;
+  /** What the client has sent meanwhile. */
+  #queued = "";
+  #toServer = "";
+  #toClient = "";
+  #end: RecoveryEnd | null = null;
+  /** The ParameterStatus values that the client has received since its login. */
+  readonly #parameters = new Map<string, string>();
+  /** Only a report has the defaults that the session began with, which may have changed by the time of a failover. */
+  #needsFirstReport = true;
+  #reportAt: InstantMs;
+  #reportPauseMs = reportEveryMs;
+
+  /** The session must be idle, and new unless a `report` follows. */
+  constructor(owner: ContinuityOwner) {
+    this.#owner = owner;
+    this.#tracker = this.#track(new SessionState());
+    this.#reportAt = owner.now() + reportEveryMs;
+  }
+
+  get isRecovering(): boolean {
+    return this.#lost !== null;
+  }
+
+  /** False: it only passes bytes on, and cannot recover the session. */
+  get isFollowing(): boolean {
+    return this.#lost !== null || this.#tracker.isInStep;
+  }
+
+  /** While it recovers: whether the interrupted transaction may have committed. */
+  get mayHaveCommitted(): boolean {
+    return this.#lost !== null && this.#lost.commit.kind !== "none";
+  }
+
+  /** While it recovers: whether a transaction block was interrupted. */
+  get hasOpenBlock(): boolean {
+    return this.#lost?.transaction.isInBlock === true;
+  }
+
+  /** PostgreSQL has not been sent all that the client has sent. */
+  get isWaiting(): boolean {
+    return this.#tracker.isWaiting;
+  }
+
+  /** The client is not to be read for now. */
+  get isFull(): boolean {
+    return this.#queued.length + this.#tracker.queue.bytes > queuedMaxBytes;
+  }
+
+  takeForServer(): string {
+    const text = this.#toServer;
+    this.#toServer = "";
+    return text;
+  }
+
+  takeForClient(): string {
+    const text = this.#toClient;
+    this.#toClient = "";
+    return text;
+  }
+
+  /** null: no recovery has ended since the last call. */
+  takeEnd(): RecoveryEnd | null {
+    const end = this.#end;
+    this.#end = null;
+    return end;
+  }
+
+  fromClient(chunk: string): void {
+    if (this.#lost === null) this.#tracker.fromClient(chunk);
+    else this.#queued += chunk;
+  }
+
+  fromServer(chunk: string): void {
+    if (this.#recovery !== null) return this.#advance(this.#recovery, chunk);
+    const tracker = this.#tracker;
+    tracker.fromServer(chunk);
+    if ((tracker.execution.state.isKnown && !this.#needsFirstReport) || !tracker.isIdle) return;
+    const now = this.#owner.now();
+    if (now < this.#reportAt || !this.#owner.isProtected()) return;
+    this.#needsFirstReport = false;
+    this.#reportAt = now + this.#reportPauseMs;
+    this.#reportPauseMs = Math.min(2 * this.#reportPauseMs, reportAtLeastEveryMs);
+    tracker.requestReport();
+  }
+
+  /** The gate's report, at its place among the responses. */
+  report(remake: Remake): void {
+    this.#tracker.execution.state.report(remake);
+    this.#needsFirstReport = false;
+    this.#reportPauseMs = reportEveryMs;
+  }
+
+  /** The client cancels its statement. One that the cancellation does not reach in time must not run again. */
+  cancels(): void {
+    if (this.#tracker.pending.size > 0) this.#tracker.execution.transaction.isCancelled = true;
+  }
+
+  /** The client cancels a statement that no PostgreSQL has. An autocommit write is completed, so that it can be refused as a whole. */
+  completeRequest(): void {
+    this.#tracker.sendSync();
+  }
+
+  /** The client cancels while it recovers. False: the connection must be closed. */
+  cancelQueued(): boolean {
+    if (this.#queued === "") return this.#lost?.pending.length === 0;
+    const queue = new RequestQueue();
+    queue.receive(this.#queued);
+    const isOne = queue.next?.text === this.#queued && "SQ".includes(queue.next.messages.at(-1)?.type ?? "-");
+    if (!isOne || this.#lost?.hasWork) return false;
+    this.#queued = "";
+    this.#toClient += cancelled.toString("latin1");
+    return true;
+  }
+
+  /** The session is lost. Returns what a new one needs; after an `Obstacle` nothing has changed. */
+  interrupt(): Restore | Obstacle {
+    if (this.#lost === null) {
+      const lost = assess(this.#tracker);
+      if ("because" in lost) return lost;
+      this.#lost = lost;
+      this.#queued = this.#tracker.queue.unsent;
+    } else this.#tracker.execution.transaction.dropJournal();
+    this.#recovery = null;
+    this.#toServer = "";
+    this.#tracker = this.#track(this.#lost.state.beforeTransaction());
+    return this.#tracker.execution.state.restore;
+  }
+
+  /** A new session has what `interrupt` returned. `forks`: see `TicketFacts`. `parameters`: as it has reported them. */
+  resume(forks: readonly TimelineFork[] | null, parameters: ReadonlyMap<string, string>): void {
+    if (this.#lost === null) return;
+    for (const [name, value] of parameters)
+      if ((this.#parameters.get(name) ?? value) !== value) this.#aside(wire("S", `${name}\0${value}\0`));
+    this.#recovery = new Recovery(this.#lost, this.#tracker, forks, (text) => {
+      this.#toServer += text;
+    });
+    this.#advance(this.#recovery, "");
+  }
+
+  /** Returns its memory to the budget. */
+  close(): void {
+    this.#tracker.execution.transaction.dropJournal();
+    this.#lost?.transaction.dropJournal();
+  }
+
+  #advance(recovery: Recovery, chunk: string): void {
+    const end = recovery.advance(chunk);
+    this.#end = end;
+    if (end === null || end.kind === "closed") return;
+    this.#lost?.transaction.dropJournal();
+    const queued = this.#queued;
+    this.#lost = this.#recovery = null;
+    this.#queued = "";
+    this.#toClient += end.toClient;
+    this.#tracker.fromClient(end.requests + queued);
+  }
+
+  #track(state: SessionState): Tracker {
+    const output: TrackerOutput = {
+      toServer: (text) => {
+        this.#toServer += text;
+      },
+      toClient: (text) => {
+        if (this.#recovery === null) this.#toClient += text;
+        else this.#recovery.responded(text);
+      },
+      aside: (text) => this.#aside(text),
+      takesTickets: () => this.#owner.isProtected(),
+    };
+    return new Tracker(state, this.#owner.budget, output);
+  }
+
+  /** The client has already received the notices of a replay. */
+  #aside(text: string): void {
+    const isParameter = text[0] === "S" && uint32At(text, 1) === text.length - 1;
+    if (isParameter) {
+      const name = stringAt(text, 5);
+      this.#parameters.set(name, stringAt(text, 6 + name.length));
+    }
+    if (isParameter || this.#recovery === null) this.#toClient += text;
+  }
+}

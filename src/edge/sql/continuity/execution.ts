@@ -1,0 +1,150 @@
+/** Applies the messages that PostgreSQL has completed to the session's state and its transaction, and predicts what others will execute. */
+import { boundStatement, type ClientMessage, nameAt } from "./request.ts";
+import type { SessionState } from "./session-state.ts";
+import { opaque, type Statement } from "./statement.ts";
+import { type JournalBudget, Transaction } from "./transaction.ts";
+import { bind, execute, parse, wire } from "./wire.ts";
+
+/** Stands for the triggers and defaults that a write can run (`recovery-check.ts`). */
+export const anyWrite = "+";
+
+interface Portal {
+  readonly parse: ClientMessage | undefined;
+  readonly bind: string;
+}
+
+const portalsMax = 1000;
+const settingsMax = 100;
+
+export class Execution {
+  readonly state: SessionState;
+  readonly #budget: JournalBudget;
+  readonly #portals = new Map<string, Portal>();
+  transaction: Transaction;
+  /** Statements of the current Query that have completed. */
+  #completed = 0;
+
+  constructor(state: SessionState, budget: JournalBudget) {
+    this.state = state;
+    this.#budget = budget;
+    this.transaction = new Transaction(budget);
+  }
+
+  /** The statements that these messages execute if they come next, with `sync` wherever PostgreSQL commits outside a block. */
+  predict(messages: readonly ClientMessage[]): readonly (Statement | "sync")[] {
+    const found: (Statement | "sync")[] = [];
+    let parsed: Map<string, readonly Statement[]> | undefined;
+    let bound: Map<string, readonly Statement[] | undefined> | undefined;
+    for (const { type, text, statements } of messages) {
+      if (type === "Q")
+        found.push(...statements.slice(0, portalsMax), statements.length > portalsMax ? opaque : "sync");
+      else if (type === "S") found.push("sync");
+      else if (type === "F") found.push(opaque);
+      else if (type === "P") {
+        const name = nameAt(text, 5);
+        // If the name is in use, the Parse fails and a later request executes the older statement.
+        const isInUse =
+          name !== "" && (this.state.prepared(name) !== undefined || parsed?.has(name) === true);
+        parsed ??= new Map();
+        parsed.set(name, isInUse ? [opaque] : statements);
+      } else if (type === "B") {
+        const name = boundStatement(text);
+        bound ??= new Map();
+        bound.set(nameAt(text, 5), parsed?.get(name) ?? this.state.prepared(name)?.statements);
+      } else if (type === "E") {
+        const name = nameAt(text, 5);
+        const executed = bound?.has(name) ? bound.get(name) : this.#portals.get(name)?.parse?.statements;
+        found.push(...(executed ?? [opaque]));
+      }
+    }
+    return found;
+  }
+
+  /** The response to an extended-protocol message is complete, without an error. */
+  completed(message: ClientMessage, response: string): void {
+    const { type, text } = message;
+    if (type === "P") this.state.prepare(nameAt(text, 5), message);
+    else if (type === "B") {
+      if (this.#portals.size >= portalsMax) this.#portals.clear();
+      this.#portals.set(nameAt(text, 5), { parse: this.state.prepared(boundStatement(text)), bind: text });
+    } else if (type === "C") {
+      if (text[5] === "S") this.state.prepare(nameAt(text, 6));
+      else this.#portals.delete(nameAt(text, 6));
+    } else if (type === "E") {
+      const portal = this.#portals.get(nameAt(text, 5));
+      for (const statement of portal?.parse?.statements ?? [opaque]) {
+        this.#ran(statement);
+        this.#succeeded(statement, response, statement.kind === "setting" && portal ? repeated(portal) : "");
+      }
+    }
+  }
+
+  /** A CommandComplete in the response to a Query. */
+  completedInQuery({ statements }: ClientMessage, response: string): void {
+    const statement = statements[this.#completed++] ?? opaque;
+    this.#ran(statement);
+    const command = statement.kind === "setting" ? parse("", statement.sql) : "";
+    this.#succeeded(statement, response, command && command + bind("", "") + execute(""));
+  }
+
+  failed({ type, text, statements }: ClientMessage): void {
+    this.transaction.hasUndone = true;
+    if (type === "P" && text[5] === "\0") this.state.prepare("");
+    // Not all effects of a function are rolled back: a session-level advisory lock stays.
+    const executed =
+      type === "E" ? this.predict([{ type, text, statements }]) : statements.slice(this.#completed);
+    if (type === "E" || type === "Q") for (const one of executed) if (one !== "sync") this.#ran(one);
+  }
+
+  /** ReadyForQuery, in response to `message`. */
+  ready({ type }: ClientMessage, status: string): void {
+    const { transaction, state } = this;
+    this.#completed = 0;
+    if (type === "Q") state.prepare("");
+    else if (type === "F") state.isKnown = false;
+    transaction.isInBlock = status !== "I";
+    transaction.isAborted = status === "E";
+    if (transaction.isInBlock) return;
+    if (!transaction.hasUndone) for (const [key, command] of transaction.settings) state.set(key, command);
+    else if (transaction.hasCommitted && transaction.settings.length > 0) state.isKnown = false;
+    state.endTransaction();
+    if (this.#portals.size > 0) this.#portals.clear();
+    transaction.dropJournal();
+    this.transaction = new Transaction(this.#budget);
+  }
+
+  #ran(statement: Statement): void {
+    const { kind, words } = statement;
+    this.transaction.ran(statement);
+    if (kind === "opaque") this.state.isKnown = false;
+    if (kind === "write" || kind === "utility") this.state.addWord(anyWrite);
+    for (const word of words) this.state.addWord(word);
+  }
+
+  #succeeded({ kind, name }: Statement, response: string, command: string): void {
+    const { transaction, state } = this;
+    if (kind === "begin") transaction.isInBlock = true;
+    else if (kind === "rollback-to") transaction.hasUndone = true;
+    else if (kind === "commit" || kind === "rollback") {
+      transaction.hasEnded = true;
+      transaction.isInBlock = false;
+      // The COMMIT of a failed block responds with ROLLBACK.
+      if (response.startsWith("COMMIT", 5)) transaction.hasCommitted = true;
+      else transaction.hasUndone = true;
+    } else if (kind === "deallocate") state.deallocate(name);
+    else if (kind === "discard-all") {
+      state.discardAll();
+      transaction.hasEnded = true;
+    } else if (kind === "setting") {
+      if (transaction.hasEnded || transaction.settings.length >= settingsMax) state.isKnown = false;
+      else transaction.settings.push([name, command]);
+    }
+  }
+}
+
+/** Messages that execute the same statement with the same parameters, as the unnamed statement and portal. */
+function repeated({ parse: parsed, bind: bound }: Portal): string {
+  const text = parsed?.text ?? "";
+  const parameters = bound.slice(bound.indexOf("\0", bound.indexOf("\0", 5) + 1));
+  return wire("P", text.slice(text.indexOf("\0", 5))) + wire("B", `\0${parameters}`) + execute("");
+}

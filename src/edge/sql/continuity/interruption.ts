@@ -1,0 +1,108 @@
+/**
+ * What a session was doing when it lost its primary, and whether the outcome can be proven.
+ *
+ * - CONTINUITY-4. Work runs again only if it provably did not commit: nothing that commits was sent, the ticket says so, or the next
+ *   primary's catalog shows that it could not write. In any other case the connection is closed.
+ */
+import { anyWrite } from "./execution.ts";
+import type { Request } from "./request.ts";
+import type { SessionState } from "./session-state.ts";
+import type { Statement } from "./statement.ts";
+import type { Ticket } from "./ticket.ts";
+import type { Tracker } from "./tracker.ts";
+import type { Transaction } from "./transaction.ts";
+
+export type CommitInFlight =
+  | { readonly kind: "none" }
+  /** `response`: of an autocommit write, without its ReadyForQuery; null: the pending request is a COMMIT. */
+  | { readonly kind: "ticket"; readonly ticket: Ticket; readonly response: string | null }
+  /** Of statements with these words, which have not written according to their texts. */
+  | { readonly kind: "reads"; readonly words: readonly string[] };
+
+export interface Interruption {
+  readonly state: SessionState;
+  readonly transaction: Transaction;
+  /** Requests without a complete response. */
+  readonly pending: readonly Request[];
+  readonly commit: CommitInFlight;
+  /** Of all statements of the transaction. */
+  readonly words: readonly string[];
+  /** False: the session was between transactions. */
+  readonly hasWork: boolean;
+}
+
+/** Why a session cannot be recovered. */
+export interface Obstacle {
+  readonly because: string;
+}
+
+const unknownEffects = { because: "it has run a statement with unknown effects" };
+const unidentified = { because: "a commit without a ticket was in flight" };
+
+export function assess(tracker: Tracker): Interruption | Obstacle {
+  const { state, transaction } = tracker.execution;
+  const pending = [...tracker.pending];
+  const steps = tracker.steps.all;
+  // A block that is to fail has been through a failover, and fails again.
+  const mayFailAgain = tracker.doom === null || (transaction.isInBlock && transaction.isRetry);
+  if (
+    !tracker.isResumable ||
+    transaction.hasEnded ||
+    !mayFailAgain ||
+    steps.some(({ role }) => typeof role === "object")
+  )
+    return {
+      because: "it was in the middle of an error, a COPY, a long message or the end of a transaction",
+    };
+  if (!state.isKnown) return unknownEffects;
+  if (transaction.isCancelled) return { because: "its client has cancelled a statement" };
+  if (pending.some(({ isRepeatable }) => !isRepeatable))
+    return { because: "a request in flight cannot be sent again" };
+  const predicted = tracker.execution.predict(
+    steps.flatMap(({ role, message }) => (role === "client" ? message : [])),
+  );
+  const coming = predicted.filter((one) => one !== "sync");
+  if (coming.some(({ kind }) => kind === "opaque" || kind === "utility")) return unknownEffects;
+  const commit =
+    (tracker.guarded?.isCommitSent ?? mayCommit(predicted, transaction.isInBlock))
+      ? commitOf(tracker, coming)
+      : ({ kind: "none" } as const);
+  if (commit === null) return unidentified;
+  const words = [
+    ...(transaction.statements === null ? state.words : wordsOf(transaction.statements)),
+    ...wordsOf(coming),
+  ];
+  const hasWork = pending.length > 0 || transaction.isInBlock || transaction.journal?.length !== 0;
+  return { state, transaction, pending, commit, words, hasWork };
+}
+
+function mayCommit(predicted: readonly (Statement | "sync")[], isInBlock: boolean): boolean {
+  const kinds = predicted.map((one) => (one === "sync" ? one : one.kind));
+  if (kinds.filter((kind) => kind !== "sync").join() === "rollback" && kinds[0] === "rollback") return false;
+  if (kinds.includes("commit") || kinds.includes("rollback")) return true;
+  // An error may skip a BEGIN, and then the requests behind it commit one by one.
+  const firstSync = kinds.indexOf("sync");
+  if (isInBlock || firstSync < 0) return false;
+  return !kinds.slice(0, firstSync).includes("begin") || kinds.lastIndexOf("sync") !== firstSync;
+}
+
+function commitOf(tracker: Tracker, coming: readonly Statement[]): CommitInFlight | null {
+  const { ticket, unchecked, uncheckedFrom, statements } = tracker.execution.transaction;
+  const { guarded, pending } = tracker;
+  if (ticket === null) {
+    if (statements === null || unchecked === "write" || coming.some(({ kind }) => kind === "write"))
+      return null;
+    return { kind: "reads", words: wordsOf([...statements.slice(uncheckedFrom), ...coming]) };
+  }
+  const [request] = pending;
+  if (pending.size !== 1 || request === undefined) return null;
+  if (guarded !== null) return { kind: "ticket", ticket, response: guarded.response };
+  const isCommit = coming.length === 1 && coming[0]?.kind === "commit" && request.delivered.bytes === 0;
+  return isCommit ? { kind: "ticket", ticket, response: null } : null;
+}
+
+function wordsOf(statements: readonly Statement[]): readonly string[] {
+  return statements.flatMap(({ kind, words }) =>
+    kind === "write" || kind === "utility" ? [anyWrite, ...words] : words,
+  );
+}

@@ -1,0 +1,119 @@
+/**
+ * The query with which a recovering session asks the next primary what its statements can have done, and what became of its commit.
+ *
+ * It starts from the words of the statements and follows the functions, views, rules, policies and triggers that these can reach. A word
+ * matches every object of that name, so the query finds too much rather than too little. It runs once in a failover, and costs nothing before.
+ *
+ * - CONTINUITY-5. The verdict on a commit is read in a transaction that writes to the WAL. Its own commit waits for the standbys, so no later
+ *   failover can reverse the verdict.
+ */
+import type { Holding } from "../../../core/traffic/move.ts";
+import { asked, unknownExtension } from "../session-question.ts";
+import { anyWrite } from "./execution.ts";
+import type { Interruption } from "./interruption.ts";
+import { timelineOf } from "./ticket.ts";
+
+/** Stands for the operators, casts, policies and constraints that any statement can use, and for names that are no plain words. */
+const anyStatement = "*";
+const plainWord = /^[a-z0-9_]+$/;
+
+const localSetConfig = String.raw`\s*\((?:[^()]|\([^()]*\))*,\s*true\s*\)`;
+const changesSession = [
+  String.raw`\mset_config\M(?!${localSetConfig})`,
+  String.raw`(?:^|[;'$]|\m(?:begin|then|else|loop)|\*/|--[^\n]*\n)\s*(?:set\s+(?!local\M|constraints\M|transaction\M)|(?:reset|listen|unlisten|prepare|deallocate|discard|load)\s)`,
+  String.raw`\m(?:pg_(?:try_)?advisory_(?:un)?lock(?:_shared|_all)?|setseed|pg_temp|synchronous_commit|query_to_xml\w*)\M`,
+  String.raw`\m(?:create|replace|global|local|into)\s+temp(?:orary)?\M|\mwith\s+hold\M|\mupdate\s+(?:pg_catalog\.)?pg_settings\M`,
+].join("|");
+const writes = String.raw`\m(?:insert|update|delete|merge|truncate|copy|create|alter|drop|grant|revoke|comment|refresh|reindex|cluster|analyze|import|reassign|security|execute|call|do|notify)\M`;
+/** Volatile functions of PostgreSQL and its common extensions that a second call does no harm to. */
+const harmless =
+  "pg_sleep pg_sleep_for pg_sleep_until random random_normal clock_timestamp timeofday gen_random_uuid uuidv4 uuidv7 uuid_generate_v4 " +
+  "gen_random_bytes gen_salt nextval currval lastval set_config pg_is_in_recovery pg_current_wal_lsn pg_current_wal_insert_lsn " +
+  "pg_relation_size pg_total_relation_size pg_database_size current_query";
+
+const source = `lower(case c.kind
+  when 'function' then (select coalesce(pg_get_function_sqlbody(oid), prosrc) from pg_proc where oid = c.id and prolang not in (12, 13))
+  when 'view' then pg_get_viewdef(c.id)
+  when 'rule' then pg_get_ruledef(c.id)
+  when 'policy' then (select concat(pg_get_expr(polqual, polrelid), ' ', pg_get_expr(polwithcheck, polrelid)) from pg_policy where oid = c.id)
+  end) collate "C"`;
+
+/** Objects from 16384 on are not PostgreSQL's own. Languages 12 and 13 are `internal` and `c`. */
+const reach = (roots: string): string => `
+with recursive named (name, kind, id) as (
+  select proname::text, 'function', oid from pg_proc where oid >= 16384
+  union select case when classid in ('pg_trigger'::regclass, 'pg_attrdef'::regclass) then '${anyWrite}' else '${anyStatement}' end, 'function', refobjid
+    from pg_depend where refclassid = 'pg_proc'::regclass and refobjid >= 16384
+      and classid not in ('pg_rewrite'::regclass, 'pg_event_trigger'::regclass)
+      and (classid <> 'pg_proc'::regclass or objid in (select aggfnoid from pg_aggregate))
+  union select case ev_type when '1' then (select relname::text from pg_class where oid = ev_class) else '${anyWrite}' end,
+    case ev_type when '1' then 'view' else 'rule' end, case ev_type when '1' then ev_class else oid end from pg_rewrite where oid >= 16384
+  union select '${anyStatement}', 'policy', oid from pg_policy
+  union select case when oid in (select inhrelid from pg_inherits) then '${anyWrite}' else relname::text end, 'external', oid
+    from pg_class where oid >= 16384 and (relkind = 'f' or relkind = 'r' and relpersistence = 'u')),
+objects as materialized (
+  select case when name ~ '^[A-Za-z0-9_+]+$' then lower(name) else '${anyStatement}' end collate "C" as name, kind, id from named),
+reached (root, word) as (
+  select root, word collate "C" from (${roots}) roots (root, word)
+  union select r.root, found collate "C" from reached r join objects c on c.name = r.word, lateral (select ${source} as body offset 0) s,
+    regexp_split_to_table(body || case when body ~ $r$${writes}$r$ then ' ${anyWrite}' else '' end, '[^a-z0-9_+]+|(?<! )[+]|[+](?!$)') found),
+used as materialized (
+  select r.root, c.name, c.kind, ${source} as body, p.provolatile, p.prorettype = 'trigger'::regtype as is_trigger,
+    (select lanname from pg_language where oid = p.prolang) as language
+  from reached r join objects c on c.name = r.word left join pg_proc p on c.kind = 'function' and p.oid = c.id)
+select 'state', name, null::text, null::text from used where root = 'session' and (body ~ $r$${changesSession}$r$
+  or language not in ('sql', 'plpgsql', 'c', 'internal') or kind = 'function' and not is_trigger and body ~ $r$\\mexecute\\M$r$)
+union all select 'state', extname::text, null, null from pg_extension where ${unknownExtension}
+union all select 'state', 'synchronous_commit', null, null where current_setting('synchronous_commit') not in ('on', 'remote_apply')
+union all select 'external', name, null, null from used where root = 'transaction' and kind = 'external'
+union all select 'lock', word, null, null from reached where root = 'transaction' and word ~ '^pg_(try_)?advisory_xact_lock'
+union all select 'notify', word, null, null from reached where root = 'transaction' and word in ('notify', 'pg_notify')
+union all select 'write', name, null, null from used where root = 'reads' and name <> all('{${harmless.replaceAll(" ", ",")}}')
+  and (body ~ $r$${writes}$r$ or provolatile = 'v' and language not in ('sql', 'plpgsql'))
+union all select 'write', word, null, null from reached join pg_proc on proname = word::name
+  where root = 'reads' and oid < 16384 and provolatile = 'v' and word <> all('{${harmless.replaceAll(" ", ",")}}')
+    and 'internal'::regtype <> all(proargtypes)`;
+
+/** CONTINUITY-5. */
+const verdict = (xid: string): string => `
+union all select 'ticket', case when '${xid}'::xid8 < pg_current_xact_id() then pg_xact_status('${xid}'::xid8) else 'future' end,
+  pg_walfile_name(pg_logical_emit_message(true, 'holdfast', ''::text)), null`;
+
+export function recoveryCheck({ state, words, commit }: Interruption): Buffer {
+  const roots = Object.entries({
+    session: [...state.words],
+    transaction: words,
+    reads: commit.kind === "reads" ? commit.words : [],
+  }).map(([root, all]) => {
+    const plain = new Set(all.filter((word) => word === anyWrite || plainWord.test(word)));
+    if (all.length > 0) plain.add(anyStatement);
+    return `select '${root}', unnest('{${[...plain].map((word) => `"${word}"`).join(",")}}'::text[])`;
+  });
+  const ofTicket = commit.kind === "ticket" ? verdict(BigInt(commit.ticket.xid).toString()) : "";
+  return asked(reach(roots.join(" union all ")) + ofTicket, { jit: "off" });
+}
+
+export interface Findings {
+  /** An object that may have changed the session; null: none. */
+  readonly state: string | null;
+  /** A foreign or unlogged table that the transaction used: the WAL does not decide what became of that. */
+  readonly external: string | null;
+  /** An advisory lock of the transaction: equal results do not show that no other session held it in between. */
+  readonly lock: string | null;
+  /** The commit of a transaction without a ticket can have had this effect. */
+  readonly effect: string | null;
+  readonly ticket: { readonly status: string; readonly timeline: number } | null;
+}
+
+export function findingsIn(rows: readonly Holding[]): Findings {
+  const first = (kind: string) => rows.find(({ what }) => what === kind);
+  const nameOf = (kind: string) => first(kind)?.name ?? null;
+  const ticket = first("ticket");
+  return {
+    state: nameOf("state"),
+    external: nameOf("external"),
+    lock: nameOf("lock"),
+    effect: nameOf("write") ?? nameOf("notify"),
+    ticket: ticket ? { status: ticket.name, timeline: timelineOf(ticket.value ?? "") } : null,
+  };
+}

@@ -1,0 +1,182 @@
+/**
+ * Brings a new session, which has the state from before the interrupted transaction, to where the client believes its session to be.
+ *
+ * - CONTINUITY-6. A transaction is replayed one request at a time, and each response must equal what the client has received. Requests
+ *   without a response, such as the COMMIT, follow only after that. Otherwise the replay is rolled back, and the client gets SQLSTATE 40001.
+ * - A recovery commits nothing of the client's and tells the client nothing, so it can begin again at another primary.
+ */
+import type { TimelineFork } from "../../../core/model/record.ts";
+import { serializationFailure } from "../session-end.ts";
+import { SessionAnswer } from "../session-question.ts";
+import type { Interruption } from "./interruption.ts";
+import { type Findings, findingsIn, recoveryCheck } from "./recovery-check.ts";
+import type { Request } from "./request.ts";
+import { ResponseDigest } from "./response-digest.ts";
+import { judgeTicket, type Verdict } from "./ticket.ts";
+import { failingParse, type Tracker } from "./tracker.ts";
+import { flush, ownStatement, sync, wire } from "./wire.ts";
+
+export type RecoveryEnd =
+  | { readonly kind: "closed"; readonly because: string }
+  | {
+      /** `resumed`: it was between transactions. `rolled-back`: the client gets 40001. */
+      readonly kind: "resumed" | "committed" | "replayed" | "rolled-back";
+      readonly toClient: string;
+      /** The client's requests that are still to be sent. */
+      readonly requests: string;
+    };
+
+/** Each `yield` waits for more from PostgreSQL. */
+type Waiting<T> = Generator<void, T, void>;
+
+const idle = wire("Z", "I");
+const run = (sql: string): string => ownStatement(sql).join("") + sync;
+const textOf = (requests: readonly Request[]): string => requests.map(({ text }) => text).join("");
+
+export class Recovery {
+  readonly #lost: Interruption;
+  readonly #tracker: Tracker;
+  readonly #steps: Waiting<RecoveryEnd>;
+  /** While the check is running. */
+  #answer: SessionAnswer | null = null;
+  #onResponse: (text: string) => void = () => undefined;
+
+  /** `tracker`: of the new session; what it has for the client must be given to `responded`. `toServer`: past the tracker. */
+  constructor(
+    lost: Interruption,
+    tracker: Tracker,
+    forks: readonly TimelineFork[] | null,
+    toServer: (text: string) => void,
+  ) {
+    this.#lost = lost;
+    this.#tracker = tracker;
+    this.#steps = this.#recover(forks, toServer);
+  }
+
+  /** To be called at once with nothing, and then with what PostgreSQL sends. null: it goes on. */
+  advance(chunk: string): RecoveryEnd | null {
+    if (this.#answer === null) this.#tracker.fromServer(chunk);
+    else if (this.#answer.read(Buffer.from(chunk, "latin1")).isWhole) this.#answer = null;
+    return this.#steps.next().value ?? null;
+  }
+
+  responded(text: string): void {
+    this.#onResponse(text);
+  }
+
+  *#recover(forks: readonly TimelineFork[] | null, toServer: (text: string) => void): Waiting<RecoveryEnd> {
+    const { hasWork, state, commit, transaction } = this.#lost;
+    const resumed = { kind: "resumed", toClient: "", requests: "" } as const;
+    if (!hasWork && state.words.size === 0) return resumed;
+    const findings = yield* this.#check(toServer);
+    if (findings === null) return closed("the next primary did not answer the recovery check");
+    if (findings.state !== null) return closed(`${findings.state} may keep state in the session`);
+    if (!hasWork) return resumed;
+    if (findings.external !== null)
+      return closed(`the transaction used the foreign or unlogged table ${findings.external}`);
+    if (commit.kind === "reads" && findings.effect !== null)
+      return closed(`the transaction may have committed an effect of ${findings.effect}`);
+    if (commit.kind === "ticket") {
+      const verdict: Verdict = findings.ticket
+        ? judgeTicket(commit.ticket, { ...findings.ticket, forks })
+        : "unknown";
+      if (verdict === "unknown") return closed("the outcome of its commit cannot be proven");
+      if (verdict === "committed") return yield* this.#confirm(commit.response);
+    }
+    const journal = transaction.isRetry || findings.lock !== null ? null : transaction.journal;
+    return (journal === null ? null : yield* this.#replay(journal)) ?? (yield* this.#rollBack());
+  }
+
+  *#check(toServer: (text: string) => void): Waiting<Findings | null> {
+    const answer = new SessionAnswer();
+    this.#answer = answer;
+    toServer(recoveryCheck(this.#lost).toString("latin1"));
+    while (this.#answer !== null) yield;
+    return answer.holdings === null || answer.hasFailed ? null : findingsIn(answer.holdings);
+  }
+
+  /** The transaction has committed. `response`: see `CommitInFlight`. */
+  *#confirm(response: string | null): Waiting<RecoveryEnd> {
+    const { transaction, pending } = this.#lost;
+    if (transaction.settings.length > 0) {
+      const commands = transaction.settings.map(([, command]) => command).join("");
+      if (transaction.hasUndone || (yield* this.#ask(commands + sync)) === null)
+        return closed("the settings of its transaction cannot be made again");
+    }
+    yield* this.#prepareAgain([]);
+    if (response !== null) return { kind: "committed", toClient: response + idle, requests: "" };
+    // The client's own request commits an empty transaction, so the response has the form that it expects.
+    const toClient = (yield* this.#ask(run("begin"))) && (yield* this.#ask(textOf(pending)));
+    return toClient === null
+      ? closed("its COMMIT could not be answered")
+      : { kind: "committed", toClient, requests: "" };
+  }
+
+  /** null: a response differs. */
+  *#replay(journal: readonly Request[]): Waiting<RecoveryEnd | null> {
+    const { transaction, pending } = this.#lost;
+    transaction.isRetry = true;
+    this.#tracker.execution.transaction.isRetry = true;
+    for (const request of journal) if ((yield* this.#compare(request, true)) !== "") return null;
+    const [first, ...others] = pending;
+    if (first === undefined || first.delivered.bytes === 0)
+      return { kind: "replayed", toClient: "", requests: textOf(pending) };
+    const toClient = yield* this.#compare(first, false);
+    return toClient === null ? null : { kind: "replayed", toClient, requests: textOf(others) };
+  }
+
+  /** Returns what follows the part of the response that the client has; null: that part differs. */
+  *#compare({ text, messages, delivered }: Request, isComplete: boolean): Waiting<string | null> {
+    const digest = new ResponseDigest();
+    let rest = "";
+    this.#onResponse = (response) => {
+      const wanted = delivered.bytes - digest.bytes;
+      digest.add(response.slice(0, wanted));
+      // Of a complete response, any more is a difference.
+      if (!isComplete || rest === "") rest += response.slice(wanted);
+    };
+    this.#tracker.fromClient("SQH".includes(messages.at(-1)?.type ?? "") ? text : text + flush);
+    while (this.#tracker.pending.size > 0 && (isComplete || digest.bytes < delivered.bytes)) yield;
+    return digest.equals(delivered) ? rest : null;
+  }
+
+  *#rollBack(): Waiting<RecoveryEnd> {
+    const { transaction, pending } = this.#lost;
+    const { execution } = this.#tracker;
+    const replayed = execution.state.changedNames;
+    // Outside a block only an error keeps the Sync from committing.
+    if (!this.#tracker.isIdle) yield* this.#ask(failingParse + sync);
+    if (execution.transaction.isInBlock) yield* this.#ask(run("rollback"));
+    yield* this.#prepareAgain(replayed);
+    if (!this.#tracker.isIdle || (transaction.isInBlock && (yield* this.#ask(run("begin"))) === null))
+      return closed("its replay could not be rolled back");
+    execution.transaction.isRetry = true;
+    this.#tracker.doom = serializationFailure.toString("latin1");
+    return { kind: "rolled-back", toClient: "", requests: textOf(pending) };
+  }
+
+  /** Prepared statements outlast a rollback. One that PostgreSQL refuses by now is left out, as in a planned change. */
+  *#prepareAgain(alsoNames: readonly string[]): Waiting<void> {
+    const { state } = this.#lost;
+    const names = new Set([...state.changedNames, ...alsoNames]);
+    yield* this.#ask([...names].map((name) => state.requestToPrepare(name)).join(""));
+  }
+
+  /** Returns the response; null: it has an error. */
+  *#ask(requests: string): Waiting<string | null> {
+    let response: string | null = "";
+    // The rest of a differing response may be long.
+    this.#onResponse = () => undefined;
+    while (this.#tracker.pending.size > 0) yield;
+    this.#onResponse = (text) => {
+      response = text[0] === "E" || response === null ? null : response + text;
+    };
+    this.#tracker.fromClient(requests);
+    while (this.#tracker.pending.size > 0) yield;
+    return response;
+  }
+}
+
+function closed(because: string): RecoveryEnd {
+  return { kind: "closed", because };
+}

@@ -1,0 +1,114 @@
+/** Groups a client's messages into requests: the messages up to one after which the client may wait for a response. */
+import { ResponseDigest } from "./response-digest.ts";
+import { classify, nameMaxBytes, opaque, type Statement } from "./statement.ts";
+import { Framer, type Piece, stringAt, wholeMaxBytes } from "./wire.ts";
+
+export interface ClientMessage {
+  readonly type: string;
+  readonly text: string;
+  /** Of Query and Parse. */
+  readonly statements: readonly Statement[];
+}
+
+export interface Request {
+  readonly messages: readonly ClientMessage[];
+  readonly text: string;
+  /** False: it has COPY data, or a part of a long message, and cannot be sent again. */
+  readonly isRepeatable: boolean;
+  /** Of what the client has received of its response. */
+  readonly delivered: ResponseDigest;
+  /** Messages whose response is not complete. */
+  open: number;
+}
+
+const none: readonly Statement[] = [];
+/** Drivers parse the same few texts again and again. */
+const classified = new Map<string, readonly Statement[]>();
+const classifiedMax = 2000;
+const classifiedMaxBytes = 4096;
+
+export function clientMessage(text: string, isWhole = true): ClientMessage {
+  const type = text[0] ?? "";
+  if (type !== "Q" && type !== "P") return { type, text, statements: none };
+  if (!isWhole) return { type, text, statements: [opaque] };
+  const sql = stringAt(text, type === "Q" ? 5 : text.indexOf("\0", 5) + 1);
+  if (sql.length > classifiedMaxBytes || (type === "Q" && sql.length > 16))
+    return { type, text, statements: classify(sql) };
+  let statements = classified.get(sql);
+  if (statements === undefined) {
+    if (classified.size >= classifiedMax) classified.clear();
+    // A slice would keep the whole chunk in memory, with the parameters in it.
+    const copy = Buffer.from(sql, "latin1").toString("latin1");
+    statements = classify(copy);
+    classified.set(copy, statements);
+  }
+  return { type, text, statements };
+}
+
+/** The name of a statement or portal at `at`, as PostgreSQL keeps it. */
+export function nameAt(text: string, at: number): string {
+  return stringAt(text, at).slice(0, nameMaxBytes);
+}
+
+/** Of a Bind. */
+export function boundStatement(text: string): string {
+  return nameAt(text, text.indexOf("\0", 5) + 1);
+}
+
+export class RequestQueue {
+  readonly #framer = new Framer(
+    (type, text, piece) => this.#add(type, text, piece),
+    (type) => type === "d",
+  );
+  readonly #ready: Request[] = [];
+  #messages: ClientMessage[] = [];
+  #text = "";
+  #bytes = 0;
+
+  get length(): number {
+    return this.#ready.length;
+  }
+
+  /** Of the complete requests. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  get next(): Request | undefined {
+    return this.#ready[0];
+  }
+
+  get isInMessage(): boolean {
+    return this.#framer.isInMessage;
+  }
+
+  /** All that was received and not taken. */
+  get unsent(): string {
+    return this.#ready.map(({ text }) => text).join("") + this.#text + this.#framer.rest;
+  }
+
+  receive(chunk: string): void {
+    this.#framer.cut(chunk);
+  }
+
+  take(): void {
+    this.#bytes -= this.#ready.shift()?.text.length ?? 0;
+  }
+
+  #add(type: string, text: string, piece: Piece): void {
+    if (piece !== "tail") this.#messages.push(clientMessage(text, piece === "whole"));
+    this.#text += text;
+    const isWhole = piece === "whole";
+    if (isWhole && "PBDEC".includes(type) && this.#text.length < wholeMaxBytes) return;
+    this.#ready.push({
+      messages: this.#messages,
+      text: this.#text,
+      isRepeatable: isWhole && "PBDECSHQ".includes(type),
+      delivered: new ResponseDigest(),
+      open: 0,
+    });
+    this.#bytes += this.#text.length;
+    this.#messages = [];
+    this.#text = "";
+  }
+}

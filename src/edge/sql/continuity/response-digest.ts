@@ -1,0 +1,32 @@
+/** Remembers a response in bounded memory, to compare it with the response to a replay. */
+import { createHash, type Hash } from "node:crypto";
+
+/** Most responses are shorter, and keeping them is cheaper than a hash. */
+export const keptMaxBytes = 512;
+
+export class ResponseDigest {
+  #kept = "";
+  #hash: Hash | null = null;
+  #bytes = 0;
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  add(text: string): void {
+    this.#bytes += text.length;
+    this.#kept += text;
+    if (this.#bytes <= keptMaxBytes) return;
+    this.#hash ??= createHash("sha256");
+    this.#hash.update(this.#kept, "latin1");
+    this.#kept = "";
+  }
+
+  equals(other: ResponseDigest): boolean {
+    return this.#bytes === other.#bytes && this.#value === other.#value;
+  }
+
+  get #value(): string {
+    return this.#hash?.copy().digest("hex") ?? this.#kept;
+  }
+}

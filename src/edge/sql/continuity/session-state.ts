@@ -1,0 +1,155 @@
+/**
+ * The state of a PostgreSQL session that outlasts a transaction: the gate's last report, and the changes that the edge has seen since.
+ *
+ * Changes are applied when PostgreSQL confirms them. Prepared statements are not transactional; settings are (`transaction.ts`).
+ */
+import type { PreparedAgain, Remake } from "../../../core/traffic/move.ts";
+import { int32, message } from "../../../host/postgres-messages.ts";
+import { type ClientMessage, clientMessage } from "./request.ts";
+import { closeStatement, ownName, stringAt, sync, uint32At } from "./wire.ts";
+
+/** What a new session needs. `commands`: messages that repeat the settings made since the report. */
+export type Restore = Remake & { readonly commands?: string };
+
+/** Drivers keep up to 1000 prepared statements. */
+const entriesMax = 1200;
+const bytesMax = 1024 * 1024;
+const wordsMax = 5000;
+/** These decide how the texts of earlier statements were read. */
+const lexicalSettings = ["client_encoding", "names", "standard_conforming_strings", "all"];
+
+export class SessionState {
+  #report: Remake = { settings: [], statements: [], unnamed: null };
+  /** Parse messages by the name of their statement. */
+  #prepared = new Map<string, ClientMessage>();
+  /** What the open transaction has replaced in `prepared`. */
+  readonly #replaced = new Map<string, ClientMessage | undefined>();
+  /** Messages that repeat a setting, by its key, oldest first. */
+  #settings = new Map<string, string>();
+  #bytes = 0;
+  /** Of the statements that ran since the report. */
+  readonly words = new Set<string>();
+  /** False: the session may have state that is not listed here, until the next report. */
+  isKnown = true;
+
+  /** The gate has queried the session between two transactions. */
+  report(remake: Remake): void {
+    this.#reset({ ...remake, statements: remake.statements.filter(({ name }) => name === "") });
+    this.words.clear();
+    this.isKnown = true;
+    const named = remake.statements.filter(({ name }) => name !== "" && name !== ownName);
+    for (const { name, text, types } of remake.unnamed === null ? named : [...named, remake.unnamed]) {
+      const parse = message("P", `${name}\0${text}\0`, types.length, ...types.map(int32));
+      this.prepare(name, clientMessage(parse.toString("latin1")));
+    }
+    this.endTransaction();
+  }
+
+  prepared(name: string): ClientMessage | undefined {
+    return this.#prepared.get(name);
+  }
+
+  /** Without `parse`, the statement is removed. */
+  prepare(name: string, parse?: ClientMessage): void {
+    const before = this.#prepared.get(name);
+    if (before === parse) return;
+    if (!this.#replaced.has(name)) this.#replaced.set(name, before);
+    if (parse === undefined) this.#prepared.delete(name);
+    else this.#prepared.set(name, parse);
+    this.#grow((parse?.text.length ?? 0) - (before?.text.length ?? 0));
+  }
+
+  /** An empty name removes all. Statements of SQL's PREPARE are known only by their text. */
+  deallocate(name: string): void {
+    if (this.#report.statements.length > 0) this.isKnown = false;
+    for (const one of name === "" ? [...this.#prepared.keys()] : [name]) if (one !== "") this.prepare(one);
+  }
+
+  discardAll(): void {
+    const unnamed = this.#prepared.get("");
+    this.#reset({ settings: [], defaults: this.#report.defaults ?? [], statements: [], unnamed: null });
+    this.prepare("", unnamed);
+  }
+
+  /** A transaction with this setting has committed. */
+  set(key: string, command: string): void {
+    if (lexicalSettings.includes(key) && this.#hasSensitiveText) this.isKnown = false;
+    const before = this.#settings.get(key) ?? "";
+    this.#settings.delete(key);
+    this.#settings.set(key, command);
+    this.#grow(command.length - before.length);
+  }
+
+  addWord(word: string): void {
+    if (this.words.size < wordsMax) this.words.add(word);
+    else this.isKnown = false;
+  }
+
+  endTransaction(): void {
+    if (this.#replaced.size > 0) this.#replaced.clear();
+  }
+
+  /** The state when the open transaction began. */
+  beforeTransaction(): SessionState {
+    const state = new SessionState();
+    state.#report = this.#report;
+    for (const [key, command] of this.#settings) state.set(key, command);
+    for (const [name, parse] of new Map([...this.#prepared, ...this.#replaced])) state.prepare(name, parse);
+    state.isKnown = this.isKnown;
+    state.endTransaction();
+    return state;
+  }
+
+  /** Of the statements that the open transaction has prepared or removed. */
+  get changedNames(): readonly string[] {
+    return [...this.#replaced.keys()];
+  }
+
+  /** Gives another session the same statement under this name, or none. */
+  requestToPrepare(name: string): string {
+    return closeStatement(name) + (this.#prepared.get(name)?.text ?? "") + sync;
+  }
+
+  get restore(): Restore {
+    const all = [...this.#prepared].map(([name, { text }]) => preparedIn(name, text));
+    return {
+      ...this.#report,
+      statements: [...this.#report.statements, ...all.filter(({ name }) => name !== "")],
+      unnamed: all.find(({ name }) => name === "") ?? null,
+      commands: [...this.#settings.values()].join(""),
+    };
+  }
+
+  get #hasSensitiveText(): boolean {
+    const named = [...this.#prepared].flatMap(([name, { text }]) =>
+      name === "" ? [] : preparedIn(name, text).text,
+    );
+    // Without the lengths in the headers, which can be any byte.
+    const commands = [...this.#settings.values()].map((command) => command.replace(/\0\0./gs, ""));
+    return [...named, ...commands].some((text) => /[\\\x80-\xff]/.test(text));
+  }
+
+  #reset(report: Remake): void {
+    this.#report = report;
+    this.#prepared = new Map();
+    this.#settings = new Map();
+    this.#replaced.clear();
+    this.#bytes = 0;
+  }
+
+  #grow(bytes: number): void {
+    this.#bytes += bytes;
+    const entries = Math.max(this.#prepared.size + this.#settings.size, this.#replaced.size);
+    if (entries <= entriesMax && this.#bytes <= bytesMax) return;
+    this.#reset(this.#report);
+    this.isKnown = false;
+  }
+}
+
+function preparedIn(name: string, parse: string): PreparedAgain {
+  const textAt = parse.indexOf("\0", 5) + 1;
+  const text = stringAt(parse, textAt);
+  const types: number[] = [];
+  for (let at = textAt + text.length + 3; at + 4 <= parse.length; at += 4) types.push(uint32At(parse, at));
+  return { name, text, types };
+}

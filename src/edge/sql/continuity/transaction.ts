@@ -1,0 +1,92 @@
+/** What the edge knows of a session's current transaction: all that happened since PostgreSQL was last idle. */
+import type { Request } from "./request.ts";
+import type { Statement } from "./statement.ts";
+import type { Ticket } from "./ticket.ts";
+
+/** Memory for the requests of open transactions, shared by the sessions of one listener. */
+export interface JournalBudget {
+  freeBytes: number;
+}
+
+export const journalMaxBytes = 1024 * 1024;
+export const journalsMaxBytes = 64 * 1024 * 1024;
+/** Counted for each request: its objects and the digest of its response. */
+const requestOverheadBytes = 1024;
+/** Hashing takes about 1 ms for each megabyte. */
+const comparedMaxBytes = 4 * 1024 * 1024;
+const statementsMax = 2000;
+
+export class Transaction {
+  readonly #budget: JournalBudget;
+  #journal: Request[] | null = [];
+  #journalBytes = 0;
+  #deliveredBytes = 0;
+  /** Inside BEGIN. Otherwise PostgreSQL commits at the next Sync, or at the end of a Query. */
+  isInBlock = false;
+  /** PostgreSQL has reported that the block has failed. */
+  isAborted = false;
+  /** A COMMIT or ROLLBACK has completed, and PostgreSQL has not been idle since. */
+  hasEnded = false;
+  hasCommitted = false;
+  /** An error or a rollback has undone a part of it. */
+  hasUndone = false;
+  /** It has already been through a failover. A statement that crashes servers must not reach one after the other. */
+  isRetry = false;
+  /** The client has asked to cancel one of its statements. */
+  isCancelled = false;
+  ticket: Ticket | null = null;
+  /** Since PostgreSQL last said that the transaction has not written: the strongest kind of statement, and the first index in `statements`. */
+  unchecked: "read" | "call" | "write" = "read";
+  uncheckedFrom = 0;
+  /** null: there were too many. */
+  statements: Statement[] | null = [];
+  /** Session settings, which take effect if it commits. */
+  settings: (readonly [key: string, command: string])[] = [];
+
+  constructor(budget: JournalBudget) {
+    this.#budget = budget;
+  }
+
+  /** Its requests with a complete response, in order; null: it cannot be replayed. */
+  get journal(): readonly Request[] | null {
+    return this.#journal;
+  }
+
+  record(request: Request): void {
+    if (this.#journal === null) return;
+    const bytes = request.text.length + requestOverheadBytes;
+    const fits = this.#journalBytes + bytes <= journalMaxBytes && bytes <= this.#budget.freeBytes;
+    if (!fits || !request.isRepeatable) return this.dropJournal();
+    this.#journal.push(request);
+    this.#journalBytes += bytes;
+    this.#budget.freeBytes -= bytes;
+  }
+
+  delivered(request: Request, text: string): void {
+    if (this.#journal === null) return;
+    this.#deliveredBytes += text.length;
+    if (this.#deliveredBytes > comparedMaxBytes) this.dropJournal();
+    else request.delivered.add(text);
+  }
+
+  dropJournal(): void {
+    this.#journal = null;
+    this.#budget.freeBytes += this.#journalBytes;
+    this.#journalBytes = 0;
+  }
+
+  /** PostgreSQL has begun to execute it. */
+  ran(statement: Statement): void {
+    const { kind } = statement;
+    if (this.statements?.length === statementsMax) this.statements = null;
+    this.statements?.push(statement);
+    if (kind === "write" || kind === "utility" || this.statements === null) this.unchecked = "write";
+    else if (kind === "call" && this.unchecked === "read") this.unchecked = "call";
+  }
+
+  /** The ticket query has completed. Without a ticket, nothing was written so far. */
+  checked(): void {
+    this.unchecked = "read";
+    this.uncheckedFrom = this.statements?.length ?? 0;
+  }
+}

@@ -1,0 +1,117 @@
+/**
+ * PostgreSQL's messages as strings with one byte per character. Small strings are cheaper to slice and to keep than buffers.
+ *
+ * Source: PostgreSQL 18, "Message Formats".
+ */
+
+export function wire(type: string, body = ""): string {
+  const length = body.length + 4;
+  return (
+    type +
+    String.fromCharCode(length >>> 24, (length >>> 16) & 255, (length >>> 8) & 255, length & 255) +
+    body
+  );
+}
+
+export function uint32At(text: string, at: number): number {
+  const high = (text.charCodeAt(at) << 8) | text.charCodeAt(at + 1);
+  return high * 65_536 + ((text.charCodeAt(at + 2) << 8) | text.charCodeAt(at + 3));
+}
+
+/** The string that begins at `at` and ends with a zero byte. */
+export function stringAt(text: string, at: number): string {
+  const end = text.indexOf("\0", at);
+  return text.slice(at, end < 0 ? text.length : end);
+}
+
+export const sync = wire("S");
+export const flush = wire("H");
+export const parse = (name: string, sql: string): string => wire("P", `${name}\0${sql}\0\0\0`);
+export const bind = (portal: string, name: string): string => wire("B", `${portal}\0${name}\0\0\0\0\0\0\0`);
+export const execute = (portal: string): string => wire("E", `${portal}\0\0\0\0\0`);
+export const closeStatement = (name: string): string => wire("C", `S${name}\0`);
+
+/** Of the edge's own statement and portal. The unnamed ones belong to the client. */
+export const ownName = "holdfast.own";
+
+/** Runs a statement of the edge. The first Close removes what an earlier error has left. */
+export function ownStatement(sql: string): readonly string[] {
+  const close = closeStatement(ownName);
+  return [
+    close,
+    parse(ownName, sql),
+    bind(ownName, ownName),
+    execute(ownName),
+    wire("C", `P${ownName}\0`),
+    close,
+  ];
+}
+
+/** A message that is longer is passed on in pieces. */
+export const wholeMaxBytes = 256 * 1024;
+
+/** `head`: the first `wholeMaxBytes` or more of a long message. `tail`: a later piece of it. */
+export type Piece = "whole" | "head" | "tail";
+export type OnFrame = (type: string, text: string, piece: Piece) => void;
+
+/** Cuts one direction of a session into messages. Consecutive rows of a result or of a COPY come as one frame. */
+export class Framer {
+  readonly #onFrame: OnFrame;
+  readonly #isRow: (type: string) => boolean;
+  #rest = "";
+  /** The length that `rest` must reach before it is read again. */
+  #needed = 0;
+  #tailBytes = 0;
+  #tailType = "";
+
+  constructor(onFrame: OnFrame, isRow: (type: string) => boolean) {
+    this.#onFrame = onFrame;
+    this.#isRow = isRow;
+  }
+
+  /** The beginning of a message that was not passed on yet. */
+  get rest(): string {
+    return this.#rest;
+  }
+
+  /** Only a part of a long message was passed on. */
+  get isInMessage(): boolean {
+    return this.#tailBytes > 0;
+  }
+
+  cut(chunk: string): void {
+    const text = this.#rest + chunk;
+    this.#rest = text;
+    if (text.length < this.#needed) return;
+    this.#rest = "";
+    this.#needed = 0;
+    let at = Math.min(this.#tailBytes, text.length);
+    this.#tailBytes -= at;
+    if (at > 0) this.#onFrame(this.#tailType, text.slice(0, at), "tail");
+    while (at + 5 <= text.length) {
+      const type = text[at] as string;
+      let end = endOf(text, at);
+      if (text.length < end) return this.#keep(type, text.slice(at), end - at);
+      if (this.#isRow(type))
+        while (text[end] === type && endOf(text, end) <= text.length) end = endOf(text, end);
+      this.#onFrame(type, text.slice(at, end), "whole");
+      at = end;
+    }
+    this.#rest = text.slice(at);
+  }
+
+  #keep(type: string, part: string, length: number): void {
+    if (part.length < wholeMaxBytes) {
+      this.#rest = part;
+      this.#needed = Math.min(length, wholeMaxBytes);
+      return;
+    }
+    this.#tailType = type;
+    this.#tailBytes = length - part.length;
+    this.#onFrame(type, part, "head");
+  }
+}
+
+function endOf(text: string, at: number): number {
+  return text.length < at + 5 ? Number.POSITIVE_INFINITY : at + 1 + Math.max(4, uint32At(text, at + 1));
+}

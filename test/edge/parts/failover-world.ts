@@ -1,0 +1,274 @@
+/** A primary and a synchronous standby of plain PostgreSQL behind an in-process edge, and as many failovers as a test wants. */
+import assert from "node:assert/strict";
+import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
+import { appendFileSync, chownSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import type { Client } from "pg";
+import { EdgeGate } from "../../../src/adapters/edge/edge-gate.ts";
+import { findBinaries } from "../../../src/adapters/postgres/server/binaries.ts";
+import { findOsUser } from "../../../src/adapters/postgres/server/os-user.ts";
+import { endTree } from "../../../src/adapters/postgres/server/process-tree.ts";
+import { dropSharedMemory } from "../../../src/adapters/postgres/server/shared-memory.ts";
+import { findFreePorts } from "../../../src/adapters/system/free-port.ts";
+import { parseLsn } from "../../../src/core/model/lsn.ts";
+import type { StoreHistory } from "../../../src/core/model/routing.ts";
+import { type EdgeHere, edgeConfig, folder, startHere, until } from "./edges.ts";
+import { clientOf, password } from "./postgres.ts";
+import { adminToken, service, signed, table, target } from "./tables.ts";
+
+const run = promisify(execFile);
+const host = "127.0.0.1";
+const account = findOsUser(undefined);
+const identity = account.switches ? { uid: account.uid, gid: account.gid } : {};
+const patienceMs = 120_000;
+const settings = `
+listen_addresses = '${host}'
+unix_socket_directories = ''
+fsync = off
+shared_buffers = 32MB
+max_connections = 150
+dynamic_shared_memory_type = mmap
+wal_keep_size = 512MB
+wal_retrieve_retry_interval = 50ms
+wal_sender_timeout = 0
+wal_receiver_timeout = 0
+synchronous_standby_names = '*'
+`;
+
+export class FailoverWorld implements AsyncDisposable {
+  readonly #state = folder();
+  readonly #root = mkdtempSync(join(tmpdir(), "holdfast-pg-"));
+  readonly #link: Server = createServer((standby) => this.#relay(standby));
+  readonly #linked = new Set<Socket>();
+  #postgres = "";
+  #ports: readonly number[] = [];
+  #gate!: EdgeGate;
+  #epoch = 1;
+  #generation = 0;
+  #history: StoreHistory = { intactSince: 0 };
+  /** What passes between the primary and its standby. */
+  replication: "both" | "no-acknowledgements" | "nothing" = "both";
+  edge!: EdgeHere;
+  /** A superuser at the primary, whose commits do not wait for the standby. */
+  observer!: Client;
+
+  /** `major`: the newest that is installed, if not given. */
+  async start(major?: number): Promise<void> {
+    const { initdb, postgres } = await findBinaries({ account, major });
+    this.#postgres = postgres;
+    this.#ports = await findFreePorts(2);
+    if (account.switches) chownSync(this.#root, account.uid, account.gid);
+    const passwordFile = join(this.#root, "password");
+    writeFileSync(passwordFile, password);
+    const login = ["-U", "test", "-A", "scram-sha-256", `--pwfile=${passwordFile}`];
+    const options = ["--no-sync", "--locale=C", "-E", "UTF8", "--wal-segsize=1"];
+    await run(initdb, ["-D", this.#dataOf(1), ...login, ...options], identity);
+    appendFileSync(join(this.#dataOf(1), "postgresql.conf"), settings);
+    await once(this.#link.listen(0, host), "listening");
+    this.observer = await this.#startServer(1);
+    await this.observer.query("create role app login password 'secret'; grant all on schema public to app");
+    await this.observer.query("alter database template1 is_template false");
+    await this.observer.query("drop database template1");
+    await this.#startEdge();
+    await this.#open();
+    await this.addStandby();
+  }
+
+  get port(): number {
+    return this.edge.tcp["orders-db"]?.port ?? 0;
+  }
+
+  async connect(more: object = {}): Promise<Client> {
+    const timeouts = { connectionTimeoutMillis: patienceMs, query_timeout: patienceMs };
+    const client = clientOf(this.port, { user: "app", ...timeouts, ...more });
+    await client.connect();
+    return client;
+  }
+
+  /** Kills the primary and promotes its standby, whose commits then wait for `addStandby`. `losesData`: as an operator has accepted. */
+  async failOver({ losesData = false } = {}): Promise<void> {
+    await this.#kill(this.#epoch);
+    await this.#order("closed");
+    for (const socket of this.#linked) socket.destroy();
+    this.replication = "nothing";
+    this.#epoch++;
+    this.observer = await this.#observe(this.#epoch);
+    await this.observer.query("select pg_promote()");
+    const { rows } = await this.observer.query("select pg_walfile_name(pg_current_wal_insert_lsn()) as file");
+    const name = String(rows[0].file).slice(0, 8);
+    const history = readFileSync(join(this.#dataOf(this.#epoch), "pg_wal", `${name}.history`), "utf8");
+    const [parent = "", at = ""] = history.trim().split("\n").at(-1)?.split("\t") ?? [];
+    const fork = { timeline: Number.parseInt(name, 16), parent: Number(parent), at: parseLsn(at) };
+    this.#history = { intactSince: losesData ? this.#epoch : this.#history.intactSince, fork };
+    // The IDs of lost transactions go to others, which commit.
+    await this.observer.query(
+      "do $$ begin for n in 1..100 loop perform pg_current_xact_id(); commit; end loop; end $$",
+    );
+    await this.#open();
+  }
+
+  async addStandby(): Promise<void> {
+    const data = this.#dataOf(this.#epoch + 1);
+    rmSync(data, { recursive: true, force: true });
+    await this.observer.query("select pg_backup_start('standby', true)");
+    // Files come and go while they are copied, as in any base backup.
+    const copy = `mkdir -m 700 "$1" && tar -C "$0" --exclude './pg_wal/0*[0-9A-F]' --exclude ./postmaster.pid -c . | tar -C "$1" -x`;
+    await run("sh", ["-c", copy, this.#dataOf(this.#epoch), data], identity);
+    const { rows } = await this.observer.query("select labelfile from pg_backup_stop(false)");
+    const { port } = this.#link.address() as AddressInfo;
+    const files = {
+      backup_label: rows[0].labelfile,
+      "standby.signal": "",
+      "postgresql.auto.conf": `primary_conninfo = 'host=${host} port=${port} user=test password=${password}'`,
+    };
+    for (const [name, text] of Object.entries(files)) {
+      writeFileSync(join(data, name), text);
+      if (account.switches) chownSync(join(data, name), account.uid, account.gid);
+    }
+    this.replication = "both";
+    await (await this.#startServer(this.#epoch + 1)).end();
+    await this.untilTrue("select count(*) = 1 from pg_stat_replication where state = 'streaming'");
+  }
+
+  /** No commit completes at this primary any more, even with a standby. */
+  async freezeCommits(): Promise<void> {
+    await this.observer.query("alter system set synchronous_standby_names = 'absent'");
+    await this.observer.query("select pg_reload_conf()");
+  }
+
+  /** Publishes a table that switches session continuity on or off. */
+  async publish(hasContinuity = true): Promise<void> {
+    const member = memberOf(this.#epoch);
+    const writer = { member, region: "west", gate: this.edge.gates[member] ?? { host, port: 0 } };
+    const route = {
+      epoch: this.#epoch,
+      writer,
+      changing: false,
+      ...(hasContinuity && { history: this.#history }),
+    };
+    const services = { orders: service([target("west", 1)]) };
+    const next = table(++this.#generation, { epoch: this.#epoch, services, stores: { "orders-db": route } });
+    assert.equal((await this.edge.apply(signed(next))).kind, "applied");
+  }
+
+  /** Until the standby has received all that the primary has written. */
+  async untilReceived(): Promise<void> {
+    const { rows } = await this.observer.query("select pg_current_wal_flush_lsn() as at");
+    const standby = await this.#observe(this.#epoch + 1);
+    const has = async () =>
+      (await standby.query("select pg_last_wal_receive_lsn() >= $1 as it", [rows[0].at])).rows[0].it;
+    await until(has, "the standby has the WAL", patienceMs);
+    await standby.end();
+  }
+
+  async untilTrue(sql: string): Promise<void> {
+    const isTrue = async () =>
+      (await this.observer.query({ text: sql, rowMode: "array" })).rows[0]?.[0] === true;
+    await until(isTrue, sql, patienceMs);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#gate?.close();
+    await this.edge?.[Symbol.asyncDispose]();
+    await Promise.all([this.#kill(0), this.#kill(1)]);
+    for (const socket of this.#linked) socket.destroy();
+    this.#link.close();
+    rmSync(this.#root, { recursive: true, force: true });
+    this.#state[Symbol.dispose]();
+  }
+
+  async #startEdge(): Promise<void> {
+    const anyPort = { host, port: 0 };
+    const gates = [0, 1].map((at) => ({
+      member: memberOf(at),
+      dataStore: "orders-db",
+      listen: anyPort,
+      target: { host, port: this.#portOf(at) },
+    }));
+    this.edge = await startHere(
+      edgeConfig(this.#state.path, { tcp: { "orders-db": anyPort }, gates, tcpHoldMaxMs: patienceMs }),
+    );
+    const url = new URL(this.edge.admin);
+    this.#gate = new EdgeGate({ admin: { host: url.hostname, port: Number(url.port) }, token: adminToken });
+    const { rows } = await this.observer.query(
+      "select split_part(split_part(rolpassword, '$', 3), ':', 1) as key from pg_authid where rolname = 'app'",
+    );
+    const terms = { dataStore: "orders-db", storedKeys: { app: rows[0].key }, isSynchronous: true };
+    assert.equal((await this.edge.post("/v1/roles", terms)).status, 200);
+  }
+
+  async #open(): Promise<void> {
+    await this.#order("open");
+    await this.publish();
+  }
+
+  async #order(mode: "open" | "closed"): Promise<void> {
+    const forEver = { holdAt: Number.POSITIVE_INFINITY, cutAt: Number.POSITIVE_INFINITY };
+    const order = { member: memberOf(this.#epoch), epoch: this.#epoch, mode, ...forEver };
+    // On a busy machine this process itself may take longer than an agent waits for a response.
+    const isObeyed = () =>
+      this.#gate.order(order).then(
+        () => true,
+        () => false,
+      );
+    await until(isObeyed, "the gate obeys", patienceMs);
+  }
+
+  #relay(standby: Socket): void {
+    if (this.replication !== "both") return void standby.destroy();
+    const primary = connect({ host, port: this.#portOf(this.#epoch), noDelay: true });
+    standby.setNoDelay(true).on("data", (bytes) => this.replication === "both" && primary.write(bytes));
+    primary.on("data", (bytes) => this.replication !== "nothing" && standby.write(bytes));
+    for (const socket of [primary, standby]) {
+      this.#linked.add(socket);
+      socket
+        .on("error", () => undefined)
+        .on("close", () => {
+          this.#linked.delete(socket);
+          (socket === primary ? standby : primary).end();
+        });
+    }
+  }
+
+  #startServer(epoch: number): Promise<Client> {
+    const options = ["-D", this.#dataOf(epoch), "-p", String(this.#portOf(epoch))];
+    spawn(this.#postgres, options, { ...identity, stdio: "ignore" });
+    return this.#observe(epoch);
+  }
+
+  async #observe(epoch: number): Promise<Client> {
+    const options = { options: "-c synchronous_commit=local", query_timeout: patienceMs };
+    let client = clientOf(this.#portOf(epoch), options);
+    const connects = () => {
+      client = clientOf(this.#portOf(epoch), options);
+      return client.connect().then(
+        () => true,
+        () => false,
+      );
+    };
+    await until(connects, "PostgreSQL accepts connections", patienceMs);
+    return client;
+  }
+
+  async #kill(epoch: number): Promise<void> {
+    const dataDir = this.#dataOf(epoch);
+    await endTree({ dataDir, pidFile: join(dataDir, "postmaster.pid") }, AbortSignal.timeout(patienceMs));
+    await dropSharedMemory(dataDir);
+  }
+
+  #dataOf(epoch: number): string {
+    return join(this.#root, memberOf(epoch));
+  }
+
+  #portOf(epoch: number): number {
+    return this.#ports[epoch % 2] ?? 0;
+  }
+}
+
+function memberOf(epoch: number): string {
+  return epoch % 2 === 0 ? "even" : "odd";
+}

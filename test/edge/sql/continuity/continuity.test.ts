@@ -1,0 +1,190 @@
+/** The protocol state machine with a scripted server. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import fc from "fast-check";
+import { Continuity } from "../../../../src/edge/sql/continuity/continuity.ts";
+import {
+  bind,
+  execute,
+  Framer,
+  parse,
+  sync,
+  wholeMaxBytes,
+  wire,
+} from "../../../../src/edge/sql/continuity/wire.ts";
+import { int32, MessageReader, sized } from "../../../../src/host/postgres-messages.ts";
+
+const query = (sql: string) => wire("Q", `${sql}\0`);
+const complete = (tag: string) => wire("C", `${tag}\0`);
+const ready = (status: string) => wire("Z", status);
+const typesOf = (text: string) =>
+  new MessageReader()
+    .read(Buffer.from(text, "latin1"))
+    .map(({ type }) => type)
+    .join("");
+const ticketRow = wire(
+  "D",
+  `\0\x03${Buffer.concat(["750", "0/3E8", "000000010000000000000000"].map(sized)).toString("latin1")}`,
+);
+const ticketResponse = (row: string) =>
+  [wire("3"), wire("1"), wire("2"), row, complete("SELECT"), wire("3"), wire("3")].join("");
+const insert = parse("", "insert into t values (1)") + bind("", "") + execute("") + sync;
+const inserted = wire("1") + wire("2") + complete("INSERT 0 1");
+
+function start({ freeBytes = 1_000_000, isProtected = true } = {}) {
+  const budget = { freeBytes };
+  const clock = { now: 0 };
+  const session = new Continuity({ budget, isProtected: () => isProtected, now: () => clock.now });
+  /** Returns what PostgreSQL was sent. */
+  const exchange = (request: string, response: string) => {
+    session.fromClient(request);
+    session.fromServer(response);
+    session.takeForClient();
+    return session.takeForServer();
+  };
+  return { session, exchange, budget, clock };
+}
+
+test("CONTINUITY-1: an autocommit write commits after its ticket has arrived, and is acknowledged after its commit", () => {
+  const { session } = start();
+  session.fromClient(insert);
+  assert.equal(typesOf(session.takeForServer()), "PBECPBECCH");
+  session.fromServer(inserted);
+  assert.equal(session.takeForServer(), "");
+  session.fromServer(ticketResponse(ticketRow));
+  assert.equal(session.takeForServer(), sync);
+  assert.equal(session.takeForClient(), "");
+  session.fromServer(ready("I"));
+  assert.equal(session.takeForClient(), inserted + ready("I"));
+});
+
+test("CONTINUITY-1: a simple query is sent as it is, inside a block of the edge", () => {
+  const { session } = start();
+  const write = query("insert into t values (1)");
+  session.fromClient(write);
+  assert.ok(session.takeForServer().endsWith(write + sync));
+  session.fromServer(
+    ticketResponse("") + ticketResponse(ticketRow).slice(5) + complete("INSERT 0 1") + ready("T"),
+  );
+  assert.equal(session.takeForServer(), "");
+  session.fromServer(ready("T"));
+  assert.equal(session.takeForServer(), query("commit"));
+  assert.equal(session.takeForClient(), "");
+  session.fromServer(complete("COMMIT") + ready("I"));
+  assert.equal(session.takeForClient(), complete("INSERT 0 1") + ready("I"));
+});
+
+test("a fatal error during the commit reaches the client without the write's CommandComplete", () => {
+  const { session, exchange } = start();
+  exchange(insert, inserted + ticketResponse(ticketRow));
+  const fatal = wire("E", "SFATAL\0VFATAL\0C57P01\0\0");
+  session.fromServer(fatal);
+  assert.equal(session.takeForClient(), fatal);
+  assert.ok("because" in session.interrupt());
+});
+
+test("a notice never gets into the middle of a long row of an autocommit write", () => {
+  const { session } = start();
+  session.fromClient(insert);
+  const [row, notice] = [wire("D", "C".repeat(wholeMaxBytes + 100)), wire("N", "SNOTICE\0\0")];
+  session.fromServer(wire("1") + wire("2") + row.slice(0, -10));
+  session.fromServer(row.slice(-10) + notice + complete("INSERT 0 1"));
+  assert.ok(session.takeForClient() === wire("1") + wire("2") + row + notice);
+});
+
+test("CONTINUITY-2: a transaction block takes one ticket", () => {
+  const { exchange } = start();
+  exchange(query("begin"), complete("BEGIN") + ready("T"));
+  const write = query("insert into t values (1)");
+  assert.equal(typesOf(exchange(insert, inserted + ticketResponse(ticketRow) + ready("T"))), "PBECPBECCS");
+  assert.equal(exchange(write, complete("INSERT 0 1") + ready("T")), write);
+  assert.equal(exchange(query("commit"), ""), query("commit"));
+});
+
+test("CONTINUITY-3: reads, pipelines and unprotected sessions are passed on as they are", () => {
+  for (const text of [query("select f()"), insert + insert, query("vacuum")])
+    assert.equal(start().exchange(text, ""), text);
+  assert.equal(start({ isProtected: false }).exchange(insert, ""), insert);
+});
+
+test("CONTINUITY-4: a session whose commit has no ticket is not recovered", () => {
+  const write = query("insert into t values (1)");
+  for (const text of [
+    write + write,
+    query("begin") + write,
+    query("begin; delete from t; commit"),
+    query("copy t from stdin"),
+  ]) {
+    const { session } = start();
+    session.fromClient(text);
+    assert.ok("because" in session.interrupt(), text);
+  }
+});
+
+test("a statement that its client has cancelled does not run again", () => {
+  const { session } = start();
+  session.fromClient(query("select 1"));
+  session.cancels();
+  assert.ok("because" in session.interrupt());
+});
+
+test("after a statement with unknown effects the edge asks for a report, and can recover the session once it has one", () => {
+  const { session, exchange, clock } = start();
+  assert.equal(typesOf(exchange(query("create table t ()"), complete("CREATE TABLE") + ready("I"))), "Q");
+  assert.ok("because" in session.interrupt());
+  clock.now = 1000;
+  assert.equal(typesOf(exchange(query("show x"), complete("SHOW") + ready("I"))), "QCPCS");
+  session.fromServer(wire("3") + wire("1") + wire("3") + ready("I"));
+  assert.equal(session.takeForClient(), "");
+  session.report({
+    settings: [["app.a", "1"]],
+    statements: [{ name: "s", text: "select $1", types: [23] }],
+    unnamed: null,
+  });
+  assert.deepEqual(session.interrupt(), {
+    settings: [["app.a", "1"]],
+    statements: [{ name: "s", text: "select $1", types: [23] }],
+    unnamed: null,
+    commands: "",
+  });
+});
+
+test("open transactions never take more than the budget, and return what they took", () => {
+  const { session, exchange, budget } = start({ freeBytes: 5000 });
+  exchange(query("begin"), complete("BEGIN") + ready("T"));
+  assert.ok(budget.freeBytes < 5000);
+  for (let n = 0; n < 10; n++) {
+    exchange(query("show x"), complete("SHOW") + ready("T"));
+    assert.ok(budget.freeBytes >= 0);
+  }
+  session.close();
+  assert.equal(budget.freeBytes, 5000);
+});
+
+test("the framer passes on every byte once, wherever the chunks end", () => {
+  const message = fc.tuple(fc.constantFrom("D", "C"), fc.constantFrom(0, 1, 300, wholeMaxBytes + 9000));
+  const property = fc.property(
+    fc.array(message),
+    fc.array(fc.constantFrom(1, 3, 7, 65_536), { minLength: 1 }),
+    (messages, sizes) => {
+      const text = messages
+        .map(([type, bytes]) => type + int32(bytes + 4).toString("latin1") + "D".repeat(bytes))
+        .join("");
+      let passed = "";
+      const framer = new Framer(
+        (_, frame) => {
+          passed += frame;
+        },
+        (type) => type === "D",
+      );
+      const cuts = [...sizes, 65_536];
+      for (let at = 0, n = 0; at < text.length; n++) {
+        const end = at + (cuts[n % cuts.length] ?? 1);
+        framer.cut(text.slice(at, end));
+        at = end;
+      }
+      assert.ok(passed === text && !framer.isInMessage);
+    },
+  );
+  fc.assert(property, { seed: 55, numRuns: 50 });
+});

@@ -1,0 +1,71 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { classify } from "../../../../src/edge/sql/continuity/statement.ts";
+
+const kindsOf: Readonly<Record<string, string>> = {
+  "": "",
+  "SELECT count(*) FROM t WHERE a IN (1, 2) FOR UPDATE": "read",
+  "(select 1) union (select 2);;": "read",
+  "select transfer(1, 2)": "call",
+  "select 'x; commit', \"y; commit\", $a$; commit $$ $a$, E'\\'; commit' /* ; /* commit */ ; */ -- ; commit":
+    "read",
+  "with d as (delete from t returning *) select * from d": "write",
+  "with d as (select 1) update t set a = 1": "write",
+  'select "delete" from t': "read",
+  "insert into t values (1); END WORK": "write commit",
+  "start transaction read only; lock t; savepoint a; rollback work to a; abort":
+    "begin local local rollback-to rollback",
+  "copy t from stdin": "utility",
+  "notify news": "utility",
+  "set local app.a = 1; set transaction read only; set constraints all immediate": "local local local",
+  "select set_config($1, lower($2), true)": "read",
+  "select pg_catalog.set_config('app.a', $1::text, false)": "setting",
+  "set session characteristics as transaction read only; reset all": "setting setting",
+  "deallocate prepare all; discard all": "deallocate discard-all",
+};
+for (const [sql, kinds] of Object.entries(kindsOf))
+  test(`statements: ${sql}`, () => {
+    assert.equal(
+      classify(sql)
+        .map(({ kind }) => kind)
+        .join(" "),
+      kinds,
+    );
+  });
+
+for (const sql of [
+  "commit and chain",
+  "commit prepared 'a'",
+  "prepare transaction 'a'",
+  "call p()",
+  "do $$ begin end $$",
+  "explain analyze delete from t",
+  "select 1 into t",
+  "select pg_advisory_lock(1)",
+  'select "setseed"(0)',
+  "select set_config($1, 'x', false)",
+  "select set_config('app.a', a, false) from t",
+  "select set_config('synchronous_commit', 'off', true)",
+  "set local synchronous_commit = off",
+  "set session authorization other",
+  "update pg_settings set setting = 'x'",
+  "declare c cursor with hold for select 1",
+  "listen news",
+  "create function f() returns int begin atomic select 1; end",
+  "select 'a\\'; commit; --'",
+  'select U&"\\0066"()',
+  "select 'unterminated",
+  "select 1 /* unterminated",
+])
+  test(`nothing is assumed of: ${sql}`, () => {
+    assert.deepEqual(
+      classify(sql).map(({ kind }) => kind),
+      ["opaque"],
+    );
+  });
+
+test("a setting replaces an earlier one of the same name, unless it sets only a part", () => {
+  const keyOf = (sql: string) => classify(sql)[0]?.name;
+  assert.equal(keyOf('SET SESSION App."Tenant" TO 1'), keyOf("select set_config('app.tenant', '2', false)"));
+  assert.notEqual(keyOf("set datestyle = iso"), keyOf("set datestyle = dmy"));
+});

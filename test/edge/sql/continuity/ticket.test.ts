@@ -1,0 +1,45 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { judgeTicket, type TicketFacts, type Verdict } from "../../../../src/edge/sql/continuity/ticket.ts";
+
+const ticket = { xid: "750", position: 1000, timeline: 1 };
+const first = (at: number) => ({ parent: 1, timeline: 2, at });
+const second = (at: number) => ({ parent: 2, timeline: 3, at });
+
+const verdicts: Readonly<Record<string, readonly [TicketFacts, Verdict]>> = {
+  "its ticket and its commit were replayed": [
+    { status: "committed", timeline: 2, forks: [first(1000)] },
+    "committed",
+  ],
+  "trap 1: another transaction has its ID": [
+    { status: "committed", timeline: 2, forks: [first(999)] },
+    "not-committed",
+  ],
+  "another transaction has its ID, and runs": [
+    { status: "in progress", timeline: 2, forks: [first(999)] },
+    "not-committed",
+  ],
+  "trap 3: only its ticket was replayed": [
+    { status: "aborted", timeline: 2, forks: [first(2000)] },
+    "not-committed",
+  ],
+  "its ID was not reached": [{ status: "future", timeline: 2, forks: null }, "not-committed"],
+  "it survived two failovers": [
+    { status: "committed", timeline: 3, forks: [first(1000), second(3000)] },
+    "committed",
+  ],
+  "the first of two failovers lost it": [
+    { status: "committed", timeline: 3, forks: [first(999), second(3000)] },
+    "not-committed",
+  ],
+  "the second primary was passed over": [
+    { status: "committed", timeline: 3, forks: [first(1000), { ...second(999), parent: 1 }] },
+    "unknown",
+  ],
+  "a promotion is not known": [{ status: "committed", timeline: 3, forks: null }, "unknown"],
+  "the server is ahead of the table": [{ status: "committed", timeline: 3, forks: [first(1000)] }, "unknown"],
+  "the same primary still runs it": [{ status: "in progress", timeline: 1, forks: [] }, "unknown"],
+  "its status is too old": [{ status: "", timeline: 2, forks: [first(1000)] }, "unknown"],
+};
+for (const [name, [facts, verdict]] of Object.entries(verdicts))
+  test(`${name}: ${verdict}`, () => assert.equal(judgeTicket(ticket, facts), verdict));

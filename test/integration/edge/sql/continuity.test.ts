@@ -1,0 +1,385 @@
+/** Busy SQL sessions in a real failover. All cases share one: each prepares its session before it, and is judged after it. */
+import assert from "node:assert/strict";
+import { after, before, describe, test } from "node:test";
+import type { Client, QueryResult } from "pg";
+import { until } from "../../../edge/parts/edges.ts";
+import { FailoverWorld } from "../../../edge/parts/failover-world.ts";
+import { isThorough } from "../../../thorough.ts";
+
+const world = new FailoverWorld();
+
+/** The first value of the last result, else its command tag; of a failure its SQLSTATE, or `closed`. */
+function outcomeOf(client: Client, text: string, values?: unknown[], name?: string): Promise<string> {
+  return client.query({ text, rowMode: "array", ...(values && { values }), ...(name && { name }) }).then(
+    (results) => {
+      const last = [results].flat().at(-1) as QueryResult;
+      return String(last.rows[0]?.[0] ?? last.command);
+    },
+    ({ code = "" }) => (/^\d/.test(code) && code !== "57P03" ? code : "closed"),
+  );
+}
+
+type Sql = string | readonly [text: string, values: unknown[], name?: string];
+const send = (client: Client, sql: Sql) =>
+  typeof sql === "string" ? outcomeOf(client, sql) : outcomeOf(client, ...sql);
+
+interface Case {
+  /** Completed before the failover. */
+  readonly before?: readonly Sql[];
+  /** In flight: `replicated` and `lost` wait for the standby in their commit, `blocked` waits for a lock. */
+  readonly inFlight?: readonly [how: "replicated" | "lost" | "blocked", sql: Sql, outcome: string | RegExp];
+  readonly after?: readonly (readonly [sql: Sql, outcome: string])[];
+  /** Rows of `notes` with this tag, in the end. */
+  readonly rows?: readonly [tag: string, count: number];
+}
+
+const note = (tag: string) => `insert into notes (tag) values ('${tag}')`;
+const isUsable = ["select 1", "1"] as const;
+const isClosed = ["select 1", "closed"] as const;
+const prepared: Sql = ["select $1::int + 1", [1], "plus one"];
+
+const cases: Readonly<Record<string, Case>> = {
+  "a session that was just used keeps its settings and prepared statements": {
+    before: [
+      "set app.tenant = 6",
+      "set search_path = shop, public",
+      ["select set_config('app.tenant', $1, false)", ["7"]],
+      prepared,
+    ],
+    after: [
+      ["select current_setting('app.tenant') || current_setting('search_path')", "7shop, public"],
+      [prepared, "2"],
+    ],
+  },
+  "a setting counts only if its transaction committed": {
+    before: [
+      "begin",
+      "set app.a = 'kept'",
+      "commit",
+      "begin; set app.a = 'undone'",
+      "rollback",
+      "set app.a = 'failed'; select 1 / 0",
+    ],
+    after: [["show app.a", "kept"]],
+  },
+  "a session that a function has changed is closed": {
+    before: ["begin", "select enter(8)"],
+    after: [isClosed],
+  },
+  "a session that a function behind a view has changed is closed": {
+    before: ["begin", "table entering"],
+    after: [isClosed],
+  },
+  "a session with a temporary table is closed": {
+    before: ["begin", "create temp table t (n int)"],
+    after: [isClosed],
+  },
+  "a session whose commits do not wait for the standby is closed": {
+    before: ["begin", "set synchronous_commit = off"],
+    after: [isClosed],
+  },
+  "a read in flight runs again": { inFlight: ["blocked", "select count(*) from locked", "0"] },
+  "a write that had not reached its commit runs again": {
+    inFlight: [
+      "blocked",
+      "insert into notes (tag) select 'blocked' where not exists (table locked)",
+      "INSERT",
+    ],
+    rows: ["blocked", 1],
+  },
+  "trap 1: a lost commit whose ID another transaction has taken runs again": {
+    inFlight: ["lost", note("lost"), "INSERT"],
+    rows: ["lost", 1],
+  },
+  "trap 1, in the extended protocol": {
+    inFlight: [
+      "lost",
+      ["insert into notes (tag) values ($1) returning tag", ["lost too"], "add"],
+      "lost too",
+    ],
+    after: [[["insert into notes (tag) values ($1) returning tag", ["next"], "add"], "next"]],
+    rows: ["lost too", 1],
+  },
+  "trap 2: a transaction whose client has seen a generated id gets 40001, and its retry succeeds": {
+    before: ["begin", `${note("id")} returning id`, prepared],
+    after: [
+      ["commit", "40001"],
+      [prepared, "2"],
+      [note("id"), "INSERT"],
+    ],
+    rows: ["id", 1],
+  },
+  "after 40001 a transaction stays failed until it is rolled back": {
+    before: ["begin", "select now()::text"],
+    after: [[["select $1::int", [1]], "40001"], ["select 1", "25P02"], ["rollback", "ROLLBACK"], isUsable],
+  },
+  "a ROLLBACK of a transaction that cannot be replayed succeeds": {
+    before: ["begin", "select now()::text"],
+    after: [["rollback", "ROLLBACK"], isUsable],
+  },
+  "trap 3: a commit is lost though its ticket reached the standby": {
+    before: ["begin", note("ticket")],
+    inFlight: ["lost", "commit", "COMMIT"],
+    rows: ["ticket", 1],
+  },
+  "a COMMIT that reached the standby is confirmed, with its settings and statements": {
+    before: ["begin", `${note("kept")} returning id`, "set app.b = 'set'", prepared],
+    inFlight: ["replicated", "commit", "COMMIT"],
+    after: [
+      ["show app.b", "set"],
+      [prepared, "2"],
+    ],
+    rows: ["kept", 1],
+  },
+  "a COMMIT after a function that writes is resolved": {
+    before: ["begin", "select claim('in block')"],
+    inFlight: ["replicated", ["commit", [], "commit"], "COMMIT"],
+    rows: ["in block", 1],
+  },
+  "trap 4: a transaction that only notifies has no ticket, and is not repeated": {
+    before: ["begin", "select pg_notify('news', '')"],
+    inFlight: ["blocked", "table locked; commit", "closed"],
+  },
+  "trap 5: a read-only transaction is replayed": {
+    before: ["begin read only", "select abs(-1)"],
+    after: [
+      ["show transaction_read_only", "on"],
+      ["commit", "COMMIT"],
+    ],
+  },
+  "trap 6: the client of an autocommit write that reached the standby gets its result": {
+    inFlight: [
+      "replicated",
+      `${note("answer")} returning tag || ' ' || pg_walfile_name('0/1')`,
+      /^answer 00000001/,
+    ],
+    rows: ["answer", 1],
+  },
+  "trap 6, with a result that is too long to hold": {
+    inFlight: [
+      "replicated",
+      "insert into notes (tag) select 'many' from generate_series(1, 3000) returning tag, repeat('x', 100)",
+      "many",
+    ],
+    rows: ["many", 3000],
+  },
+  "trap 9: a procedure that commits in parts is not repeated": {
+    inFlight: ["replicated", "call in_parts()", "closed"],
+    rows: ["part", 1],
+  },
+  "trap 11: a SELECT that writes is not repeated": {
+    inFlight: ["replicated", "select claim('once')", "closed"],
+    rows: ["once", 1],
+  },
+  "trap 11, behind a view": { inFlight: ["replicated", "table claiming", "closed"], rows: ["view", 1] },
+  "trap 12: a transaction with an advisory lock is not replayed": {
+    before: ["begin", "select 1 from pg_advisory_xact_lock(7)"],
+    after: [["commit", "40001"], isUsable],
+  },
+  "an open transaction is replayed, with its savepoints and errors": {
+    before: [
+      "begin isolation level serializable",
+      note("open"),
+      "savepoint a",
+      note("open"),
+      "select 1 / 0",
+      "rollback to a",
+    ],
+    after: [
+      ["show transaction_isolation", "serializable"],
+      ["commit", "COMMIT"],
+    ],
+    rows: ["open", 1],
+  },
+  "a replay never reaches a COMMIT that an error had skipped": {
+    before: ["begin", note("skipped"), "select 1 / (pg_walfile_name('0/1') > '00000002')::int; commit"],
+    after: [["rollback", "ROLLBACK"]],
+    rows: ["skipped", 0],
+  },
+  "a result that was delivered in part goes on": {
+    inFlight: [
+      "blocked",
+      "select repeat('x', 1000) from generate_series(1, 100); select count(*) from locked",
+      "0",
+    ],
+  },
+  "a text that writes and commits is not repeated": {
+    inFlight: ["replicated", `begin; ${note("text")}; commit`, "closed"],
+    rows: ["text", 1],
+  },
+  "a transaction that used an unlogged table is closed": {
+    before: ["begin", "insert into scratch values (1)"],
+    after: [isClosed],
+  },
+  "a transaction of more than 1 MiB gets 40001": {
+    before: ["begin", ...Array.from({ length: 6 }, (): Sql => ["select length($1)", ["x".repeat(200_000)]])],
+    after: [["commit", "40001"], isUsable],
+  },
+};
+
+before(async () => {
+  await world.start(isThorough ? 18 : undefined);
+  await world.observer.query(`set role app;
+    create table notes (id bigserial primary key, tag text not null);
+    create table ruled (n int);
+    create rule answer as on insert to ruled do instead select 7;
+    create table locked (n int);
+    create unlogged table scratch (n int);
+    create table late (n int unique deferrable initially deferred);
+    create function enter(int) returns text language plpgsql as $$ begin return set_config('app.tenant', $1::text, false); end $$;
+    create view entering as select enter(9);
+    create function claim(text) returns boolean language sql as $$ insert into notes (tag) values ($1) returning true $$;
+    create view claiming as select claim('view');
+    create procedure in_parts() language plpgsql as $$ begin ${note("part")}; commit; ${note("part")}; end $$;
+    reset role`);
+});
+after(() => world[Symbol.asyncDispose]());
+
+describe("without a failover", () => {
+  const same: Readonly<Record<string, readonly (readonly [Sql, string])[]>> = {
+    "trap 7: a deferred constraint fails an autocommit write": [
+      ["insert into late values (1), (1)", "23505"],
+      [["insert into late values ($1), ($1)", [1]], "23505"],
+      ["select count(*) from late", "0"],
+    ],
+    "trap 8: statements that need a transaction of their own, or a block, behave as ever": [
+      ["vacuum late", "VACUUM"],
+      ["discard all", "DISCARD"],
+      ["lock table late", "25P01"],
+      ["do $$ begin commit; end $$", "DO"],
+    ],
+    "a simple query receives the rows of a rule": [["insert into ruled values (1)", "7"]],
+    "trap 10: SET TRANSACTION follows BEGIN, and the COMMIT of a failed transaction ends it": [
+      ["begin", "BEGIN"],
+      ["set transaction isolation level repeatable read", "SET"],
+      ["insert into late values (1 / 0)", "22012"],
+      ["commit", "ROLLBACK"],
+      isUsable,
+    ],
+  };
+  for (const [name, steps] of Object.entries(same))
+    test(name, async () => {
+      const client = await world.connect();
+      for (const [sql, outcome] of steps) assert.equal(await send(client, sql), outcome, String(sql));
+      await client.end();
+    });
+
+  test("no function or operator on the client's search path takes part in the queries of the edge and the gate", async () => {
+    await world.observer.query(`create schema own; grant all on schema own to app; create sequence own.calls; grant all on own.calls to app;
+      create function own.lower(name) returns text language sql as $$ select nextval('own.calls')::text $$;
+      create function own.differs(oid, int) returns boolean language sql as $$ select nextval('own.calls') < 0 $$;
+      create operator own.<> (leftarg = oid, rightarg = int, function = own.differs)`);
+    const client = await world.connect({ options: "-c search_path=own,public" });
+    const asked = async () => /sessions_asked_total\{[^}]*\} (\d+)/.exec(await world.edge.metrics())?.[1];
+    const askedBefore = await asked();
+    // The session never rests: only its edge's request leads to a report.
+    await send(client, "do $$ begin end $$");
+    await until(
+      async () => (await send(client, "select 1")) === "1" && (await asked()) !== askedBefore,
+      "the gate reports",
+      60_000,
+    );
+    assert.equal(await send(client, "select is_called from own.calls"), "false");
+    await client.end();
+    await world.observer.query("drop schema own cascade");
+  });
+});
+
+describe("in a failover", () => {
+  const sessions = new Map<Case, { client: Client; inFlight?: Promise<string> }>();
+  let answeredEarly = 0;
+
+  async function begin(how: string, waitEvent: string, waitingBefore: number): Promise<number> {
+    let waiting = waitingBefore;
+    for (const [one, session] of sessions) {
+      if (one.inFlight?.[0] !== how) continue;
+      session.inFlight = send(session.client, one.inFlight[1]).then((outcome) => {
+        if (world.replication !== "both" && outcome !== "closed" && how !== "blocked") answeredEarly++;
+        return outcome;
+      });
+      waiting++;
+    }
+    await world.untilTrue(
+      `select count(*) = ${waiting} from pg_stat_activity where wait_event = '${waitEvent}'`,
+    );
+    return waiting;
+  }
+
+  before(async () => {
+    await Promise.all(
+      Object.values(cases).map(async (one) => sessions.set(one, { client: await world.connect() })),
+    );
+    await Promise.all(
+      [...sessions].map(async ([one, { client }]) => {
+        for (const sql of one.before ?? []) await send(client, sql);
+      }),
+    );
+    // With DO the transaction is not replayed, so its lock ends with the primary.
+    const locker = await world.connect();
+    await locker.query("begin; lock table locked; do $$ begin end $$");
+    await begin("blocked", "relation", 0);
+    world.replication = "no-acknowledgements";
+    const waiting = await begin("replicated", "SyncRep", 0);
+    await world.untilReceived();
+    world.replication = "nothing";
+    await begin("lost", "SyncRep", waiting);
+    await world.failOver();
+    // Each verdict waits for a standby: those of the commits in flight.
+    await world.untilTrue("select count(*) >= 7 from pg_stat_activity where wait_event = 'SyncRep'");
+    await world.addStandby();
+  });
+
+  for (const [name, one] of Object.entries(cases))
+    test(name, async () => {
+      const { client, inFlight } = sessions.get(one) ?? assert.fail();
+      const expected = one.inFlight?.[2];
+      if (expected instanceof RegExp) assert.match((await inFlight) ?? "", expected);
+      else assert.equal(await inFlight, expected);
+      for (const [sql, outcome] of one.after ?? [])
+        assert.equal(await send(client, sql), outcome, String(sql));
+      await client.end();
+      if (one.rows === undefined) return;
+      const { rows } = await world.observer.query("select count(*)::int from notes where tag = $1", [
+        one.rows[0],
+      ]);
+      assert.equal(rows[0].count, one.rows[1]);
+    });
+
+  test("CONTINUITY-5: no client hears of a commit before the next primary has a standby", () => {
+    assert.equal(answeredEarly, 0);
+  });
+});
+
+test("a second failover during the recovery changes no outcome", async () => {
+  const [kept, lost, open] = await Promise.all([world.connect(), world.connect(), world.connect()]);
+  const waiting = (count: number) =>
+    world.untilTrue(`select count(*) = ${count} from pg_stat_activity where wait_event = 'SyncRep'`);
+  for (const sql of ["begin", note("twice")]) await send(open, sql);
+  world.replication = "no-acknowledgements";
+  const outcomes = [send(kept, note("twice"))];
+  await waiting(1);
+  await world.untilReceived();
+  world.replication = "nothing";
+  outcomes.push(send(lost, note("twice")));
+  await waiting(2);
+  await world.failOver();
+  await world.freezeCommits();
+  await waiting(2);
+  await world.untilTrue(
+    "select count(*) = 1 from pg_stat_activity where state = 'idle in transaction' and query like 'insert%'",
+  );
+  await world.addStandby();
+  await world.failOver();
+  await world.addStandby();
+  assert.deepEqual(await Promise.all(outcomes), ["INSERT", "INSERT"]);
+  assert.equal(await send(open, "commit"), "40001", "a transaction is replayed only once");
+  assert.equal(await send(open, "select count(*) from notes where tag = 'twice'"), "2");
+  await Promise.all([kept, lost, open].map((client) => client.end()));
+});
+
+test("after accepted data loss an open transaction is not replayed", async () => {
+  const client = await world.connect();
+  for (const sql of ["begin", note("loss")]) await send(client, sql);
+  await world.failOver({ losesData: true });
+  assert.equal(await send(client, "select 1"), "closed");
+});
