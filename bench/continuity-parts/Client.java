@@ -1,0 +1,53 @@
+// A client of the continuity benchmark: `java Client.java MODE PORT NAME`. See `workload.ts` for what it does and prints.
+import java.io.BufferedReader;
+import java.io.InputStreamReader;
+import java.sql.Connection;
+import java.sql.DriverManager;
+import java.sql.PreparedStatement;
+import java.sql.SQLException;
+import java.util.Random;
+
+public class Client {
+  static final Random random = new Random();
+
+  public static void main(String[] arguments) throws Exception {
+    String protocol = arguments[0].equals("jdbc-simple") ? "simple" : "extended";
+    String url = "jdbc:postgresql://127.0.0.1:" + arguments[1] + "/postgres?preferQueryMode=" + protocol;
+    BufferedReader turns = new BufferedReader(new InputStreamReader(System.in));
+    Connection session = null;
+    int n = 0;
+    do {
+      String tag = arguments[2] + "-" + n;
+      try {
+        if (session == null) session = DriverManager.getConnection(url, "app", "secret");
+        System.out.println(tag + " ok " + work(session, n, tag));
+      } catch (SQLException error) {
+        String state = String.valueOf(error.getSQLState());
+        System.out.println(tag + " " + (state.startsWith("08") ? "closed" : state));
+        if (!state.equals("40001")) session = null;
+        else if (!session.getAutoCommit()) session.rollback();
+      }
+      n++;
+    } while (turns.readLine() != null);
+  }
+
+  static String work(Connection session, int n, String tag) throws SQLException {
+    session.setAutoCommit(n % 3 == 0);
+    if (n % 3 == 0) return run(session, "insert into ledger (tag) values (?) returning id", tag);
+    int low = 1 + random.nextInt(199);
+    int high = low + 1 + random.nextInt(200 - low);
+    if (n % 3 == 1) run(session, "select balance from accounts where id = ? for update", low);
+    run(session, "update accounts set balance = balance - 1 where id = ?", low);
+    run(session, "update accounts set balance = balance + 1 where id = ?", high);
+    run(session, "insert into ledger (tag, low, high) values (?, ?, ?)", tag, low, high);
+    session.commit();
+    return "";
+  }
+
+  static String run(Connection session, String sql, Object... values) throws SQLException {
+    try (PreparedStatement statement = session.prepareStatement(sql)) {
+      for (int at = 0; at < values.length; at++) statement.setObject(at + 1, values[at]);
+      return statement.execute() && statement.getResultSet().next() ? statement.getResultSet().getString(1) : "";
+    }
+  }
+}
