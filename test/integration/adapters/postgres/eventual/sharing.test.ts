@@ -165,10 +165,12 @@ test("what the owner changes everywhere is made once in each region, also in one
   await assert.rejects(everywhere("drop table parents", "west", "parents"), /is not shared/);
   await user("west").query("reset session authorization");
   // As where migrations run in each region.
+  await user("east").query("set session authorization shopper");
   await everywhere(
     "alter table orders drop column old, add column fine boolean not null default is_ordinary()",
     "east",
   );
+  await user("east").query("reset session authorization");
   world.begin("east");
   const rows = await sameEverywhere(
     "select to_jsonb(o) - 'holdfast' as row from orders o order by id",
