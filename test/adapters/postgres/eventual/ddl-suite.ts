@@ -117,7 +117,9 @@ const catalog = `select array(
 
 /** `withSlow`: also the cases that wait for retries. */
 export function ddlSuite(binDir: string, withSlow: boolean): void {
-  const slowTest = withSlow ? test : () => undefined;
+  const slowTest = (name: string, body: () => Promise<void>) => {
+    if (withSlow) void test(name, body);
+  };
   const tables = { ...declared };
   let lab: Lab;
   let world: SharingWorld;
