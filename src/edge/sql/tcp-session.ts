@@ -26,7 +26,7 @@ import { monotonicNow } from "../../host/monotonic.ts";
 import { reset } from "../clients/reset.ts";
 import { kept, type Piece, pieceOf, writePiece } from "../clients/slab.ts";
 import { announce } from "../telemetry/own-log.ts";
-import { ContinuityLink, type LinkedSession } from "./continuity/continuity-link.ts";
+import { ContinuityLink, type LinkedSession } from "./continuity-link.ts";
 import type { Copy } from "./copies.ts";
 import { EarlyLogin } from "./early-login.ts";
 import { Login } from "./login.ts";

@@ -1,3 +1,4 @@
+/** What the edge concludes from the text of a statement, and where it concludes nothing. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { classify } from "../../../../src/edge/sql/continuity/statement.ts";

@@ -1,3 +1,4 @@
+/** Verdicts on commits that were in flight in a failover. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { judgeTicket, type TicketFacts, type Verdict } from "../../../../src/edge/sql/continuity/ticket.ts";

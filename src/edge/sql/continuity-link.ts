@@ -1,12 +1,12 @@
 /** Connects `Continuity` to a client's session at an edge: its sockets, the deadline of a recovery, the log and the metrics. */
-import type { Epoch } from "../../../core/model/id.ts";
-import type { Remake } from "../../../core/traffic/move.ts";
-import { monotonicNow } from "../../../host/monotonic.ts";
-import { announce } from "../../telemetry/own-log.ts";
-import { notExecuted, rolledBack } from "../session-end.ts";
-import type { SessionHost } from "../session-host.ts";
-import { Continuity } from "./continuity.ts";
-import type { Restore } from "./session-state.ts";
+import type { Epoch } from "../../core/model/id.ts";
+import type { Remake } from "../../core/traffic/move.ts";
+import { monotonicNow } from "../../host/monotonic.ts";
+import { announce } from "../telemetry/own-log.ts";
+import { Continuity } from "./continuity/continuity.ts";
+import type { Restore } from "./continuity/session-state.ts";
+import { notExecuted, rolledBack } from "./session-end.ts";
+import type { SessionHost } from "./session-host.ts";
 
 export interface LinkedSession {
   /** Of the client. */
