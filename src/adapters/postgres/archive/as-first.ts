@@ -16,6 +16,7 @@ import { makePrivateFolder, syncTree } from "../server/durable-file.ts";
 import type { MemberMemory } from "../server/member-file.ts";
 import { refuseOccupied } from "../server/occupied.ts";
 import { findOsUser } from "../server/os-user.ts";
+import { requireOwnSchema } from "../server/own-schema.ts";
 import type { Restored } from "./restore.ts";
 import { makeMemberData, moveIn } from "./restored.ts";
 
@@ -54,7 +55,7 @@ export async function beginWithRestored(
   // Its epochs were counted by a control store that is gone.
   for (const database of [adoptedDatabase, defaultDatabase])
     await server
-      .ask(database, "delete from holdfast.epoch", 10_000, signal)
+      .ask(database, `${requireOwnSchema} delete from holdfast.epoch`, 10_000, signal)
       .catch((error: { code?: unknown }) => {
         if (!["3D000", "3F000", "42P01"].includes(String(error.code))) throw error;
       });

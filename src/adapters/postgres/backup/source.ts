@@ -5,6 +5,7 @@ import type { Credentials } from "../../../host/trust/credentials.ts";
 import { DatabaseError } from "../database-error.ts";
 import { ReplicationConnection, type ReplicationTarget } from "../replication/replication.ts";
 import { homes, isElsewhere } from "../server/adopted-settings.ts";
+import { requireOwnSchema } from "../server/own-schema.ts";
 import { readPassFile } from "../server/pass-file.ts";
 import { isRefusedLogin } from "../server/passwords.ts";
 
@@ -120,7 +121,7 @@ async function ask(
     connection = opened.connection;
     const { systemId, position } = await connection.identify();
     const [row] = await connection.sql(
-      `select pg_is_in_recovery() as standby, exists (select from pg_stat_wal_receiver) as streams,
+      `${requireOwnSchema} select pg_is_in_recovery() as standby, exists (select from pg_stat_wal_receiver) as streams,
        (select epoch from holdfast.epoch) as epoch`,
     );
     const role = row?.standby === true ? "standby" : "primary";

@@ -10,6 +10,7 @@
 import { rest } from "../../../core/eventual/rule.ts";
 import { perTick } from "../../../core/eventual/version.ts";
 import { sharingRole } from "../../../core/model/postgres.ts";
+import { requireOwnedBySuperuser } from "../server/own-schema.ts";
 import { quoteBody, quoteIdentifier, quoteText } from "../server/quote.ts";
 import { alterationFoundation } from "./alterations.ts";
 import { guardFoundation, guardOf } from "./ddl-guard.ts";
@@ -48,6 +49,7 @@ const triggerFor = (does: string) => (does === "stamp" ? "~holdfast_stamp" : `ho
 /** What all tables of a database share. It may run again. */
 export const foundation = `
   create schema if not exists ${schema};
+  ${requireOwnedBySuperuser(schema)}
   create table if not exists ${schema}.log (
     xid xid8 not null default pg_current_xact_id(),
     number bigint generated always as identity,

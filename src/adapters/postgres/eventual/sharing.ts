@@ -14,6 +14,7 @@ import type { RegionName, StoreName } from "../../../core/model/id.ts";
 import type { TableRule } from "../../../core/model/shared.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import { privilegedClient } from "../server/client.ts";
+import { isOwnedBySuperuser } from "../server/own-schema.ts";
 import { verifierOf } from "../server/passwords.ts";
 import { quoteBody, quoteText } from "../server/quote.ts";
 import { destroy, Session } from "../server/session.ts";
@@ -320,7 +321,7 @@ export class Sharing {
   /** Returns what takes the changes of each table, as it was made. */
   async #prepare(): Promise<ReadonlyMap<string, KnownTable>> {
     const [is] = await this.#prepareBy<{ readonly there: string | null }>(
-      `select to_regclass('${schema}.tables') as there`,
+      `select to_regclass('${schema}.tables') as there where ${isOwnedBySuperuser(schema)}`,
     );
     const isCurrent =
       is?.there &&

@@ -52,6 +52,12 @@ const rules: Readonly<Record<string, Rule>> = {
     except: ["server/one-value.ts", "server/initialize.ts", "eventual/rights.ts", "eventual/alterations.ts"],
     examples: ['search_path: "public"', "set search_path = pg_catalog, public", "-c search_path=public"],
   },
+  "the table holdfast.epoch is used only after its schema's owner was checked": {
+    pattern: /^(?![\s\S]*requireOwnSchema)[\s\S]*\b(from|into|update) holdfast\.epoch/,
+    folder: postgres,
+    except: [],
+    examples: ["delete from holdfast.epoch"],
+  },
   "every security definer function fixes its search path": {
     pattern: /security definer(?!\s+set search_path)/,
     folder: postgres,

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import type { Client } from "pg";
 import { saveLostRows } from "../../../../../src/adapters/postgres/changes/lost-rows.ts";
+import { foundation } from "../../../../../src/adapters/postgres/eventual/capture.ts";
 import { writeCanary } from "../../../../../src/adapters/postgres/server/canary.ts";
 import { agentOptions, privilegedClient } from "../../../../../src/adapters/postgres/server/client.ts";
 import { findOsUser } from "../../../../../src/adapters/postgres/server/os-user.ts";
@@ -181,4 +182,9 @@ test("a schema named holdfast that a user created is neither written nor granted
   await assert.rejects(writeCanary(server, 2, "pg-a", null), { code: "3F000" });
   await assertNoEscalation();
   assert.deepEqual((await app.query("table holdfast.epoch")).rows, []);
+});
+
+test("a schema named holdfast_shared that a user created is not taken for that of replicated tables", async () => {
+  await app.query("create schema holdfast_shared");
+  await assert.rejects(ask(foundation), { code: "3F000" });
 });
