@@ -5,7 +5,7 @@ import { whyNoPasswords } from "../../host/witness-secrets.ts";
 import { complain, orComplain } from "../connect.ts";
 import { exit } from "../exit.ts";
 import { fromHere, secretsDir } from "../place.ts";
-import { makeKit } from "../setup/kit.ts";
+import { makeKit, publicOnlyKeyFiles } from "../setup/kit.ts";
 import { defaultFile } from "../topology-file.ts";
 import { runningToActBy } from "../topology-in-force.ts";
 
@@ -35,6 +35,10 @@ function write(file: string, { topology: named, secretsDir }: Options): void {
   process.stdout.write(
     `${file} has the topology, the passwords and the keys of ${topology.name}. Move it off this host, to where the loss of all regions does not reach it, and keep it as secret as a password. Make a new one after each "holdfast apply" and "holdfast secrets rotate"\n`,
   );
+  for (const keyFile of publicOnlyKeyFiles(topology))
+    process.stderr.write(
+      `note: ${keyFile} has only public keys, so the kit cannot decrypt the archive: keep the secret key as safe as the kit\n`,
+    );
   if (places.length === 0)
     process.stderr.write(
       "note: no data store has an archive, so the kit brings back everything but the data: add spec.archive\n",

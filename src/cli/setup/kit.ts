@@ -44,6 +44,12 @@ export function makeKit(topology: Topology, text: string, secretsDir: string): K
   };
 }
 
+/** The archives' key files that have only public keys: the kit alone restores nothing from those archives. */
+export function publicOnlyKeyFiles({ dataStores }: Pick<Topology, "dataStores">): readonly string[] {
+  const files = new Set(dataStores.flatMap(({ archive }) => archive?.keyFile ?? []));
+  return [...files].filter((file) => !/^\s*AGE-SECRET-KEY-/im.test(readTextFile(file)));
+}
+
 /** `regions`: with new addresses, which take the place of the old ones everywhere. */
 export function readKit(path: string, regions: readonly StarterRegion[]): Kit {
   let kit: Kit;
