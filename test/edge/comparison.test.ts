@@ -4,12 +4,19 @@ import { test } from "node:test";
 import { EdgeRouter } from "../../src/adapters/adapters.ts";
 import type { ServiceRoute } from "../../src/core/model/routing.ts";
 import { rulesOf } from "../../src/core/model/traffic-failover.ts";
-import { edgeConfig, folder, startHere } from "./parts/edges.ts";
+import { edgeConfig, folder, startHere, type TestEdge, until } from "./parts/edges.ts";
 import { startOrigin } from "./parts/origins.ts";
 import { adminToken, patient, service, signed, table, target } from "./parts/tables.ts";
 
 /** No request is slow, however loaded the machine is. */
 const failover = { ...rulesOf({}), slowAboveMs: 600_000 };
+
+function routerOf({ admin }: TestEdge): EdgeRouter {
+  return new EdgeRouter({
+    admin: { host: "127.0.0.1", port: Number(new URL(admin).port) },
+    token: adminToken,
+  });
+}
 
 /** Sends 40 requests to each of two routes, of which west fails one. Returns those that central got, and the edge's report. */
 async function play(traffic: NonNullable<ServiceRoute["traffic"]>) {
@@ -29,10 +36,7 @@ async function play(traffic: NonNullable<ServiceRoute["traffic"]>) {
   await edge.apply(signed(table(1, { services: { orders } })));
   for (let n = 0; n < 80; n++)
     await (await fetch(`${edge.http}${n % 2 ? "/bad" : "/good"}`, { method: "POST" })).text();
-  const router = new EdgeRouter({
-    admin: { host: "127.0.0.1", port: Number(new URL(edge.admin).port) },
-    token: adminToken,
-  });
+  const router = routerOf(edge);
   const [report] = (await router.traffic(AbortSignal.timeout(20_000))) ?? [];
   await router.close();
   return { inCentral, report };
@@ -47,6 +51,31 @@ test("only requests of the failing route go to the next region, once each, and t
     "west failed",
   ]);
   assert.equal(compared.filter(({ region }) => region === "central").length, inCentral.length);
+});
+
+test("a region whose clients give up before it responds counts as slowed", async () => {
+  using state = folder();
+  await using west = await startOrigin(({ url }, response) => url === "/hang" || response.end());
+  await using edge = await startHere(edgeConfig(state.path));
+  const traffic = { failover: { ...failover, slowAboveMs: 1 } };
+  await edge.apply(
+    signed(
+      table(1, { services: { orders: service([target("west", west.port)], { rules: patient, traffic }) } }),
+    ),
+  );
+  const router = routerOf(edge);
+  const report = async () => (await router.traffic(AbortSignal.timeout(20_000)))?.[0];
+  for (let n = 0; n < 30; n++) await (await fetch(edge.http)).text();
+  await until(
+    async () => {
+      const signal = AbortSignal.timeout(800);
+      await Promise.allSettled(Array.from({ length: 40 }, () => fetch(`${edge.http}/hang`, { signal })));
+      return (await report())?.slowed.includes("west") === true;
+    },
+    "west is slowed",
+    60_000,
+  );
+  await router.close();
 });
 
 test("no request is compared where that is turned off, or where sovereignty allows one region only", async () => {

@@ -9,11 +9,11 @@ import type { Service, Topology } from "../../core/model/topology.ts";
 import { type HeldEvacuation, rulesOf, type TrafficView } from "../../core/model/traffic-failover.ts";
 import { orderTargets } from "../../core/traffic/choose.ts";
 import {
+  conditionIn,
   decideEvacuation,
   decideReturn,
   type RegionFacts,
   settleMs,
-  totalsIn,
 } from "../../core/traffic/failover/evacuation.ts";
 import type { StoredRecord } from "../../ports/store.ts";
 import { entranceOf } from "../journeys.ts";
@@ -103,10 +103,7 @@ export function createTrafficFailover(options: Options): TrafficFailover {
       return { ...about, cause, evidence, brake: decision.brake, because: decision.because };
     // EVACUATE-2: of two agents that decide at once, one adds its move.
     if (!(await records.addMove({ ...about, at: clock.wall() }))) return null;
-    const { responses, failed, sumMs } = totalsIn(traffic, region);
-    const [failedShare = 0, meanMs = 0] =
-      responses === 0 ? [] : [failed / responses, Math.round(sumMs / responses)];
-    const automatic = { owner: self, cause, relapses: 0, failedShare, meanMs };
+    const automatic = { owner: self, cause, relapses: 0, ...conditionIn(traffic, region) };
     await writeDrain(parts, known, { ...about, percent: 100, why: evidence, automatic });
     return null;
   };

@@ -300,7 +300,7 @@ export class Exchange implements AttemptListener {
   #retryForPrimary(one: Try): void {
     this.#isRefusedForPrimary = false;
     this.#primaryRetries++;
-    this.#measurement.over();
+    this.#measurement.failed({ kind: "no-answer" }, true);
     this.#tries.settle(one);
     this.#tries.forget();
     this.#hold("the primary was lost during the request");

@@ -64,6 +64,8 @@ export class Measurement {
 
   /** The exchange is over, perhaps before the try had a result. */
   over(): void {
+    // A client may give up before the edge first looks at a slow try.
+    this.late();
     this.#end("open");
   }
 

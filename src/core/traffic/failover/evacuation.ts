@@ -85,15 +85,26 @@ function findingOf({ traffic, region, rules, databaseCalmMs }: RegionFacts): Fin
   if (found.kind !== "worse") return null;
   const { responses, failed } = totalsIn(traffic, region);
   // The samples favour the routes that fail, and are kept for longer than a fault may last.
-  if (responses === 0 || (found.cause === "errors" && failed < rules.errorRate * responses)) return null;
-  return found;
+  return found.cause === "errors" && failed < Math.max(1, rules.errorRate * responses) ? null : found;
 }
 
 function hasSlowed(traffic: ServiceTraffic | null, region: RegionName): boolean {
   return traffic?.slowed.includes(region) ?? false;
 }
 
-export function totalsIn(traffic: ServiceTraffic | null, region: RegionName): ResponseTotals {
+/** What an evacuation records of the region. The samples include requests that have no response yet. */
+export function conditionIn(
+  traffic: ServiceTraffic | null,
+  region: RegionName,
+): Pick<AutomaticDrain, "failedShare" | "meanMs"> {
+  const { responses, failed, sumMs } = totalsIn(traffic, region);
+  const times = (traffic?.samples ?? []).flatMap((one) => (one.region === region ? [one.tookMs] : []));
+  const sampledMs = times.reduce((sum, ms) => sum + ms, 0) / Math.max(1, times.length);
+  const count = Math.max(1, responses);
+  return { failedShare: failed / count, meanMs: Math.round(Math.max(sumMs / count, sampledMs)) };
+}
+
+function totalsIn(traffic: ServiceTraffic | null, region: RegionName): ResponseTotals {
   return traffic?.regions.find((one) => one.region === region) ?? { responses: 0, failed: 0, sumMs: 0 };
 }
 

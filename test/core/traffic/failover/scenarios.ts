@@ -57,6 +57,14 @@ export const scenarios: Readonly<Record<string, Expectation>> = {
     ...{ seconds: 20, latency: slows(1500, isSick) },
     check: leavesWithin(10),
   },
+  "a quiet region that stops responding is left, and stays away for the hold-down": {
+    ...{ seconds: 100, rate: () => 1.5, latency: (one, usualMs) => (isSick(one) ? 1e6 : 8 * usualMs) },
+    check: ({ orders }) =>
+      assert.deepEqual(
+        orders.map(({ percent }) => percent),
+        [100],
+      ),
+  },
   "a region with one request a second is left": {
     ...broken,
     seconds: 60,

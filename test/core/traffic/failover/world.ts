@@ -125,13 +125,11 @@ export function play(scenario: Scenario, seed: number, modules: Modules = produc
     const next = modules.evacuation.decideEvacuation(facts, () => brakes);
     if (next.kind === "hold") outcome.brakes.add(next.brake);
     if (next.kind !== "evacuate") return;
-    const { responses, failed, sumMs } = modules.evacuation.totalsIn(traffic, "west");
-    Object.assign(order, {
-      cause: next.finding.cause,
-      relapses: 0,
-      failedShare: failed / responses,
-      meanMs: sumMs / responses,
-    });
+    Object.assign(
+      order,
+      { cause: next.finding.cause, relapses: 0 },
+      modules.evacuation.conditionIn(traffic, "west"),
+    );
     give(100);
   };
 
