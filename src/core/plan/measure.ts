@@ -2,7 +2,7 @@
 import { drainName } from "../model/drain.ts";
 import { isUnserved, whyNotBack } from "../model/needed.ts";
 import type { Condition, DrainAct, StepAct } from "../model/plan.ts";
-import type { DrainView, StatusView } from "../model/status.ts";
+import { type DrainView, isBlocked, type StatusView } from "../model/status.ts";
 
 /** Empty: it is. null: the status does not tell. */
 export function whyNotDone(act: StepAct, view: StatusView): string | null {
@@ -141,7 +141,9 @@ function whyNotWhole({ regions, dataStores }: StatusView, besides: string): stri
 
 function whyNotServed(view: StatusView): string {
   const { dataStores, services, journeys = [] } = view;
-  const unled = dataStores.find((store) => store.phase !== "released" && isUnserved(store, view));
+  const unled = dataStores.find(
+    (store) => store.phase !== "released" && (isUnserved(store, view) || isBlocked(store)),
+  );
   if (unled) return `writes to ${unled.name} are not served`;
   const down = services.find(({ isDown }) => isDown);
   if (down) return `${down.name} answers nowhere`;
