@@ -60,10 +60,21 @@ test("a misspelt command, subcommand or option is found", () => {
 });
 
 test("every page that source code, units or alert rules name exists", () => {
-  const missing = files("{src/**/*.{ts,txt},systemd/*,monitoring/*,scenarios/*}").flatMap((file) =>
+  const missing = files(
+    "{src/**/*.{ts,txt},{systemd,monitoring,scenarios}/**/*.{service,timer,conf,yml,yaml}}",
+  ).flatMap((file) =>
     [...read(file).matchAll(/(?<![\w.]\/)docs\/[\w/-]+\.md/g)]
       .filter(([page]) => !existsSync(`${root}${page}`))
       .map(([page]) => `${file}: ${page}`),
   );
   assert.deepEqual(missing, []);
+});
+
+test("the index links every page of the manual", () => {
+  const index = read("docs/README.md");
+  const pages = files("docs/{guide,reference,concepts,benchmarks}/*.md");
+  assert.deepEqual(
+    pages.filter((page) => !index.includes(`](${page.slice("docs/".length)})`)),
+    [],
+  );
 });
