@@ -55,7 +55,11 @@ async function freeze(forMs: number): Promise<void> {
   const { dir, member } = primaryRegionOf(lab);
   const volume = disks.of === "regions" ? dir : dirname(member?.dataDir ?? "");
   const broken = breakDisk(volume, { kind: "disk-hang" }, forMs);
-  await pause(forMs, undefined, { signal }).finally(() => broken.end(AbortSignal.timeout(10_000)));
+  try {
+    await pause(forMs, undefined, { signal });
+  } finally {
+    await broken.end(AbortSignal.timeout(10_000));
+  }
 }
 
 /** Blocks every writer. */
@@ -119,7 +123,8 @@ try {
   }
   await writers.stop();
   const client = await connect(edgeUrl(primaryRegionOf(lab)));
-  const lost = await writers.lost(client).finally(() => client.end());
+  const lost = await writers.lost(client);
+  await client.end();
   const { fromOldPrimary, acknowledged } = writers;
   console.log(
     `${acknowledged.length} rows acknowledged, ${lost} lost, ${fromOldPrimary} by an old primary; all standbys stream`,

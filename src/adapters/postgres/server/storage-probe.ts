@@ -120,9 +120,13 @@ export class StorageProbe {
       const { dev: device } = await stat(folder, { bigint: true });
       if (this.#volumes.some((volume) => volume.device === device)) continue;
       const path = join(folder, `pgsql_tmp.holdfast-${process.pid}`);
-      const file = await open(path, O_WRONLY | O_CREAT | O_EXCL | O_DSYNC, 0o600).finally(() =>
-        unlink(path).catch(() => undefined),
-      );
+      let file: FileHandle;
+      try {
+        file = await open(path, O_WRONLY | O_CREAT | O_EXCL | O_DSYNC, 0o600);
+      } finally {
+        // Also removes a file that an agent with the same process id has left.
+        await unlink(path).catch(() => undefined);
+      }
       if (generation !== this.#generation) return file.close();
       this.#volumes.push({ file, device });
     }

@@ -37,9 +37,11 @@ test("a frozen volume is found stalled under an idle primary, and under the data
   const whileFrozen = async () => {
     await untilHealthy();
     const frozen = breakDisk(volume, { kind: "disk-hang" }, 70_000);
-    return inspectUntil(() => watch?.report.condition === "stalled").finally(() =>
-      frozen.end(within(30_000)),
-    );
+    try {
+      return await inspectUntil(() => watch?.report.condition === "stalled");
+    } finally {
+      await frozen.end(within(30_000));
+    }
   };
 
   try {
