@@ -1,7 +1,7 @@
 /** docs/reference/cli.md, made from the commands, as the man pages are. */
 import { readFileSync } from "node:fs";
 import { type Command, Command as EmptyCommand, Help } from "commander";
-import { groups } from "../src/cli/command-groups.ts";
+import { commandOf, nouns, tasks } from "../src/cli/nouns.ts";
 import { withConnection } from "../src/cli/connect.ts";
 import { exit } from "../src/cli/exit.ts";
 import { helpAfter, isLeaf } from "./man-pages.ts";
@@ -44,13 +44,18 @@ export function commandReference(program: Command): string {
 
 In a clone that is not installed, \`alias holdfast="node $PWD/bin/holdfast.mjs"\`; in scripts \`npm run -s holdfast -- COMMAND\`. Every command has \`--help\`, which says the same as this page. Results go to standard output, everything else to standard error; colour only where there is a terminal, and never with \`NO_COLOR\`. Compiled code is cached in \`~/.cache/holdfast\` (6 MB), so commands start faster from the second run on. Node 20 does not do that, and \`NODE_DISABLE_COMPILE_CACHE=1\` turns it off.
 
-| to | use |
+| task | commands |
 |---|---|
-${Object.entries(groups)
-  .map(
-    ([heading, group]) =>
-      `| ${heading.slice(0, -1).toLowerCase()} | ${linksTo(Object.keys(group), commands)} |`,
-  )
+${Object.entries(tasks)
+  .map(([task, names]) => `| ${task} | ${linksTo(names, commands)} |`)
+  .join("\n")}
+
+The other commands are grouped under nouns, as in \`holdfast traffic drain\`. Each also runs under the name in its heading below (\`holdfast drain\`), which this manual uses.
+
+| noun | commands |
+|---|---|
+${Object.entries(nouns)
+  .map(([noun, names]) => `| \`${noun}\` | ${linksTo(names, commands)} |`)
   .join("\n")}
 
 ## Exit codes
@@ -124,9 +129,12 @@ function sectionsOf(command: Command, path: string): readonly Section[] {
 }
 
 function linksTo(names: readonly string[], sections: readonly Section[]): string {
-  return sections
-    .filter(({ path }) => names.includes(path.split(" ")[0] ?? ""))
-    .map(({ path }) => `[${path}](#holdfast-${path.replaceAll(" ", "-")})`)
+  return names
+    .flatMap((name) =>
+      sections
+        .filter(({ path }) => path.split(" ")[0] === commandOf(name))
+        .map(({ path }) => `[${path.replace(commandOf(name), name)}](#holdfast-${path.replaceAll(" ", "-")})`),
+    )
     .join(", ");
 }
 

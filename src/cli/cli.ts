@@ -1,8 +1,9 @@
 /** The command line: one file a command, one line a command here. */
 import { Command, CommanderError, Option } from "commander";
 import { version } from "../core/model/version.ts";
-import { groups, registerIn } from "./command-groups.ts";
+import { commands, registerIn } from "./command-groups.ts";
 import { exit, exitHelp, exitWith } from "./exit.ts";
+import { commandOf, overview, subcommandsOf, withoutNoun } from "./nouns.ts";
 import { meantCommand } from "./other-words.ts";
 import { guardRepeatedOptions } from "./repeated-options.ts";
 import { withRootPrograms } from "./root-path.ts";
@@ -11,7 +12,7 @@ import { wrapProse } from "./wrap.ts";
 process.env.PATH = withRootPrograms(process.env.PATH ?? "/usr/bin:/bin");
 
 const program = new Command("holdfast")
-  .description("Keeps a service running when a region fails.")
+  .description("Multi-region high availability and disaster recovery for PostgreSQL services.")
   .version(version)
   .showHelpAfterError('(add "--help" to see arguments and options)')
   .showSuggestionAfterError()
@@ -22,8 +23,10 @@ const program = new Command("holdfast")
   // Commands inherit it: a wrong command line ends with 2, not with commander's 1.
   .exitOverride();
 
-const [asked = ""] = process.argv.slice(2);
-const isKnown = Object.values(groups).some((group) => Object.hasOwn(group, asked));
+// In place: the lab starts this process again with the same arguments.
+process.argv.splice(2, Number.POSITIVE_INFINITY, ...withoutNoun(process.argv.slice(2)));
+const [asked = "", next = ""] = process.argv.slice(2);
+const isKnown = Object.hasOwn(commands, asked);
 const meant = isKnown ? null : meantCommand(asked);
 if (meant !== null) {
   process.stderr.write(
@@ -33,6 +36,9 @@ if (meant !== null) {
 }
 // The completion of a shell knows all of them.
 await registerIn(program, (name) => !isKnown || name === asked || asked === "completion");
+addNoun(asked === "help" ? next : asked);
+// After the commands were added, which would inherit it.
+program.configureHelp({ formatHelp: () => overview(program.description()) });
 nameVersion(program.commands);
 guardRepeatedOptions(program);
 program.hook("preAction", async (_program, command) => {
@@ -41,9 +47,18 @@ program.hook("preAction", async (_program, command) => {
   if (hasFolders) (await import("./host-folders.ts")).takeHostFolders(command);
 });
 
+/** A noun that came without a known subcommand lists its subcommands, or suggests the nearest. */
+function addNoun(noun: string): void {
+  const words = subcommandsOf(noun);
+  if (words === undefined) return;
+  const group = program.command(noun).helpCommand(false);
+  for (const word of words)
+    group.command(word).description(program.commands.find((one) => one.name() === commandOf(word))?.description() ?? "");
+}
+
 /** Of every command: `holdfast fencer --version` is what one types who wonders what a unit runs. */
-function nameVersion(commands: readonly Command[]): void {
-  for (const command of commands) {
+function nameVersion(all: readonly Command[]): void {
+  for (const command of all) {
     command.addOption(new Option("--version").hideHelp());
     command.on("option:version", () => {
       process.stdout.write(`${version}\n`);

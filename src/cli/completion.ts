@@ -6,12 +6,13 @@
  */
 import type { Argument, Command, Option } from "commander";
 import { groupBy } from "../core/model/group-by.ts";
+import { commandOf, nouns, tasks } from "./nouns.ts";
 
 export const shells = ["bash", "zsh", "fish"] as const;
 export type Shell = (typeof shells)[number];
 
 export function completionFor(shell: Shell, program: Command): string {
-  const levels = levelsOf(program, []);
+  const levels = levelsWithNouns(program);
   return { bash: forBash, zsh: forZsh, fish: forFish }[shell](levels);
 }
 
@@ -45,6 +46,26 @@ const named: Readonly<Record<string, string>> = {
 
 /** Stands for the regions that are no witness. */
 const leading = "Leading";
+
+/** Every command under its own name, and under the spelling that `--help` shows. */
+function levelsWithNouns(program: Command): readonly Level[] {
+  const spelled = (words: readonly string[]) =>
+    words.flatMap((word) =>
+      program.commands.filter((one) => one.name() === commandOf(word)).map((command) => ({ word, about: command.description(), command })),
+    );
+  const renamed = spelled(Object.values(tasks).flat().filter((word) => commandOf(word) !== word));
+  const nounWords = Object.entries(nouns).map(([word, words]) => ({ word, about: words.join(", ") }));
+  return [
+    ...levelsOf(program, []).map((level) =>
+      level.path === "" ? { ...level, commands: [...level.commands, ...renamed, ...nounWords] } : level,
+    ),
+    ...renamed.flatMap(({ word, command }) => levelsOf(command, [word])),
+    ...Object.entries(nouns).flatMap(([noun, words]) => [
+      { path: noun, commands: spelled(words), options: [], values: [] },
+      ...spelled(words).flatMap(({ word, command }) => levelsOf(command, [noun, word])),
+    ]),
+  ];
+}
 
 function levelsOf(command: Command, path: readonly string[]): readonly Level[] {
   const commands = command.commands.map((one) => ({ word: one.name(), about: one.description() }));

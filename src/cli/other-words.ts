@@ -10,7 +10,7 @@ const otherWords: Readonly<Record<string, readonly string[]>> = {
   undrain: ["resume", "uncordon"],
   run: ["start", "up", "serve"],
   apply: ["reload", "deploy", "edit-config"],
-  validate: ["lint", "config"],
+  validate: ["lint"],
   "backup list": ["backups", "restore", "snapshot"],
   sessions: ["clients", "connections"],
   secrets: ["password", "passwords", "rotate"],

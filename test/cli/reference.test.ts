@@ -7,6 +7,8 @@ import { commandReference } from "../../scripts/command-reference.ts";
 import { isLeaf } from "../../scripts/man-pages.ts";
 import { registerIn } from "../../src/cli/command-groups.ts";
 import { exit } from "../../src/cli/exit.ts";
+import { commandOf, nouns, tasks, withoutNoun } from "../../src/cli/nouns.ts";
+import { assertTranscript } from "../transcript.ts";
 import { holdfast } from "./run.ts";
 
 const file = new URL("../../docs/reference/cli.md", import.meta.url);
@@ -92,10 +94,23 @@ test("every exit code has a row, and every row a code", () => {
   assert.deepEqual(codes, Object.values(exit));
 });
 
-test("the command line offers what the page describes", async () => {
+test("the help has every command once, and fits a terminal of 80 by 24", async () => {
+  const listed = [...Object.values(tasks), ...Object.values(nouns)].flat().map(commandOf);
+  assert.deepEqual(listed.sort(), program.commands.map((one) => one.name()).sort());
+  assert.deepEqual(Object.keys(nouns).filter((noun) => commands.has(noun)), []);
   const { code, stdout } = await holdfast(["--help"]);
   assert.equal(code, 0);
-  const offered = [...stdout.matchAll(/^ {2}([a-z-]+)(?= [[<]| {2})/gm)].map(([, name]) => name);
-  const expected = new Set([...documented.keys()].map((name) => name.split(" ")[0]));
-  assert.deepEqual(new Set(offered.filter((name) => name !== "help")), expected);
+  const lines = stdout.trimEnd().split("\n");
+  assert.ok(lines.length <= 24 && lines.every(({ length }) => length <= 80), stdout);
+  assertTranscript(new URL("transcripts/help.txt", import.meta.url), stdout);
+});
+
+test("a command runs the same under its noun, and a noun alone lists its commands", async () => {
+  assert.deepEqual(withoutNoun(["auth", "users", "add", "ana"]), ["people", "add", "ana"]);
+  assert.deepEqual(withoutNoun(["help", "conflicts"]), ["help", "lost"]);
+  assert.deepEqual(withoutNoun(["list"]), ["list"]);
+  assert.deepEqual(await holdfast(["config", "schema"]), await holdfast(["schema"]));
+  const { code, stderr } = await holdfast(["traffic"]);
+  assert.equal(code, exit.usage);
+  assertTranscript(new URL("transcripts/help-of-a-noun.txt", import.meta.url), stderr);
 });

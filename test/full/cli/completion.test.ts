@@ -32,6 +32,8 @@ test("bash offers commands, their options, choices, and regions of the topology"
       .map(([, word]) => word)
       .join(" ");
   assert.equal(offers("swi"), "switchover");
+  assert.equal(offers("traffic", "dr"), "drain");
+  assert.equal(offers("test", "drill", "h"), "history");
   assert.equal(offers("drill", "h"), "history");
   assert.equal(offers("backup", "take", "--ke"), "--keep");
   assert.equal(offers("completion", ""), "bash zsh fish");

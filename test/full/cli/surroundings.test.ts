@@ -9,6 +9,7 @@ import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { findFreePorts } from "../../../src/adapters/adapters.ts";
 import { until } from "../../../src/adapters/postgres/until.ts";
+import { commands } from "../../../src/cli/command-groups.ts";
 import { meantCommand } from "../../../src/cli/other-words.ts";
 import { prepareHost } from "../../../src/cli/setup/host.ts";
 import { writeOneRegion } from "../../cli/one-region.ts";
@@ -29,10 +30,9 @@ test("a command under its name elsewhere is found", async () => {
   const run = await holdfast(["promote", "pg-west"]);
   assert.match(run.stderr, /unknown command 'promote'\n\(Did you mean switchover, or failover if/);
   assert.equal(run.code, 2);
-  const known = (await holdfast(["--help"])).stdout;
   for (const word of ["logs", "reinit", "certs", "start", "restore"]) {
     const [command = ""] = meantCommand(word)?.split(" ") ?? [];
-    assert.match(known, new RegExp(`^  ${command} \\[`, "m"), word);
+    assert.ok(Object.hasOwn(commands, command), word);
   }
 });
 

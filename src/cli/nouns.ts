@@ -1,0 +1,64 @@
+/**
+ * How `holdfast --help` arranges the commands: frequent ones by task, the others under a noun (`holdfast traffic drain`).
+ *
+ * A noun is only another spelling. Every command also runs under its own name (`holdfast drain`), with the same output.
+ */
+
+/** Heading -> commands that are typed without a noun. */
+export const tasks: Readonly<Record<string, readonly string[]>> = {
+  "Set up": ["demo", "dev", "init", "invite", "join", "adopt", "release", "completion"],
+  Diagnose: ["status", "console", "doctor", "readiness"],
+  "Fail over": ["switchover", "failover", "failback", "approve"],
+  Operate: ["maintenance", "restart", "reseed", "upgrade", "plan"],
+  Data: ["backup", "restore", "kit", "conflicts"],
+};
+
+/** Noun -> its subcommands. */
+export const nouns: Readonly<Record<string, readonly string[]>> = {
+  traffic: ["drain", "undrain", "degrade", "routers", "sessions", "probe"],
+  config: ["apply", "diff", "validate", "check", "schema", "slo"],
+  incident: ["list", "acknowledge", "settle", "review", "notify", "replay"],
+  auth: ["login", "logout", "whoami", "users", "confirm", "break-glass"],
+  security: ["secrets", "tls", "harden", "audit", "evidence"],
+  test: ["drill", "practice", "lab", "sim"],
+  server: ["run", "agent", "edge", "fencer", "units", "store", "uninstall"],
+};
+
+const renamed: Readonly<Record<string, string>> = {
+  conflicts: "lost",
+  list: "incidents",
+  users: "people",
+  tls: "trust",
+};
+
+/** The command that a word of `tasks` or `nouns` runs. */
+export function commandOf(word: string): string {
+  return Object.hasOwn(renamed, word) ? (renamed[word] as string) : word;
+}
+
+export function subcommandsOf(word: string): readonly string[] | undefined {
+  return Object.hasOwn(nouns, word) ? nouns[word] : undefined;
+}
+
+/** The arguments with the command under its own name. A noun without a known subcommand stays. */
+export function withoutNoun(args: readonly string[]): readonly string[] {
+  const [first = "", second = "", ...rest] = args;
+  if (first === "help") return [first, ...withoutNoun(args.slice(1))];
+  if (subcommandsOf(first)?.includes(second)) return [commandOf(second), ...rest];
+  return Object.values(tasks).flat().includes(first) ? [commandOf(first), ...args.slice(1)] : args;
+}
+
+export function overview(description: string): string {
+  const rows = (table: typeof nouns) =>
+    Object.entries(table).map(([name, words]) => `  ${name.padEnd(11)}${words.join("  ")}`);
+  return [
+    "Usage: holdfast COMMAND [options]     (each has --help)",
+    description,
+    "",
+    ...rows(tasks),
+    "",
+    'Under a noun, as in "holdfast traffic drain":',
+    ...rows(nouns),
+    "",
+  ].join("\n");
+}
