@@ -1,7 +1,7 @@
 /** `holdfast restore`: a data store as it was at a moment, from its archive. */
 import { join, resolve } from "node:path";
 import { type Command, Option } from "commander";
-import { archivedStores } from "../../core/eventual/archived.ts";
+import { archivedStores } from "../../core/archive/archived-stores.ts";
 import type { DataStore, Topology } from "../../core/model/topology.ts";
 import { bounded } from "../bounded.ts";
 import { complain, orComplain, tokenFile } from "../connect.ts";

@@ -1,7 +1,7 @@
 /** Data that every region writes, as the file says it: what it compiles to, and what is refused with a way out. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { archivedStores } from "../../../src/core/eventual/archived.ts";
+import { archivedStores } from "../../../src/core/archive/archived-stores.ts";
 import { diffTopologies } from "../../../src/core/spec/diff.ts";
 import { lint } from "../../../src/core/spec/lint.ts";
 import { assumptionsFor } from "../../../src/core/spec/recovery.ts";
