@@ -5,6 +5,7 @@ import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { Command } from "commander";
 import { registerIn } from "../../src/cli/command-groups.ts";
+import { withoutNoun } from "../../src/cli/nouns.ts";
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
 const read = (file: string) => readFileSync(`${root}${file}`, "utf8");
@@ -16,7 +17,7 @@ await registerIn(program);
 /** Subcommands and options in a command line that the CLI does not have. */
 function unknownWords(line: string): string[] {
   const [own = ""] = line.replace(/"[^"]*"|'[^']*'/g, "TEXT").split(/ (?:--|#|\||>|<|&&|\|\|)(?: |$)|[;)]/);
-  const words = own.split(/ +/).slice(1);
+  const words = withoutNoun(own.split(/ +/).slice(1));
   const child = (parent: Command, word = "") =>
     parent.commands.find((each) => [each.name(), ...each.aliases()].includes(word));
   const path = [program];

@@ -4,9 +4,9 @@
  * They compare the table's definition with the one that was stored before, and parse no SQL. So they work for any migration tool, for
  * several statements in one message, and inside functions.
  *
- * GUARD-1. A statement is refused if the table could not be replicated afterwards, or if its effect on rows does not follow from the catalogs.
- * GUARD-2. Every other change is added to `alterations.ts` as statements that may run again.
- * GUARD-3. With `session_replication_role = replica`, which only a superuser can set, a change stays in its region.
+ * - A statement is refused if the table could not be replicated afterwards, or if its effect on rows does not follow from the catalogs.
+ * - Every other change is added to `alterations.ts` as statements that may run again.
+ * - With `session_replication_role = replica`, which only a superuser can set, a change stays in its region.
  */
 import { sharingRole } from "../../../core/model/postgres.ts";
 import { quoteBody, quoteText } from "../server/quote.ts";
