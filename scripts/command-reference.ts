@@ -1,9 +1,9 @@
 /** docs/reference/cli.md, made from the commands, as the man pages are. */
 import { readFileSync } from "node:fs";
 import { type Command, Command as EmptyCommand, Help } from "commander";
-import { commandOf, nouns, tasks } from "../src/cli/nouns.ts";
 import { withConnection } from "../src/cli/connect.ts";
 import { exit } from "../src/cli/exit.ts";
+import { commandOf, nouns, tasks } from "../src/cli/nouns.ts";
 import { helpAfter, isLeaf } from "./man-pages.ts";
 
 /** By what `exit` calls it: what it means, and what a script does. */
@@ -133,7 +133,9 @@ function linksTo(names: readonly string[], sections: readonly Section[]): string
     .flatMap((name) =>
       sections
         .filter(({ path }) => path.split(" ")[0] === commandOf(name))
-        .map(({ path }) => `[${path.replace(commandOf(name), name)}](#holdfast-${path.replaceAll(" ", "-")})`),
+        .map(
+          ({ path }) => `[${path.replace(commandOf(name), name)}](#holdfast-${path.replaceAll(" ", "-")})`,
+        ),
     )
     .join(", ");
 }

@@ -53,7 +53,9 @@ function addNoun(noun: string): void {
   if (words === undefined) return;
   const group = program.command(noun).helpCommand(false);
   for (const word of words)
-    group.command(word).description(program.commands.find((one) => one.name() === commandOf(word))?.description() ?? "");
+    group
+      .command(word)
+      .description(program.commands.find((one) => one.name() === commandOf(word))?.description() ?? "");
 }
 
 /** Of every command: `holdfast fencer --version` is what one types who wonders what a unit runs. */

@@ -51,9 +51,15 @@ const leading = "Leading";
 function levelsWithNouns(program: Command): readonly Level[] {
   const spelled = (words: readonly string[]) =>
     words.flatMap((word) =>
-      program.commands.filter((one) => one.name() === commandOf(word)).map((command) => ({ word, about: command.description(), command })),
+      program.commands
+        .filter((one) => one.name() === commandOf(word))
+        .map((command) => ({ word, about: command.description(), command })),
     );
-  const renamed = spelled(Object.values(tasks).flat().filter((word) => commandOf(word) !== word));
+  const renamed = spelled(
+    Object.values(tasks)
+      .flat()
+      .filter((word) => commandOf(word) !== word),
+  );
   const nounWords = Object.entries(nouns).map(([word, words]) => ({ word, about: words.join(", ") }));
   return [
     ...levelsOf(program, []).map((level) =>

@@ -97,7 +97,10 @@ test("every exit code has a row, and every row a code", () => {
 test("the help has every command once, and fits a terminal of 80 by 24", async () => {
   const listed = [...Object.values(tasks), ...Object.values(nouns)].flat().map(commandOf);
   assert.deepEqual(listed.sort(), program.commands.map((one) => one.name()).sort());
-  assert.deepEqual(Object.keys(nouns).filter((noun) => commands.has(noun)), []);
+  assert.deepEqual(
+    Object.keys(nouns).filter((noun) => commands.has(noun)),
+    [],
+  );
   const { code, stdout } = await holdfast(["--help"]);
   assert.equal(code, 0);
   const lines = stdout.trimEnd().split("\n");
