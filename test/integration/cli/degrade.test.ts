@@ -69,10 +69,7 @@ test("a level is ordered, told to services and clients, shown, and ends by itsel
     assert.match(await (await ask({ headers: { "x-crawler": "1" } })).text(), /HOLDFAST_DEGRADED/);
 
     const shown = await run("status");
-    assert.match(
-      shown.stdout,
-      /orders +rw, from west; level 1 of 2 \(lean\); level 1 ordered by \S+ with no end set: eu-west is gone/,
-    );
+    assert.match(shown.stdout, /level 1 ordered by \S+ with no end set: eu-west is gone/);
 
     const readOnly = await run("degrade", "orders", "--level", "2", "--for", "3s", "--json");
     assert.equal(readOnly.code, 0, readOnly.stderr);

@@ -5,6 +5,7 @@ import { after, before, test } from "node:test";
 import pg from "pg";
 import { createIdempotency, idempotencyMigration, joinWork, type Work } from "../../../src/sdk/sdk.ts";
 import { startPostgres, type TestPostgres } from "../../examples/postgres.ts";
+import { eventually } from "../../lab/demo-process.ts";
 
 let postgres: TestPostgres;
 let pool: pg.Pool;
@@ -244,5 +245,6 @@ test("an ORM's session that led to a standby is not used again, and one that end
   }
   const [last] = (await joined.query("SELECT pg_backend_pid() AS pid")).rows;
   assert.notEqual(last.pid, first.pid);
-  assert.equal(pool.totalCount - pool.idleCount, 0);
+  // The error of a terminated session arrives before its connection closes.
+  await eventually("every session is back in the pool", 10_000, () => pool.totalCount === pool.idleCount);
 });

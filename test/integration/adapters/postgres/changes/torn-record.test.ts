@@ -14,6 +14,13 @@ for (const { name, binDir } of await installations())
       await using lab = await Lab.make(binDir);
       const [a, b, c] = await lab.cluster(1);
       assert.ok(a && b && c);
+      // These write WAL on their own schedule, which would flush the rest of the record. They are killed with their server.
+      const admin = await lab.admin("pg-a");
+      const writers = await admin.query(
+        "select pid from pg_stat_activity where backend_type in ('background writer', 'autovacuum launcher')",
+      );
+      for (const { pid } of writers.rows) process.kill(pid, "SIGSTOP");
+      await admin.end();
       const client = await lab.client("pg-a");
       const { rows } = await client.query(
         "select pg_logical_emit_message(false, 'half', repeat('x', 20000)) - '0/0' as end",
