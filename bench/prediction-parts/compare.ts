@@ -1,6 +1,7 @@
 /** One simulated run that compares "if it fails now, X takes over" with what happens when the primary's region then fails. */
 import { viewStatus } from "../../src/agent/status/view.ts";
 import { type LeaseRecord, recordKeys } from "../../src/core/model/record.ts";
+import type { TakeoverView } from "../../src/core/model/status.ts";
 import { fault, forGood } from "../../src/sim/fault.ts";
 import { Inflictor } from "../../src/sim/inflict.ts";
 import { millis, seconds } from "../../src/sim/kernel.ts";
@@ -32,7 +33,6 @@ export function compare(seed: number): { readonly outcome: Outcome; readonly pre
   const store = agent?.state && host ? viewStatus(agent.state, host.monotonicMs()).dataStores[0] : undefined;
   const primary = siteList.findIndex(({ region }) => region === store?.primary?.region);
   if (!store?.takeover || primary < 0) return { outcome: "no primary, so no prediction", prediction: "" };
-  const { region, needs, text: prediction } = store.takeover;
 
   const failedAt = kernel.now;
   new Inflictor(world).inflict(fault("kill-region", failedAt, { a: primary, lasts: forGood }));
@@ -44,19 +44,20 @@ export function compare(seed: number): { readonly outcome: Outcome; readonly pre
   const successor = isWriting()
     ? store.members.find(({ name }) => name === lease?.primary?.member)
     : undefined;
-  return {
-    outcome: outcomeOf(needs === "nothing" ? region : null, prediction, successor?.region),
-    prediction,
-  };
+  return { outcome: outcomeOf(store.takeover, successor?.region), prediction: store.takeover.text };
 }
 
-function outcomeOf(promised: string | null, prediction: string, successor: string | undefined): Outcome {
-  if (promised === null)
+function outcomeOf(
+  { region, alternatives = [], needs }: TakeoverView,
+  successor: string | undefined,
+): Outcome {
+  if (needs !== "nothing")
     return successor
       ? "a region took over, although status promised none"
       : "no region took over, as predicted";
   if (successor === undefined) return "WRONG: no region took over";
-  if (successor === promised) return "the named region took over";
-  const isStated = [successor, "another region"].some((name) => prediction.includes(`; ${name} instead`));
-  return isStated ? "the stated alternative took over" : "WRONG: another region took over";
+  if (successor === region) return "the named region took over";
+  return alternatives.includes(successor)
+    ? "the stated alternative took over"
+    : "WRONG: another region took over";
 }

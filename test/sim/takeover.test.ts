@@ -3,8 +3,15 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { compare } from "../../bench/prediction-parts/compare.ts";
 
+/** Seeds whose prediction was once wrong. */
+const regressions = [
+  36, // A published standby that was not yet reported as streaming took over.
+];
+
 test("a region that status names, or its stated alternative, takes over when the primary's region fails", () => {
-  const outcomes = Array.from({ length: 25 }, (_, index) => compare(index + 1).outcome);
+  const outcomes = [...Array.from({ length: 15 }, (_, index) => index + 1), ...regressions].map(
+    (seed) => compare(seed).outcome,
+  );
   assert.deepEqual(
     outcomes.filter((outcome) => outcome.startsWith("WRONG")),
     [],

@@ -80,7 +80,15 @@ const dataStore = z.looseObject({
   members: z.array(member),
   walCopy: member.optional().describe("keeps the newest WAL in a region without a member, and never leads"),
   takeover: z
-    .looseObject({ region: text.nullable(), needs: word("nothing", "approval", "repair"), text })
+    .looseObject({
+      region: text.nullable(),
+      alternatives: z
+        .array(text)
+        .optional()
+        .describe("regions that take over instead if their standby has more WAL"),
+      needs: word("nothing", "approval", "repair"),
+      text,
+    })
     .optional()
     .describe("what happens if the region of the primary fails now; absent: there is no primary"),
   losses: z

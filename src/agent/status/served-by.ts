@@ -6,8 +6,7 @@ import type { Timing } from "../../core/machine/timing.ts";
 import { writersOf } from "../../core/model/database/active-active.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import { describeNames, describeSize, describeSpan } from "../../core/model/primitives/describe.ts";
-import { copiesNeeded, isAvoided } from "../../core/model/promotion.ts";
-import { replayLeftMaxBytes } from "../../core/model/record.ts";
+import { compareCandidates, copiesNeeded, hasMuchToReplay, isAvoided } from "../../core/model/promotion.ts";
 import { lacksGate, lacksGateText, unloggedKey } from "../../core/model/remark.ts";
 import {
   copiesOf,
@@ -166,13 +165,17 @@ function standbyTakeoverOf(
     );
   }
   const drained = drainedRegions(state);
-  const avoided = ({ name }: MemberView) =>
-    Number(isAvoided({ dataStore, drained }, name, reportOf(state, dataStore, name)));
+  const candidate = ({ name, region, replayLagBytes }: MemberView) => ({
+    isAvoided: isAvoided({ dataStore, drained }, name, reportOf(state, dataStore, name)),
+    replayBytes: replayLagBytes,
+    // WAL positions are known only after the failure.
+    position: 0,
+    storeMs: state.agents[region]?.record.storeMs ?? 0,
+  });
   const refused = whole.map(({ name }) => whyNotPermitted(dataStore, regions, name));
-  // The order of CLAIM-2, up to the WAL positions, which are known only after the failure.
-  const [heir, ...rivals] = whole
+  const [heir] = whole
     .filter((_, at) => refused[at] === "")
-    .toSorted((a, b) => avoided(a) - avoided(b) || Number(hasMuchLeft(a)) - Number(hasMuchLeft(b)));
+    .toSorted((a, b) => compareCandidates(candidate(a), candidate(b)));
   const shutOff = tended.find(lacksGate);
   if (!heir && shutOff) return none(`no member can serve clients: ${lacksGateText(shutOff.name)}`);
   const away = store.members.filter(({ name }) => name !== store.primary?.member && !standbys.includes(name));
@@ -191,11 +194,17 @@ function standbyTakeoverOf(
   const { region } = heir;
   if (votes < quorum)
     return none(`no member can take over: only ${votes} of the other regions can vote, ${quorum} are needed`);
-  const rival = rivals.length === 1 ? rivals[0]?.region : "another region";
-  const other = rivals.length === 0 ? "" : `; ${rival} instead, if it is ahead`;
+  // The decision compares positions, so a published standby competes whether or not it was last reported as streaming.
+  const alternatives = store.members
+    .filter(({ name, damaged }) => standbys.includes(name) && !damaged)
+    .filter(({ name }) => whyNotPermitted(dataStore, regions, name) === "")
+    .map((member) => member.region)
+    .filter((name) => name !== region && name !== store.primary?.region && isHeard(name));
+  const rival = alternatives.length === 1 ? alternatives[0] : "another region";
+  const other = alternatives.length === 0 ? "" : `; ${rival} instead, if it is ahead`;
   if (mode !== "auto") {
     const text = `${region} takes over once a person approves it (mode ${mode}${other}): holdfast approve ${store.name}`;
-    return { region, needs: "approval", text };
+    return { region, alternatives, needs: "approval", text };
   }
   const { early = [], remarks = [] } =
     state.agents[store.primary?.region ?? ""]?.record.members[store.primary?.member ?? ""] ?? {};
@@ -205,16 +214,13 @@ function standbyTakeoverOf(
     : early.length > 0
       ? `, and loses the latest commits of ${describeNames(early.map(({ who }) => who))}, which wait for no standby`
       : ` (${streaming.map(({ name }) => name).join(" and ")} ${streaming.length === 1 ? "holds" : "together hold"} every acknowledged write${since}${remarks.some(({ key }) => key === unloggedKey) ? " but those to unlogged tables" : ""})`;
-  return { region, needs: "nothing", text: `${region} takes over${loss}${replayText(heir)}${other}` };
-}
-
-function hasMuchLeft({ replayLagBytes = 0 }: MemberView): boolean {
-  return replayLeftMaxBytes < replayLagBytes;
+  const text = `${region} takes over${loss}${replayText(heir)}${other}`;
+  return { region, alternatives, needs: "nothing", text };
 }
 
 /** What delays the promotion; empty if that takes only milliseconds. */
 function replayText(heir: MemberView): string {
-  const left = hasMuchLeft(heir)
+  const left = hasMuchToReplay(heir.replayLagBytes)
     ? ` after it has replayed ${describeSize(heir.replayLagBytes ?? 0)} of WAL`
     : "";
   return heir.replayHeldBy === undefined

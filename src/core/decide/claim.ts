@@ -14,8 +14,8 @@
 import type { Ask } from "../model/ask.ts";
 import type { Epoch, MemberName, RegionName, Revision } from "../model/id.ts";
 import { describeSize } from "../model/primitives/describe.ts";
-import { isAvoided } from "../model/promotion.ts";
-import { type LeaseRecord, type MemberReport, replayLeftMaxBytes } from "../model/record.ts";
+import { compareCandidates, hasMuchToReplay, isAvoided } from "../model/promotion.ts";
+import type { LeaseRecord, MemberReport } from "../model/record.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 import {
   type DataStore,
@@ -250,7 +250,7 @@ function isProvable(facts: ClaimFacts, copies: readonly SealedCopy[]): boolean {
 /** CLAIM-2. Empty: it has, or nearly. */
 function whyNotReplayed({ reports }: ClaimFacts, name: MemberName): string {
   const { behindBytes = 0, heldBy = "" } = reports.get(name)?.replay ?? {};
-  if (behindBytes <= replayLeftMaxBytes) return "";
+  if (!hasMuchToReplay(behindBytes)) return "";
   const left = `${name} has every write, but must replay ${describeSize(behindBytes)} of WAL before it can take over`;
   return heldBy === "" ? left : `${left}; the replay is blocked by ${heldBy}`;
 }
@@ -278,14 +278,7 @@ function couldLead(facts: ClaimFacts, name: MemberName): boolean {
 }
 
 /**
- * Members that could claim, best first:
- *
- * 1. the one that a handover names;
- * 2. outside of drained regions and without slow storage, if all of these copies have every acknowledged write;
- * 3. with its copy replayed;
- * 4. with the furthest copy;
- * 5. with the quickest writes to the store, since a claim and a commit wait for it;
- * 6. in the order of the topology.
+ * Members that could claim, best first: the one that a handover names, then in the order of `compareCandidates`.
  *
  * The last primary comes last where a copy of the same worth exists: it has just failed. Copies that may lack writes come after all others,
  * those that knew the latest epoch first: what an older one has beyond the others may be a history of its own.
@@ -308,23 +301,23 @@ function rank(
   const score = (copy: SealedCopy) => {
     if (!isProven(copy)) return 3;
     if (copy.member === named) return 0;
-    if (copy.member === facts.lease.primary?.member) return 2;
-    return isAvoided(facts, copy.member, facts.reports.get(copy.member)) ? 1.5 : 1;
+    return copy.member === facts.lease.primary?.member ? 2 : 1;
   };
   const floor = (copy: SealedCopy) =>
     isProven(copy) ? highest : (facts.reports.get(copy.member)?.floor ?? 0);
-  const storeMs = (copy: SealedCopy) => {
-    return facts.storeMs.get(regionOf(facts.dataStore, copy.member) ?? "") ?? 0;
-  };
+  const candidate = (copy: SealedCopy) => ({
+    isAvoided: isProven(copy) && isAvoided(facts, copy.member, facts.reports.get(copy.member)),
+    replayBytes: facts.reports.get(copy.member)?.replay?.behindBytes,
+    position: copy.position,
+    storeMs: facts.storeMs.get(regionOf(facts.dataStore, copy.member) ?? "") ?? 0,
+  });
   const able = copies.filter((copy) => copy.member === facts.member || claims(copy));
   return able
     .sort(
       (a, b) =>
         score(a) - score(b) ||
         floor(b) - floor(a) ||
-        Number(whyNotReplayed(facts, a.member) !== "") - Number(whyNotReplayed(facts, b.member) !== "") ||
-        b.position - a.position ||
-        storeMs(a) - storeMs(b) ||
+        compareCandidates(candidate(a), candidate(b)) ||
         order.indexOf(a.member) - order.indexOf(b.member),
     )
     .map((copy) => copy.member);

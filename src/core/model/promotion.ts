@@ -1,11 +1,35 @@
 /** Rules of promotion that both the failover decision and its prediction in status use. */
 import type { MemberName, RegionName } from "./id.ts";
-import type { MemberReport } from "./record.ts";
+import { type MemberReport, replayLeftMaxBytes } from "./record.ts";
+import type { SpanMs } from "./time.ts";
 import { type DataStore, regionOf } from "./topology.ts";
 
 /** PROOF-1. Any this many of the published standbys together have every acknowledged write. */
 export function copiesNeeded(durable: { acknowledgements: number; standbys: readonly unknown[] }): number {
   return durable.standbys.length - durable.acknowledgements + 1;
+}
+
+/** CLAIM-2. Whether a standby must replay WAL before it can be promoted in time. */
+export function hasMuchToReplay(behindBytes = 0): boolean {
+  return replayLeftMaxBytes < behindBytes;
+}
+
+export interface Candidate {
+  readonly isAvoided: boolean;
+  readonly replayBytes: number | undefined;
+  readonly position: number;
+  /** How long a write to the control store takes from its region. A claim and a commit each wait for one. */
+  readonly storeMs: SpanMs;
+}
+
+/** Orders standbys with equal proof: negative if `a` is promoted before `b`. The order of the topology breaks a tie. */
+export function compareCandidates(a: Candidate, b: Candidate): number {
+  return (
+    Number(a.isAvoided) - Number(b.isAvoided) ||
+    Number(hasMuchToReplay(a.replayBytes)) - Number(hasMuchToReplay(b.replayBytes)) ||
+    b.position - a.position ||
+    a.storeMs - b.storeMs
+  );
 }
 
 /**

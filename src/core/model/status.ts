@@ -225,6 +225,8 @@ export function isBlocked({ commitWait }: Pick<DataStoreView, "commitWait">): bo
 export interface TakeoverView {
   /** The region that takes over; null: none can. */
   readonly region: RegionName | null;
+  /** Regions that take over instead if their standby has more WAL at the failure. */
+  readonly alternatives?: readonly RegionName[];
   /** What must happen first: nothing, the approval of a person, or a repair. */
   readonly needs: "nothing" | "approval" | "repair";
   /** "eu-central takes over (pg-central and pg-north together hold every acknowledged write)" */
