@@ -4,7 +4,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import type { PlanCase } from "../../src/core/model/plan.ts";
 import { recordKeys } from "../../src/core/model/record.ts";
 import type { Run, RunAnswer, StepProgress } from "../../src/core/model/run.ts";
-import { isOver } from "../../src/core/plan/run.ts";
+import { isOver } from "../../src/features/plans/decisions/run.ts";
 import { type Injection, inject } from "../../src/lab/faults.ts";
 import type { FiveRegions } from "./regions.ts";
 

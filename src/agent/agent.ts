@@ -40,7 +40,7 @@ import { createPerformer } from "./loop/perform.ts";
 import { createNotifying, type Notifying } from "./notifying.ts";
 import { type OrderTimes, ordersOf, watchOrders } from "./orders/orders.ts";
 import type { AgentParts, MemberParts } from "./parts.ts";
-import { type Planning, startPlanning } from "./plans/planning.ts";
+import { type Planning, startPlanning } from "./planning.ts";
 import { createReaders } from "./readers.ts";
 import { createSecretsKeeper, type SecretsKeeper } from "./secrets.ts";
 import { withProblems } from "./status/service-view.ts";

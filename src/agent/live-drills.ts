@@ -21,12 +21,12 @@ import { affectedServices, refuseDrill } from "../core/review/drill-admission.ts
 import { drillOfOrder, nextDrillStep, stopped } from "../core/review/drill-course.ts";
 import { readAs } from "../host/files/read-as.ts";
 import type { StoredRecord } from "../ports/store.ts";
+import { problem } from "../runtime/problem.ts";
+import { writeUntilKnown } from "../runtime/writes.ts";
 import type { FaultOutcome } from "./api/handlers.ts";
 import { createRehearsals } from "./history/drills.ts";
 import type { AgentParts } from "./parts.ts";
-import { problem } from "./problem.ts";
 import { readIncidents } from "./store/incidents.ts";
-import { writeUntilKnown } from "./write-until-known.ts";
 
 export interface LiveDrills {
   hear(record: StoredRecord): void;

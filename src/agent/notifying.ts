@@ -27,10 +27,10 @@ import type { AlarmFacts } from "../core/review/alarm-text.ts";
 import type { Condition } from "../core/review/conditions/condition.ts";
 import type { Alert, OpenChannel } from "../ports/messenger.ts";
 import type { StoredRecord } from "../ports/store.ts";
+import { writeUntilKnown } from "../runtime/writes.ts";
 import { readAlarm } from "./alarm-record.ts";
 import type { Trail } from "./history/trail.ts";
 import type { AgentParts } from "./parts.ts";
-import { writeUntilKnown } from "./write-until-known.ts";
 
 export interface Notifying {
   readonly hear: (record: StoredRecord) => void;

@@ -26,7 +26,7 @@ import type { ServiceTraffic } from "../core/model/traffic/traffic-failover.ts";
 import type { Speaks } from "../core/model/version.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { ApplyOutcome, Router } from "../ports/router.ts";
-import type { Log } from "./log.ts";
+import type { Log } from "../runtime/log.ts";
 
 export interface Plane {
   readonly name: string;

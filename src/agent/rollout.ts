@@ -18,14 +18,14 @@ import { votersOf } from "../core/model/voters.ts";
 import { type RolloutWatch, troublesOf, wantedIn, watchedIn, watchRollout } from "../core/rollout/rollout.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Store, StoredRecord } from "../ports/store.ts";
-import type { Log } from "./log.ts";
+import type { Log } from "../runtime/log.ts";
+import { problem, type RequestErrorCode } from "../runtime/problem.ts";
+import { writeUntilKnown } from "../runtime/writes.ts";
 import type { Seal } from "./people/sessions.ts";
-import { problem, type RequestErrorCode } from "./problem.ts";
 import { whyAbandoned, whyBusy } from "./rollout-order.ts";
 import { agentsOf, answerRollout, beginRollout } from "./rollout-request.ts";
 import { createTopologyReader, type TopologyInForce } from "./topology-reader.ts";
 import { decodeRollout } from "./topology-text.ts";
-import { writeUntilKnown } from "./write-until-known.ts";
 
 export interface RolloutOptions {
   readonly region: RegionName;

@@ -19,13 +19,13 @@ import {
 import type { Topology } from "../core/model/topology.ts";
 import { readAs } from "../host/files/read-as.ts";
 import type { StoredRecord } from "../ports/store.ts";
+import { problem } from "../runtime/problem.ts";
+import { writeUntilKnown } from "../runtime/writes.ts";
 import type { SecretsOutcome } from "./api/handlers.ts";
 import type { AgentParts } from "./parts.ts";
-import { problem } from "./problem.ts";
 import { changeSecrets, revokedAlready } from "./rotation.ts";
 import { decodeRecord } from "./store/decode.ts";
 import { encodeTable } from "./store/table-text.ts";
-import { writeUntilKnown } from "./write-until-known.ts";
 
 export interface SecretsKeeper {
   /** Saves secrets that another region has changed. */

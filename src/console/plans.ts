@@ -4,7 +4,14 @@ import type { PlanCase, PlanStepView, PlansView, PlanView } from "../core/model/
 import { pageOf } from "../core/model/plan.ts";
 import { withoutCommand } from "../core/model/primitives/describe.ts";
 import type { RunView } from "../core/model/run.ts";
-import { caseText, hasCases, planMarkdown, rescueSteps, stepsIn, tookText } from "../core/plan/page.ts";
+import {
+  caseText,
+  hasCases,
+  planMarkdown,
+  rescueSteps,
+  stepsIn,
+  tookText,
+} from "../features/plans/decisions/page.ts";
 import { ActButton } from "./act.ts";
 import { useAnswer } from "./answer.ts";
 import { html } from "./html.ts";

@@ -4,7 +4,7 @@ import type { Context } from "hono";
 import type { z } from "zod";
 import type { Problem } from "../../core/model/status.ts";
 import { tellIssue } from "../../host/files/schema-errors.ts";
-import { problem } from "../problem.ts";
+import { problem } from "../../runtime/problem.ts";
 import { explain } from "./schema.ts";
 
 export type Read<T> =

@@ -5,14 +5,14 @@ import type { RequestRecord } from "../../core/model/record.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { DrainBody, LevelBody, RequestBody } from "../../core/model/status.ts";
 import type { DataStore } from "../../core/model/topology.ts";
+import { problem } from "../../runtime/problem.ts";
+import { writeUntilKnown } from "../../runtime/writes.ts";
 import { openRestore } from "../archive/restoring.ts";
 import { orderDrain, whyNoDrain } from "../orders/drains.ts";
 import { orderLevel } from "../orders/levels.ts";
 import type { OrderOutcome } from "../orders/orders.ts";
 import type { AgentParts } from "../parts.ts";
-import { problem } from "../problem.ts";
 import { decodeRecord } from "../store/decode.ts";
-import { writeUntilKnown } from "../write-until-known.ts";
 import type { ApiHandlers, DegradeOutcome, DrainOutcome, SubmitOutcome } from "./handlers.ts";
 
 export type Ordering = Pick<ApiHandlers, "submit" | "degrade" | "drain">;

@@ -2,9 +2,9 @@
 
 import type { Actor } from "../../core/model/access/users.ts";
 import { type Act, judgeAct, rules, whyNotSecond } from "../../core/people/rules.ts";
+import { problem, problemResponse } from "../../runtime/problem.ts";
 import type { Access, PeopleHandlers } from "../people/handlers.ts";
 import type { LoggedIn } from "../people/people.ts";
-import { problem, problemResponse } from "../problem.ts";
 import { bearerOf, type Confirmed, type Serve } from "./access.ts";
 import { consoleOf, endSession, giveSession, keepLogin, sessionOf, takeLogin } from "./session-cookie.ts";
 

@@ -12,7 +12,7 @@ import type { Context, Hono } from "hono";
 import type { LiveTrust } from "../../host/trust/live-trust.ts";
 import { whyNot } from "../../host/trust/peer.ts";
 import { askerOf, isLatePlainText } from "../../host/trust/serve-both.ts";
-import { problem, problemResponse } from "../problem.ts";
+import { problem, problemResponse } from "../../runtime/problem.ts";
 import { routes } from "./routes.ts";
 
 export interface ProcessTrust {

@@ -1,6 +1,7 @@
 /** The routes of the API: the one table that the server serves and `/v1/openapi.json` describes. */
 import { z } from "zod";
 import type { Act } from "../../core/people/rules.ts";
+import { planRoutes } from "../../features/plans/routes.ts";
 import {
   acts,
   drainAnswer,
@@ -21,7 +22,6 @@ import {
 } from "./answers.ts";
 import { faultRoutes } from "./fault-routes.ts";
 import { peopleRoutes } from "./people-routes.ts";
-import { planRoutes } from "./plan-routes.ts";
 import { reviewRoutes } from "./review-routes.ts";
 import {
   actorBodySchema,

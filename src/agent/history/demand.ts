@@ -20,8 +20,8 @@ import {
   steadyCounts,
 } from "../../core/review/demand.ts";
 import { readAs } from "../../host/files/read-as.ts";
+import { writeUntilKnown } from "../../runtime/writes.ts";
 import type { AgentParts } from "../parts.ts";
-import { writeUntilKnown } from "../write-until-known.ts";
 
 export interface Demand {
   /** Of all regions. */

@@ -5,7 +5,7 @@ import { type DrillBody, type DrillRecord, drillId, isSimulated } from "../../co
 import { rehearsedOf } from "../../core/review/failures.ts";
 import { readAs } from "../../host/files/read-as.ts";
 import type { Store } from "../../ports/store.ts";
-import { writeUntilKnown } from "../write-until-known.ts";
+import { writeUntilKnown } from "../../runtime/writes.ts";
 
 export interface Rehearsals {
   /** The newest first. */

@@ -6,7 +6,7 @@ import type { StatusView } from "../../core/model/status.ts";
 import { readAs } from "../../host/files/read-as.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Store, StoredRecord } from "../../ports/store.ts";
-import { writeUntilKnown } from "../write-until-known.ts";
+import { writeUntilKnown } from "../../runtime/writes.ts";
 
 export interface Losses {
   readonly hear: (record: Pick<StoredRecord, "key" | "value" | "revision">) => void;

@@ -19,8 +19,8 @@ import type { IncidentRecord } from "../../core/review/incident.ts";
 import { changedReview, reviewOf } from "../../core/review/review.ts";
 import { changesDuring } from "../../core/review/trends.ts";
 import { readAs } from "../../host/files/read-as.ts";
+import { writeUntilKnown } from "../../runtime/writes.ts";
 import type { AgentParts } from "../parts.ts";
-import { writeUntilKnown } from "../write-until-known.ts";
 import type { Trail } from "./trail.ts";
 
 export interface Reviews {

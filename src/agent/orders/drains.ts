@@ -14,8 +14,8 @@ import {
   isStanding,
   type Maintenance,
 } from "../../core/model/traffic/drain.ts";
+import { problem } from "../../runtime/problem.ts";
 import type { AgentParts } from "../parts.ts";
-import { problem } from "../problem.ts";
 import { type OrderOutcome, placeOrder } from "./orders.ts";
 
 export function orderDrain(

@@ -12,9 +12,9 @@ import { recordKeys } from "../../core/model/record.ts";
 import type { InstantMs } from "../../core/model/time.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Store } from "../../ports/store.ts";
-import type { Log } from "../log.ts";
+import type { Log } from "../../runtime/log.ts";
+import { writeUntilKnown } from "../../runtime/writes.ts";
 import { decodeRecord } from "../store/decode.ts";
-import { writeUntilKnown } from "../write-until-known.ts";
 
 export type OrderOutcome<R> =
   | { readonly kind: "ordered"; readonly record: R }

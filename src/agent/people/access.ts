@@ -6,7 +6,7 @@ import type { Topology } from "../../core/model/topology.ts";
 import { entryIn } from "../../core/people/chain.ts";
 import { viewPeople } from "../../core/people/directory.ts";
 import type { Clock } from "../../ports/clock.ts";
-import { problem } from "../problem.ts";
+import { problem } from "../../runtime/problem.ts";
 import type { Audit } from "./audit.ts";
 import type { Access, PeopleHandlers, ToldOfAccess } from "./handlers.ts";
 import type { People } from "./people.ts";

@@ -14,8 +14,8 @@ import { entryIn, firstLink, isWhole, type Link, lineAfter } from "../../core/pe
 import type { AuditCopy } from "../../ports/audit.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Store, StoredRecord } from "../../ports/store.ts";
-import type { Log } from "../log.ts";
-import { writeUntilKnown } from "../write-until-known.ts";
+import type { Log } from "../../runtime/log.ts";
+import { writeUntilKnown } from "../../runtime/writes.ts";
 
 /** With the store away for days: of acts, not of bytes. Later ones are in the log alone. */
 const waitingMax = 1000;

@@ -21,8 +21,8 @@ import { recordKeys } from "../../core/model/record.ts";
 import { type Changed, changePeople, withoutProposal, withProposal } from "../../core/people/directory.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Store, StoredRecord } from "../../ports/store.ts";
-import type { Log } from "../log.ts";
-import { writeUntilKnown } from "../write-until-known.ts";
+import type { Log } from "../../runtime/log.ts";
+import { writeUntilKnown } from "../../runtime/writes.ts";
 import type { IdentityTokens } from "./identity-provider.ts";
 import { type Seal, type Session, sessionIn, sessionPrefix, sessionToken } from "./sessions.ts";
 

@@ -7,7 +7,7 @@ import {
   systemClock,
 } from "../../adapters/adapters.ts";
 import type { Edge, ForeignRouter, Topology } from "../../core/model/topology.ts";
-import type { Log } from "../log.ts";
+import type { Log } from "../../runtime/log.ts";
 import type { AgentParts } from "../parts.ts";
 import { createPlanes } from "../planes.ts";
 import { withToken } from "./live-secrets.ts";

@@ -12,7 +12,7 @@ import {
   systemClock,
 } from "../../adapters/adapters.ts";
 import type { DataStore, Edge, Member, Topology } from "../../core/model/topology.ts";
-import type { Log } from "../log.ts";
+import type { Log } from "../../runtime/log.ts";
 import type { MemberParts } from "../parts.ts";
 import { fencerSocket } from "../units.ts";
 import type { KeptMembers } from "./kept-members.ts";

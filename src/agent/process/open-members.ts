@@ -8,7 +8,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { isDiskFailure, readAdoption } from "../../adapters/adapters.ts";
 import type { MemberName } from "../../core/model/id.ts";
 import type { Member } from "../../core/model/topology.ts";
-import type { Log } from "../log.ts";
+import type { Log } from "../../runtime/log.ts";
 import type { MemberParts } from "../parts.ts";
 
 /** How often a member with a failed disk is tried again; a try reads one file and creates one folder. */

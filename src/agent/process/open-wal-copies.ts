@@ -4,7 +4,7 @@ import type { AgentState } from "../../core/machine/state.ts";
 import type { MemberName, RegionName } from "../../core/model/id.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import type { Fencer } from "../../ports/fencer.ts";
-import type { Log } from "../log.ts";
+import type { Log } from "../../runtime/log.ts";
 import type { MemberParts } from "../parts.ts";
 import { walCopiesIn } from "../units.ts";
 import type { KeptMembers } from "./kept-members.ts";

@@ -4,7 +4,7 @@ import { askEtcd, EtcdCluster, openMarkedStore, readEtcdSecrets } from "../../ad
 import { recordKeys } from "../../core/model/record.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { hostChanges } from "../../core/spec/plan.ts";
-import type { Log } from "../log.ts";
+import type { Log } from "../../runtime/log.ts";
 import { decodeRollout } from "../topology-text.ts";
 import { hasOwnEtcd, type OwnMember, ownMember } from "./own-member.ts";
 

@@ -23,7 +23,7 @@ import { agentOf } from "../../host/trust/identity.ts";
 import type { ClientTrust } from "../../host/trust/known-servers.ts";
 import type { LiveTrust } from "../../host/trust/live-trust.ts";
 import { overlapOf } from "../../host/trust/overlap.ts";
-import type { Log } from "../log.ts";
+import type { Log } from "../../runtime/log.ts";
 import type { Certificates } from "../parts.ts";
 import { askForLists, type ListsElsewhere, lateElsewhere, revocationListsIn } from "./revocation-lists.ts";
 

@@ -2,7 +2,7 @@
 import type { AgentEventBody } from "../../core/machine/event.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { Store, StoredRecord } from "../../ports/store.ts";
-import type { Log } from "../log.ts";
+import type { Log } from "../../runtime/log.ts";
 import { decodeRecord } from "./decode.ts";
 
 /** Resolves when the signal aborts. */

@@ -3,7 +3,7 @@ import type { AgentState } from "../../core/machine/state.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import { regionOf } from "../../core/model/topology.ts";
 import { failoverFields } from "../../host/telemetry/failover-trace.ts";
-import type { Log } from "../log.ts";
+import type { Log } from "../../runtime/log.ts";
 
 export function logOfEpochs(log: Log, self: RegionName, state: () => AgentState): Log {
   return (level, text, fields = {}) => {

@@ -11,7 +11,7 @@ import { type IncidentRecord, titleOf } from "../../core/review/incident.ts";
 import { failoverFields, failoverIds } from "../../host/telemetry/failover-trace.ts";
 import type { Span } from "../../host/telemetry/span-exporter.ts";
 import type { Clock } from "../../ports/clock.ts";
-import type { Log } from "../log.ts";
+import type { Log } from "../../runtime/log.ts";
 
 interface Seen {
   readonly record: LeaseRecord;

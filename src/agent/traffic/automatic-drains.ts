@@ -11,8 +11,8 @@ import { type DrainOrder, type DrainRecord, drainName, isStanding } from "../../
 import type { AutomaticDrain } from "../../core/model/traffic/traffic-failover.ts";
 import { needs } from "../../core/traffic/drain.ts";
 import type { BrakeFacts } from "../../core/traffic/failover/evacuation.ts";
+import { writeUntilKnown } from "../../runtime/writes.ts";
 import type { AgentParts } from "../parts.ts";
-import { writeUntilKnown } from "../write-until-known.ts";
 import { dayMs, type TrafficRecords, writeWithinMs } from "./records.ts";
 
 export type DrainState = Pick<AgentState, "topology" | "routing" | "drains" | "agents">;

@@ -5,8 +5,8 @@ import { recordKeys } from "../../core/model/record.ts";
 import type { InstantMs } from "../../core/model/time.ts";
 import { readAs } from "../../host/files/read-as.ts";
 import type { StoredRecord } from "../../ports/store.ts";
+import { writeUntilKnown } from "../../runtime/writes.ts";
 import type { AgentParts } from "../parts.ts";
-import { writeUntilKnown } from "../write-until-known.ts";
 
 const about = { service: z.string(), region: z.string() };
 

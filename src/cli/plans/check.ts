@@ -1,5 +1,5 @@
 /** Asks each host about the steps of all plans, and prints which would fail. */
-import { troublesIn } from "../../core/plan/troubles.ts";
+import { troublesIn } from "../../features/plans/decisions/troubles.ts";
 import { type ConnectOptions, complain, connect, orComplain } from "../connect.ts";
 import { exit } from "../exit.ts";
 

@@ -2,7 +2,7 @@
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { RunAnswer, RunStepView, RunView } from "../../core/model/run.ts";
-import { runText, stepText } from "../../core/plan/run-view.ts";
+import { runText, stepText } from "../../features/plans/decisions/run-view.ts";
 import { userName } from "../../host/accounts.ts";
 import { type Connection, type ConnectOptions, complain, connect, orComplain, orNotYet } from "../connect.ts";
 import { type ExitCode, exit, exitWith } from "../exit.ts";

@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { plansFolder, readKeptPlans } from "../../agent/process/kept-plans.ts";
 import type { PlanCase, PlansView } from "../../core/model/plan.ts";
-import { planMarkdown, planText } from "../../core/plan/page.ts";
+import { planMarkdown, planText } from "../../features/plans/decisions/page.ts";
 import { type ConnectOptions, complain, connect } from "../connect.ts";
 import { exit, exitWith } from "../exit.ts";
 import { describeFailure } from "../failure.ts";

@@ -114,7 +114,7 @@ export interface PlanStep {
   readonly after: readonly string[];
   /** Absent: in both cases. */
   readonly only?: PlanCase;
-  /** After that a person is asked. Absent: that of its kind (`core/plan/run.ts`). */
+  /** After that a person is asked. Absent: that of its kind (`features/plans/decisions/run.ts`). */
   readonly withinMs?: SpanMs;
   /** What must be true when it is done, besides what its act says. */
   readonly until?: Condition;

@@ -392,7 +392,7 @@ export const recordKeys = {
   archive: (store: StoreName, place: string) => `archive/${store}/${place}`,
   /** A plan that is carried out, or was: see `model/run.ts`. Read by `agent/plans/` alone. */
   run: (id: string) => `run/${id}`,
-  /** What the host of a region found when it last tried the steps of plans. Read by `agent/plans/daily-checks.ts` alone. */
+  /** What the host of a region found when it last tried the steps of plans. Read by `features/plans/diagnostics.ts` alone. */
   planChecks: (region: RegionName) => `plan-checks/${region}`,
 } as const;
 

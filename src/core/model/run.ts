@@ -3,7 +3,7 @@ import type { RegionName } from "./id.ts";
 import type { PlanCase, PlanStep, PlanStepView } from "./plan.ts";
 import type { WallMs } from "./time.ts";
 
-/** A run as agents think of it. In the control store, key `run/ID`, it is signed (`agent/plans/run-text.ts`). */
+/** A run as agents think of it. In the control store, key `run/ID`, it is signed (`features/plans/record.ts`). */
 export interface Run {
   readonly schema: 1;
   readonly id: string;

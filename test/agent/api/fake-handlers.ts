@@ -1,11 +1,11 @@
 /** Handlers that remember what they were asked, for tests of the API and of its clients. */
 
 import type { ApiEvent, ApiHandlers } from "../../../src/agent/api/handlers.ts";
-import { problem } from "../../../src/agent/problem.ts";
 import type { RequestRecord } from "../../../src/core/model/record.ts";
 import type { SecretsView } from "../../../src/core/model/secrets.ts";
 import type { RequestBody, StatusView } from "../../../src/core/model/status.ts";
 import type { PeerQuestion, SealNotice } from "../../../src/ports/peers.ts";
+import { problem } from "../../../src/runtime/problem.ts";
 
 const faultOrder = {
   ...{ id: "one", number: 1, region: "west", boot: "b", by: "x", why: "a test", at: 1, forMs: 1000 },

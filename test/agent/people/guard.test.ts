@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { createGuard } from "../../../src/agent/plans/guard.ts";
+import { createGuard } from "../../../src/agent/api/guard.ts";
 import {
   type GuardedAct,
   type Guardrail,
@@ -12,9 +12,9 @@ import {
   type Refusal,
 } from "../../../src/core/model/access/guardrail.ts";
 import type { Run } from "../../../src/core/model/run.ts";
-import { expandPlan } from "../../../src/core/plan/expand.ts";
+import { expandPlan } from "../../../src/features/plans/decisions/expand.ts";
 import { storeName } from "../../../src/sim/shapes.ts";
-import { seen, topology } from "../../core/plan/seen.ts";
+import { seen, topology } from "../../features/plans/decisions/seen.ts";
 import { eventually } from "../../lab/demo-process.ts";
 import { openRegion, openSharedStore } from "./region.ts";
 

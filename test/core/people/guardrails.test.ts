@@ -6,7 +6,7 @@ import type { Actor, Subject } from "../../../src/core/model/access/users.ts";
 import { isLifted, judgeGuardrails } from "../../../src/core/people/guardrails.ts";
 import { type Act, rules, whyNotOther } from "../../../src/core/people/rules.ts";
 import { storeName } from "../../../src/sim/shapes.ts";
-import { type Seen, seen, topology } from "../plan/seen.ts";
+import { type Seen, seen, topology } from "../../features/plans/decisions/seen.ts";
 
 const everything = { acts: [], regions: [], services: [], dataStores: [] };
 

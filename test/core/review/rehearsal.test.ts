@@ -6,7 +6,6 @@ import type { RequestRecord } from "../../../src/core/model/record.ts";
 import type { OutlookView } from "../../../src/core/model/review/recent.ts";
 import type { Run } from "../../../src/core/model/run.ts";
 import type { StatusView } from "../../../src/core/model/status.ts";
-import { expandPlan, rehearsal } from "../../../src/core/plan/expand.ts";
 import { emptyChronicle, type IncidentRecord } from "../../../src/core/review/incident.ts";
 import {
   drillOfRun,
@@ -14,7 +13,8 @@ import {
   isRehearsalDue,
   whyNoRehearsal,
 } from "../../../src/core/review/rehearsal.ts";
-import { type Seen, seen, topology } from "../plan/seen.ts";
+import { expandPlan, rehearsal } from "../../../src/features/plans/decisions/expand.ts";
+import { type Seen, seen, topology } from "../../features/plans/decisions/seen.ts";
 
 const day = 86_400_000;
 const policy = { hour: 3, everyMs: 30 * day };

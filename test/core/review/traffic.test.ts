@@ -4,7 +4,7 @@ import { test } from "node:test";
 import type { TrafficView } from "../../../src/core/model/traffic/traffic-failover.ts";
 import { ofTraffic } from "../../../src/core/review/conditions/traffic.ts";
 import { verdictOf } from "../../../src/core/review/verdict.ts";
-import { seen } from "../plan/seen.ts";
+import { seen } from "../../features/plans/decisions/seen.ts";
 
 function verdictWith(traffic: Partial<TrafficView>) {
   const view = {

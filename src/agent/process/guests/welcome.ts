@@ -15,7 +15,7 @@ import type { RegionName } from "../../../core/model/id.ts";
 import type { Address, Topology } from "../../../core/model/topology.ts";
 import { version } from "../../../core/model/version.ts";
 import { formatAddress } from "../../../core/spec/decoding/units.ts";
-import type { Log } from "../../log.ts";
+import type { Log } from "../../../runtime/log.ts";
 import { bindToData } from "../etcd-settings.ts";
 import { hasOwnEtcd, ownMember } from "../own-member.ts";
 import { readBaggageFor } from "./baggage.ts";

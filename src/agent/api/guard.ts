@@ -1,0 +1,84 @@
+/** What a request does, as limits of people and guardrails see it: the act itself, or what the steps of a plan do. */
+import type { PlanStep, StepAct } from "../../core/model/plan.ts";
+import type { AnswerBody, Run, RunBody } from "../../core/model/run.ts";
+import type { LevelBody, StatusView } from "../../core/model/status.ts";
+import type { Topology } from "../../core/model/topology.ts";
+import { judgeGuardrails, type PlannedAct } from "../../core/people/guardrails.ts";
+import { answered } from "../../features/plans/decisions/answers.ts";
+import { type ExpandedPlan, inCase } from "../../features/plans/decisions/expand.ts";
+import { caseOf } from "../../features/plans/decisions/view.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { Guard } from "./access.ts";
+import type { Asked } from "./acts.ts";
+
+interface Options {
+  readonly topology: Topology;
+  readonly view: () => StatusView;
+  readonly clock: Pick<Clock, "wall">;
+  /** null: there is no such plan. */
+  readonly expand: (name: string) => ExpandedPlan | null;
+  readonly runs: () => readonly Run[];
+}
+
+/** GUARD-1 */
+export function createGuard({ topology, view, clock, expand, runs }: Options): Guard {
+  return {
+    does(asked, body) {
+      if (asked.run !== undefined) {
+        const run = runs().find(({ id }) => id === asked.run);
+        return run === undefined ? [] : begunBy(run, body as AnswerBody).flatMap(({ act }) => plannedIn(act));
+      }
+      if (asked.act === "run-plan") {
+        const steps = stepsOf(body as RunBody, expand, view());
+        return steps.flatMap(({ act }) => plannedIn(act));
+      }
+      return [{ ...asked, isEnd: isEnd(asked, body) }];
+    },
+    against: (acts) =>
+      topology.guardrails?.length
+        ? judgeGuardrails(acts, { topology, view: view(), now: new Date(clock.wall()).toISOString() })
+        : null,
+  };
+}
+
+/** Those that the run would have: nobody hands over for a region that is lost. */
+function stepsOf({ plan, now }: RunBody, expand: Options["expand"], view: StatusView): readonly PlanStep[] {
+  const found = expand(plan);
+  return found === null ? [] : inCase(found.steps, now ?? caseOf(view, found.region));
+}
+
+/** Steps that an answer begins: the one that is tried again, or those that take everything back. */
+function begunBy(run: Run, { answer, step }: AnswerBody): readonly PlanStep[] {
+  if (answer === "again") {
+    const asking = run.steps.filter(({ id }) => run.progress[id]?.state === "asks");
+    return asking.filter(({ id }) => step === undefined || id === step);
+  }
+  if (answer !== "undo") return [];
+  const back = answered(run, { step: "", answer, by: "", why: "", at: 0 });
+  return typeof back === "string" ? [] : back.steps.slice(run.steps.length);
+}
+
+/** GUARD-2 */
+function isEnd({ act }: Asked, body: unknown): boolean {
+  const { percent, level } = (body ?? {}) as { readonly percent?: number } & Partial<LevelBody>;
+  return (act === "drain" && percent === 0) || (act === "degrade" && level === 0);
+}
+
+function plannedIn(act: StepAct): readonly PlannedAct[] {
+  switch (act.kind) {
+    case "drain":
+    case "undrain": {
+      const on = { region: act.region, ...(act.service && { service: act.service }) };
+      return [{ act: "drain", on, isEnd: act.kind === "undrain" }];
+    }
+    case "switchover":
+    case "failback": {
+      const on = { dataStore: act.dataStore, ...(act.toRegion !== null && { region: act.toRegion }) };
+      return [{ act: act.kind, on }];
+    }
+    case "degrade":
+      return [{ act: "degrade", on: { service: act.service }, isEnd: act.level === 0 }];
+    default:
+      return [];
+  }
+}

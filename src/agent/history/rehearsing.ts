@@ -1,0 +1,94 @@
+/** Begins the plan `rehearse` when its time has come, and files what came of it as a drill. */
+
+import type { StatusView } from "../../core/model/status.ts";
+import type { InstantMs, SpanMs } from "../../core/model/time.ts";
+import type { Topology } from "../../core/model/topology.ts";
+import { version } from "../../core/model/version.ts";
+import { drillOfRun, isQuietHour, isRehearsalDue, whyNoRehearsal } from "../../core/review/rehearsal.ts";
+import type { Runs } from "../../features/plans/controller.ts";
+import { rehearsal } from "../../features/plans/decisions/expand.ts";
+import type { Guard } from "../api/access.ts";
+import type { AgentParts } from "../parts.ts";
+import { outlookOf, withAccount } from "../status/outlook.ts";
+import { readIncidents } from "../store/incidents.ts";
+import { createRehearsals } from "./drills.ts";
+
+interface Options {
+  readonly topology: Topology;
+  readonly parts: Pick<AgentParts, "clock" | "store" | "log">;
+  readonly view: () => StatusView;
+  readonly runs: Pick<Runs, "all" | "start">;
+  readonly guard: Guard;
+}
+
+const writeMs = 2000;
+/** An agent that has just started still takes a lost region for alive, and one that is just back may go again. */
+const wellForMs: SpanMs = 60_000;
+
+/** Looks once. Never rejects. */
+export function createRehearsing({ topology, parts, view, runs, guard }: Options): () => Promise<void> {
+  const { clock, store, log } = parts;
+  const rtoMs = Math.min(...topology.services.map(({ objectives }) => objectives.rtoMs));
+  const filed = new Set<string>();
+  let told = "";
+  /** As the last look found it. */
+  let wellSince: InstantMs | null = null;
+
+  /** Whichever agent saw it end: the same run is one drill. */
+  const file = async () => {
+    for (const run of runs.all()) {
+      if (run.plan !== rehearsal || run.ended === null || filed.has(run.id)) continue;
+      const drill = drillOfRun(run, await readIncidents(store), { rtoMs, version });
+      const because = await createRehearsals(store).file(drill, run.by, AbortSignal.timeout(writeMs));
+      if (because === "") filed.add(run.id);
+    }
+  };
+
+  const whyNot = (): string => {
+    const sight = withAccount(topology, view());
+    const asked = { act: "run-plan", on: {}, did: `start the plan ${rehearsal}` } as const;
+    const guarded = guard.against(guard.does(asked, { plan: rehearsal, now: "planned" }));
+    if (guarded) return guarded.because;
+    return sight.account
+      ? whyNoRehearsal(sight, sight.account, outlookOf(topology, sight))
+      : "nobody knows whether all is well";
+  };
+
+  const begin = async () => {
+    const { rehearse } = topology;
+    const now = clock.wall();
+    const since = wellSince ?? clock.now();
+    wellSince = null;
+    if (!rehearse || !isQuietHour(rehearse, now)) return;
+    if (!isRehearsalDue(rehearse, await readIncidents(store), now)) return;
+    const day = new Date(now).toISOString().slice(0, 10);
+    // The same of all agents, and so one run in a night.
+    const request = `${rehearsal} ${day}`;
+    if (runs.all().some((run) => run.request === request)) return;
+    const because = whyNot();
+    if (because !== "") {
+      if (told !== day + because) log("info", `no primary is moved to rehearse it: ${because}`);
+      told = day + because;
+      return;
+    }
+    if (clock.now() - since < wellForMs) {
+      wellSince = since;
+      return;
+    }
+    const why = "no primary has moved for a while";
+    await runs.start(
+      request,
+      { plan: rehearsal, now: "planned", by: "holdfast", why },
+      AbortSignal.timeout(writeMs),
+    );
+  };
+
+  return async () => {
+    try {
+      await file();
+      await begin();
+    } catch (error) {
+      log("warning", "a rehearsal could not be looked after", { because: (error as Error).message });
+    }
+  };
+}

@@ -1,0 +1,172 @@
+/**
+ * The plans of all regions, computed from what this agent sees, and kept on the disk of its host: there they can be read while the
+ * control store, the login and every other region are gone.
+ */
+
+import type { AgentParts } from "../../agent/parts.ts";
+import { missingCapacity } from "../../agent/status/outlook.ts";
+import { readIncidents } from "../../agent/store/incidents.ts";
+import { urlOf } from "../../core/model/address.ts";
+import { type PastTime, type PlanPlace, type PlansView, pageOf } from "../../core/model/plan.ts";
+import { percentile } from "../../core/model/primitives/percentile.ts";
+import type { Run } from "../../core/model/run.ts";
+import type { StatusView } from "../../core/model/status.ts";
+import type { SpanMs } from "../../core/model/time.ts";
+import type { Topology } from "../../core/model/topology.ts";
+import { majorityOf, votersOf } from "../../core/model/voters.ts";
+import { type IncidentRecord, measured } from "../../core/review/incident.ts";
+import { type ExpandedPlan, expandPlan, planNames } from "./decisions/expand.ts";
+import { planMarkdown } from "./decisions/page.ts";
+import type { PlanFacts } from "./decisions/region-plans.ts";
+import { wasAlreadyDone } from "./decisions/run.ts";
+import { pastKey, viewPlan, whyStuck } from "./decisions/view.ts";
+
+export interface PlansOptions {
+  readonly topology: Topology;
+  readonly region: string;
+  readonly parts: Pick<AgentParts, "clock" | "store" | "plans" | "log">;
+  readonly view: () => StatusView;
+  readonly whyNoDrain: (region: string) => string;
+  /** Carried out before. */
+  readonly runs: () => readonly Run[];
+}
+
+export interface Plans {
+  view(): PlansView;
+  /** What plans are computed from now. */
+  facts(): PlanFacts;
+  /** null: there is none of this name. */
+  expand(name: string): ExpandedPlan | null;
+  /** Keeps what has changed. Never rejects. */
+  look(): Promise<void>;
+}
+
+const pastEveryMs = 300_000;
+/** So long after a change of primary its record may still be written, and the times are read at each look. */
+const recordedWithinMs = 30_000;
+/** People see by the time on the page that somebody still looks after it. */
+const writtenEveryMs = 3_600_000;
+
+export function createPlans(options: PlansOptions): Plans {
+  const { topology, region, parts, whyNoDrain } = options;
+  const { clock, store, log } = parts;
+  const names = planNames(topology);
+  const voters = votersOf(topology);
+  const places = topology.regions.map(({ name }) => placeOf(topology, name));
+  let past: Readonly<Record<string, PastTime>> = {};
+  let pastReadAt = Number.NEGATIVE_INFINITY;
+  let led = { epochs: "", since: Number.NEGATIVE_INFINITY };
+  let kept = { text: "", at: Number.NEGATIVE_INFINITY };
+
+  const factsOf = (status: StatusView): PlanFacts => ({
+    ...{ topology, view: status, whyNoDrain },
+    shortWithout: (left) => missingCapacity(topology, status.services, [left]),
+    // A change of primary is timed best by its own record.
+    past: { ...stepTimes(options.runs()), ...past },
+  });
+
+  const view = (): PlansView => {
+    const status = options.view();
+    const facts = factsOf(status);
+    const stuck = whyStuck(status, majorityOf(voters));
+    return {
+      ...(stuck !== "" && { stuck }),
+      region,
+      at: clock.wall(),
+      topology: topology.name,
+      plans: names.flatMap((name) => {
+        const plan = expandPlan(facts, name);
+        return plan ? [viewPlan(facts, plan)] : [];
+      }),
+      places,
+      majority: majorityOf(voters),
+    };
+  };
+
+  const readPast = async ({ dataStores }: StatusView) => {
+    const epochs = dataStores.map(({ epoch }) => epoch).join();
+    if (epochs !== led.epochs) led = { epochs, since: clock.now() };
+    const isFresh = clock.now() - led.since < recordedWithinMs;
+    if (!isFresh && clock.now() - pastReadAt < pastEveryMs) return;
+    past = pastTimes(await readIncidents(store));
+    pastReadAt = clock.now();
+  };
+
+  return {
+    view,
+    facts: () => factsOf(options.view()),
+    expand: (name) => expandPlan(factsOf(options.view()), name),
+    async look() {
+      // What an agent computes that hears nobody would replace the plan that is needed now.
+      const status = options.view();
+      if (parts.plans === undefined || status.isStoreLost || status.storeSeenMsAgo === null) return;
+      try {
+        await readPast(status);
+        const now = view();
+        const text = JSON.stringify({ ...now, at: 0 });
+        if (text === kept.text && clock.now() - kept.at < writtenEveryMs) return;
+        const iso = (at: number) => `${new Date(at).toISOString().slice(0, 16).replace("T", " ")} UTC`;
+        const pages = now.plans.map((plan) => [pageOf(plan), planMarkdown(now, plan, iso)]);
+        await parts.plans.keep(now, Object.fromEntries(pages));
+        kept = { text, at: clock.now() };
+      } catch (error) {
+        log("warning", "the plans on this host's disk are older than what is known now", {
+          because: (error as Error).message,
+        });
+      }
+    },
+  };
+}
+
+/** Until customers were served again, not until the last step. */
+export function pastTimes(incidents: readonly IncidentRecord[]): Readonly<Record<string, PastTime>> {
+  const spans: Record<string, SpanMs[]> = {};
+  for (const { kind, dataStore, chronicle } of incidents) {
+    const { recoveryMs } = chronicle ? measured(chronicle) : { recoveryMs: null };
+    if (recoveryMs === null) continue;
+    spans[`${kind}/${dataStore}`] ??= [];
+    spans[`${kind}/${dataStore}`]?.push(recoveryMs);
+  }
+  return Object.fromEntries(Object.entries(spans).map(([name, all]) => [name, pastTimeOf(all)]));
+}
+
+/** Of steps that were done, by whoever. */
+export function stepTimes(runs: readonly Run[]): Readonly<Record<string, PastTime>> {
+  const spans: Record<string, SpanMs[]> = {};
+  for (const { steps, progress } of runs)
+    for (const { id, act } of steps) {
+      const step = progress[id];
+      if (step?.state !== "done" || step.endedAt === undefined) continue;
+      // How long something took that was so before would be believed once.
+      if (wasAlreadyDone(step) || (act.kind === "wait" && act.for.kind !== "served")) continue;
+      const key = pastKey(act);
+      spans[key] = [...(spans[key] ?? []), Math.max(0, step.endedAt - step.at)];
+    }
+  return Object.fromEntries(Object.entries(spans).map(([name, all]) => [name, pastTimeOf(all)]));
+}
+
+function pastTimeOf(spans: readonly SpanMs[]): PastTime {
+  const sorted = spans.toSorted((a, b) => a - b);
+  return { medianMs: percentile(sorted, 0.5) ?? 0, of: sorted.length };
+}
+
+function placeOf({ regions, dataStores, edges }: Topology, region: string): PlanPlace {
+  const agent = regions.find(({ name }) => name === region)?.agent;
+  const at = ({ host, port }: { readonly host: string; readonly port: number }) =>
+    urlOf({ host, port }).replace("http://", "");
+  return {
+    region,
+    hasVote: agent !== undefined,
+    parts: [
+      ...(agent ? [`agent ${at(agent)}`] : []),
+      ...dataStores.flatMap(({ name: store, members }) =>
+        members
+          .filter((member) => member.region === region)
+          .map(({ name, address, dataDir }) => `${name} of ${store} at ${at(address)}, data in ${dataDir}`),
+      ),
+      ...edges
+        .filter((edge) => edge.region === region)
+        .map(({ name, http, admin }) => `${name} at ${at(http ?? admin)}`),
+    ],
+  };
+}

@@ -1,0 +1,77 @@
+/** Tries what the steps of all plans need of this host, and changes nothing: commands, files, and whether others answer. */
+
+import type { AgentParts, PlanParts } from "../../agent/parts.ts";
+import type { PlanCheck } from "../../core/model/plan.ts";
+import type { Topology } from "../../core/model/topology.ts";
+import { readToken } from "../../host/token.ts";
+import type { Plans } from "./catalog.ts";
+import { planNames } from "./decisions/expand.ts";
+import { whyImpossible } from "./decisions/view.ts";
+import { type Gauge, isMeasuredIn } from "./measurements.ts";
+
+interface Options {
+  readonly topology: Topology;
+  readonly region: string;
+  readonly parts: Pick<AgentParts, "prober"> & { readonly plans?: PlanParts };
+  readonly plans: Plans;
+  readonly gauge: Gauge;
+}
+
+const answerWithinMs = 2000;
+
+export async function checkPlans({
+  topology,
+  region,
+  parts,
+  plans,
+  gauge,
+}: Options): Promise<readonly PlanCheck[]> {
+  const facts = plans.facts();
+  const all = planNames(topology).flatMap((name) => {
+    const plan = plans.expand(name);
+    return (plan?.steps ?? []).map((step) => ({ plan: name, about: plan?.region ?? null, step }));
+  });
+  /** Many plans say the same. */
+  const known = new Map<string, Promise<string>>();
+  const once = (key: string, look: () => Promise<string>) => {
+    const before = known.get(key) ?? look().catch((error: Error) => error.message);
+    known.set(key, before);
+    return before;
+  };
+  return await Promise.all(
+    all.map(async ({ plan, about, step }): Promise<PlanCheck> => {
+      const { id, act } = step;
+      const told = { plan, step: id };
+      if (act.kind === "command") {
+        const isMeant = act.region === null ? (act.about ?? about) !== region : act.region === region;
+        const because = parts.plans?.commands.whyNot(act.run) ?? "this agent carries no plans out";
+        return {
+          ...told,
+          by: act.region ?? "any",
+          because: isMeant ? because : `${region} is not asked to run it`,
+        };
+      }
+      if (act.kind === "request")
+        return {
+          ...told,
+          by: "all",
+          because: await once(`${act.url} ${act.tokenFile}`, async () => {
+            if (act.tokenFile !== null && readToken(act.tokenFile) === null)
+              return `there is no file ${act.tokenFile}`;
+            // Not only in an outage, when the disk of this host may hang.
+            await import("../../host/network/external-fetch.ts");
+            return (await parts.prober.dependency(new URL(act.url).origin, answerWithinMs)).problem;
+          }),
+        };
+      // Whether it is true now says nothing; whether it can be asked does.
+      const condition = act.kind === "wait" ? act.for : step.until;
+      if (condition?.kind === "prometheus" || condition?.kind === "rows") {
+        if (!isMeasuredIn(region, condition, topology, facts.view))
+          return { ...told, by: "all", because: "" };
+        const because = await once(JSON.stringify(condition), () => gauge.whyNoAnswer(condition));
+        return { ...told, by: "all", because };
+      }
+      return { ...told, by: "all", because: whyImpossible(facts, act) };
+    }),
+  );
+}

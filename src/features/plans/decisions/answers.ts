@@ -1,0 +1,63 @@
+/** What a person may say to a run, and the run afterwards (RUN-3). */
+import type { GivenAnswer, Run, RunAnswer, StepProgress } from "../../../core/model/run.ts";
+import { takenBack, withProgress } from "./run.ts";
+
+/** No agent is doing it, and it asks nothing. A person may skip it before its time is over: what it measures may be lost with a region. */
+export function isWaiting(progress: { readonly state: string } | undefined): boolean {
+  return progress?.state === "ordered" || progress?.state === "ready";
+}
+
+/** What a person may say to a step that asks. `undo` and `stop` are about the whole run. */
+export function answersTo(run: Run, id: string): readonly RunAnswer[] {
+  const now = run.progress[id];
+  if (run.ended !== null || now?.state !== "asks") return [];
+  const own: Readonly<Record<NonNullable<StepProgress["question"]>, readonly RunAnswer[]>> = {
+    person: ["done"],
+    approval: ["approve"],
+    failed: ["again"],
+    unknown: ["done", "again"],
+  };
+  return [...own[now.question ?? "failed"], "skip", ...(run.isBack ? [] : ["undo" as const]), "stop"];
+}
+
+/** The run after the answer of a person; a sentence: why it is not taken. */
+export function answered(run: Run, given: GivenAnswer): Run | string {
+  const { step: id, answer, by, why, at } = given;
+  if (run.ended !== null) return `it is over: ${run.ended.because}`;
+  const told = { ...run, answers: [...run.answers, given].slice(-answersMax) };
+  const said = `${by}${why && `: ${why}`}`;
+  if (answer === "stop") return { ...told, ended: { how: "stopped", at, because: `stopped by ${said}` } };
+  if (answer === "undo")
+    return run.isBack ? "its steps are being taken back already" : takenBack(told, said, at);
+  const may = isWaiting(run.progress[id]) ? ["skip"] : answersTo(run, id);
+  if (may.length === 0) return `the step ${id} asks nothing`;
+  if (!may.includes(answer)) return `the step ${id} takes ${may.join(", ")}`;
+  const before = run.progress[id] as StepProgress;
+  const facts = { self: before.by, wall: at };
+  const isOrder = run.steps.some((step) => step.id === id && step.act.kind === "approve");
+  if (answer === "skip")
+    return withProgress(told, id, { state: "skipped", because: `skipped by ${said}` }, facts);
+  if (answer === "done" || (answer === "approve" && !isOrder)) {
+    const step = run.steps.find((one) => one.id === id);
+    const state = step?.until === undefined ? "done" : "ordered";
+    return withProgress(
+      told,
+      id,
+      { state, because: `${answer === "done" ? "done" : "approved"}, says ${said}` },
+      facts,
+    );
+  }
+  const isOther = before.question === "failed";
+  const next = withProgress(told, id, { state: "ready", because: `wanted by ${said}` }, facts);
+  return isOther
+    ? {
+        ...next,
+        progress: {
+          ...next.progress,
+          [id]: { ...(next.progress[id] as StepProgress), tries: before.tries + 1 },
+        },
+      }
+    : next;
+}
+
+const answersMax = 200;

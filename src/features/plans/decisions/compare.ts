@@ -1,0 +1,104 @@
+/** Whether something new answers as well as what was there before, from what edges have counted of both in the same time. */
+import { evidenceOfWorse } from "../../../core/model/traffic/significance.ts";
+
+export interface Answers {
+  readonly answered: number;
+  /** Of them, with a status of 500 or more, or none. */
+  readonly failed: number;
+  /** Of them, with a status 4xx, and 3xx other than 304. Absent: none, or not counted. */
+  readonly rejected?: number;
+  readonly redirected?: number;
+  /** How many took at most so many seconds, from the shortest time on. Absent: not counted. */
+  readonly within?: readonly (readonly [seconds: number, count: number])[];
+}
+
+export type Comparison =
+  | { readonly kind: "as-good" }
+  /** Certainly, not by bad luck. */
+  | { readonly kind: "worse"; readonly because: string }
+  | { readonly kind: "undecided"; readonly because: string };
+
+/**
+ * Bad luck goes so far once in 3,000 looks (e^8). Many looks follow one another while a version is compared: of 50 sound ones in a row, each
+ * passes (`test/features/plans/decisions/compare.test.ts`). A lower value finds a bad version some failures earlier, and takes sound ones back.
+ */
+const certain = 8;
+/** Where nothing has failed yet, the next failure is no surprise. */
+const leastShare = 0.001;
+/** Of the usual answers, the slowest 5 % say what is slow, and 5 % more of such answers do not matter. */
+const slowShare = 0.05;
+/** One user can cause many redirects and statuses 4xx, so this many more of them do not matter. */
+const otherStatusShare = 0.05;
+/** A version that fails this share of its requests does not pass, even if the old one does the same. */
+const unhealthyShare = 0.5;
+
+/** `here`: what is new. `least`: answers of it before it can be as good. `worseBy`: share of failures that does not matter. */
+export function compareAnswers(here: Answers, others: Answers, least: number, worseBy: number): Comparison {
+  const failures = `${here.failed} of ${here.answered} requests failed, elsewhere ${others.failed} of ${others.answered}`;
+  const judged = [
+    judge(here, others, worseBy, failures),
+    ...judgeTimes(here, others),
+    judgeStatuses(here, others, "rejected", worseBy),
+    judgeStatuses(here, others, "redirected", worseBy),
+  ];
+  const worse = judged.find(({ kind }) => kind === "worse");
+  if (worse) return worse;
+  if (here.answered < least)
+    return { kind: "undecided", because: `${here.answered} of ${least} requests were answered` };
+  if (unhealthyShare * here.answered <= here.failed) return { kind: "undecided", because: failures };
+  return judged.find(({ kind }) => kind === "undecided") ?? { kind: "as-good" };
+}
+
+type Share = Pick<Answers, "answered" | "failed">;
+
+function judge(here: Share, others: Share, worseBy: number, because: string): Comparison {
+  const usual = others.answered === 0 ? 0 : others.failed / others.answered;
+  // The test by which regions are compared: the share of `others` is an estimate too.
+  const shareIn = ({ answered, failed }: Share) => ({ total: answered, bad: failed });
+  const differs = others.answered === 0 || certain < evidenceOfWorse(shareIn(here), shareIn(others));
+  if (differs && certain < surpriseOf(here, usual + worseBy)) return { kind: "worse", because };
+  const isSeen = here.answered > 0 && usual + worseBy < here.failed / here.answered;
+  return isSeen ? { kind: "undecided", because } : { kind: "as-good" };
+}
+
+function judgeStatuses(
+  here: Answers,
+  others: Answers,
+  kind: "rejected" | "redirected",
+  worseBy: number,
+): Comparison {
+  const [mine, theirs] = [here[kind] ?? 0, others[kind] ?? 0];
+  return judge(
+    { answered: here.answered, failed: mine },
+    { answered: others.answered, failed: theirs },
+    Math.max(worseBy, otherStatusShare),
+    `${mine} of ${here.answered} requests got a status ${kind === "rejected" ? "4xx" : "3xx"}, elsewhere ${theirs} of ${others.answered}`,
+  );
+}
+
+/** Nothing where no time is usual yet. */
+function judgeTimes(here: Answers, others: Answers): readonly Comparison[] {
+  const usual = others.within?.find(([, count]) => others.answered * (1 - slowShare) <= count);
+  if (usual === undefined || others.answered === 0) return [];
+  const [seconds, count] = usual;
+  const slow = here.answered - (here.within?.find(([bound]) => bound === seconds)?.[1] ?? here.answered);
+  const late = others.answered - count;
+  const because = `${slow} of ${here.answered} answers took longer than ${seconds * 1000} ms, elsewhere ${late} of ${others.answered}`;
+  const [mine, theirs] = [
+    { answered: here.answered, failed: slow },
+    { answered: others.answered, failed: late },
+  ];
+  return [judge(mine, theirs, slowShare, because)];
+}
+
+/**
+ * How surprising so many failures are if only a share of `known` fails: the probability is at most e to the power of minus this, also for few
+ * requests (Chernoff 1952).
+ */
+function surpriseOf({ answered, failed }: Share, known: number): number {
+  const usual = Math.max(leastShare, known);
+  const share = answered === 0 ? 0 : failed / answered;
+  if (share <= usual || usual >= 1) return 0;
+  const passed = share === 1 ? 0 : (1 - share) * Math.log((1 - share) / (1 - usual));
+  return answered * (share * Math.log(share / usual) + passed);
+}

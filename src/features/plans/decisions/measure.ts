@@ -1,0 +1,153 @@
+/** Whether a step is done, from what an agent sees: before it begins, after it, and when nobody knows what came of it. */
+
+import { isUnserved, whyNotBack } from "../../../core/model/needed.ts";
+import type { Condition, DrainAct, StepAct } from "../../../core/model/plan.ts";
+import { type DrainView, isBlocked, type StatusView } from "../../../core/model/status.ts";
+import { drainName } from "../../../core/model/traffic/drain.ts";
+
+/** Empty: it is. null: the status does not tell. */
+export function whyNotDone(act: StepAct, view: StatusView): string | null {
+  switch (act.kind) {
+    case "drain": {
+      const { percent = 100, version } = act;
+      const drain = drainOf(view, act);
+      return drain?.percent === percent && drain.version === version
+        ? whyNotRouted(view, act)
+        : `${percent} % of the requests are not led ${version === undefined ? `out of ${act.region}` : `to version ${version}`}`;
+    }
+    case "undrain":
+      return drainOf(view, act) === undefined ? whyNotRouted(view, act) : `${act.region} is drained`;
+    case "switchover":
+      return whyNotLed(view, act.dataStore, act.toRegion, act.from);
+    case "approve":
+      return whyNotLed(view, act.dataStore, null, act.from);
+    case "failback":
+      return whyNotLed(view, act.dataStore, act.toRegion, null);
+    case "degrade": {
+      const level = view.services.find(({ name }) => name === act.service)?.level;
+      return level === act.level ? "" : `${act.service} is at level ${level ?? "unknown"}`;
+    }
+    case "wait":
+      return whyNot(act.for, view);
+    case "command":
+    case "request":
+    case "person":
+    case "approval":
+      return null;
+    default:
+      return act satisfies never;
+  }
+}
+
+/** Empty: it is true. null: the status does not tell. */
+export function whyNot(condition: Condition, view: StatusView): string | null {
+  switch (condition.kind) {
+    case "led-elsewhere":
+      return whyNotLed(view, condition.dataStore, null, condition.from);
+    case "back":
+      return whyNotBack(view, condition.region);
+    case "served":
+      return whyNotServed(view);
+    case "whole":
+      return whyNotWhole(view, condition.besides);
+    case "copies": {
+      const store = view.dataStores.find(({ name }) => name === condition.dataStore);
+      if (!store?.primary) return `${condition.dataStore} has no primary`;
+      const standbys = store.members.filter(({ name }) => name !== store.primary?.member);
+      const away = standbys.find(({ streaming }) => !streaming);
+      if (away) return `${away.name} does not stream`;
+      const most = condition.lagBytesMax ?? Number.POSITIVE_INFINITY;
+      const late = standbys.find(({ lagBytes }) => most < (lagBytes ?? Number.POSITIVE_INFINITY));
+      return late ? `${late.name} is ${late.lagBytes ?? "an unknown number of"} bytes behind` : "";
+    }
+    case "rows":
+      return leadersOf(view, condition.dataStore).length === 0
+        ? `${condition.dataStore} has no primary`
+        : null;
+    case "journey":
+    case "prometheus":
+    case "sound":
+      return null;
+    default:
+      return condition satisfies never;
+  }
+}
+
+/** Why a step of a rollout has to wait; empty: it need not, or is none. */
+export function whyPaused(act: StepAct, view: StatusView): string {
+  const isShift = act.kind === "drain" && act.version !== undefined;
+  const tried = isShift ? act : act.kind === "wait" && act.for.kind === "sound" ? act.for : null;
+  const drain = tried && drainOf(view, tried);
+  return drain?.isPaused
+    ? `it waits: version ${drain.version} gets no requests while a region of ${drain.service} is lost or drained`
+    : "";
+}
+
+/** `to` null: in any region but `from`. */
+function whyNotLed(view: StatusView, dataStore: string, to: string | null, from: string | null): string {
+  const region = leaderOf(view, dataStore);
+  if (region === null) return `${dataStore} has no primary that takes writes`;
+  const isGood = to === null ? region !== from : region === to;
+  return isGood ? "" : `${dataStore} is led by ${region}`;
+}
+
+/** Where writes go; null: nowhere. */
+function leaderOf({ dataStores }: StatusView, dataStore: string): string | null {
+  const store = dataStores.find(({ name }) => name === dataStore);
+  return store?.phase === "committed" && !store.frozen ? (store.primary?.region ?? null) : null;
+}
+
+/** Regions with a primary: several for data that every region writes. */
+export function leadersOf({ dataStores }: StatusView, dataStore: string): readonly string[] {
+  return dataStores.flatMap(({ name, partOf, primary }) =>
+    primary && (name === dataStore || partOf === dataStore) ? [primary.region] : [],
+  );
+}
+
+type Drained = Pick<DrainAct, "region" | "service">;
+
+export function isDrained(drained: Drained, view: StatusView): boolean {
+  return drainOf(view, drained) !== undefined;
+}
+
+function drainOf({ regions }: StatusView, { region, service }: Drained): DrainView | undefined {
+  const drains = regions.find(({ name }) => name === region)?.drains ?? [];
+  return drains.find((drain) => drain.service === (service ?? null));
+}
+
+/** Agents publish a table that follows an order at once, and count where it has arrived. */
+function whyNotRouted(view: StatusView, drained: Drained): string {
+  const { region, service = null } = drained;
+  const { drains = {}, waitsFor = [] } = view.routing ?? {};
+  if (view.routing === null || drains[drainName({ region, service })] !== drainOf(view, drained)?.number)
+    return "no routing table follows it yet";
+  // Its own edges may be dead, and get nobody's requests.
+  const late = waitsFor.filter((name) => name !== region);
+  return late.length === 0 ? "" : `edges or routers in ${late.join(" and ")} do not follow yet`;
+}
+
+/** A new version is tried while all others are there to carry everything. */
+function whyNotWhole({ regions, dataStores }: StatusView, besides: string): string {
+  for (const { name, agentAlive, hasAgent, drains = [] } of regions) {
+    if (!agentAlive && hasAgent !== false) return `the agent of ${name} is silent`;
+    // With all its requests a version is tried no more.
+    if (name !== besides && drains.some(({ version, percent }) => version === undefined || percent < 100))
+      return drains.some(({ version }) => version === undefined)
+        ? `${name} is drained`
+        : `${name} tries a version`;
+  }
+  const unled = dataStores.find(({ primary, phase }) => primary === null && phase !== "released");
+  return unled ? `${unled.name} has no primary` : "";
+}
+
+function whyNotServed(view: StatusView): string {
+  const { dataStores, services, journeys = [] } = view;
+  const unled = dataStores.find(
+    (store) => store.phase !== "released" && (isUnserved(store, view) || isBlocked(store)),
+  );
+  if (unled) return `writes to ${unled.name} are not served`;
+  const down = services.find(({ isDown }) => isDown);
+  if (down) return `${down.name} answers nowhere`;
+  const failing = journeys.find(({ failed }) => failed > 0);
+  return failing ? `the journey ${failing.name} of ${failing.service} fails: ${failing.problem}` : "";
+}

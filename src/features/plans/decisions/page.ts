@@ -1,0 +1,114 @@
+/** A plan as people read it: in a terminal, and as Markdown to print and to follow when no command answers. */
+
+import type { PlanCase, PlanStepView, PlansView, PlanView } from "../../../core/model/plan.ts";
+import { describeSpan } from "../../../core/model/primitives/describe.ts";
+import type { WallMs } from "../../../core/model/time.ts";
+
+export function stepsIn({ steps }: PlanView, now: PlanCase): readonly PlanStepView[] {
+  return steps.filter(({ only = now }) => only === now);
+}
+
+/** Whether its steps depend on whether the region answers. */
+export function hasCases({ steps }: PlanView): boolean {
+  return steps.some(({ only }) => only !== undefined);
+}
+
+/** It begins with the one before it. */
+function isBeside(step: PlanStepView, before: PlanStepView | undefined): boolean {
+  return before !== undefined && step.after.join() === before.after.join();
+}
+
+export function tookText({ took }: PlanStepView): string {
+  if (took === null) return "not timed yet";
+  return `${describeSpan(Math.round(took.medianMs))}${took.of > 1 ? `, median of ${took.of}` : ""}`;
+}
+
+export function caseText(now: PlanCase): string {
+  return now === "planned" ? "the region answers" : "the region does not answer";
+}
+
+/** `iso`: the text of an instant. */
+export function planText(
+  view: PlansView,
+  plan: PlanView,
+  now: PlanCase,
+  iso: (at: WallMs) => string,
+): string {
+  const steps = stepsIn(plan, now).flatMap((step, at, all) => [
+    "",
+    `${at + 1}. ${step.text}${isBeside(step, all[at - 1]) ? " (together with the step before)" : ""}${step.isDone ? " (it is so now)" : ""}`,
+    ...(step.command === "" ? [] : [`     ${step.command}`]),
+    `   done when  ${step.until}`,
+    ...(step.undo === null ? [] : [`   undo       ${step.undo}`]),
+    `   took       ${tookText(step)}`,
+    `   who        ${step.who.join(", ")}`,
+    ...(step.problem === "" ? [] : [`   now        it would fail: ${step.problem}`]),
+  ]);
+  return [
+    `${plan.name}${hasCases(plan) ? `, if ${caseText(now)}` : ""} (as ${view.region} saw it at ${iso(view.at)})`,
+    ...plan.effects.map((effect) => `  - ${effect}`),
+    ...(view.stuck === undefined
+      ? []
+      : ["", `${capital(view.stuck)}. If so, first:`, ...rescueSteps(view).map((step) => `  - ${step}`)]),
+    ...steps,
+    "",
+  ].join("\n");
+}
+
+export function planMarkdown(view: PlansView, plan: PlanView, iso: (at: WallMs) => string): string {
+  const both = hasCases(plan);
+  const cases = both ? (["planned", "unplanned"] as const) : ([plan.now] as const);
+  return [
+    `# ${capital(plan.name)}`,
+    "",
+    `Topology ${view.topology}, as the agent of ${view.region} saw it at ${iso(view.at)}.`,
+    "",
+    ...plan.effects.map((effect) => `- ${effect}`),
+    "",
+    ...cases.flatMap((now) => [
+      `## ${both ? `If ${caseText(now)}` : "Steps"}`,
+      "",
+      ...stepsIn(plan, now).flatMap(stepLines),
+    ]),
+    "## If no command answers, or no region takes over",
+    "",
+    ...rescueSteps(view).map((step, at) => `${at + 1}. ${step}`),
+    "",
+    "## Where things are",
+    "",
+    ...view.places.map(
+      ({ region, hasVote, parts }) =>
+        `- **${region}**${hasVote ? "" : " (no vote)"}: ${parts.join("; ") || "nothing of Holdfast"}`,
+    ),
+    "",
+  ].join("\n");
+}
+
+/** What brings commands and failovers back. */
+export function rescueSteps(view: PlansView): readonly string[] {
+  const voters = view.places.filter(({ hasVote }) => hasVote).length;
+  return [
+    "Log in on a host of any region that lives. Commands with `sudo` need no login at an identity provider there; if the shared token is for processes alone, run `sudo holdfast break-glass --reason 'REASON'` first.",
+    "`sudo holdfast status` asks all agents. `--agent REGION` asks one.",
+    `A failover needs ${view.majority} of ${voters} agents, and the control store. Start what can be started on each host: \`sudo systemctl start holdfast-etcd holdfast-agent holdfast-fencer holdfast-edge\`.`,
+    "If a host is lost for good, give a new one its address. `sudo holdfast invite REGION` on a host that runs prints what to type there. Never run two agents for one region.",
+    "If the control store has lost its majority for good, restore it first: see `docs/guide/etcd-recovery.md` in the package.",
+  ];
+}
+
+function stepLines(step: PlanStepView, at: number, all: readonly PlanStepView[]): readonly string[] {
+  return [
+    `${at + 1}. [ ] **${step.text}**${isBeside(step, all[at - 1]) ? " (together with the step before)" : ""}${step.isDone ? " (it was so when this was written)" : ""}`,
+    "",
+    ...(step.command === "" ? [] : [`   \`${step.command}\``, ""]),
+    `   - Done when ${step.until}.`,
+    ...(step.undo === null ? [] : [`   - Undo: \`${step.undo}\``]),
+    `   - Took: ${tookText(step)}. May be done by: ${step.who.join(", ")}.`,
+    ...(step.problem === "" ? [] : [`   - It would have failed when this was written: ${step.problem}.`]),
+    "",
+  ];
+}
+
+function capital(text: string): string {
+  return text.slice(0, 1).toUpperCase() + text.slice(1);
+}

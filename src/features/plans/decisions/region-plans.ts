@@ -1,0 +1,188 @@
+/** The plans that need no author: how to leave a region and how to return to it, from the topology and what is seen now. */
+
+import { isAlive } from "../../../core/model/needed.ts";
+import type { PastTime, PlanStep, StepAct } from "../../../core/model/plan.ts";
+import { lostByChange } from "../../../core/model/planned-change.ts";
+import { describeNames } from "../../../core/model/primitives/describe.ts";
+import { answeringElsewhere, type StatusView } from "../../../core/model/status.ts";
+import type { SpanMs } from "../../../core/model/time.ts";
+import type { DataStore, Topology } from "../../../core/model/topology.ts";
+
+export interface PlanFacts {
+  readonly topology: Topology;
+  readonly view: StatusView;
+  /** `switchover/orders-db` -> how long it took before. */
+  readonly past: Readonly<Record<string, PastTime>>;
+  /** Why a region cannot be drained now; empty: it can. */
+  readonly whyNoDrain: (region: string) => string;
+  /** What degrades because the other regions cannot carry everything; null: nothing. Absent: nobody knows. */
+  readonly shortWithout?: (region: string) => string | null;
+}
+
+type Bare = Omit<PlanStep, "after">;
+
+/** The last step of each plan: it ends when customers are served, not when everything was ordered. */
+const servedStep: Bare = { id: "served", act: { kind: "wait", for: { kind: "served" } } };
+/** Wrong data does not come right by waiting. So long a new primary may take to answer. */
+const checkWithinMs: SpanMs = 20_000;
+
+/** What judges each plan, and each failover: the checks of the data, then the customers. */
+export function judgingSteps({ dataStores }: Topology): readonly Bare[] {
+  // The parts of data that every region writes have the same checks.
+  const stores = new Map(dataStores.map(({ name, shared, checks = {} }) => [shared?.of ?? name, checks]));
+  const checks = [...stores].flatMap(([dataStore, all]) =>
+    Object.entries(all).map(
+      ([name, check]): Bare => ({
+        ...{ id: `${dataStore}.${name}`, withinMs: checkWithinMs },
+        act: { kind: "wait", for: { kind: "rows", dataStore, ...check } },
+      }),
+    ),
+  );
+  return [...checks, servedStep];
+}
+
+/** Requests go first: those that are under way end where their data still is. */
+export function leaveSteps({ topology, view }: PlanFacts, region: string): readonly PlanStep[] {
+  // What belongs there stays in the plan once it has left: then the step is done.
+  const led = byImportance(topology).filter(
+    (store) => ledIn(view, store.name) === region || homeOf(store) === region,
+  );
+  return inSequence([
+    ...(serves(topology, region) ? [{ id: "requests", act: { kind: "drain", region } } as const] : []),
+    ...led.flatMap(({ name: dataStore }): readonly Bare[] => {
+      const needs = view.dataStores.find(({ name }) => name === dataStore)?.takeover?.needs;
+      const taken: StepAct =
+        needs === "approval"
+          ? { kind: "approve", dataStore, from: region }
+          : { kind: "wait", for: { kind: "led-elsewhere", dataStore, from: region } };
+      const act: StepAct = { kind: "switchover", dataStore, from: region, toRegion: null };
+      return [
+        { id: dataStore, act, only: "planned" },
+        { id: `${dataStore}-taken-over`, act: taken, only: "unplanned" },
+      ];
+    }),
+    ...judgingSteps(topology),
+  ]);
+}
+
+export function leaveEffects({ view, shortWithout }: PlanFacts, region: string): readonly string[] {
+  const hosts =
+    "its hosts may still be needed for copies and votes: before you switch them off, run " +
+    `"holdfast maintenance ${region} --begin --reason 'WHY'"`;
+  const short = shortWithout?.(region) ?? null;
+  return [
+    ...requestEffects(view, region),
+    ...(short === null ? [] : [short]),
+    ...view.dataStores.flatMap((store) => {
+      if (ledIn(view, store.name) !== region || store.partOf !== undefined) return [];
+      const to = store.takeover?.text ?? "no other region is known to be able to take over";
+      return [`writes to ${store.name} pause for a moment: ${to}`, ...lostByChange(store)];
+    }),
+    ...(isAlive(view, region) ? [hosts] : []),
+  ];
+}
+
+export function returnSteps({ topology }: PlanFacts, region: string): readonly PlanStep[] {
+  return inSequence([
+    { id: "back", act: { kind: "wait", for: { kind: "back", region } } },
+    ...(serves(topology, region) ? [{ id: "requests", act: { kind: "undrain", region } } as const] : []),
+    ...homeStores(topology, region).map((dataStore) => ({
+      id: dataStore,
+      act: { kind: "failback", dataStore, toRegion: region } as const,
+    })),
+    ...judgingSteps(topology),
+  ]);
+}
+
+export function returnEffects({ topology, view }: PlanFacts, region: string): readonly string[] {
+  const names = homeStores(topology, region);
+  if (names.length === 0) return [`no primary belongs to ${region}: those of now stay where they are`];
+  return [
+    `writes to ${describeNames(names)} pause for a moment`,
+    ...view.dataStores.filter(({ name }) => names.includes(name)).flatMap(lostByChange),
+  ];
+}
+
+/** Nobody else looks whether customers are served there. */
+const servedThereWithinMs: SpanMs = 60_000;
+
+/** Nobody watches: what fails on the way there is taken back. */
+export function rehearseSteps(facts: PlanFacts): readonly PlanStep[] {
+  const led = ledStores(facts);
+  return inSequence([
+    ...led.map(({ dataStore, from }) => ({
+      ...{ id: dataStore, otherwise: "undo" as const },
+      act: { kind: "switchover", dataStore, from, toRegion: null } as const,
+    })),
+    { ...servedStep, id: "served-there", withinMs: servedThereWithinMs, otherwise: "undo" },
+    ...led.map(({ dataStore, from }) => ({
+      id: `${dataStore}-back`,
+      act: { kind: "failback", dataStore, toRegion: from } as const,
+    })),
+    ...judgingSteps(facts.topology),
+  ]);
+}
+
+export function rehearseEffects(facts: PlanFacts): readonly string[] {
+  return [
+    ...ledStores(facts).map(
+      ({ dataStore, from }) => `writes to ${dataStore} pause twice: it leaves ${from} and returns`,
+    ),
+    ...facts.view.dataStores.flatMap(lostByChange),
+  ];
+}
+
+function ledStores({ topology, view }: PlanFacts) {
+  return byImportance(topology).flatMap(({ name: dataStore }) => {
+    const from = ledIn(view, dataStore);
+    return from === undefined ? [] : [{ dataStore, from }];
+  });
+}
+
+export function inSequence(steps: readonly Bare[]): readonly PlanStep[] {
+  return steps.map((step, at) => ({
+    ...step,
+    after: steps.slice(Math.max(0, at - 1), at).map(({ id }) => id),
+  }));
+}
+
+export function serves({ regions }: Topology, region: string): boolean {
+  return regions.some(({ name, role }) => name === region && role !== "witness");
+}
+
+/** The last known place: a primary that is silent is still the one that has to be replaced. */
+export function ledIn({ dataStores }: StatusView, dataStore: string): string | undefined {
+  return dataStores.find(({ name }) => name === dataStore)?.primary?.region;
+}
+
+/** As `holdfast failback` chooses it. */
+export function homeOf({ members }: DataStore): string | undefined {
+  return members.find(({ promotable }) => promotable)?.region;
+}
+
+function homeStores(topology: Topology, region: string): readonly string[] {
+  return byImportance(topology).flatMap((store) => (homeOf(store) === region ? [store.name] : []));
+}
+
+/** Data of the services that matter most comes first. What every region writes is led from all of them. */
+function byImportance({ dataStores, services }: Topology): readonly DataStore[] {
+  const tierOf = ({ name }: DataStore) =>
+    Math.min(...services.flatMap((one) => (one.dataStores.includes(name) ? [one.tier] : [])));
+  const led = dataStores.filter(({ shared }) => !shared);
+  return led.toSorted((a, b) => (tierOf(a) === tierOf(b) ? 0 : tierOf(a) - tierOf(b)));
+}
+
+function requestEffects({ services }: StatusView, region: string): readonly string[] {
+  const here = services.filter(({ targets }) => targets.includes(region));
+  const moving = here.filter((service) => answeringElsewhere(service, region).length > 0);
+  const staying = here.filter((service) => !moving.includes(service)).map(({ name }) => name);
+  const to = new Set(moving.flatMap((service) => answeringElsewhere(service, region)));
+  return [
+    ...(moving.length > 0
+      ? [`requests to ${describeNames(moving.map(({ name }) => name))} go to ${describeNames([...to])}`]
+      : []),
+    ...(staying.length > 0
+      ? [`no other region answers for ${describeNames(staying)}: its requests stay in ${region}`]
+      : []),
+  ];
+}

@@ -1,0 +1,73 @@
+/** A run as people see it: in the console, in a terminal, and as a line of the status. */
+import { describeSpan } from "../../../core/model/primitives/describe.ts";
+import type { Run, RunBrief, RunStepView, RunView } from "../../../core/model/run.ts";
+import type { WallMs } from "../../../core/model/time.ts";
+import { answersTo } from "./answers.ts";
+import { wordsOf } from "./step-words.ts";
+
+export function viewRun(run: Run): RunView {
+  const { schema: _schema, request: _request, writes: _writes, progress, steps, ...rest } = run;
+  return {
+    kind: "run",
+    ...rest,
+    steps: steps.map((step): RunStepView => {
+      const now = progress[step.id];
+      const { text, command, until } = wordsOf(step, run.plan);
+      return {
+        ...{ id: step.id, after: step.after, text, command, until },
+        state: now?.state ?? "open",
+        region: now?.by.split("/")[0] ?? "",
+        tries: now?.tries ?? 0,
+        at: now?.at ?? null,
+        endedAt: now?.endedAt ?? null,
+        because: now?.waitsFor ? `not yet: ${now.waitsFor.because}` : (now?.because ?? ""),
+        answers: answersTo(run, step.id),
+      };
+    }),
+  };
+}
+
+export function briefOf(run: Run): RunBrief {
+  const { id, plan, by, at, now, steps } = viewRun(run);
+  const asks = steps.flatMap((step) => (step.state === "asks" ? [askedText(step)] : []));
+  return { id, plan, by, at, now, asks };
+}
+
+export function askedText({ text, because }: Pick<RunStepView, "text" | "because">): string {
+  return because === "" || text.includes(because) ? text : `${text}: ${because}`;
+}
+
+const marks: Readonly<Record<string, string>> = {
+  done: "✓",
+  skipped: "–",
+  asks: "?",
+  ready: "…",
+  begun: "…",
+  ordered: "…",
+};
+
+export function runText(view: RunView, iso: (at: WallMs) => string): string {
+  const { id, plan, by, why, at, ended, steps } = view;
+  return [
+    `${plan}: ${ended ? `${ended.how}, ${ended.because}` : "under way"} (${id}, begun by ${by} at ${iso(at)}${why && `: ${why}`})`,
+    ...steps.flatMap((step) => [
+      `${marks[step.state] ?? " "} ${step.id.padEnd(20)} ${stepText(step)}`,
+      ...(step.answers.length > 0
+        ? [
+            ...(step.command === "" ? [] : [`${" ".repeat(23)}by hand: ${step.command}`]),
+            `${" ".repeat(23)}answer: holdfast plan answer ${id} ${step.answers.join("|")} --step ${step.id}`,
+          ]
+        : []),
+    ]),
+    "",
+  ].join("\n");
+}
+
+export function stepText(step: RunStepView): string {
+  const { text, state, region, at, endedAt, because } = step;
+  const took = at === null || endedAt === null ? "" : `, ${describeSpan(Math.max(0, endedAt - at))}`;
+  const who = region === "" || state === "open" ? "" : ` (${region}${took})`;
+  return state === "asks"
+    ? `waits for a person: ${askedText(step)}`
+    : `${text}${who}${because && `: ${because}`}`;
+}

@@ -1,0 +1,327 @@
+/**
+ * A plan that is carried out: its record and what one agent knows in, the next move of this agent out.
+ *
+ * RUN-1. Every agent may write the next step, by compare-and-swap. So a run goes on when the agent that began it dies, or its region.
+ * RUN-2. A step is written as begun before its effect. If its agent is gone before it has told the outcome, the step is measured. What may
+ *     happen twice is repeated with the same key; about anything else a person is asked.
+ * RUN-3. What fails is neither repeated nor skipped unasked: the run waits for a person, and steps beside it go on.
+ * RUN-4. It has ended well only when customers are served.
+ * RUN-5. A record counts only if it is not older than what this host has seen of the run: signed records could be put back, and their steps
+ *     would begin once more.
+ * RUN-6. A plan has one open run. The id of each follows from the one before, so of two starts at once one finds its record taken.
+ * RUN-7. While the trial of a version is paused (TRIAL-1), its bake neither passes nor runs out, and the version gets no larger share. The
+ *     bake begins again afterwards.
+ */
+import type { Condition, OutsideAct, PlanStep, StepAct } from "../../../core/model/plan.ts";
+import type { Run, RunEnd, StepProgress } from "../../../core/model/run.ts";
+import type { StatusView } from "../../../core/model/status.ts";
+import type { SpanMs, WallMs } from "../../../core/model/time.ts";
+import { whyNotDone, whyPaused } from "./measure.ts";
+
+export interface RunFacts {
+  /** `REGION/BOOT` of this agent. */
+  readonly self: string;
+  readonly wall: WallMs;
+  readonly view: StatusView;
+  /** Whether the agent of this name has ended, or is silent. */
+  readonly isGone: (by: string) => boolean;
+  /** Whether this agent is doing the step at this moment. */
+  readonly isInHand: (step: string) => boolean;
+  /** Why this agent cannot do it; empty: it can. */
+  readonly whyNotHere: (act: StepAct) => string;
+  /** Empty: it is true. null: it was not measured yet in the last `withinMs`. */
+  readonly whyNot: (condition: Condition, withinMs: SpanMs) => string | null;
+  /** Whether it became certain in the last `withinMs` that it does not come true. */
+  readonly isHopeless: (condition: Condition, withinMs: SpanMs) => boolean;
+  /** Since this agent first saw the step as it is now. */
+  readonly seenForMs: (step: string) => SpanMs;
+}
+
+export type RunMove =
+  | { readonly kind: "rest" }
+  | { readonly kind: "write"; readonly run: Run }
+  /** Written first; done only if that succeeded. */
+  | { readonly kind: "perform"; readonly run: Run; readonly step: PlanStep };
+
+export type Effect =
+  | { readonly kind: "done" | "failed"; readonly because: string; readonly code?: string }
+  /** It certainly has not begun, and may. */
+  | { readonly kind: "not-begun"; readonly because: string }
+  /** It may have happened, and may not happen twice. */
+  | { readonly kind: "unknown"; readonly because: string };
+
+const withinMs: SpanMs = 600_000;
+/** Another agent may be able to do it or to measure it, or is just starting. */
+const nobodyAfterMs: SpanMs = 15_000;
+/** What a command has begun may show a little later. */
+const showsWithinMs: SpanMs = 30_000;
+
+/** People see what a step waits for. Each such word is a write to the control store. */
+const tellEveryMs: SpanMs = 10_000;
+
+/** The text is part of the stored format: agents before 0.4.0 write it without the code, and compare it. */
+export const alreadyDone = { code: "already-done", because: "it was so already" } as const;
+
+export function wasAlreadyDone({ code, because }: StepProgress): boolean {
+  return code === undefined ? because === alreadyDone.because : code === alreadyDone.code;
+}
+
+const beingMeasured = "it is being measured";
+
+const rest = { kind: "rest" } as const;
+
+export function nextMove(run: Run, facts: RunFacts): RunMove {
+  if (run.ended !== null) return rest;
+  for (const step of run.steps) {
+    const move = moveOf(run, step, facts);
+    if (move !== null) return move;
+  }
+  if (!run.steps.every(({ id }) => isOver(run.progress[id]))) return rest;
+  return { kind: "write", run: { ...run, ended: endOf(run, facts.wall) } };
+}
+
+/** RUN-4 */
+function endOf({ steps, progress, isBack }: Run, at: WallMs): RunEnd {
+  const judge = steps.findLast(({ act }) => act.kind === "wait" && act.for.kind === "served");
+  const isServed = judge !== undefined && progress[judge.id]?.state === "done";
+  const skipped = steps.filter(({ id }) => progress[id]?.state === "skipped").length;
+  const served = isServed ? "customers are served" : "nobody has measured whether customers are served";
+  if (isBack) return { how: "taken-back", at, because: `its steps were taken back, and ${served}` };
+  if (skipped === 0) return { how: "done", at, because: served };
+  return {
+    how: "with-exceptions",
+    at,
+    because: `${served}; ${skipped} of ${steps.length} steps were skipped`,
+  };
+}
+
+export function isOver(progress: StepProgress | undefined): boolean {
+  return progress?.state === "done" || progress?.state === "skipped";
+}
+
+function moveOf(run: Run, step: PlanStep, facts: RunFacts): RunMove | null {
+  const now = run.progress[step.id];
+  switch (now?.state) {
+    case undefined:
+    case "ready":
+      return step.after.every((id) => isOver(run.progress[id])) ? beginning(run, step, facts) : null;
+    case "begun":
+      if (now.by === facts.self ? facts.isInHand(step.id) : !facts.isGone(now.by)) return null;
+      return settling(run, step, now, facts);
+    case "ordered":
+      return measuring(run, step, facts);
+    default:
+      return null;
+  }
+}
+
+function measuring(run: Run, step: PlanStep, facts: RunFacts): RunMove | null {
+  const { id, act } = step;
+  const why = whyNotYet(step, facts);
+  const isMeasured = why !== null && why !== beingMeasured;
+  const isLost = act.kind === "wait" && facts.isHopeless(act.for, facts.seenForMs(id));
+  // RUN-7
+  const paused = act.kind === "wait" && !isLost ? whyPaused(act, facts.view) : "";
+  if (paused !== "") return write(run, step, { state: "ready", because: paused }, facts);
+  if (why === "") return write(run, step, { state: "done", because: "" }, facts);
+  // The agent that measures it knows the reason, so it goes first.
+  const limitMs = (step.withinMs ?? withinMs) + (isMeasured ? 0 : nobodyAfterMs);
+  if (isLost || limitMs <= facts.seenForMs(id))
+    return asking(run, step, "failed", isMeasured ? why : "no agent could measure it", facts);
+  const now = run.progress[id] as StepProgress;
+  const quietMs = now.waitsFor ? Math.abs(facts.wall - now.waitsFor.at) : facts.seenForMs(id);
+  if (!isMeasured || why === now.waitsFor?.because || quietMs < tellEveryMs) return null;
+  const told = { ...now, waitsFor: { because: why, at: facts.wall } };
+  return { kind: "write", run: { ...run, progress: { ...run.progress, [id]: told } } };
+}
+
+function beginning(run: Run, step: PlanStep, facts: RunFacts): RunMove | null {
+  const { act } = step;
+  const isWanted = run.progress[step.id]?.state === "ready";
+  if (act.kind === "person") return asking(run, step, "person", act.text, facts);
+  if (act.kind === "approval") return asking(run, step, "approval", act.text, facts);
+  // RUN-7
+  const paused = run.isBack ? "" : whyPaused(act, facts.view);
+  if (paused !== "") return isWanted ? null : write(run, step, { state: "ready", because: paused }, facts);
+  if (act.kind === "wait") return write(run, step, { state: "ordered", because: "" }, facts);
+  if (whyNotDone(act, facts.view) === "")
+    return write(run, step, { state: "ordered", ...alreadyDone }, facts);
+  if (act.kind === "approve" && !isWanted)
+    return asking(run, step, "approval", `the failover of ${act.dataStore}`, facts);
+  return performing(run, step, facts);
+}
+
+function performing(run: Run, step: PlanStep, facts: RunFacts): RunMove | null {
+  // What was given up may still be under way here.
+  if (facts.isInHand(step.id)) return null;
+  const why = facts.whyNotHere(step.act);
+  if (why === "")
+    return { kind: "perform", run: withProgress(run, step.id, { state: "begun", because: "" }, facts), step };
+  return nobodyAfterMs <= facts.seenForMs(step.id) ? asking(run, step, "failed", why, facts) : null;
+}
+
+/** RUN-2 */
+function settling(run: Run, step: PlanStep, now: StepProgress, facts: RunFacts): RunMove | null {
+  // It was written, nobody said so in time, and it has not begun.
+  if (now.by === facts.self) return performing(run, step, facts);
+  const why = whyNotYet(step, facts);
+  if (why === "") return write(run, step, { state: "done", because: "it was found done" }, facts);
+  if (isRepeatable(step.act)) return performing(run, step, facts);
+  if (step.until !== undefined && facts.seenForMs(step.id) < showsWithinMs) return null;
+  const [region] = now.by.split("/");
+  const because = `the agent of ${region} ended while it did this, and nobody knows whether it was done`;
+  return asking(run, step, "unknown", because, facts);
+}
+
+/** Empty: it is done. null: nothing tells. */
+function whyNotYet({ id, act, until }: PlanStep, facts: RunFacts): string | null {
+  // What was true before the step says nothing of it.
+  const sinceMs = facts.seenForMs(id);
+  const why = act.kind === "wait" ? facts.whyNot(act.for, sinceMs) : whyNotDone(act, facts.view);
+  if (until === undefined || (why !== null && why !== "")) return why;
+  return facts.whyNot(until, sinceMs) ?? beingMeasured;
+}
+
+/** Orders of Holdfast are: each names what it changes, and is refused once that has changed. */
+export function isRepeatable(act: StepAct): boolean {
+  if (act.kind === "command") return act.repeatable;
+  if (act.kind === "request") return act.repeatable || ["GET", "HEAD", "PUT", "DELETE"].includes(act.method);
+  return true;
+}
+
+/** What came of a step that `by` has done. null: the run has gone on without this. */
+export function withEffect(run: Run, step: PlanStep, by: string, effect: Effect, wall: WallMs): Run | null {
+  const now = run.progress[step.id];
+  // Who was taken for gone may still know it.
+  const isAwaited = now?.state === "begun" || (now?.state === "asks" && now.question === "unknown");
+  if (run.ended !== null || !isAwaited || now.by !== by) return null;
+  const facts = { self: by, wall };
+  switch (effect.kind) {
+    case "done": {
+      const isMeasured = step.until !== undefined || !["command", "request"].includes(step.act.kind);
+      const { kind: _, ...outcome } = effect;
+      return withProgress(run, step.id, { state: isMeasured ? "ordered" : "done", ...outcome }, facts);
+    }
+    case "failed":
+      return failed(run, step, effect.because, facts);
+    case "not-begun":
+      return withProgress(run, step.id, { state: "ready", because: effect.because }, facts);
+    case "unknown":
+      return withProgress(
+        run,
+        step.id,
+        { state: "asks", question: "unknown", because: effect.because },
+        facts,
+      );
+    default:
+      return effect satisfies never;
+  }
+}
+
+/** RUN-3, unless its author wants everything taken back. */
+function failed(run: Run, step: PlanStep, because: string, facts: Pick<RunFacts, "self" | "wall">): Run {
+  const asks = withProgress(run, step.id, { state: "asks", question: "failed", because }, facts);
+  return step.otherwise === "undo" && !run.isBack
+    ? takenBack(asks, `its own rule, since ${step.id} failed: ${because}`, facts.wall)
+    : asks;
+}
+
+/** RUN-3 */
+function asking(
+  run: Run,
+  step: PlanStep,
+  question: NonNullable<StepProgress["question"]>,
+  because: string,
+  facts: RunFacts,
+): RunMove {
+  if (question === "failed") return { kind: "write", run: failed(run, step, because, facts) };
+  return write(run, step, { state: "asks", question, because }, facts);
+}
+
+type Told = Pick<StepProgress, "state" | "because" | "code" | "question">;
+
+function write(run: Run, step: PlanStep, told: Told, facts: RunFacts): RunMove {
+  return { kind: "write", run: withProgress(run, step.id, told, facts) };
+}
+
+export function withProgress(
+  run: Run,
+  id: string,
+  told: Told,
+  { self, wall }: Pick<RunFacts, "self" | "wall">,
+): Run {
+  const before = run.progress[id];
+  const next: StepProgress = {
+    ...{ by: self, tries: before?.tries ?? 1, at: before?.at ?? wall },
+    // What is measured afterwards was found out by anybody, and done by one.
+    ...(before && told.state !== "begun" && { by: before.by }),
+    ...told,
+    ...(told.because === "" &&
+      before &&
+      told.state === "done" && { because: before.because, ...(before.code && { code: before.code }) }),
+    ...((told.state === "done" || told.state === "skipped") && { endedAt: wall }),
+  };
+  return { ...run, progress: { ...run.progress, [id]: next } };
+}
+
+/** What has begun is taken back, the last first, as steps of their own. */
+export function takenBack(run: Run, said: string, wall: WallMs): Run {
+  const isDoing = ({ id }: PlanStep) => run.progress[id]?.state === "begun";
+  const back: PlanStep[] = [];
+  let before = run.steps.filter(isDoing).map(({ id }) => id);
+  for (const step of run.steps.toReversed()) {
+    const progress = run.progress[step.id];
+    const state = progress?.state;
+    const act = undoOf(step, run);
+    // A drain that was skipped may have been ordered, and it does no harm to end one that was not.
+    const isSkipped = state === "skipped" && step.act.kind !== "drain";
+    if (state === undefined || isSkipped || state === "ready" || act === null) continue;
+    // Somebody else has done it.
+    if (progress && wasAlreadyDone(progress)) continue;
+    const id = `undo/${step.id}`;
+    back.push({ id, act, after: before });
+    before = [id];
+  }
+  back.push({ id: "undo/served", act: { kind: "wait", for: { kind: "served" } }, after: before });
+  const skipped = run.steps
+    .filter((step) => !isOver(run.progress[step.id]) && !isDoing(step))
+    .reduce(
+      (next, { id }) =>
+        withProgress(next, id, { state: "skipped", because: `taken back by ${said}` }, { self: "", wall }),
+      run,
+    );
+  return { ...skipped, isBack: true, steps: [...run.steps, ...back] };
+}
+
+/** null: there is nothing to take back, or nobody knows how. */
+export function undoOf(step: PlanStep, run: Pick<Run, "steps" | "progress">): StepAct | OutsideAct | null {
+  const { act, undo } = step;
+  if (undo) return undo;
+  switch (act.kind) {
+    case "drain":
+    case "undrain": {
+      const { region, service, version } = act;
+      // A version that is not trusted gets no request more, whatever its share was before.
+      if (version !== undefined) return { kind: "undrain", region, ...(service && { service }) };
+      const before = run.steps
+        .slice(0, run.steps.indexOf(step))
+        .findLast(
+          (one) =>
+            (one.act.kind === "drain" || one.act.kind === "undrain") &&
+            one.act.region === region &&
+            one.act.service === service &&
+            run.progress[one.id]?.state === "done",
+        );
+      const kind = act.kind === "drain" ? "undrain" : "drain";
+      return before?.act ?? { kind, region, ...(service && { service }) };
+    }
+    case "switchover":
+      return act.from === null ? null : { kind: "failback", dataStore: act.dataStore, toRegion: act.from };
+    case "failback":
+      return { kind: "switchover", dataStore: act.dataStore, from: act.toRegion, toRegion: null };
+    case "degrade":
+      return act.level === 0 ? null : { ...act, level: 0 };
+    default:
+      return null;
+  }
+}

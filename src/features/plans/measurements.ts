@@ -1,0 +1,338 @@
+/** Measures what the status does not tell: journeys, a Prometheus, rows, and whether customers are really served. */
+
+import { entranceOf, isHarmless } from "../../agent/checks/synthetic-checks.ts";
+import { countsOf, difference } from "../../agent/history/reviews.ts";
+import type { AgentParts } from "../../agent/parts.ts";
+import { withoutLogin } from "../../core/model/address.ts";
+import { isAlive } from "../../core/model/needed.ts";
+import type { Condition } from "../../core/model/plan.ts";
+import type { RequestCounts } from "../../core/model/review/review.ts";
+import type { StatusView } from "../../core/model/status.ts";
+import type { InstantMs, SpanMs } from "../../core/model/time.ts";
+import type { Service, Topology } from "../../core/model/topology.ts";
+import type { PlaneView } from "../../core/model/traffic/plane.ts";
+import { votersOf } from "../../core/model/voters.ts";
+import { sayWhy } from "../../host/network/failure.ts";
+import { answerText } from "../../host/network/response-text.ts";
+import { type Answers, compareAnswers } from "./decisions/compare.ts";
+import { isDrained, leadersOf, whyNot } from "./decisions/measure.ts";
+
+export interface Gauge {
+  /** Empty: it is true. null: it was not measured yet in the last `withinMs`, or another agent measures it. */
+  whyNot(condition: Condition, withinMs?: SpanMs): string | null;
+  /** Whether a look in the last `withinMs` has shown that it does not come true. */
+  isHopeless(condition: Condition, withinMs: SpanMs): boolean;
+  /** Empty: the question gets an answer, right or wrong. */
+  whyNoAnswer(question: Question): Promise<string>;
+}
+
+type Question = Extract<Condition, { kind: "prometheus" | "rows" }>;
+
+interface Options {
+  readonly topology: Topology;
+  readonly region: string;
+  readonly parts: Pick<AgentParts, "clock" | "planes" | "prober" | "members">;
+  readonly view: () => StatusView;
+}
+
+const againAfterMs = 1000;
+/** A bad version is to fail few people. */
+const compareEveryMs = 250;
+const oldAfterMs = 15_000;
+const askWithinMs = 5000;
+/** Long enough for requests that fail at once, short enough to wait for. */
+const countForMs = 3000;
+/** Of the answers, late by the target of their class. */
+const lateShareMax = 0.01;
+
+interface Measured {
+  readonly why: string | null;
+  /** When it was begun. */
+  readonly at: InstantMs;
+}
+
+/** Counts from when a comparison began, and what came of it. */
+interface Compared {
+  readonly here: Answers;
+  readonly others: Answers;
+  readonly at: InstantMs;
+  readonly lookedAt: InstantMs;
+  readonly isWorse: boolean;
+}
+
+export function createGauge({ topology, region, parts, view }: Options): Gauge {
+  const { clock, planes, prober, members } = parts;
+  const measured = new Map<string, Measured>();
+  const measuring = new Set<string>();
+  const compared = new Map<string, Compared>();
+  const passedAt = new Map<string, InstantMs>();
+  /** `before`: what was wrong in the last count. */
+  let counting: { readonly counts: RequestCounts; readonly at: InstantMs; readonly before: string } | null =
+    null;
+
+  // Who only votes enters where others do.
+  const entrance = [region, ...topology.regions.map(({ name }) => name)].reduce<
+    ReturnType<typeof entranceOf>
+  >((found, name) => found ?? entranceOf(topology, name), null);
+
+  const passes = async (service: Service, sinceAt: InstantMs, name?: string): Promise<string> => {
+    if (entrance === null) return "";
+    for (const journey of service.journeys) {
+      if (name !== undefined && journey.name !== name) continue;
+      const key = `${service.name}/${journey.name}`;
+      // One order proves it: the other looks of this step must not fill the shop with more (JOURNEY-1).
+      if (!isHarmless(journey) && sinceAt <= (passedAt.get(key) ?? Number.NEGATIVE_INFINITY)) continue;
+      const { ok, problem } = await prober.journey(entrance.url, journey.steps, journey.timeoutMs);
+      if (!ok)
+        return `the journey ${journey.name} of ${service.name} fails through ${entrance.edge.name}: ${problem}`;
+      passedAt.set(key, clock.now());
+    }
+    return "";
+  };
+
+  /** Only the edges of the region itself send requests there while it is drained in part, and count both. */
+  const compare = async (
+    condition: Extract<Condition, { kind: "sound" }>,
+    sinceAt: InstantMs,
+  ): Promise<string> => {
+    const { service, region: where, requests, worseBy, forMs } = condition;
+    const key = JSON.stringify(condition);
+    const { planes: each } = await planes.view(AbortSignal.timeout(askWithinMs));
+    const now = answersOf(each, condition, trialOf(view(), service, where));
+    const last = compared.get(key);
+    const isOld =
+      last === undefined ||
+      last.at < sinceAt ||
+      oldAfterMs < clock.now() - last.lookedAt ||
+      now.here.answered < last.here.answered;
+    const since = isOld ? { ...now, at: clock.now() } : last;
+    const found = compareAnswers(
+      less(now.here, since.here),
+      less(now.others, since.others),
+      requests,
+      worseBy,
+    );
+    compared.set(key, { ...since, lookedAt: clock.now(), isWorse: found.kind === "worse" });
+    if (found.kind !== "as-good")
+      return found.kind === "undecided" ? `undecided: ${found.because}` : found.because;
+    return clock.now() - since.at < forMs ? "it is as good as elsewhere, and compared for longer" : "";
+  };
+
+  /** Requests of real clients, at the edges of this region. */
+  const countRequests = async (sinceAt: InstantMs): Promise<string> => {
+    const counts = await countsOf(planes);
+    // Another agent may have ended the step before in the middle of a count.
+    const isOld = counting === null || counting.at < sinceAt || oldAfterMs < clock.now() - counting.at;
+    const since = isOld || counting === null ? { counts, at: clock.now(), before: "" } : counting;
+    counting = since;
+    if (clock.now() - since.at < countForMs) return since.before || "requests are being counted";
+    const why = whyNotGood(difference(since.counts, counts));
+    counting = why === "" ? null : { counts, at: clock.now(), before: why };
+    return why;
+  };
+
+  const whyNotGood = ({ answered: all, failed, late = 0 }: RequestCounts): string => {
+    const availability = Math.max(0, ...topology.services.map(({ objectives }) => objectives.availability));
+    if (failed > 0 && failed > all * (1 - availability))
+      return `${failed} of ${all} requests failed at the edges of ${region}`;
+    return late > 0 && late > all * lateShareMax
+      ? `${late} of ${all} answers were later than their target`
+      : "";
+  };
+
+  /** Rejects if there is no answer. */
+  const ask = async (question: Question): Promise<string> => {
+    if (question.kind === "prometheus") return await askPrometheus(question);
+    const member = topology.dataStores
+      .filter(({ name, shared }) => (shared?.of ?? name) === question.dataStore)
+      .flatMap((store) => store.members)
+      .find(({ name }) => members.has(name));
+    const database = member && members.get(member.name)?.database;
+    if (!database) throw new Error(`${region} has no copy of ${question.dataStore}`);
+    return await database.answer(question, askWithinMs);
+  };
+
+  const measure = async (condition: Condition, sinceAt: InstantMs): Promise<string> => {
+    switch (condition.kind) {
+      case "served": {
+        for (const service of topology.services) {
+          const why = await passes(service, sinceAt);
+          if (why !== "") return why;
+        }
+        return await countRequests(sinceAt);
+      }
+      case "journey": {
+        const service = topology.services.find(({ name }) => name === condition.service);
+        return service
+          ? await passes(service, sinceAt, condition.name)
+          : `there is no service ${condition.service}`;
+      }
+      case "sound":
+        return await compare(condition, sinceAt);
+      case "prometheus": {
+        const { query, atLeast, atMost } = condition;
+        const value = await ask(condition);
+        const isGood =
+          (atLeast ?? Number.NEGATIVE_INFINITY) <= Number(value) &&
+          Number(value) <= (atMost ?? Number.POSITIVE_INFINITY);
+        return isGood ? "" : `${query} is ${value}`;
+      }
+      case "rows": {
+        const value = await ask(condition);
+        return value === condition.expect
+          ? ""
+          : `"${condition.query}" gives ${value || "nothing"}, not ${condition.expect}`;
+      }
+      default:
+        return "";
+    }
+  };
+
+  return {
+    whyNoAnswer: (question) =>
+      ask(question).then(
+        () => "",
+        (error: unknown) => sayWhy(error, askWithinMs),
+      ),
+    isHopeless(condition, withinMs) {
+      const last = compared.get(JSON.stringify(condition));
+      return last !== undefined && last.isWorse && clock.now() - withinMs <= last.at;
+    },
+    whyNot(condition, withinMs = Number.POSITIVE_INFINITY) {
+      const status = view();
+      const known = whyNot(condition, status);
+      if (known !== null && (condition.kind !== "served" || known !== "")) return known;
+      if (!isMeasuredIn(region, condition, topology, status)) return null;
+      const key = JSON.stringify(condition);
+      const last = measured.get(key);
+      const now = clock.now();
+      const everyMs = condition.kind === "sound" ? compareEveryMs : againAfterMs;
+      if (!measuring.has(key) && everyMs <= now - (last?.at ?? Number.NEGATIVE_INFINITY)) {
+        measuring.add(key);
+        void measure(condition, now - withinMs)
+          .catch((error: unknown) => sayWhy(error, askWithinMs))
+          .then((why) => {
+            measuring.delete(key);
+            measured.set(key, { why, at: now });
+          });
+      }
+      return last === undefined || Math.min(withinMs, oldAfterMs) < now - last.at ? null : last.why;
+    },
+  };
+}
+
+/** The first agent that finds a condition true ends its step. So an agent that would see too little leaves it to the others. */
+export function isMeasuredIn(
+  region: string,
+  condition: Condition,
+  topology: Topology,
+  view: StatusView,
+): boolean {
+  switch (condition.kind) {
+    case "sound":
+      return condition.region === region;
+    case "rows":
+      // A standby may be behind, or be a former primary.
+      return leadersOf(view, condition.dataStore).includes(region);
+    case "served": {
+      // Where no customer enters, no request fails.
+      const entered = votersOf(topology).filter(
+        (name) =>
+          entranceOf(topology, name) !== null && isAlive(view, name) && !isDrained({ region: name }, view),
+      );
+      return entered.length === 0 || entered.includes(region);
+    }
+    default:
+      return true;
+  }
+}
+
+/** The version that gets a part of a region's requests; undefined: none does. */
+function trialOf({ regions }: StatusView, service: string, region: string): string | undefined {
+  const drains = regions.find(({ name }) => name === region)?.drains ?? [];
+  return drains.find((drain) => drain.service === service && drain.percent < 100)?.version;
+}
+
+/** Of two versions that share the requests of a region, or of the region and the others. */
+function answersOf(
+  planes: readonly PlaneView[],
+  { service, region }: Pick<Extract<Condition, { kind: "sound" }>, "service" | "region">,
+  version: string | undefined,
+): Record<"here" | "others", Answers> {
+  const rows = planes.flatMap(({ counts }): readonly (Answers & { service: string; isNew: boolean })[] =>
+    version === undefined
+      ? (counts?.requests ?? []).map((row) => ({ ...row, isNew: row.region === region }))
+      : (counts?.versions ?? []).map((row) => ({ ...row, isNew: row.version === version })),
+  );
+  const own = rows.filter((row) => row.service === service);
+  return { here: sumOf(own.filter(({ isNew }) => isNew)), others: sumOf(own.filter(({ isNew }) => !isNew)) };
+}
+
+function sumOf(rows: readonly Answers[]): Answers {
+  return rows.reduce((sum, row) => combine(sum, row, 1), { answered: 0, failed: 0, within: [] });
+}
+
+function less(now: Answers, before: Answers): Answers {
+  return combine(now, before, -1);
+}
+
+function combine(one: Answers, other: Answers, sign: 1 | -1): Answers {
+  const times = new Map(one.within);
+  for (const [seconds, count] of other.within ?? [])
+    times.set(seconds, (times.get(seconds) ?? 0) + sign * count);
+  return {
+    answered: one.answered + sign * other.answered,
+    failed: one.failed + sign * other.failed,
+    rejected: (one.rejected ?? 0) + sign * (other.rejected ?? 0),
+    redirected: (one.redirected ?? 0) + sign * (other.redirected ?? 0),
+    within: [...times],
+  };
+}
+
+/** Seconds, and the value as text. */
+type Sample = readonly [number, string];
+
+interface PrometheusResponse {
+  readonly error?: string;
+  readonly data?:
+    | { readonly resultType: "scalar"; readonly result: Sample }
+    | { readonly resultType: "vector"; readonly result: readonly { readonly value?: Sample }[] }
+    | { readonly resultType: "matrix" | "string" };
+}
+
+/** Empty if it is no JSON: Prometheus refuses a login in plain text, and proxies in front of it send HTML. */
+function prometheusResponseIn(text: string): PrometheusResponse {
+  try {
+    return (JSON.parse(text) as PrometheusResponse | null) ?? {};
+  } catch {
+    return {};
+  }
+}
+
+function describeStatus(status: number): string {
+  if (status === 401 || status === 403)
+    return `status ${status}; put a valid login into the URL, as https://USER:PASSWORD@HOST`;
+  return status === 404 || status < 300
+    ? `status ${status} without a Prometheus result; the URL must be the part before /api/v1`
+    : `status ${status}`;
+}
+
+async function askPrometheus({ url, query }: Extract<Condition, { kind: "prometheus" }>): Promise<string> {
+  const place = `${url.replace(/\/+$/, "")}/api/v1/query?query=${encodeURIComponent(query)}`;
+  const { fetchOutside } = await import("../../host/network/external-fetch.ts");
+  const response = await fetchOutside(place, { signal: AbortSignal.timeout(askWithinMs) });
+  const { data, error } = prometheusResponseIn(await answerText(response));
+  if (!response.ok || !data)
+    throw new Error(`${withoutLogin(url)} refuses ${query}: ${error ?? describeStatus(response.status)}`);
+  if (data.resultType !== "scalar" && data.resultType !== "vector")
+    throw new Error(
+      `${query} gives a ${data.resultType} at ${withoutLogin(url)}: make one number of it, such as with max_over_time()`,
+    );
+  if (data.resultType === "vector" && data.result.length > 1)
+    throw new Error(
+      `${query} has ${data.result.length} values at ${withoutLogin(url)}: make one of them, such as with min()`,
+    );
+  const value = data.resultType === "scalar" ? data.result[1] : data.result[0]?.value?.[1];
+  if (value === undefined) throw new Error(`${query} has no value at ${withoutLogin(url)}`);
+  return value;
+}

@@ -1,0 +1,150 @@
+/** What people want of runs of plans: that one begins, and what they answer to its questions. */
+
+import type { RunOutcome } from "../../agent/api/handlers.ts";
+import type { AgentParts } from "../../agent/parts.ts";
+import type { PlanCase } from "../../core/model/plan.ts";
+import type { AnswerBody, Run, RunBody } from "../../core/model/run.ts";
+import type { StatusView } from "../../core/model/status.ts";
+import type { CasOutcome } from "../../ports/store.ts";
+import { problem, type RequestErrorCode } from "../../runtime/problem.ts";
+import { answered, answersTo } from "./decisions/answers.ts";
+import { type ExpandedPlan, inCase } from "./decisions/expand.ts";
+import { viewRun } from "./decisions/run-view.ts";
+import { caseOf } from "./decisions/view.ts";
+import { keptMax, type RunRecords } from "./run-records.ts";
+import { withStartLock } from "./start-lock.ts";
+
+export interface RunOrders {
+  /** The same request begins one run. */
+  start(request: string, body: RunBody, signal: AbortSignal): Promise<RunOutcome>;
+  /** `whyNotOther`: why the person who answers may not give the approval of the run, which takes somebody else; empty: they may. */
+  answer(
+    id: string,
+    body: AnswerBody,
+    whyNotOther: (run: Run) => string,
+    signal: AbortSignal,
+  ): Promise<RunOutcome>;
+}
+
+interface Options {
+  readonly parts: Pick<AgentParts, "clock" | "digest" | "store">;
+  readonly records: RunRecords;
+  readonly view: () => StatusView;
+  /** null: there is no such plan. */
+  readonly expand: (name: string) => ExpandedPlan | null;
+}
+
+export function createRunOrders({ parts, records, view, expand }: Options): RunOrders {
+  const { clock, digest } = parts;
+
+  /** RUN-6. The order of the store counts: clocks of hosts differ. */
+  const lastOf = (plan: string): string =>
+    records
+      .each()
+      .filter(({ run }) => run.plan === plan)
+      .reduce((one, other) => (one.revision < other.revision ? other : one), {
+        ...{ run: { id: "none" }, revision: 0 },
+      }).run.id;
+
+  /**
+   * Passes over earlier runs that this agent has not heard of yet, and those that nobody carries on, since they were signed with a key that
+   * is gone.
+   */
+  const writeFirst = async (run: Omit<Run, "id">, signal: AbortSignal) => {
+    const { plan, region: about } = run;
+    const idAfter = (last: string) =>
+      `${about === null ? "" : `${about}.`}${digest(`${plan} after ${last}`).slice(0, 16)}`;
+    for (let last = lastOf(plan), left = 2 * keptMax; ; left--) {
+      const id = idAfter(last);
+      const outcome = await records.write({ ...run, id }, 0, signal);
+      const other = records.get(id)?.run;
+      const isPast = other === undefined || (other.ended !== null && other.request !== run.request);
+      if (outcome.kind !== "conflict" || !isPast || left === 0) return outcomeOf(outcome, { ...run, id });
+      last = id;
+    }
+  };
+
+  const start: RunOrders["start"] = async (request, { plan, now: wanted, by, why }, signal) => {
+    const begunBy = () => records.all().find((run) => run.request === request);
+    // The store may have a run that this agent has not heard of yet, and have forgotten some that it remembers.
+    if (!begunBy()) await records.read(signal).catch(() => undefined);
+    const known = begunBy();
+    if (known) return { kind: "taken", view: viewRun(known) };
+    const found = expand(plan);
+    if (!found) return refuse("HOLDFAST_REQUEST_INVALID", `there is no plan ${plan}`);
+    const whyNot = () => {
+      const open = records
+        .all()
+        .find((run) => run.ended === null && (run.plan === plan || found.excludes?.includes(run.plan)));
+      return open === undefined
+        ? ""
+        : `${open.plan}${open.plan === plan ? "" : `, which shares steps with ${plan},`} is under way since ${new Date(open.at).toISOString()}: see "holdfast plan runs ${open.id}"`;
+    };
+    if (whyNot() !== "") return refuse("HOLDFAST_REQUEST_CONFLICT", whyNot());
+    const now: PlanCase = wanted ?? caseOf(view(), found.region);
+    const run: Omit<Run, "id"> = {
+      ...{ schema: 1, request, writes: 0, plan, region: found.region },
+      ...{ now, by, why, at: clock.wall(), steps: inCase(found.steps, now) },
+      ...{ progress: {}, answers: [], isBack: false, ended: null },
+    };
+    const outcome = await writeFirst(run, signal);
+    await records.forgetOldest().catch(() => undefined);
+    if (outcome) return outcome;
+    // Another agent has heard the same request, or another person was faster.
+    const other = begunBy();
+    if (other) return { kind: "taken", view: viewRun(other) };
+    return refuse("HOLDFAST_REQUEST_CONFLICT", whyNot() || `${plan} was started at the same time: try again`);
+  };
+
+  return {
+    async start(request, body, signal) {
+      if (!expand(body.plan)?.excludes) return start(request, body, signal);
+      const outcome = await withStartLock(parts.store, request, signal, () => start(request, body, signal));
+      return outcome ?? refuse("HOLDFAST_REQUEST_CONFLICT", "another plan is being started: try again");
+    },
+    async answer(id, { step, answer, by, why }, whyNotOther, signal) {
+      for (let tries = 0; tries < 5; tries++) {
+        const found = records.get(id);
+        if (!found) return refuse("HOLDFAST_REQUEST_UNKNOWN", `there is no run ${id}`);
+        const { run, revision, isKnown } = found;
+        if (!isKnown)
+          return refuse(
+            "HOLDFAST_REQUEST_CONFLICT",
+            "a newer version of Holdfast carries it: ask an agent of that version",
+          );
+        const asking = run.steps.filter((one) => answersTo(run, one.id).length > 0).map((one) => one.id);
+        const meant = step ?? (asking.length === 1 ? asking[0] : "") ?? "";
+        if (meant === "" && answer !== "undo" && answer !== "stop")
+          return refuse(
+            "HOLDFAST_REQUEST_INVALID",
+            asking.length === 0
+              ? "no step of it asks; to skip one that waits, name it"
+              : `name one of the steps that ask: ${asking.join(", ")}`,
+          );
+        // To pass it over is to give it. A failover may be approved by everybody who may run "holdfast approve".
+        const isApproval = run.steps.some(({ id: one, act }) => one === meant && act.kind === "approval");
+        const forbidden = isApproval && (answer === "approve" || answer === "skip") ? whyNotOther(run) : "";
+        if (forbidden !== "") return refuse("HOLDFAST_REQUEST_FORBIDDEN", forbidden);
+        const next = answered(run, { step: meant, answer, by, why, at: clock.wall() });
+        if (typeof next === "string") return refuse("HOLDFAST_REQUEST_CONFLICT", next);
+        const outcome = outcomeOf(await records.write(next, revision, signal), next);
+        if (outcome) return outcome;
+      }
+      return refuse("HOLDFAST_REQUEST_CONFLICT", "it changes at the same time: try again");
+    },
+  };
+}
+
+function refuse(code: RequestErrorCode, detail: string): RunOutcome {
+  return { kind: "refused", problem: problem(code, detail) };
+}
+
+/** null: somebody else was faster. */
+function outcomeOf(outcome: CasOutcome, run: Run): RunOutcome | null {
+  if (outcome.kind === "succeeded") return { kind: "taken", view: viewRun(run) };
+  if (outcome.kind === "conflict") return null;
+  return refuse(
+    "HOLDFAST_REQUEST_OUTCOME_UNKNOWN",
+    `the control store has not said whether it took it: ${outcome.because}`,
+  );
+}

@@ -1,0 +1,73 @@
+/** Which plans begin by themselves, as an agent sees it that has led nothing. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Topology } from "../../../src/core/model/topology.ts";
+import { createLossWatch } from "../../../src/features/plans/after-failover.ts";
+import { storeName } from "../../../src/sim/shapes.ts";
+import { topology } from "./decisions/seen.ts";
+
+type Seen = Parameters<ReturnType<typeof createLossWatch>>[0];
+
+const planned = {
+  ...topology,
+  plans: [{ name: "scale-out", about: "", afterFailover: true as const, steps: [] }],
+};
+
+class World {
+  now = 1_000_000;
+  readonly watch: ReturnType<typeof createLossWatch>;
+  heardAt = this.now;
+
+  constructor(of: Topology = planned) {
+    this.watch = createLossWatch(of, { now: () => this.now, wall: () => this.now });
+  }
+
+  /** `silentMs`: the store was not heard for so long. */
+  look(primary: { member: string; epoch: number; asked?: true }, silentMs = 0) {
+    const [dataStore] = planned.dataStores;
+    const lease = { record: { primary } };
+    const seen = {
+      storeSeenAt: this.now - silentMs,
+      dataStores: { [storeName]: { dataStore, lease, heardAt: this.heardAt } },
+    };
+    return this.watch(seen as unknown as Seen);
+  }
+}
+
+test("an agent that has led nothing knows which region was lost, and since when", () => {
+  const world = new World();
+  assert.deepEqual(world.look({ member: "pg-west", epoch: 3 }), []);
+  world.now += 7000;
+  const due = world.look({ member: "pg-central", epoch: 5 });
+  const loss = { plan: "scale-out", region: "west", incident: `${storeName}-5`, since: 1_000_000 };
+  assert.deepEqual(due, [loss]);
+  world.heardAt = world.now;
+  assert.deepEqual(world.look({ member: "pg-central", epoch: 5 }), [loss], "the same loss");
+  assert.equal(world.look({ member: "pg-central", epoch: 6 }).length, 1, "it has only started again");
+  assert.equal(world.look({ member: "pg-west", epoch: 7, asked: true }).length, 1, "a person wanted it");
+  assert.equal(world.look({ member: "pg-east", epoch: 8 }).length, 2);
+});
+
+test("who has heard nothing for a minute leaves what happened meanwhile to the others", () => {
+  const world = new World();
+  world.look({ member: "pg-west", epoch: 3 });
+  world.now += 70_000;
+  world.look({ member: "pg-west", epoch: 3 }, 65_000);
+  world.now += 250;
+  assert.deepEqual(world.look({ member: "pg-east", epoch: 5 }), []);
+  world.now += 70_000;
+  assert.deepEqual(world.look({ member: "pg-west", epoch: 6 }), [], "it was stopped");
+});
+
+test("checks of the data follow every failover, once", () => {
+  const checks = { totals: { database: null, query: "select 0", expect: "0" } };
+  const dataStores = topology.dataStores.map((store) => ({ ...store, checks }));
+  const begun = (of: Topology) => {
+    const world = new World(of);
+    world.look({ member: "pg-west", epoch: 3 });
+    return world.look({ member: "pg-central", epoch: 4 }).map(({ plan }) => plan);
+  };
+  assert.deepEqual(begun(topology), []);
+  assert.deepEqual(begun({ ...topology, dataStores }), ["verify"]);
+  assert.deepEqual(begun({ ...planned, dataStores }), ["scale-out"], "it ends with the same steps");
+});

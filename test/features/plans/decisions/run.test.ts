@@ -1,0 +1,361 @@
+/** Runs of plans while agents die at every step: each ends or asks, and nothing runs twice that may not. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import fc from "fast-check";
+import type { PlanStep, StepAct } from "../../../../src/core/model/plan.ts";
+import type { Run, RunAnswer } from "../../../../src/core/model/run.ts";
+import { answered, answersTo } from "../../../../src/features/plans/decisions/answers.ts";
+import { inSequence } from "../../../../src/features/plans/decisions/region-plans.ts";
+import {
+  isOver,
+  nextMove,
+  type RunFacts,
+  takenBack,
+  undoOf,
+  withEffect,
+} from "../../../../src/features/plans/decisions/run.ts";
+import { storeName } from "../../../../src/sim/shapes.ts";
+import { type Seen, seen } from "./seen.ts";
+
+const command = (run: string, repeatable: boolean): StepAct => ({
+  kind: "command",
+  run,
+  region: null,
+  repeatable,
+});
+const isOnce = (act: StepAct) => act.kind === "command" && !act.repeatable;
+const served: StepAct = { kind: "wait", for: { kind: "served" } };
+const leave = inSequence([
+  {
+    id: "stop",
+    act: command("stop", false),
+    undo: { kind: "command", run: "start", region: null, repeatable: false },
+  },
+  { id: "requests", act: { kind: "drain", region: "west" } },
+  { id: "data", act: { kind: "switchover", dataStore: storeName, from: "west", toRegion: null } },
+  { id: "scale", act: command("scale", true) },
+  { id: "call", act: { kind: "person", text: "call the provider" } },
+  { id: "go", act: { kind: "approval", text: "go on" } },
+  { id: "served", act: served },
+]);
+/** Two of them side by side. */
+const steps: readonly PlanStep[] = leave.map((step) =>
+  step.id === "scale" ? { ...step, after: ["requests"] } : step,
+);
+
+function runOf(given: readonly PlanStep[] = steps): Run {
+  return {
+    ...{
+      schema: 1,
+      request: "a",
+      writes: 1,
+      id: "r1",
+      plan: "leave west",
+      region: "west",
+      now: "planned",
+      by: "lead",
+      why: "",
+      at: 1,
+    },
+    ...{ steps: given, progress: {}, answers: [], isBack: false, ended: null },
+  };
+}
+
+/** Three agents, a store, and what their acts have changed. */
+class World {
+  run = runOf();
+  revision = 1;
+  readonly boots = new Map<string, number>(["west", "central", "east"].map((name) => [name, 1]));
+  readonly dead = new Set<string>();
+  /** `AGENT step` -> not told yet. */
+  readonly inHand = new Map<string, { readonly step: PlanStep; readonly by: string }>();
+  /** Step and try -> how often it has happened. */
+  readonly happened = new Map<string, number>();
+  sights: Seen = {};
+  /** Empty: all conditions are true. */
+  comparison = "";
+  /** Steps that fail when they are tried for the first time. */
+  readonly failing = new Set<string>();
+
+  name = (region: string) => `${region}/${this.boots.get(region)}`;
+
+  facts(region: string): RunFacts {
+    return {
+      ...{ self: this.name(region), wall: 1, view: seen(this.sights) },
+      isGone: (by) => this.dead.has(by.split("/")[0] ?? "") || this.name(by.split("/")[0] ?? "") !== by,
+      isInHand: (id) => this.inHand.has(`${this.name(region)} ${id}`),
+      ...{
+        whyNotHere: () => "",
+        whyNot: () => this.comparison,
+        isHopeless: () => this.comparison !== "",
+        seenForMs: () => 60_000,
+      },
+    };
+  }
+
+  /** `isKilled`: between its write and its effect. */
+  look(region: string, isKilled = false): boolean {
+    if (this.dead.has(region)) return false;
+    const move = nextMove(this.run, this.facts(region));
+    if (move.kind === "rest") return false;
+    if (move.kind === "perform")
+      for (const id of move.step.after)
+        assert.ok(isOver(this.run.progress[id]), `${move.step.id} began before ${id}`);
+    this.run = move.run;
+    if (move.kind === "perform" && !isKilled)
+      this.inHand.set(`${this.name(region)} ${move.step.id}`, { step: move.step, by: this.name(region) });
+    if (isKilled) this.kill(region);
+    return true;
+  }
+
+  /** `isTold`: the agent lives long enough to write what came of it. Else it dies. */
+  finish(key: string, isTold: boolean): void {
+    const found = this.inHand.get(key);
+    if (!found) return;
+    const { step, by } = found;
+    const { act } = step;
+    const isFailing = this.failing.delete(step.id);
+    const tried = `${step.id} ${this.run.progress[step.id]?.tries}`;
+    if (!isFailing) this.happened.set(tried, (this.happened.get(tried) ?? 0) + 1);
+    if (act.kind === "drain") this.sights = { ...this.sights, drained: { west: 1 } };
+    if (act.kind === "undrain") this.sights = { ...this.sights, drained: {} };
+    if (act.kind === "switchover") this.sights = { ...this.sights, leader: "central" };
+    if (act.kind === "failback") this.sights = { ...this.sights, leader: "west" };
+    this.inHand.delete(key);
+    if (!isTold) this.kill(by.split("/")[0] ?? "");
+    else
+      this.run =
+        withEffect(this.run, step, by, { kind: isFailing ? "failed" : "done", because: "told" }, 1) ??
+        this.run;
+  }
+
+  kill(region: string): void {
+    this.dead.add(region);
+    for (const key of [...this.inHand.keys()]) if (key.startsWith(`${region}/`)) this.inHand.delete(key);
+  }
+
+  start(region: string): void {
+    if (this.dead.delete(region)) this.boots.set(region, (this.boots.get(region) ?? 0) + 1);
+  }
+
+  answer(choose: (may: readonly RunAnswer[]) => RunAnswer | undefined): boolean {
+    for (const { id } of this.run.steps) {
+      const answer = choose(answersTo(this.run, id));
+      if (answer === undefined) continue;
+      const next = answered(this.run, { step: id, answer, by: "lead", why: "", at: 1 });
+      this.run = typeof next === "string" ? assert.fail(next) : next;
+      return true;
+    }
+    return false;
+  }
+
+  /** Agents do all that they can without a person. */
+  settle(regions: readonly string[]): void {
+    for (let moves = 0; moves < 200; moves++) {
+      const didLook = regions.some((region) => this.look(region));
+      const [key] = this.inHand.keys();
+      if (key !== undefined) this.finish(key, true);
+      if (!didLook && key === undefined) return;
+    }
+    assert.fail("it never comes to rest");
+  }
+}
+
+const good = (may: readonly RunAnswer[]) =>
+  may.find((one) => one === "done" || one === "approve" || one === "again");
+const countOf = ({ run }: World, step: string) =>
+  run.answers.filter((one) => one.step === step && one.answer === "again").length;
+
+test("without a fault each step is done once, and a person is asked only what is for people", () => {
+  const world = new World();
+  world.settle(["west", "central", "east"]);
+  assert.deepEqual(
+    world.run.steps.map(({ id }) => [id, world.run.progress[id]?.state ?? "open"]),
+    [
+      ["stop", "done"],
+      ["requests", "done"],
+      ["data", "done"],
+      ["scale", "done"],
+      ["call", "asks"],
+      ["go", "open"],
+      ["served", "open"],
+    ],
+  );
+  while (world.answer(good)) world.settle(["east"]);
+  assert.deepEqual(world.run.ended, { how: "done", at: 1, because: "customers are served" });
+  assert.deepEqual([...world.happened.values()], [1, 1, 1, 1]);
+});
+
+test("the agent is killed at each step, before its effect, after it, and after it was told: the run goes on or asks", () => {
+  for (const at of steps.keys())
+    for (const when of ["before", "after"] as const) {
+      const world = new World();
+      let count = 0;
+      for (let moves = 0; moves < 200 && world.run.ended === null; moves++) {
+        const isNow = count === at && !world.dead.has("west");
+        const before = world.inHand.size;
+        const didLook = world.look(world.dead.has("west") ? "central" : "west", isNow && when === "before");
+        if (didLook && world.inHand.size > before) count++;
+        const [key] = world.inHand.keys();
+        if (key !== undefined) {
+          world.finish(key, !(isNow && when === "after"));
+        } else if (!didLook) world.answer(good);
+      }
+      assert.equal(world.run.ended?.how, "done", `killed ${when} the effect of step ${at}`);
+      for (const { id, act } of steps)
+        if (isOnce(act))
+          assert.ok((world.happened.get(`${id} 1`) ?? 0) <= 1 + countOf(world, id), `${id} ran twice`);
+    }
+});
+
+const event = fc.oneof(
+  {
+    weight: 6,
+    arbitrary: fc.record({ kind: fc.constant("look" as const), region: fc.nat(2), isKilled: fc.boolean() }),
+  },
+  {
+    weight: 4,
+    arbitrary: fc.record({ kind: fc.constant("finish" as const), at: fc.nat(5), isTold: fc.boolean() }),
+  },
+  { weight: 1, arbitrary: fc.record({ kind: fc.constant("kill" as const), region: fc.nat(2) }) },
+  { weight: 2, arbitrary: fc.record({ kind: fc.constant("start" as const), region: fc.nat(2) }) },
+  { weight: 2, arbitrary: fc.record({ kind: fc.constant("answer" as const), at: fc.nat(5) }) },
+  { weight: 1, arbitrary: fc.record({ kind: fc.constant("fail" as const), at: fc.nat(6) }) },
+);
+
+test("whatever dies whenever, what may not run twice runs twice only if a person wants it, and every run can end", () => {
+  const regions = ["west", "central", "east"];
+  fc.assert(
+    fc.property(fc.array(event, { maxLength: 80 }), (events) => {
+      const world = new World();
+      for (const one of events) {
+        if (one.kind === "look") world.look(regions[one.region] ?? "", one.isKilled);
+        else if (one.kind === "finish") world.finish([...world.inHand.keys()][one.at] ?? "", one.isTold);
+        else if (one.kind === "kill") world.kill(regions[one.region] ?? "");
+        else if (one.kind === "start") world.start(regions[one.region] ?? "");
+        else if (one.kind === "fail") world.failing.add(steps[one.at]?.id ?? "");
+        else world.answer((may) => may[one.at]);
+      }
+      for (const region of regions) world.start(region);
+      // Every answer brings it on: after so many there is nothing left to ask.
+      for (let answers = 0; answers < 60 && world.run.ended === null; answers++) {
+        world.settle(regions);
+        if (world.run.ended === null)
+          assert.ok(world.answer(good), `it neither ends nor asks: ${JSON.stringify(world.run)}`);
+      }
+      assert.notEqual(world.run.ended, null);
+      for (const { id, act } of world.run.steps) {
+        const times = [...world.happened].reduce(
+          (sum, [key, count]) => sum + (key.startsWith(`${id} `) ? count : 0),
+          0,
+        );
+        if (isOnce(act)) assert.ok(times <= 1 + countOf(world, id), `${id} happened ${times} times`);
+      }
+    }),
+    { numRuns: 500 },
+  );
+});
+
+test("what is taken back is taken back last first, and a run that is stopped stays as it is", () => {
+  const world = new World();
+  world.settle(["central"]);
+  world.answer((may) => may.find((one) => one === "undo"));
+  world.settle(["central"]);
+  assert.equal(world.run.ended?.how, "taken-back");
+  assert.deepEqual(
+    world.run.steps.slice(steps.length).map(({ id }) => id),
+    ["undo/data", "undo/requests", "undo/stop", "undo/served"],
+  );
+  assert.deepEqual([world.sights.leader, world.sights.drained], ["west", {}]);
+  assert.equal(undoOf({ id: "x", after: [], act: served }, world.run), null);
+
+  const stopped = answered(runOf(), { step: "", answer: "stop", by: "lead", why: "false alarm", at: 2 });
+  assert.equal(
+    typeof stopped === "string" ? stopped : stopped.ended?.because,
+    "stopped by lead: false alarm",
+  );
+  const unasked = answered(runOf(), { step: "stop", answer: "again", by: "lead", why: "", at: 2 });
+  assert.match(typeof unasked === "string" ? unasked : "", /asks nothing/);
+});
+
+test("who was taken for gone still settles what nobody else knows", () => {
+  const world = new World();
+  world.look("west");
+  const [key = ""] = world.inHand.keys();
+  const hand = world.inHand.get(key) ?? assert.fail();
+  world.dead.add("west");
+  world.look("central");
+  assert.equal(world.run.progress.stop?.question, "unknown");
+  const told = withEffect(world.run, hand.step, hand.by, { kind: "done", because: "exit code 0" }, 1);
+  assert.equal(told?.progress.stop?.state, "done");
+  assert.equal(withEffect(told ?? world.run, hand.step, hand.by, { kind: "failed", because: "" }, 1), null);
+});
+
+test("a new version is compared, and taken back by itself when it is worse: the region gets nothing until the old one is there", () => {
+  const orders = { region: "west", service: "orders" };
+  const rollout = inSequence([
+    { id: "empty", act: { kind: "drain", ...orders } },
+    {
+      id: "deploy",
+      act: command("new", true),
+      undo: { kind: "command", run: "old", region: null, repeatable: true },
+    },
+    { id: "canary", act: { kind: "drain", ...orders, percent: 90 } },
+    {
+      id: "bake",
+      otherwise: "undo",
+      act: { kind: "wait", for: { kind: "sound", ...orders, requests: 50, worseBy: 0.01, forMs: 1 } },
+    },
+    { id: "open", act: { kind: "undrain", ...orders } },
+    { id: "served", act: served },
+  ]);
+  const done = (id: string) =>
+    [id, { state: "done", by: "east/1", tries: 1, at: 1, endedAt: 1, because: "" }] as const;
+  const run: Run = {
+    ...runOf(rollout),
+    progress: Object.fromEntries(["empty", "deploy", "canary"].map(done)),
+  };
+  const world = new World();
+  world.run = run;
+  world.comparison = "5 of 90 requests failed, elsewhere 0 of 900";
+  assert.ok(world.look("east") && world.look("east"));
+  assert.deepEqual(
+    world.run.steps
+      .slice(rollout.length)
+      .map(({ id, act }) => [id, "percent" in act ? act.percent : act.kind]),
+    [
+      ["undo/canary", "drain"],
+      ["undo/deploy", "command"],
+      ["undo/empty", "undrain"],
+      ["undo/served", "wait"],
+    ],
+  );
+  assert.match(world.run.progress.bake?.because ?? "", /5 of 90 requests failed/);
+  assert.equal(world.run.progress.open?.state, "skipped");
+});
+
+test("a step that fails takes everything back if its author wants that", () => {
+  const deploy: PlanStep = {
+    ...{ id: "deploy", after: [], act: command("new", true), otherwise: "undo" },
+    undo: { kind: "command", run: "old", region: null, repeatable: true },
+  };
+  const world = new World();
+  world.run = runOf([deploy]);
+  world.failing.add("deploy");
+  world.settle(["east"]);
+  assert.deepEqual(
+    world.run.steps.map(({ id }) => id),
+    ["deploy", "undo/deploy", "undo/served"],
+  );
+  assert.equal(world.run.ended?.how, "taken-back");
+});
+
+test("a rollback skips a step that changed nothing, by its code or by the text that 0.3.0 stored", () => {
+  const undone = (outcome: { because: string; code?: string }) => {
+    const progress = { requests: { state: "done", by: "west/1", tries: 1, at: 1, ...outcome } } as const;
+    return takenBack({ ...runOf(), progress }, "lead", 2).steps.some(({ id }) => id === "undo/requests");
+  };
+  assert.equal(undone({ because: "" }), true);
+  assert.equal(undone({ because: "any other wording", code: "already-done" }), false);
+  assert.equal(undone({ because: "it was so already" }), false);
+});

@@ -1,0 +1,91 @@
+/** What an agent makes of a step, with orders and receivers of the test. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { PlanStep, StepAct } from "../../../src/core/model/plan.ts";
+import type { Run } from "../../../src/core/model/run.ts";
+import { wordsOf } from "../../../src/features/plans/decisions/step-words.ts";
+import { type EffectParts, perform } from "../../../src/features/plans/effects.ts";
+import { answerText } from "../../../src/host/network/response-text.ts";
+import { storeName } from "../../../src/sim/shapes.ts";
+import { type Seen, seen } from "./decisions/seen.ts";
+
+const run = {
+  id: "west.1",
+  plan: "return west",
+  region: "west",
+  by: "lead",
+  why: "",
+  answers: [],
+} as unknown as Run;
+
+test("a region that is not drained has nothing to end, also while edges elsewhere are late", async () => {
+  const undrain: PlanStep = { id: "requests", after: [], act: { kind: "undrain", region: "west" } };
+  const ordered: string[] = [];
+  const drain = async (region: string) => {
+    ordered.push(region);
+    return { kind: "ordered" };
+  };
+  const outcomeOf = (sights: Seen) =>
+    perform({ view: () => seen(sights), ordering: { drain } } as unknown as EffectParts, run, undrain, "k");
+  assert.deepEqual(await outcomeOf({}), { kind: "done", code: "already-done", because: "it was so already" });
+  assert.deepEqual(ordered, []);
+  assert.deepEqual(await outcomeOf({ drained: { west: 1 } }), { kind: "done", because: "" });
+  assert.deepEqual(ordered, ["west"]);
+});
+
+test("an answer without an end is cut off, and a password in an address is shown to nobody", async () => {
+  const endless = new ReadableStream<Uint8Array<ArrayBuffer>>({
+    pull: (controller) => controller.enqueue(new Uint8Array(100_000).fill(97)),
+  });
+  assert.equal((await answerText({ body: endless })).length, 1_000_000);
+  assert.equal(await answerText({ body: null }), "");
+  const request: StepAct = {
+    kind: "request",
+    ...{
+      url: "https://ops:pa%40ss@pay.example.com/moved?a=b@c",
+      method: "POST",
+      headers: {},
+    },
+    ...{ body: null, expectStatus: null, tokenFile: null, repeatable: false },
+  };
+  const { text, command } = wordsOf({ act: request }, "a test");
+  assert.equal(text, "Send POST to https://pay.example.com/moved?a=b@c");
+  assert.doesNotMatch(command, /pa%40ss/);
+});
+
+test("a step may take a month", async () => {
+  const act: StepAct = { kind: "command", run: "copy", region: null, repeatable: false };
+  const slowly = async (_name: string, _told: object, signal: AbortSignal) => {
+    await new Promise((resolve) => setTimeout(resolve, 20));
+    return { kind: signal.aborted ? "failed" : "done", because: "" };
+  };
+  const step: PlanStep = { id: "copy", after: [], act, withinMs: 30 * 86_400_000 };
+  const parts = { commands: { run: slowly } } as unknown as EffectParts;
+  assert.equal((await perform(parts, run, step, "k")).kind, "done");
+});
+
+test("a failover is approved in the name of the person who did it", async () => {
+  const step: PlanStep = {
+    id: "go",
+    after: [],
+    act: { kind: "approve", dataStore: storeName, from: "west" },
+  };
+  const given = { step: "go", answer: "approve", by: "anna", why: "", at: 1 } as const;
+  let asked = "";
+  const parts = {
+    view: () => seen({}),
+    digest: () => "id",
+    state: () => ({
+      dataStores: { [storeName]: { lease: { record: { epoch: 3 } } } },
+      requests: { id: { record: { status: "succeeded", detail: "" } } },
+    }),
+    ordering: {
+      submit: async (_id: string, { by }: { readonly by: string }) => {
+        asked = by;
+        return { kind: "accepted" };
+      },
+    },
+  } as unknown as EffectParts;
+  await perform(parts, { ...run, answers: [given] }, step, "k");
+  assert.equal(asked, "anna (plan return west)");
+});

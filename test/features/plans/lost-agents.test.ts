@@ -1,0 +1,316 @@
+/** What agents do with runs of others, on a clock of the test: who is taken for gone, and what begins by itself. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { digest } from "../../../src/adapters/adapters.ts";
+import type { PlanStep } from "../../../src/core/model/plan.ts";
+import type { Run } from "../../../src/core/model/run.ts";
+import type { DuePlan } from "../../../src/features/plans/after-failover.ts";
+import { createRuns, type Runs } from "../../../src/features/plans/controller.ts";
+import { runText } from "../../../src/features/plans/record.ts";
+import type { CasOutcome, StoredRecord } from "../../../src/ports/store.ts";
+import { eventually } from "../../lab/demo-process.ts";
+import { seen } from "./decisions/seen.ts";
+
+type Options = Parameters<typeof createRuns>[0];
+
+const seal: Options["parts"]["plans"]["seal"] = {
+  sign: (text) => ({ keyId: "k", signature: digest(text) }),
+  verify: (text, _keyId, signature) => signature === digest(text),
+};
+const soon = () => AbortSignal.timeout(5000);
+const stop: PlanStep = {
+  ...{ id: "stop", after: [] },
+  act: { kind: "command", run: "stop", region: null, repeatable: false },
+};
+
+class World {
+  now = 1_000_000;
+  isStoreLost = false;
+  isDiskHung = false;
+  readonly records = new Map<string, StoredRecord>();
+  readonly happened: string[] = [];
+  #marks: Readonly<Record<string, number>> = {};
+  /** On the disk that all agents of this test share. */
+  readonly marks = {
+    read: () => this.#marks,
+    keep: async (marks: Readonly<Record<string, number>>) => {
+      this.#marks = marks;
+    },
+  };
+  readonly agents: Record<string, { record: { boot: string }; seenAt: number }> = {};
+  #revision = 0;
+
+  /** `silentMs`: as in the profile `cautious`. `marks`: of a host that has a disk of its own. */
+  agent(region: string, due: readonly DuePlan[] = [], marks = this.marks): Runs {
+    const state = () => ({ agents: this.agents, timing: { silentMs: 22_500 }, requests: {}, dataStores: {} });
+    return createRuns({
+      ...{ region, boot: "1", signal: new AbortController().signal, due: () => due },
+      ...{ view: () => ({ ...seen({}), isStoreLost: this.isStoreLost }), state },
+      gauge: { whyNot: () => "", isHopeless: () => false },
+      ordering: {},
+      expand: (name: string) => ({ name, region: "west", effects: [], steps: [stop] }),
+      parts: {
+        ...{ digest, log: () => undefined, clock: { now: () => this.now, wall: () => this.now } },
+        store: {
+          compareAndSwap: async (...given: Parameters<World["swap"]>) => this.swap(...given),
+          list: async () => ({ records: [...this.records.values()], revision: this.#revision }),
+        },
+        plans: {
+          ...{ seal, keep: async () => undefined, marks },
+          note: () => (this.isDiskHung ? new Promise(() => undefined) : Promise.resolve()),
+          commands: {
+            whyNot: () => "",
+            run: async (name: string) => {
+              this.happened.push(name);
+              return { kind: "done", because: "" };
+            },
+          },
+        },
+      },
+    } as unknown as Options);
+  }
+
+  beat(region: string): void {
+    this.agents[region] = { record: { boot: "1" }, seenAt: this.now };
+  }
+
+  swap(key: string, expect: number, value: string | null): CasOutcome {
+    const current = this.records.get(key) ?? null;
+    if ((current?.revision ?? 0) !== expect) return { kind: "conflict", current };
+    this.#revision++;
+    if (value === null) this.records.delete(key);
+    else this.records.set(key, { key, value, revision: this.#revision });
+    return { kind: "succeeded", revision: this.#revision };
+  }
+}
+
+const begun: Run = {
+  ...{
+    schema: 1,
+    id: "west.1",
+    request: "a",
+    writes: 3,
+    plan: "leave west",
+    region: "west",
+    now: "planned",
+    by: "lead",
+    why: "",
+    at: 1,
+  },
+  ...{ steps: [stop], answers: [], isBack: false, ended: null },
+  progress: { stop: { state: "begun", by: "east/1", tries: 1, at: 1, because: "" } },
+};
+
+test("nobody is taken for gone between two heartbeats, or while this agent could hear nobody", async () => {
+  const world = new World();
+  world.swap("run/west.1", 0, runText(begun, seal));
+  world.beat("east");
+  world.beat("central");
+  const central = world.agent("central");
+  for (const record of world.records.values()) central.hear(record);
+  const questionAfter = async (ms: number) => {
+    world.now += ms;
+    await central.look();
+    return central.all()[0]?.progress.stop?.question;
+  };
+  assert.equal(await questionAfter(10_000), undefined, "the profile has pauses of that length");
+  world.isStoreLost = true;
+  assert.equal(await questionAfter(20_000), undefined);
+  world.isStoreLost = false;
+  assert.equal(await questionAfter(300), undefined, "the store is back, and the others are heard next");
+  assert.equal(await questionAfter(30_000), "unknown");
+});
+
+test("an agent begins nothing before the others know it", async () => {
+  const world = new World();
+  const central = world.agent("central");
+  assert.equal(
+    (await central.start("west.1", { plan: "leave west", by: "lead", why: "" }, soon())).kind,
+    "taken",
+  );
+  await central.look();
+  assert.deepEqual(world.happened, []);
+  world.beat("central");
+  central.rest(true);
+  await central.look();
+  assert.deepEqual(world.happened, [], "another agent takes its place");
+  central.rest(false);
+  await central.look();
+  assert.deepEqual(world.happened, ["stop"]);
+});
+
+test("agents that each know of the loss of another data store begin one run, and never again for the same loss", async () => {
+  const world = new World();
+  const lost = (incident: string): DuePlan => ({
+    plan: "lose west",
+    region: "west",
+    incident,
+    since: world.now,
+  });
+  const [central, east] = [world.agent("central", [lost("a-4")]), world.agent("east", [lost("b-7")])];
+  world.beat("central");
+  world.beat("east");
+  await Promise.all([central.look(), east.look()]);
+  assert.equal(world.records.size, 1);
+  await new Promise((resolve) => setImmediate(resolve));
+  await central.look();
+  assert.deepEqual(world.happened, ["stop"]);
+  // So many that the first one is forgotten.
+  for (let count = 0; count < 55; count++) {
+    world.now += 1000;
+    world.beat("central");
+    await central.start(`west.x${count}`, { plan: `deploy ${count}`, by: "lead", why: "" }, soon());
+    for (let looks = 0; looks < 3; looks++) {
+      await central.look();
+      await new Promise((resolve) => setImmediate(resolve));
+    }
+  }
+  assert.equal(world.happened.length, 56);
+  assert.equal(central.all().filter(({ by }) => by === "holdfast").length, 0);
+});
+
+test("an agent that never starts a run forgets those of others, but none that is open", async () => {
+  const world = new World();
+  const central = world.agent("central");
+  const open: Run = { ...begun, id: "west.open", at: 0 };
+  central.hear({ key: "run/west.open", value: runText(open, seal), revision: 1 });
+  for (let at = 1; at <= 150; at++) {
+    const run: Run = { ...begun, id: `west.${at}`, at, ended: { how: "done", at, because: "" } };
+    central.hear({ key: `run/${run.id}`, value: runText(run, seal), revision: at + 1 });
+  }
+  await central.look();
+  assert.deepEqual([central.all().length, central.all().at(-1)?.id], [101, "west.open"]);
+});
+
+test("of two people who start one plan at once, through two agents, one is told that it is under way", async () => {
+  const world = new World();
+  const agents = [world.agent("central"), world.agent("east")];
+  const start = (agent: Runs, request: string) =>
+    agent.start(request, { plan: "leave west", by: request, why: "" }, soon());
+  const both = await Promise.all(agents.map((agent, at) => start(agent, `person ${at}`)));
+  assert.deepEqual(both.map(({ kind }) => kind).sort(), ["refused", "taken"]);
+  const refused = both.find((one) => one.kind === "refused");
+  assert.match(JSON.stringify(refused), /leave west is under way since/);
+  assert.equal(world.records.size, 1);
+  const again = await Promise.all(agents.map((agent) => start(agent, "person 0")));
+  assert.deepEqual(
+    again.map(({ kind }) => kind),
+    ["taken", "taken"],
+    "a request that is repeated at another agent is the same run",
+  );
+  // It ends, and the plan can be started again.
+  world.beat("central");
+  for (let looks = 0; looks < 3; looks++) {
+    await agents[0]?.look();
+    await new Promise((resolve) => setImmediate(resolve));
+  }
+  assert.equal((await start(agents[0] as Runs, "person 3")).kind, "taken");
+  assert.equal(world.records.size, 2);
+});
+
+test("an agent that has not yet heard of the run that another one has just begun begins no second one", async () => {
+  const world = new World();
+  const start = (region: string, request: string) =>
+    world.agent(region).start(request, { plan: "leave west", by: "holdfast", why: "" }, soon());
+  assert.equal((await start("central", "the loss")).kind, "taken");
+  assert.equal((await start("east", "the loss")).kind, "taken");
+  assert.equal((await start("north", "another wish")).kind, "refused");
+  assert.equal(world.records.size, 1);
+});
+
+test("a signed record that somebody puts back begins no step again, also after a restart of the agent", async () => {
+  const world = new World();
+  const central = world.agent("central");
+  world.beat("central");
+  await central.start("a", { plan: "leave west", by: "lead", why: "" }, soon());
+  const [first] = [...world.records.values()] as [StoredRecord];
+  const look = async (agent: Runs) => {
+    for (let looks = 0; looks < 4; looks++) {
+      await agent.look();
+      await new Promise((resolve) => setImmediate(resolve));
+    }
+  };
+  await look(central);
+  const last = world.records.get(first.key) as StoredRecord;
+  assert.deepEqual([world.happened, central.all()[0]?.ended?.how], [["stop"], "done"]);
+
+  world.swap(first.key, last.revision, first.value);
+  const replayed = world.records.get(first.key) as StoredRecord;
+  const restarted = world.agent("central");
+  restarted.hear(replayed);
+  await look(restarted);
+  assert.deepEqual(world.happened, ["stop"]);
+  central.hear(replayed);
+  await look(central);
+  assert.deepEqual(world.happened, ["stop"]);
+  restarted.hear(world.records.get(first.key) as StoredRecord);
+  assert.equal(restarted.all()[0]?.ended?.how, "done", "who knows better has written it again");
+});
+
+test("a plan begins whenever it is wanted, also if the control store has forgotten its runs and the hosts have not", async () => {
+  const world = new World();
+  const central = world.agent("central");
+  const carryOut = async (agent: Runs, plan: string) => {
+    world.now += 1000;
+    world.beat("central");
+    const before = world.happened.length;
+    const begun = await agent.start(`${plan} at ${world.now}`, { plan, by: "lead", why: "" }, soon());
+    for (let looks = 0; looks < 4; looks++) {
+      await agent.look();
+      await new Promise((resolve) => setImmediate(resolve));
+    }
+    assert.deepEqual([plan, begun.kind, world.happened.length - before], [plan, "taken", 1]);
+  };
+  for (let count = 0; count < 3; count++) await carryOut(central, "leave west");
+  for (let count = 0; count < 55; count++) await carryOut(central, `deploy ${count}`);
+  await carryOut(central, "leave west");
+  world.records.clear();
+  await carryOut(world.agent("central"), "leave west");
+});
+
+test("a plan that is started at a host without its disk is carried on by hosts that know earlier runs of it", async () => {
+  const world = new World();
+  const known = world.agent("central");
+  const carryOut = async (plan: string) => {
+    world.now += 1000;
+    world.beat("central");
+    await known.start(`${plan} at ${world.now}`, { plan, by: "lead", why: "" }, soon());
+    for (let looks = 0; looks < 4; looks++) {
+      await known.look();
+      await new Promise((resolve) => setImmediate(resolve));
+    }
+  };
+  await carryOut("leave west");
+  for (let count = 0; count < 55; count++) await carryOut(`deploy ${count}`);
+  const before = world.happened.length;
+  world.now += 1000;
+  const replaced = world.agent("east", [], { read: () => ({}), keep: async () => undefined });
+  for (const record of world.records.values()) replaced.hear(record);
+  const body = { plan: "leave west", by: "lead", why: "" };
+  const [begun, other] = await Promise.all([
+    replaced.start("b", body, soon()),
+    known.start("c", body, soon()),
+  ]);
+  assert.deepEqual([begun.kind, other.kind].sort(), ["refused", "taken"], "a plan has one open run");
+  for (const central of [known, world.agent("central")]) {
+    for (const record of world.records.values()) central.hear(record);
+    world.beat("central");
+    for (let looks = 0; looks < 4; looks++) {
+      await central.look();
+      await new Promise((resolve) => setImmediate(resolve));
+    }
+    assert.equal(central.all()[0]?.ended?.how, "done", JSON.stringify(central.all()[0]));
+  }
+  assert.equal(world.happened.length, before + 1);
+});
+
+test("a step whose agent has a disk that hangs is known to the others", async () => {
+  const world = new World();
+  world.isDiskHung = true;
+  world.beat("central");
+  const central = world.agent("central");
+  await central.start("a", { plan: "leave west", by: "lead", why: "" }, soon());
+  await central.look();
+  await eventually("it is told", 10_000, () => central.all()[0]?.progress.stop?.state === "done");
+  assert.deepEqual(world.happened, ["stop"]);
+});

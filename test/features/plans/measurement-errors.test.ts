@@ -1,0 +1,42 @@
+/** What a plan reports when the response of Prometheus, or of a proxy in front of it, has no number. */
+import assert from "node:assert/strict";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { test } from "node:test";
+import { setTimeout as pause } from "node:timers/promises";
+import { systemClock } from "../../../src/adapters/adapters.ts";
+import { createGauge } from "../../../src/features/plans/measurements.ts";
+import { seen, topology } from "./decisions/seen.ts";
+
+const responses: Readonly<Record<string, readonly [status: number, body: string, reason: RegExp]>> = {
+  login: [401, "Unauthorized", /status 401/],
+  proxy: [502, "<html>Bad Gateway</html>", /status 502/],
+  page: [200, "<html>Sign in</html>", /status 200/],
+  empty: [200, "null", /status 200/],
+  range: [200, '{"data":{"resultType":"matrix","result":[{"values":[]}]}}', /matrix/],
+};
+
+test("a response that is no result is reported with its status, and never as a syntax error", async (t) => {
+  const server = createServer(({ url = "" }, response) => {
+    const [status, body] = responses[url.split("=")[1] ?? ""] ?? [404, ""];
+    response.writeHead(status).end(body);
+  });
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  t.after(() => server.close().closeAllConnections());
+  const host = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const options = { topology, region: "west", view: () => seen({}), parts: { clock: systemClock } };
+  const gauge = createGauge(options as unknown as Parameters<typeof createGauge>[0]);
+  for (const [query, [, , expected]] of Object.entries(responses)) {
+    const condition = {
+      kind: "prometheus",
+      url: `http://ann:secret@${host}`,
+      query,
+      atLeast: 1,
+      atMost: null,
+    } as const;
+    const waiting = gauge.whyNot(condition);
+    while (gauge.whyNot(condition) === waiting) await pause(10, undefined, { signal: t.signal });
+    assert.match(gauge.whyNot(condition) ?? "", expected);
+    assert.doesNotMatch(gauge.whyNot(condition) ?? "", /secret|Unexpected token/);
+  }
+});

@@ -1,0 +1,59 @@
+/** Starts of plans that include one another, from agents that share a real control store. */
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { digest, SecretsFolder, sealOf, systemClock } from "../../../src/adapters/adapters.ts";
+import { compileTopology } from "../../../src/core/spec/spec.ts";
+import { expandPlan } from "../../../src/features/plans/decisions/expand.ts";
+import { createRunOrders } from "../../../src/features/plans/requests.ts";
+import { createRunRecords } from "../../../src/features/plans/run-records.ts";
+import { openSharedStore } from "../../agent/people/region.ts";
+import { composed, sha256 } from "../../agent/three-regions.ts";
+import { seen } from "./decisions/seen.ts";
+
+const request = { request: { url: "http://127.0.0.1:1/" } };
+const plans = {
+  migrate: request,
+  other: request,
+  release: { plan: { name: "migrate" } },
+  hotfix: { plan: { name: "migrate" } },
+};
+
+test("of plans that share an included plan only one starts, also at the same moment, and an unrelated one does too", async () => {
+  const documents = Object.entries(plans).map(
+    ([name, act]) =>
+      `\n---\napiVersion: holdfast/v1\nkind: Plan\nmetadata: { name: ${name} }\nspec: ${JSON.stringify({ steps: [{ name: "first", do: act }] })}`,
+  );
+  const compiled = compileTopology(
+    { text: composed() + documents.join(""), file: "test", baseDir: "/" },
+    sha256,
+  );
+  assert.ok(compiled.kind === "valid", JSON.stringify(compiled));
+  const root = mkdtempSync(join(tmpdir(), "holdfast-starts-"));
+  const store = await openSharedStore(root);
+  try {
+    const seal = sealOf(new SecretsFolder(join(root, "secrets")));
+    const marks = { read: () => ({}), keep: async () => undefined };
+    const parts = { clock: systemClock, store, digest, log: () => undefined, plans: { seal, marks } };
+    const view = () => seen({});
+    const expand = (name: string) =>
+      expandPlan({ topology: compiled.topology, view: view(), past: {}, whyNoDrain: () => "" }, name);
+    const start = async (plan: string) => {
+      const orders = createRunOrders({ parts, records: createRunRecords(parts), view, expand });
+      const outcome = await orders.start(
+        plan,
+        { plan, by: "operator", why: "a test" },
+        AbortSignal.timeout(30_000),
+      );
+      return outcome.kind === "refused" ? outcome.problem.code : outcome.kind;
+    };
+    const outcomes = await Promise.all(["migrate", "release", "hotfix"].map(start));
+    assert.deepEqual(outcomes.sort(), ["HOLDFAST_REQUEST_CONFLICT", "HOLDFAST_REQUEST_CONFLICT", "taken"]);
+    assert.equal(await start("other"), "taken");
+  } finally {
+    await store.close();
+    rmSync(root, { recursive: true, force: true });
+  }
+});
