@@ -6,7 +6,7 @@ import { basename, dirname, join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { circlesIn, importsOf } from "./tidy/imports.ts";
-import { unusedIn, whyForbidden } from "./tidy/walls.ts";
+import { roomOf, unusedIn, whyForbidden } from "./tidy/walls.ts";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 
@@ -121,14 +121,27 @@ test("every import of ours names a file that is there", () => {
   assert.deepEqual(missing, []);
 });
 
-test("the core knows no clock, no chance, no timer, no promise and no process", () => {
-  const core = house.filter(({ file }) => file.startsWith("src/core/"));
+test("the core and the decisions of features know no clock, no chance, no timer, no promise and no process", () => {
+  const core = house.filter(({ file }) => file.startsWith("src/core/") || roomOf(file) === "decisions");
   assert.deepEqual(found(core, world), []);
+});
+
+test("features, the runtime and the lease loop take time from the Clock port, and write through the runtime", () => {
+  const simulated = house.filter(({ file }) =>
+    /^src\/(features\/|runtime\/|agent\/(agent\.ts|loop\/))/.test(file),
+  );
+  const realTime =
+    /\bDate\.now\b|\bset(Timeout|Interval|Immediate)\b|\bperformance\.|\bAbortSignal\.timeout\b|node:timers/;
+  assert.deepEqual(found(simulated, realTime), []);
+  const features = house.filter(({ file }) => file.startsWith("src/features/"));
+  assert.deepEqual(found(features, /\.compareAndSwap\(/), []);
 });
 
 test("no decision hangs on the words of a reason of ours", () => {
   // Adapters and the lab read what other programs say.
-  const deciding = house.filter(({ file }) => /^src\/(core|agent|edge|fencer|cli|console)\//.test(file));
+  const deciding = house.filter(({ file }) =>
+    /^src\/(core|features|runtime|agent|edge|fencer|cli|console)\//.test(file),
+  );
   const byWords = [
     /\b(because|why|holding|problem)\??\.(includes|startsWith|endsWith)\(\s*(["`]|$)/,
     /[a-z]\/i?\.test\((\w+\.)*(because|why|holding|problem)\)/,
@@ -311,6 +324,11 @@ test("each of these rules finds what it is for", () => {
     ["src/adapters/etcd/etcd.ts", "src/adapters/sqlite/sqlite.ts"],
     ["src/adapters/etcd/etcd.ts", "src/core/traffic/accept.ts"],
     ["src/agent/agent.ts", "src/adapters/adapters.ts"],
+    ["src/features/plans/effects.ts", "src/agent/parts.ts"],
+    ["src/features/plans/effects.ts", "src/features/restore/decisions.ts"],
+    ["src/features/restore/decisions.ts", "src/features/restore/effects.ts"],
+    ["src/features/plans/decisions/run.ts", "src/runtime/runtime.ts"],
+    ["src/runtime/controller.ts", "src/features/plans/record.ts"],
     ["src/cli/cli.ts", "src/adapters/sqlite/sqlite.ts"],
     ["src/lab/world.ts", "src/adapters/postgres/server/process/process-tree.ts"],
     ["src/lab/world.ts", "test/run.ts"],

@@ -1,6 +1,5 @@
 /** The agent of one region: connects the machine with its events and commands, from the start to a clean end. */
 
-import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "../core/machine/command.ts";
 import type { AgentEvent, AgentEventBody } from "../core/machine/event.ts";
 import type { StartOptions } from "../core/machine/recording.ts";
@@ -16,18 +15,13 @@ import type { Topology } from "../core/model/topology.ts";
 import { headView } from "../core/review/alarm-text.ts";
 import type { PeerAnswer, PeerQuestion, SealNotice } from "../ports/peers.ts";
 import type { StoredRecord } from "../ports/store.ts";
+import { createRuntime, type Loop } from "../runtime/runtime.ts";
+import { sleep } from "../runtime/waiting.ts";
 import { startArchiving } from "./archive/archiving.ts";
 import { startRestoring } from "./archive/restoring.ts";
 import { startDependencies } from "./checks/dependencies.ts";
 import { startProbing } from "./checks/probing.ts";
-import {
-  createStirs,
-  inspectRound,
-  neighboursRound,
-  type Round,
-  rolesRound,
-  startRound,
-} from "./checks/rounds.ts";
+import { createStirs, inspectRound, neighboursRound, rolesRound } from "./checks/rounds.ts";
 import { startJourneys } from "./checks/synthetic-checks.ts";
 import { countEveryMs, createDemand, type Demand } from "./history/demand.ts";
 import { createRehearsals, type Rehearsals } from "./history/drills.ts";
@@ -136,7 +130,9 @@ const ordersEveryMs = 500;
 export function startAgent(options: AgentOptions): Agent {
   const { topology, region, parts } = options;
   const stopping = new AbortController();
-  const rounds = new Map<string, Round>();
+  const runtime = createRuntime(parts, stopping.signal);
+  /** Loops that a change in the store wakes, by member. */
+  const loops = new Map<string, Loop>();
   let lastPeerId = 0;
   const counted = { transitions: 0, commands: 0 };
 
@@ -180,7 +176,7 @@ export function startAgent(options: AgentOptions): Agent {
     self: region,
     readers,
     tell: controller.tell,
-    lookAt: (member) => rounds.get(member)?.now(),
+    lookAt: (member) => loops.get(member)?.wake(),
     onReplaced() {
       parts.log(
         "alarm",
@@ -202,17 +198,14 @@ export function startAgent(options: AgentOptions): Agent {
     if (rival === "earlier" || rival === "resumed") return options.onRival();
     controller.tell(event);
     if (!stirs(event)) return;
-    for (const name of [...parts.members.keys(), "readers"]) rounds.get(name)?.now();
+    for (const loop of loops.values()) loop.wake();
   };
   const secrets = createSecretsKeeper(topology, region, parts);
   const journeys = startJourneys({ topology, region, parts, signal: stopping.signal });
   const dependencies = startDependencies({ topology, parts, signal: stopping.signal });
-  const losses = createLosses(parts.store, parts.clock);
-  const archiving = startArchiving({ region, parts, state: controller.state, signal: stopping.signal });
-  const restoring = startRestoring({
-    ...{ region, parts, state: controller.state, places: archiving.view },
-    signal: stopping.signal,
-  });
+  const losses = createLosses(runtime);
+  const archiving = startArchiving(runtime, { region, parts, state: controller.state });
+  startRestoring(runtime, { region, parts, state: controller.state, places: archiving.view });
   const healthProblems = new Map<string, string>();
   const view = (): StatusView => {
     const archives = archiving.view();
@@ -251,11 +244,11 @@ export function startAgent(options: AgentOptions): Agent {
     ...{ topology, region, parts, view, signal: stopping.signal },
     state: controller.state,
   });
-  const liveDrills: LiveDrills = createLiveDrills({
+  const liveDrills: LiveDrills = createLiveDrills(runtime, {
     ...{ topology, region, boot: options.boot, parts, view, state: controller.state },
     whyNoEvacuation: (service, from) => whyNoEvacuation(controller.state(), service, from, parts.clock),
   });
-  const trail = startTrail(view, parts.clock, stopping.signal, options.seenBefore);
+  const trail = startTrail(view, runtime, options.seenBefore);
   const notifying: Notifying = createNotifying({
     topology,
     region,
@@ -267,27 +260,24 @@ export function startAgent(options: AgentOptions): Agent {
   const watching = watchStore(parts.store, heard, parts.log, stopping.signal, (record) => {
     secrets.hear(record);
     notifying.hear(record);
-    losses.hear(record);
     trafficFailover.hear(record);
-    archiving.hear(record);
-    planning.hear(record);
-    liveDrills.hear(record);
+    for (const listener of runtime.listeners) listener(record);
     options.onOther?.(record);
   });
   // Not by the renewals: those of a fitted lease are as frequent as its host needs.
   const paceMs = topology.profile.leaseMs / 5;
   const calmEveryMs = Math.max(lookEveryMs, Math.min(500, paceMs / 2));
   const addMember = (name: MemberName, unit: MemberParts) => {
-    const round = inspectRound(
+    const loop = inspectRound(
       parts,
       name,
       unit,
       { everyMs: lookEveryMs, calmEveryMs: isSynchronous(topology, name) ? calmEveryMs : lookEveryMs },
       controller.tell,
-      stopping.signal,
+      runtime,
     );
-    rounds.set(name, round);
-    unit.database.onLost(() => round.now());
+    loops.set(name, loop);
+    unit.database.onLost(() => loop.wake());
   };
   for (const [name, unit] of parts.members) addMember(name, unit);
   const probing = startProbing({
@@ -300,59 +290,26 @@ export function startAgent(options: AgentOptions): Agent {
     signal: stopping.signal,
   });
 
-  rounds.set("data planes", neighboursRound(parts, planesEveryMs, controller.tell, stopping.signal));
-
-  rounds.set("roles", rolesRound(parts, topology, rolesEveryMs, stopping.signal));
-
+  const { every } = runtime;
+  neighboursRound(parts, planesEveryMs, controller.tell, runtime);
+  rolesRound(parts, topology, rolesEveryMs, runtime);
   if (topology.edges.some(({ tcpReads }) => tcpReads !== undefined))
-    rounds.set(
+    loops.set(
       "readers",
-      startRound(readersEveryMs, () => readers.look(controller.state()), stopping.signal),
+      every("routing readers", readersEveryMs, () => readers.look(controller.state())),
     );
-
-  rounds.set(
-    "peers",
-    startRound(peersEveryMs, () => parts.peers.keepNear(stopping.signal), stopping.signal),
-  );
-
+  every("connecting to other agents", peersEveryMs, () => parts.peers.keepNear(stopping.signal));
   const orders = watchOrders(parts, parts.log, options.seenOrders);
-  rounds.set(
-    "orders",
-    startRound(ordersEveryMs, () => orders.look(ordersOf(controller.state())), stopping.signal),
-  );
-
+  every("expiring orders", ordersEveryMs, () => orders.look(ordersOf(controller.state())));
   const reviews = createReviews({ topology, region, parts, trail, alarm: notifying.last });
-  rounds.set("evidence", startRound(evidenceEveryMs, reviews.look, stopping.signal));
-
-  // The status includes what the caller of this function knows only when it has returned.
-  const started = new Promise((resolve) => setImmediate(resolve));
-  const tellPeople = () => started.then(notifying.look);
-  rounds.set("notices", startRound(noticesEveryMs, tellPeople, stopping.signal));
-
+  every("recording the evidence of an alert", evidenceEveryMs, reviews.look);
+  every("notifying", noticesEveryMs, notifying.look);
   const demand = createDemand(topology, region, parts, view);
-  rounds.set(
-    "demand",
-    startRound(countEveryMs, () => started.then(demand.look), stopping.signal),
-  );
-
-  if (topology.services.length > 0)
-    rounds.set(
-      "traffic",
-      startRound(trafficEveryMs, () => started.then(trafficFailover.look), stopping.signal),
-    );
-
-  rounds.set(
-    "drills",
-    startRound(drillsEveryMs, () => started.then(liveDrills.look), stopping.signal),
-  );
-
-  rounds.set("secrets", startRound(secretsEveryMs, secrets.look, stopping.signal));
-
-  const planning = startPlanning({
-    ...{ topology, region, boot: options.boot, parts, view, started, signal: stopping.signal },
-    state: controller.state,
-  });
-  for (const [index, round] of planning.rounds.entries()) rounds.set(`plans ${index}`, round);
+  every("recording the demand", countEveryMs, demand.look);
+  if (topology.services.length > 0) every("traffic failover", trafficEveryMs, trafficFailover.look);
+  every("the live drill", drillsEveryMs, liveDrills.look);
+  every("reading the secrets", secretsEveryMs, secrets.look);
+  const planning = startPlanning(runtime, { ...options, view, state: controller.state });
 
   return {
     state: controller.state,
@@ -362,7 +319,7 @@ export function startAgent(options: AgentOptions): Agent {
     notifying,
     losses,
     reviews,
-    rehearsals: createRehearsals(parts.store),
+    rehearsals: createRehearsals(parts),
     liveDrills,
     demand,
     planning,
@@ -372,12 +329,11 @@ export function startAgent(options: AgentOptions): Agent {
       new Promise((resolve) => {
         lastPeerId++;
         const id = lastPeerId;
-        const timer = setTimeout(
-          () => resolve({ kind: "refused", because: `no answer within ${timeoutMs} ms` }),
-          timeoutMs,
+        const cancel = parts.clock.after(timeoutMs, () =>
+          resolve({ kind: "refused", because: `no answer within ${timeoutMs} ms` }),
         );
         performer.onPeerAnswer(id, (answer) => {
-          clearTimeout(timer);
+          cancel();
           resolve(answer.promised ? { kind: "promised" } : { kind: "refused", because: answer.because });
         });
         controller.tell({
@@ -395,19 +351,13 @@ export function startAgent(options: AgentOptions): Agent {
     async rest() {
       stopping.abort(new Error("the agent is being stopped"));
       controller.close();
-      await Promise.race([performer.close(), sleep(restMs, undefined, { ref: false })]);
+      await Promise.race([performer.close(), sleep(parts.clock, restMs)]);
     },
     async close() {
       stopping.abort(new Error("the agent is being stopped"));
       controller.close();
       await performer.close();
-      await Promise.allSettled([
-        watching,
-        probing,
-        archiving.ended,
-        restoring,
-        ...[...rounds.values()].map((round) => round.ended),
-      ]);
+      await Promise.allSettled([watching, probing, runtime.idle()]);
     },
   };
 }

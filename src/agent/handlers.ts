@@ -44,11 +44,11 @@ const noRuns = {
 } as const;
 
 export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandlers {
-  const { clock, store } = parts;
+  const { clock } = parts;
   const known = new Map<string, IncidentRecord>();
 
   const incidents = async (): Promise<IncidentRecord[]> => {
-    for (const incident of await readIncidents(store)) known.set(incident.id, incident);
+    for (const incident of await readIncidents(parts)) known.set(incident.id, incident);
     return [...known.values()].sort((a, b) => b.impactAt - a.impactAt);
   };
 
@@ -100,13 +100,13 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
     status: () => complete(status()),
     recent: () => agent.trail.recent(),
     outlook: () => outlookOf(agent.state().topology, status()),
-    routers: () => parts.planes.view(AbortSignal.timeout(readTimeoutMs)),
+    routers: () => parts.planes.view(clock.timeout(readTimeoutMs)),
     sessions: () =>
       Promise.all(
         databases().map(async ([member, { gate }]) => {
           if (gate === null)
             return { member, sessions: null, because: "no gate of Holdfast is in front of it" };
-          return gate.sessions(member, AbortSignal.timeout(readTimeoutMs)).then(
+          return gate.sessions(member, clock.timeout(readTimeoutMs)).then(
             (sessions) => ({ member, sessions, because: "" }),
             (error: Error) => ({ member, sessions: null, because: error.message }),
           );
@@ -117,7 +117,7 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
       // Who decides on a failover takes care of the alarm that asks for one, and the others have to know.
       const isDecision = body.kind === "approve" || body.kind === "allow-data-loss";
       if (isDecision && outcome.kind === "accepted" && !outcome.repeated)
-        void agent.notifying.acknowledge(body.by, AbortSignal.timeout(readTimeoutMs)).catch(() => undefined);
+        void agent.notifying.acknowledge(body.by, clock.timeout(readTimeoutMs)).catch(() => undefined);
       return outcome;
     },
     degrade: (service, body, signal) => agent.planning.ordering.degrade(service, body, signal),

@@ -1,5 +1,7 @@
 /** Live drills in an agent: takes orders, injects the fault in its own region, stops the drill, and files it (DRILL-1 to DRILL-6). */
+
 import { z } from "zod";
+import type { Seen } from "../core/model/decision.ts";
 import { everyAgentReads, type Readers } from "../core/model/formats.ts";
 import type { RegionName } from "../core/model/id.ts";
 import { withOrder } from "../core/model/order.ts";
@@ -14,22 +16,21 @@ import {
   liveFaults,
 } from "../core/model/review/fault.ts";
 import type { StatusView } from "../core/model/status.ts";
-import type { InstantMs, SpanMs } from "../core/model/time.ts";
+import type { SpanMs } from "../core/model/time.ts";
 import type { Topology } from "../core/model/topology.ts";
 import { version } from "../core/model/version.ts";
 import { affectedServices, refuseDrill } from "../core/review/drill-admission.ts";
 import { drillOfOrder, nextDrillStep, stopped } from "../core/review/drill-course.ts";
 import { readAs } from "../host/files/read-as.ts";
-import type { StoredRecord } from "../ports/store.ts";
-import { problem } from "../runtime/problem.ts";
-import { writeUntilKnown } from "../runtime/writes.ts";
+import { refuse } from "../runtime/problem.ts";
+import { watchRecords } from "../runtime/records.ts";
+import type { Runtime } from "../runtime/runtime.ts";
 import type { FaultOutcome } from "./api/handlers.ts";
 import { createRehearsals } from "./history/drills.ts";
 import type { AgentParts } from "./parts.ts";
 import { readIncidents } from "./store/incidents.ts";
 
 export interface LiveDrills {
-  hear(record: StoredRecord): void;
   /** Never rejects. */
   look(): Promise<void>;
   /** The newest first. */
@@ -67,48 +68,29 @@ const faultOrder = z.looseObject({
 });
 const faultRecord = z.looseObject({ schema: z.literal(1), order: faultOrder, before: z.array(faultOrder) });
 
-interface Known {
-  /** null: there is none, or it cannot be read. */
-  readonly record: FaultRecord | null;
-  readonly revision: number;
-}
+/** The record is null if it cannot be read. ORDER-2 counts from `seenAt`. */
+type Known = Seen<FaultRecord | null> | undefined;
 
-const refused = (...why: Parameters<typeof problem>): FaultOutcome => ({
-  kind: "refused",
-  problem: problem(...why),
-});
-
-export function createLiveDrills(options: Options): LiveDrills {
+export function createLiveDrills(runtime: Runtime, options: Options): LiveDrills {
   const { topology, region, boot, parts, view } = options;
-  const { store, clock, log } = parts;
+  const { clock, log } = parts;
   const edges = topology.edges.filter((edge) => edge.region === region).map(({ name }) => name);
-  let known: Known = { record: null, revision: 0 };
-  /** When this agent first saw the current revision (ORDER-2). */
-  let seenAt: InstantMs = clock.now();
+  const records = watchRecords(runtime, recordKeys.fault, (text) => readAs<FaultRecord>(faultRecord, text));
+  const known = () => records.seen.get(recordKeys.fault);
   /** The order whose fault this agent has injected, until it has removed it. */
   let injected: FaultOrder | null = null;
   /** The verdict stays while the control store does not accept it, so that a stopped fault never resumes. */
   let verdict: { readonly id: string; readonly result: FaultResult } | null = null;
   const filed = new Set<string>();
 
-  const hear = ({ key, value, revision }: StoredRecord) => {
-    if (key !== recordKeys.fault || revision <= known.revision) return;
-    known = { record: readAs<FaultRecord>(faultRecord, value), revision };
-    seenAt = clock.now();
-  };
-  const all = () => (known.record ? [known.record.order, ...known.record.before] : []);
-  const running = () => (known.record?.order.ended === null ? known.record.order : undefined);
+  const all = (record = known()?.record) => (record ? [record.order, ...record.before] : []);
+  const running = () => all().find(({ ended }, index) => index === 0 && ended === null);
 
   /** ORDER-1 */
-  const write = async (over: Known, record: FaultRecord, signal = AbortSignal.timeout(writeWithinMs)) => {
-    const [key, value] = [recordKeys.fault, JSON.stringify(record)];
-    const outcome = await writeUntilKnown(store, key, over.revision, value, signal);
-    if (outcome.kind === "succeeded") hear({ key, value, revision: outcome.revision });
-    if (outcome.kind === "conflict" && outcome.current) hear(outcome.current);
-    return outcome.kind;
-  };
+  const write = async (over: Known, record: FaultRecord, signal?: AbortSignal) =>
+    (await records.write(recordKeys.fault, over?.revision ?? 0, record, signal)).kind;
   const change = async (over: Known, fields: Partial<FaultOrder>, signal?: AbortSignal) =>
-    over.record
+    over?.record
       ? write(over, { ...over.record, order: { ...over.record.order, ...fields } }, signal)
       : "conflict";
   const finish = (over: Known, result: FaultResult, signal?: AbortSignal) =>
@@ -153,7 +135,7 @@ export function createLiveDrills(options: Options): LiveDrills {
     note(`inject ${fault.kind}`, order, order.why);
     if (fault.kind !== "primary-crash") return await renew(order);
     const { primary } = view().dataStores.find(({ name }) => name === fault.dataStore) ?? {};
-    await parts.members.get(primary?.member ?? "")?.database.end(AbortSignal.timeout(5000));
+    await parts.members.get(primary?.member ?? "")?.database.end(clock.timeout(5000));
   };
 
   const renew = async (order: FaultOrder) => {
@@ -162,9 +144,9 @@ export function createLiveDrills(options: Options): LiveDrills {
   };
 
   const advance = async (over: Known, order: FaultOrder) => {
-    const elapsedMs = clock.now() - seenAt;
+    const elapsedMs = clock.now() - (over?.seenAt ?? 0);
     const isCrashed = order.fault.kind === "primary-crash" && order.injectedAt !== null;
-    const incidents = isCrashed ? await readIncidents(store) : [];
+    const incidents = isCrashed ? await readIncidents(parts) : [];
     const isInjector = injected?.id === order.id;
     const step =
       verdict?.id === order.id
@@ -182,12 +164,12 @@ export function createLiveDrills(options: Options): LiveDrills {
   const file = async (order: FaultOrder) => {
     if (order.result === null || filed.has(order.id)) return;
     const drill = drillOfOrder(order, order.result, version);
-    if ((await createRehearsals(store).file(drill, order.by, AbortSignal.timeout(writeWithinMs))) === "")
+    if ((await createRehearsals(parts).file(drill, order.by, clock.timeout(writeWithinMs))) === "")
       filed.add(order.id);
   };
 
   const look = async () => {
-    const [over, order] = [known, running()];
+    const [over, order] = [known(), running()];
     if (injected && injected.id !== order?.id) await remove();
     // FORMAT-2
     if (order && liveFaults.includes(order.fault.kind)) await advance(over, order);
@@ -196,11 +178,11 @@ export function createLiveDrills(options: Options): LiveDrills {
   };
 
   const whyRefused = (body: FaultBody): FaultOutcome | null => {
-    const conflict = (because: string) => refused("HOLDFAST_DRILL_REFUSED", `drill refused: ${because}`);
+    const conflict = (because: string) => refuse("HOLDFAST_DRILL_REFUSED", `drill refused: ${because}`);
     const other = running();
     if (other) return conflict(`another drill is running, ordered by ${other.by}: ${faultText(other)}`);
     const refusal = refuseDrill(body, { topology, view: view() });
-    if (refusal?.code === "unknown") return refused("HOLDFAST_REQUEST_INVALID", refusal.because);
+    if (refusal?.code === "unknown") return refuse("HOLDFAST_REQUEST_INVALID", refusal.because);
     if (refusal) return conflict(refusal.because);
     if (!everyAgentReads(options.state(), "faults"))
       return conflict(
@@ -216,40 +198,41 @@ export function createLiveDrills(options: Options): LiveDrills {
     signal: AbortSignal,
     attempt: (over: Known) => Promise<FaultOutcome | Awaited<ReturnType<typeof write>>>,
   ): Promise<FaultOutcome> => {
-    const current = await store.get(recordKeys.fault, signal).catch(() => undefined);
-    if (current) hear(current);
-    for (let tries = 0; current !== undefined && tries < 3; tries++) {
-      const outcome = await attempt(known);
+    const isRead = await records.refresh(signal).then(
+      () => true,
+      () => false,
+    );
+    for (let tries = 0; isRead && tries < 3; tries++) {
+      const outcome = await attempt(known());
       if (typeof outcome !== "string") return outcome;
       if (outcome === "unknown")
-        return refused("HOLDFAST_REQUEST_OUTCOME_UNKNOWN", "the control store may or may not have the order");
-      if (outcome === "succeeded" && known.record) return { kind: "ordered", order: known.record.order };
+        return refuse("HOLDFAST_REQUEST_OUTCOME_UNKNOWN", "the control store may or may not have the order");
+      const [stored] = all();
+      if (outcome === "succeeded" && stored) return { kind: "ordered", order: stored };
     }
-    return refused("HOLDFAST_REQUEST_UNAVAILABLE", "could not save the order to the control store");
+    return refuse("HOLDFAST_REQUEST_UNAVAILABLE", "could not save the order to the control store");
   };
 
   return {
-    ...{ hear, all },
+    ...{ look, all: () => all() },
     told() {
       const drill = running();
       if (!drill) return {};
       const { id, fault, by, why, at } = drill;
       return { drill: { id, fault, region: drill.region, by, why, at } };
     },
-    look: () =>
-      look().catch((error) => log("warning", "a drill skipped a round", { because: String(error) })),
     start: (body, signal) =>
       order(signal, async (over) => {
         const same = all().find(({ id }) => id === body.id);
         if (same) return { kind: "ordered", order: same };
         const rtos = affectedServices(body.fault, topology).map(({ objectives }) => objectives.rtoMs);
         const next: FaultOrder = {
-          ...{ ...body, number: (over.record?.order.number ?? 0) + 1, at: clock.wall() },
+          ...{ ...body, number: (over?.record?.order.number ?? 0) + 1, at: clock.wall() },
           boot: options.state().agents[body.region]?.record.boot ?? "",
           rtoMs: rtos.length === 0 ? null : Math.min(...rtos),
           ...{ injectedAt: null, result: null, ended: null },
         };
-        const record = over.record
+        const record = over?.record
           ? withOrder(over.record, next, "")
           : { schema: 1, order: next, before: [] };
         return whyRefused(body) ?? (await write(over, record as FaultRecord, signal));
@@ -258,7 +241,7 @@ export function createLiveDrills(options: Options): LiveDrills {
       order(signal, async (over) =>
         running()
           ? await finish(over, stopped("operator", "unproven", `${by} stopped the drill`), signal)
-          : refused("HOLDFAST_DRILL_REFUSED", "no drill is running"),
+          : refuse("HOLDFAST_DRILL_REFUSED", "no drill is running"),
       ),
   };
 }

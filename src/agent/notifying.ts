@@ -6,7 +6,7 @@
  *     majority is probably cut off itself: others speak about it, and it speaks only after a minute.
  * SPEAKER-3. A region that has failed to deliver a message for a while, such as one without a way out, leaves it to the next.
  */
-import { setTimeout as pause } from "node:timers/promises";
+
 import type { RegionName, Revision } from "../core/model/id.ts";
 import type { AlarmRecord, Notice, Notifier, Urgency } from "../core/model/notice.ts";
 import { recordKeys } from "../core/model/record.ts";
@@ -27,6 +27,7 @@ import type { AlarmFacts } from "../core/review/alarm-text.ts";
 import type { Condition } from "../core/review/conditions/condition.ts";
 import type { Alert, OpenChannel } from "../ports/messenger.ts";
 import type { StoredRecord } from "../ports/store.ts";
+import { sleep } from "../runtime/waiting.ts";
 import { writeUntilKnown } from "../runtime/writes.ts";
 import { readAlarm } from "./alarm-record.ts";
 import type { Trail } from "./history/trail.ts";
@@ -70,7 +71,7 @@ const [restWithinMs, restEveryMs] = [3_600_000, 60_000];
 const refusedForMs = 5_000;
 
 export function createNotifying({ topology, region, parts, trail, view, signal }: Options): Notifying {
-  const { store, clock, log, alarmLinks: links } = parts;
+  const { clock, log, alarmLinks: links } = parts;
   const channels = parts.channels ?? new Map<string, OpenChannel>();
   const notifiers = topology.notifiers ?? [];
   const messaged = notifiers.filter(({ name }) => channels.get(name)?.kind === "messenger");
@@ -92,7 +93,7 @@ export function createNotifying({ topology, region, parts, trail, view, signal }
 
   const write = async (record: AlarmRecord, within: AbortSignal): Promise<boolean> => {
     const text = JSON.stringify(record);
-    const outcome = await writeUntilKnown(store, recordKeys.alarm, revision, text, within);
+    const outcome = await writeUntilKnown(parts, recordKeys.alarm, revision, text, within);
     refusedSince = outcome.kind === "unknown" ? (refusedSince ?? clock.now()) : null;
     if (outcome.kind === "succeeded") {
       last = { record, isWritten: true };
@@ -181,7 +182,7 @@ export function createNotifying({ topology, region, parts, trail, view, signal }
           return void (await note(notice.alarm, (record) =>
             markedFailed(record, notifier.name, number, region),
           ));
-        await pause(waitMs, undefined, { signal }).catch(() => undefined);
+        await sleep(clock, waitMs, signal);
       }
     } finally {
       if (isNewest()) sending.delete(notifier.name);
@@ -197,7 +198,7 @@ export function createNotifying({ topology, region, parts, trail, view, signal }
         last = { record: changed, isWritten: false };
         return;
       }
-      if (await write(changed, AbortSignal.any([signal, AbortSignal.timeout(writeTimeoutMs)]))) return;
+      if (await write(changed, clock.timeout(writeTimeoutMs, signal))) return;
     }
   };
 
@@ -331,7 +332,7 @@ export function createNotifying({ topology, region, parts, trail, view, signal }
       const record = step.record ?? (last?.isWritten === false ? last.record : null);
       if (record === null) return;
       const before = last;
-      const within = AbortSignal.any([signal, AbortSignal.timeout(writeTimeoutMs)]);
+      const within = clock.timeout(writeTimeoutMs, signal);
       if (now.isStoreLost || !(await write(record, within))) {
         // If a message was marked as sent meanwhile, the next look goes on from there.
         if (!isAway(now) || last !== before) return;

@@ -2,18 +2,18 @@
 
 import type { PeopleRecord } from "../core/model/access/users.ts";
 import type { EdgeName, MemberName, NotifierName, RegionName, StoreName } from "../core/model/id.ts";
-import type { PlansView } from "../core/model/plan.ts";
 import type { InForceView } from "../core/model/rollout.ts";
 import type { RoutingTable, SignedTable } from "../core/model/routing.ts";
 import type { CertificateView, LinkView, RevocationListView } from "../core/model/status.ts";
 import type { SpanMs } from "../core/model/time.ts";
 import type { ArchivePlace } from "../core/model/topology.ts";
+import type { PlansOptions } from "../features/plans/catalog.ts";
+import type { EffectParts } from "../features/plans/effects.ts";
+import type { RecordParts } from "../features/plans/record.ts";
 import type { Span } from "../host/telemetry/span-exporter.ts";
 import type { RunArchiveTask } from "../ports/archive-tasks.ts";
-import type { Clock } from "../ports/clock.ts";
 import type { Database } from "../ports/database.ts";
 import type { Fencer } from "../ports/fencer.ts";
-import type { HostCommands } from "../ports/host-commands.ts";
 import type { Journal } from "../ports/journal.ts";
 import type { OpenChannel } from "../ports/messenger.ts";
 import type { Objects } from "../ports/objects.ts";
@@ -21,17 +21,12 @@ import type { Peers } from "../ports/peers.ts";
 import type { Prober } from "../ports/prober.ts";
 import type { Gate } from "../ports/router.ts";
 import type { Secrets } from "../ports/secrets.ts";
-import type { Store } from "../ports/store.ts";
-import type { Log } from "../runtime/log.ts";
+import type { Ports } from "../runtime/runtime.ts";
 import type { AlarmLinks } from "./alarm-links.ts";
-import type { AuditNote } from "./people/audit.ts";
 import type { ToldOfAccess } from "./people/handlers.ts";
-import type { Seal } from "./people/sessions.ts";
 import type { Planes } from "./planes.ts";
 
-export interface AgentParts {
-  readonly clock: Clock;
-  readonly store: Store;
+export interface AgentParts extends Ports {
   /** The members in this region. */
   readonly members: ReadonlyMap<MemberName, MemberParts>;
   /** The data planes of this region, which all receive each table. */
@@ -69,22 +64,9 @@ export interface AgentParts {
   /** Opens a place of an archive. Absent: this agent archives nothing. */
   readonly openPlace?: (place: ArchivePlace, store: StoreName, keyFile?: string) => Objects;
   readonly runArchiveTask?: RunArchiveTask;
-  readonly log: Log;
 }
 
-export interface PlanParts {
-  /** Keeps all plans on the disk of this host, and their pages by name. */
-  readonly keep: (view: PlansView, pages: Readonly<Record<string, string>>) => Promise<void>;
-  /** What this host allows. */
-  readonly commands: HostCommands;
-  readonly seal: Seal;
-  readonly note: (note: AuditNote) => Promise<void>;
-  /** On the disk of this host: run, and when it began -> how often its record was written (RUN-5). */
-  readonly marks: {
-    read(): Readonly<Record<string, number>>;
-    keep(marks: Readonly<Record<string, number>>): Promise<void>;
-  };
-}
+export type PlanParts = RecordParts & Pick<EffectParts, "commands" | "note"> & Pick<PlansOptions, "keep">;
 
 export interface Certificates {
   /** Empty: this host speaks plain text. */

@@ -39,7 +39,7 @@ export interface Plane {
 export interface PlanesOptions {
   readonly region: string;
   readonly planes: readonly Plane[];
-  readonly clock: Pick<Clock, "now">;
+  readonly clock: Pick<Clock, "now" | "timeout">;
   readonly log: Log;
 }
 
@@ -154,7 +154,7 @@ export function createPlanes({ region, planes, clock, log }: PlanesOptions): Pla
   };
 
   const check = async (plane: Watched, signal: AbortSignal): Promise<void> => {
-    const { sight } = await look(plane.router, signal);
+    const { sight } = await look(plane.router, clock.timeout(lookTimeoutMs, signal));
     if (sight !== null) plane.heardAt = clock.now();
     if (sight?.speaks) plane.speaks = sight.speaks;
     const table = wanted;
@@ -164,7 +164,7 @@ export function createPlanes({ region, planes, clock, log }: PlanesOptions): Pla
     const wrong = whatIsWrong(sight, table);
     if (wrong === "") return say(plane, "warning", "");
     // A plane refuses the same table again until a person has solved the problem.
-    if (!(await offer(plane, table, within(signal, mendTimeoutMs)))) return;
+    if (!(await offer(plane, table, clock.timeout(mendTimeoutMs, signal)))) return;
     plane.mended++;
     plane.mendedLast = wrong;
     // Another agent may be sending the table to a distant plane at this very moment.
@@ -186,7 +186,7 @@ export function createPlanes({ region, planes, clock, log }: PlanesOptions): Pla
     async tellRoles(store, terms, signal) {
       await Promise.allSettled(
         watched.map(async ({ router }) => {
-          await router.knowRoles?.(store, terms, within(signal, lookTimeoutMs));
+          await router.knowRoles?.(store, terms, clock.timeout(lookTimeoutMs, signal));
         }),
       );
     },
@@ -196,8 +196,8 @@ export function createPlanes({ region, planes, clock, log }: PlanesOptions): Pla
       const views = await Promise.all(
         watched.map(async (plane) => {
           const [seen, counts] = await Promise.all([
-            look(plane.router, signal),
-            plane.router.counts?.(within(signal, lookTimeoutMs)).catch(() => undefined),
+            look(plane.router, clock.timeout(lookTimeoutMs, signal)),
+            plane.router.counts?.(clock.timeout(lookTimeoutMs, signal)).catch(() => undefined),
           ]);
           return { ...viewOf(plane, seen, table), ...(counts && { counts }) };
         }),
@@ -213,7 +213,7 @@ export function createPlanes({ region, planes, clock, log }: PlanesOptions): Pla
       const each = watched
         .filter(({ name }) => names.includes(name))
         .map(async ({ name, router }) => {
-          const traffic = await router.traffic?.(within(signal, lookTimeoutMs)).catch(() => null);
+          const traffic = await router.traffic?.(clock.timeout(lookTimeoutMs, signal)).catch(() => null);
           return traffic ? [[name, traffic] as const] : [];
         });
       return new Map((await Promise.all(each)).flat());
@@ -221,7 +221,7 @@ export function createPlanes({ region, planes, clock, log }: PlanesOptions): Pla
     async trust(notice, signal) {
       const each = watched.map(async ({ name, router }) => {
         const because = await router
-          .trust?.(notice, within(signal, lookTimeoutMs))
+          .trust?.(notice, clock.timeout(lookTimeoutMs, signal))
           .catch((error: Error) => error.message);
         return because ? [`${name} does not accept the new secrets yet: ${because}`] : [];
       });
@@ -231,7 +231,7 @@ export function createPlanes({ region, planes, clock, log }: PlanesOptions): Pla
       const each = watched
         .filter(({ name }) => names.includes(name))
         .map(async ({ name, router }) =>
-          router.inject?.(fault, AbortSignal.timeout(mendTimeoutMs)).then(
+          router.inject?.(fault, clock.timeout(mendTimeoutMs)).then(
             () => "",
             (error: Error) => `the edge ${name} did not accept the fault: ${error.message}`,
           ),
@@ -273,7 +273,7 @@ interface Look {
 
 async function look(router: Router, signal: AbortSignal): Promise<Look> {
   try {
-    return { sight: await router.look(within(signal, lookTimeoutMs)), because: "" };
+    return { sight: await router.look(signal), because: "" };
   } catch (error) {
     return { sight: null, because: (error as Error).message };
   }
@@ -309,8 +309,4 @@ function markOf({ epoch, generation, digest }: TableMark): TableMark {
 /** Negative: `a` is older (TABLE-1). */
 function compare(a: TableMark, b: TableMark): number {
   return a.epoch - b.epoch || a.generation - b.generation;
-}
-
-function within(signal: AbortSignal, timeoutMs: number): AbortSignal {
-  return AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]);
 }

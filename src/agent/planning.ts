@@ -1,22 +1,26 @@
-/** All of an agent that has to do with plans: they are computed, kept on disk, tried, guarded and carried out. */
+/** Connects the plans feature to the agent: its orders, status, history and guardrails. */
+
 import type { AgentState } from "../core/machine/state.ts";
 import type { PlanCheck } from "../core/model/plan.ts";
 import type { StatusView } from "../core/model/status.ts";
+import { wholeDrain } from "../core/model/status.ts";
 import type { Topology } from "../core/model/topology.ts";
 import { createLossWatch } from "../features/plans/after-failover.ts";
-import { createPlans, type Plans } from "../features/plans/catalog.ts";
+import { type Plans, startCatalog } from "../features/plans/catalog.ts";
 import { checkPlans } from "../features/plans/checks.ts";
-import { createRuns, type Runs } from "../features/plans/controller.ts";
-import { createDailyChecks } from "../features/plans/diagnostics.ts";
-import { createGauge } from "../features/plans/measurements.ts";
-import type { StoredRecord } from "../ports/store.ts";
+import { type Runs, startRuns } from "../features/plans/controller.ts";
+import { briefOf } from "../features/plans/decisions/run-view.ts";
+import { startDailyChecks } from "../features/plans/diagnostics.ts";
+import { createMeasurements } from "../features/plans/measurements.ts";
+import type { Runtime } from "../runtime/runtime.ts";
 import type { Guard } from "./api/access.ts";
 import { createGuard } from "./api/guard.ts";
 import { createOrdering, type Ordering } from "./api/ordering.ts";
-import { type Round, startRound } from "./checks/rounds.ts";
-import { createRehearsing } from "./history/rehearsing.ts";
-import { wholeDrain, whyNoDrain } from "./orders/drains.ts";
+import { whyNoDrain } from "./orders/drains.ts";
 import type { AgentParts } from "./parts.ts";
+import { createRehearsing } from "./rehearsing.ts";
+import { missingCapacity } from "./status/outlook.ts";
+import { readIncidents } from "./store/incidents.ts";
 
 interface Options {
   readonly topology: Topology;
@@ -25,9 +29,6 @@ interface Options {
   readonly parts: AgentParts;
   readonly state: () => AgentState;
   readonly view: () => StatusView;
-  /** Resolves when `view` can be called. */
-  readonly started: Promise<unknown>;
-  readonly signal: AbortSignal;
 }
 
 export interface Planning {
@@ -40,69 +41,47 @@ export interface Planning {
   readonly guard: Guard;
   /** Tries what plans need, and changes nothing. */
   check(): Promise<readonly PlanCheck[]>;
-  hear(record: StoredRecord): void;
   /** What the status says of them. */
   told(): Pick<StatusView, "runs" | "planTroubles">;
-  readonly rounds: readonly Round[];
 }
 
-/** A step that is done is followed by the next within this time. */
-const runsEveryMs = 250;
-/** A host that dies has the plans of this long ago. */
-const plansEveryMs = 10_000;
-/** Whether it is time, and whether what would fail still would. */
-const checksEveryMs = 300_000;
-const rehearsalsEveryMs = 15_000;
-
-export function startPlanning(options: Options): Planning {
-  const { topology, region, boot, parts, state, view, started, signal } = options;
+export function startPlanning(runtime: Runtime, options: Options): Planning {
+  const { topology, region, boot, parts, state, view } = options;
   const ordering = createOrdering({ state }, parts);
-  const gauge = createGauge({ topology, region, parts, view });
-  const plans = createPlans({
-    ...{ topology, region, parts, view },
+  const measurements = createMeasurements({ topology, region, parts, view });
+  const all = () => runs?.all() ?? [];
+  const plans = startCatalog(runtime, {
+    ...{ topology, region, view, runs: all, keep: parts.plans?.keep, incidents: () => readIncidents(parts) },
     whyNoDrain: (name) => whyNoDrain(state(), name, wholeDrain)?.detail ?? "",
-    runs: () => runs?.all() ?? [],
+    shortWithout: (status) => (left) => missingCapacity(topology, status.services, [left]),
   });
   const { expand } = plans;
   const losses = createLossWatch(topology, parts.clock);
-  const due = () => losses(state());
+  const shared = { region, boot, state, view, ordering, measurements, expand, digest: parts.digest };
   const runs: Runs | null = parts.plans
-    ? createRuns({
-        ...{ region, boot, state, view, ordering, gauge, expand, due, signal },
-        parts: { ...parts, plans: parts.plans },
-      })
+    ? startRuns(runtime, { ...shared, ...parts.plans, due: () => losses(state()) })
     : null;
   let underWay: ReturnType<typeof checkPlans> | null = null;
   const check = () => {
+    const { prober, plans: { commands } = {} } = parts;
     // It asks others: however many want to know, they are asked once.
-    underWay ??= checkPlans({ topology, region, parts, plans, gauge }).finally(() => {
+    underWay ??= checkPlans({ topology, region, prober, commands, plans, measurements }).finally(() => {
       underWay = null;
     });
     return underWay;
   };
-  const daily = createDailyChecks({ topology, region, parts, view, check });
-  const round = (everyMs: number, look: () => Promise<void>) =>
-    startRound(everyMs, () => started.then(look), signal);
-  const guard = createGuard({ topology, view, clock: parts.clock, expand, runs: () => runs?.all() ?? [] });
+  const troubles = startDailyChecks(runtime, { topology, region, view, check });
+  const guard = createGuard({ topology, view, clock: parts.clock, expand, runs: all });
+  if (runs)
+    runtime.every("the scheduled drill", 15_000, createRehearsing({ topology, parts, view, runs, guard }));
   return {
     ...{ plans, runs, ordering, guard, check },
-    hear: (record) => runs?.hear(record),
     told() {
-      const [open, troubles] = [runs?.briefs() ?? [], daily.troubles()];
+      const open = all().flatMap((run) => (run.ended === null ? [briefOf(run)] : []));
       return {
         ...(open.length > 0 && { runs: open }),
-        ...(troubles.length > 0 && { planTroubles: troubles }),
+        ...(troubles().length > 0 && { planTroubles: troubles() }),
       };
     },
-    rounds: [
-      ...(runs
-        ? [
-            round(runsEveryMs, runs.look),
-            round(rehearsalsEveryMs, createRehearsing({ topology, parts, view, runs, guard })),
-          ]
-        : []),
-      round(plansEveryMs, plans.look),
-      round(checksEveryMs, daily.look),
-    ],
   };
 }

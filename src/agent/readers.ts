@@ -4,7 +4,7 @@
  * READERS-3. A promotion begins only when the gate has confirmed that no reader is left, or when the last permission is over by the clock: a
  *     reader's session could write at a primary, past its lease.
  */
-import { setTimeout as pause } from "node:timers/promises";
+
 import type { AgentState, DataStoreState } from "../core/machine/state.ts";
 import type { Epoch, MemberName, StoreName } from "../core/model/id.ts";
 import type { InstantMs } from "../core/model/time.ts";
@@ -16,6 +16,7 @@ import {
   readLagMaxMs,
   readTerms,
 } from "../core/traffic/copy-lag.ts";
+import { sleep } from "../runtime/waiting.ts";
 import type { AgentParts } from "./parts.ts";
 
 export interface Readers {
@@ -94,7 +95,7 @@ export function createReaders(
               member,
             },
           );
-          await pause(Math.max(0, latest - clock.now()));
+          await sleep(clock, latest - clock.now());
         }
         until.delete(member);
       } finally {

@@ -17,11 +17,11 @@ import type { Topology } from "../core/model/topology.ts";
 import { votersOf } from "../core/model/voters.ts";
 import { type RolloutWatch, troublesOf, wantedIn, watchedIn, watchRollout } from "../core/rollout/rollout.ts";
 import type { Clock } from "../ports/clock.ts";
+import type { Seal } from "../ports/secrets.ts";
 import type { Store, StoredRecord } from "../ports/store.ts";
 import type { Log } from "../runtime/log.ts";
 import { problem, type RequestErrorCode } from "../runtime/problem.ts";
 import { writeUntilKnown } from "../runtime/writes.ts";
-import type { Seal } from "./people/sessions.ts";
 import { whyAbandoned, whyBusy } from "./rollout-order.ts";
 import { agentsOf, answerRollout, beginRollout } from "./rollout-request.ts";
 import { createTopologyReader, type TopologyInForce } from "./topology-reader.ts";
@@ -182,7 +182,7 @@ export function createRollout(options: RolloutOptions): Rollout {
     if (step.write === null) return;
     // ROLLOUT-3: a conflict means that another agent was faster.
     const value = JSON.stringify(step.write);
-    const signal = AbortSignal.timeout(writeTimeoutMs);
+    const signal = clock.timeout(writeTimeoutMs);
     const outcome = await options.store().compareAndSwap(recordKeys.topology, revision, value, signal);
     if (outcome.kind === "succeeded") hear({ key: recordKeys.topology, value, revision: outcome.revision });
   };
@@ -265,7 +265,7 @@ export function createRollout(options: RolloutOptions): Rollout {
         return { kind: "answered", view: { ...view(), lacks: await lacksFor(next) } };
       }
       const topology = body.act === "apply" ? await compile(body.text) : "";
-      const inTime = () => AbortSignal.any([signal, AbortSignal.timeout(writeTimeoutMs)]);
+      const inTime = () => clock.timeout(writeTimeoutMs, signal);
       const found = await options
         .store()
         .get(recordKeys.topology, inTime())
@@ -284,7 +284,7 @@ export function createRollout(options: RolloutOptions): Rollout {
       if (refused.length > 0) return refuse("HOLDFAST_REQUEST_CONFLICT", refused.join("; "));
       const value = JSON.stringify(next);
       const outcome = await writeUntilKnown(
-        options.store(),
+        { clock, store: options.store() },
         recordKeys.topology,
         found?.revision ?? 0,
         value,

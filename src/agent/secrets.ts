@@ -38,7 +38,7 @@ export interface SecretsKeeper {
 
 type Parts = Pick<
   AgentParts,
-  "store" | "secrets" | "members" | "planes" | "sign" | "isSigned" | "log" | "certificates"
+  "clock" | "store" | "secrets" | "members" | "planes" | "sign" | "isSigned" | "log" | "certificates"
 >;
 
 const lookTimeoutMs = 1500;
@@ -53,7 +53,7 @@ const secretsRecord = z.looseObject({
 });
 
 export function createSecretsKeeper(topology: Topology, region: RegionName, parts: Parts): SecretsKeeper {
-  const { store, secrets, members, log } = parts;
+  const { clock, store, secrets, members, log } = parts;
   let last: SecretsRecord | null = null;
   let trouble = "";
   /** Planes that did not accept the secrets of change `number` the last time. */
@@ -117,7 +117,7 @@ export function createSecretsKeeper(topology: Topology, region: RegionName, part
   /** Sends the secrets to the edges. While an old signing key is still accepted, also signs the table with the new one. */
   const settle = async () => {
     if (secrets.number === 0) return;
-    const signal = AbortSignal.timeout(lookTimeoutMs);
+    const signal = clock.timeout(lookTimeoutMs);
     const { number } = secrets;
     const edges = await parts.planes.trust(secrets.trust(), signal);
     const isSigned = !secrets.alsoBefore.includes("signing-key") || (await signTableAgain(parts, signal));
@@ -142,7 +142,7 @@ export function createSecretsKeeper(topology: Topology, region: RegionName, part
     if (revoked.size === 0 || trouble !== "") return;
     const body = { act: "revoke", name: "authority", certificates: [...revoked.values()] } as const;
     // To sign a list takes a second on a busy machine.
-    const signal = AbortSignal.timeout(4 * lookTimeoutMs);
+    const signal = clock.timeout(4 * lookTimeoutMs);
     const outcome = await keeper.change({ ...body, after: secrets.number, by: `agent ${region}` }, signal);
     if (outcome.kind === "answered" && ["", revokedAlready].includes(outcome.because)) revoked.clear();
   };
@@ -215,7 +215,7 @@ export function createSecretsKeeper(topology: Topology, region: RegionName, part
       }
       if (next.kind === "unchanged") return { kind: "answered", number, because: next.because };
       const text = JSON.stringify(next.record);
-      const outcome = await writeUntilKnown(store, recordKeys.secrets, found?.revision ?? 0, text, signal);
+      const outcome = await writeUntilKnown(parts, recordKeys.secrets, found?.revision ?? 0, text, signal);
       if (outcome.kind === "unknown")
         return refuse(
           "HOLDFAST_REQUEST_OUTCOME_UNKNOWN",

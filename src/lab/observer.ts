@@ -1,5 +1,6 @@
 /** The lab's view of the control store, for waiting and for reports. */
 
+import { systemClock } from "../adapters/adapters.ts";
 import { createRehearsals } from "../agent/history/drills.ts";
 import { decodeRecord } from "../agent/store/decode.ts";
 import type { AgentRecord, LeaseRecord, RequestRecord } from "../core/model/record.ts";
@@ -104,7 +105,11 @@ export class Observer {
 
   /** Files a drill as the API does, so that the agents of the lab know of it. */
   async file(drill: DrillBody): Promise<void> {
-    const because = await createRehearsals(this.#store).file(drill, "drill", AbortSignal.timeout(5000));
+    const because = await createRehearsals({ store: this.#store, clock: systemClock }).file(
+      drill,
+      "drill",
+      AbortSignal.timeout(5000),
+    );
     if (because !== "") throw new Error(because);
   }
 

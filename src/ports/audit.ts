@@ -13,3 +13,9 @@ export interface AuditCopy {
   /** Replaces the acts that wait. Resolves when they are on disk. */
   keepWaiting(drafts: readonly AuditDraft[]): Promise<void>;
 }
+
+export type AuditNote = Omit<AuditDraft, "id" | "at" | "region"> & {
+  readonly id?: string;
+  /** Id of an act that makes this one a matter of course. */
+  readonly unless?: string;
+};

@@ -49,3 +49,9 @@ export type NextSecrets = (contents: SecretsContents, make: Makers, at: WallMs) 
 export type SecretsChange =
   | { readonly kind: "changed"; readonly record: SecretsRecord }
   | { readonly kind: "unchanged"; readonly because: string };
+
+/** Signs records with the key that all regions share. */
+export interface Seal {
+  sign(text: string): { readonly keyId: string; readonly signature: string };
+  verify(text: string, keyId: string, signature: string): boolean;
+}

@@ -26,6 +26,15 @@ export function problem(code: RequestErrorCode, detail: string): Problem {
   return { type: `urn:holdfast:problem:${code}`, status: statuses[code], title: means, detail, code, advice };
 }
 
+export interface Refused {
+  readonly kind: "refused";
+  readonly problem: Problem;
+}
+
+export function refuse(code: RequestErrorCode, detail: string): Refused {
+  return { kind: "refused", problem: problem(code, detail) };
+}
+
 export function problemResponse(given: Problem, headers: Readonly<Record<string, string>> = {}): Response {
   return new Response(JSON.stringify(given), {
     status: given.status,

@@ -1,27 +1,79 @@
-/** Writes to the control store until the outcome is certain. A client that got "unknown" would ask again, and cause a second request. */
-import { setTimeout as pause } from "node:timers/promises";
+/** Writes to the control store: compare-and-swap with a certain outcome, and read-modify-write. */
 import type { Revision } from "../core/model/id.ts";
-import type { CasOutcome, Store } from "../ports/store.ts";
+import type { CasOutcome, StoredRecord } from "../ports/store.ts";
+import type { Ports } from "./runtime.ts";
+import { retry } from "./waiting.ts";
 
-const againAfterMs = 100;
+export type StorePorts = Pick<Ports, "clock" | "store">;
 
-/** Repeats the same write until its outcome is known, or the signal aborts. The write takes effect only once, whichever attempt arrives. */
+/** The default deadline of a call to the control store. */
+export const storeTimeoutMs = 2000;
+/** Concurrent writers cause a conflict or two. More mean that the store does not work. */
+const conflictsMax = 5;
+
+/** Repeats the same write until its outcome is known, or the signal aborts. It takes effect once, whichever attempt arrives. null: deletes. */
 export async function writeUntilKnown(
-  store: Store,
+  { clock, store }: StorePorts,
   key: string,
   expect: Revision,
-  value: string,
-  signal: AbortSignal,
+  value: string | null,
+  signal = clock.timeout(storeTimeoutMs),
 ): Promise<CasOutcome> {
-  for (;;) {
+  let because = "";
+  const known = await retry(clock, 100, signal, async (): Promise<CasOutcome | undefined> => {
     const outcome = await store.compareAndSwap(key, expect, value, signal);
     // An earlier attempt has arrived.
     if (outcome.kind === "conflict" && outcome.current?.value === value)
       return { kind: "succeeded", revision: outcome.current.revision };
     if (outcome.kind !== "unknown") return outcome;
-    await pause(againAfterMs, undefined, { signal }).catch(() => undefined);
-    // True of the last try alone; those before it may have arrived.
-    if (signal.aborted)
-      return { ...outcome, because: outcome.because.replace(/ \((certainly not|perhaps) written\)$/, "") };
+    // The suffix is true of the last attempt alone.
+    because = outcome.because.replace(/ \((certainly not|perhaps) written\)$/, "");
+    return undefined;
+  });
+  return known ?? { kind: "unknown", because };
+}
+
+export type Update<R> =
+  | { readonly kind: "succeeded"; readonly record: R; readonly revision: Revision }
+  /** `skipped`: the change declined. `failed`: nothing was written. `unknown`: it may be written, now or later. */
+  | { readonly kind: "skipped" | "failed" | "unknown"; readonly because: string };
+
+/** Writes what `change` makes of the current record, again after each conflict. If `change` returns a string, nothing is written. */
+export async function untilNoConflict<R extends object | null>(
+  change: () => R | string,
+  write: (record: R) => Promise<CasOutcome>,
+): Promise<Update<R>> {
+  for (let attempts = 0; attempts < conflictsMax; attempts++) {
+    const record = change();
+    if (typeof record === "string") return { kind: "skipped", because: record };
+    const outcome = await write(record);
+    if (outcome.kind !== "conflict") return outcome.kind === "unknown" ? outcome : { ...outcome, record };
   }
+  return { kind: "failed", because: `others changed it ${conflictsMax} times meanwhile` };
+}
+
+/** Read-modify-write of a record that the agent does not cache. */
+export async function updateRecord<R extends object>(
+  ports: StorePorts,
+  key: string,
+  change: (found: StoredRecord | null) => R | string,
+  signal = ports.clock.timeout(2 * storeTimeoutMs),
+): Promise<Update<R>> {
+  const first = await ports.store.get(key, signal).catch((error: Error) => error);
+  if (first instanceof Error)
+    return { kind: "failed", because: `the control store does not answer: ${first.message}` };
+  let found = first;
+  const write = async (record: R) => {
+    const outcome = await writeUntilKnown(ports, key, found?.revision ?? 0, JSON.stringify(record), signal);
+    if (outcome.kind === "conflict") found = outcome.current;
+    return outcome;
+  };
+  return await untilNoConflict(() => change(found), write);
+}
+
+/** Why a write or an update did not succeed, for an operator; empty: it did, or the record existed. */
+export function failureOf(outcome: Update<unknown> | CasOutcome): string {
+  if (outcome.kind === "unknown")
+    return `the control store has not said whether it took it: ${outcome.because}`;
+  return "because" in outcome ? outcome.because : "";
 }

@@ -1,13 +1,17 @@
 /** What an agent says of an archive that it writes to, beside a member that only tells its positions. */
+
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
+import { systemClock } from "../../src/adapters/system/clock.ts";
 import { startArchiving } from "../../src/agent/archive/archiving.ts";
 import type { ArchiveRecord } from "../../src/core/model/archive.ts";
 import { HoldfastError } from "../../src/core/model/error-code.ts";
 import { speaks } from "../../src/core/model/formats.ts";
 import type { BackUpOrder } from "../../src/ports/archive-tasks.ts";
 import type { Shipped, ShipRequest } from "../../src/ports/member-wal.ts";
+import type { Ports } from "../../src/runtime/runtime.ts";
+import { timedRuntime } from "../runtime/runtimes.ts";
 
 const key = "archive/orders-db/far";
 const startedAt = 1_000_000;
@@ -55,20 +59,25 @@ function agentAt(
     },
   };
   const parts = {
-    ...{ store, clock: { now: () => startedAt, wall: () => 5_000_000 }, log: () => undefined },
+    ...{
+      store,
+      clock: { ...systemClock, now: () => startedAt, wall: () => 5_000_000 },
+      log: () => undefined,
+    },
     ...{ members: new Map([["pg-west", { database: { wal } }]]), openPlace: () => ({ title: "bucket" }) },
     ...more,
   };
   const ending = new AbortController();
-  const options = { region: "west", parts, state: () => state, signal: ending.signal };
-  const archiving = startArchiving(options as unknown as Parameters<typeof startArchiving>[0]);
+  const runtime = timedRuntime(parts as unknown as Ports, ending.signal);
+  const options = { region: "west", parts, state: () => state };
+  const archiving = startArchiving(runtime, options as unknown as Parameters<typeof startArchiving>[1]);
   return {
-    archiving,
+    archiving: { ...archiving, hear: runtime.hear },
     records,
     async end(): Promise<ArchiveRecord> {
       await pause(50);
       ending.abort();
-      await archiving.ended;
+      await runtime.ended;
       return JSON.parse(records.get(key)?.value ?? "null") as ArchiveRecord;
     },
   };
@@ -122,7 +131,7 @@ test("a place that has lost what a restore needs is not called restorable, and g
   const backups = { first: backup, last: backup };
   const orders: BackUpOrder[] = [];
   const runArchiveTask = async (order: BackUpOrder) => orders.push(order) && { backups };
-  const clock = { now: () => startedAt, wall: () => 9e7 };
+  const clock = { ...systemClock, now: () => startedAt, wall: () => 9e7 };
   const agent = agentAt(900, undefined, { runArchiveTask, clock });
   for (let round = 0; round < 4; round++) {
     await new Promise(setImmediate);
@@ -143,7 +152,10 @@ test("work that was cut short once is repeated soon, and only a second failure i
       if (++tries <= failures) throw new Error("the server is shutting down");
       return { backups: { first: backup, last: backup } };
     };
-    const agent = agentAt(900, undefined, { runArchiveTask, clock: { now: () => now, wall: () => 9e7 } });
+    const agent = agentAt(900, undefined, {
+      runArchiveTask,
+      clock: { ...systemClock, now: () => now, wall: () => 9e7 },
+    });
     const shown = new Set<string | undefined>();
     for (let round = 0; round < 6 && tries < 2; round++) {
       t.mock.timers.tick(5100);
@@ -172,7 +184,7 @@ function withRounds(t: TestContext, place: object, more: object = {}) {
     backups = { first: backups?.first ?? last, last };
     return { backups };
   };
-  const clock = { now: () => startedAt, wall: () => wall };
+  const clock = { ...systemClock, now: () => startedAt, wall: () => wall };
   const parts = { runArchiveTask, clock, openPlace: () => ({ title: "bucket", ...place }), ...more };
   const agent = agentAt(900, undefined, parts, "");
   t.after(() => {

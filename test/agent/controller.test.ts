@@ -1,6 +1,8 @@
 /** The loop that lives: the order of events, what it does after a pause, and what when the machine asserts. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { systemClock } from "../../src/adapters/system/clock.ts";
 import { createController } from "../../src/agent/loop/controller.ts";
 import { createRecorder } from "../../src/agent/loop/journal.ts";
 import type { Command } from "../../src/core/machine/command.ts";
@@ -42,7 +44,7 @@ function place(perform: (command: Command) => void = () => undefined) {
   const recorder = createRecorder(journal, sha256);
   recorder.start(start);
   const controller = createController({
-    clock: { now: () => now, wall: () => 1_700_000_000_000 + now },
+    clock: { ...systemClock, now: () => now, wall: () => 1_700_000_000_000 + now },
     tools: { digest: sha256 },
     initial: initialState(start),
     perform: (command) => {

@@ -1,10 +1,12 @@
 /** Orders to drain a region in a real store: who may order what, and what maintenance remembers. */
+
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { openStore } from "../../src/adapters/adapters.ts";
+import { systemClock } from "../../src/adapters/system/clock.ts";
 import { orderDrain, whyNoDrain } from "../../src/agent/orders/drains.ts";
 import { ordersOf, watchOrders } from "../../src/agent/orders/orders.ts";
 import { type AgentState, initialState } from "../../src/core/machine/state.ts";
@@ -117,12 +119,12 @@ test("maintenance is ended as such only, and remembers what was led there when i
     store: { kind: "embedded", path: join(folder, "store.db") },
   } as const;
   const store = await openStore(topology, folder, 2000);
-  const clock = { at: 0, now: () => clock.at, wall: () => 1_000_000 };
+  const clock = { ...systemClock, at: 0, now: () => clock.at, wall: () => 1_000_000 };
   try {
     const order = async (more: Partial<DrainBody>, state = stateWith()) => {
       const outcome = await orderDrain({ store, clock }, state, first, { ...body, ...more }, soon());
-      assert.equal(outcome.kind, "ordered");
-      return outcome.kind === "ordered" ? outcome.record : assert.fail();
+      assert.equal(outcome.kind, "succeeded");
+      return outcome.kind === "succeeded" ? outcome.record : assert.fail();
     };
     const begun = await order({ maintenance: true });
     assert.deepEqual(begun.order.maintenance, { led: [] });

@@ -1,7 +1,9 @@
 /** What an agent adds to its report of a member from the answers of its gate, or from their absence. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EdgeError } from "../../src/adapters/edge/admin-client.ts";
+import { systemClock } from "../../src/adapters/system/clock.ts";
 import { withGateSight } from "../../src/agent/checks/gate-observation.ts";
 import { inspectionOf } from "../core/parts/member.ts";
 
@@ -11,7 +13,11 @@ const refused = unreachable({ code: "ECONNREFUSED" });
 /** The urgency of the remark at each look, 5 s apart, of which each gets the next of these. */
 async function urgenciesAfter(errors: readonly Error[], state: "primary" | "standby" = "primary") {
   let at = 0;
-  const complete = withGateSight("pg-west", { sessions: () => Promise.reject(errors[at]) }, () => 5000 * at);
+  const complete = withGateSight(
+    "pg-west",
+    { sessions: () => Promise.reject(errors[at]) },
+    { ...systemClock, now: () => 5000 * at },
+  );
   const urgencies = [];
   for (; at <= errors.length; at++) {
     urgencies.push(complete(inspectionOf("w#1", { state })).remarks?.[0]?.urgency ?? "");

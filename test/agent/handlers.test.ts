@@ -1,6 +1,8 @@
 /** What people ask for, where the control store does not always say whether it has written. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { systemClock } from "../../src/adapters/system/clock.ts";
 import type { Agent } from "../../src/agent/agent.ts";
 import { createOrdering } from "../../src/agent/api/ordering.ts";
 import { createHandlers } from "../../src/agent/handlers.ts";
@@ -49,7 +51,7 @@ function handlersWith(
     requests: Object.fromEntries(seen),
     dataStores: Object.fromEntries(dataStores),
   };
-  const parts = { store, clock: { now: () => 0, wall: () => writes.length } };
+  const parts = { store, clock: { ...systemClock, now: () => 0, wall: () => writes.length } };
   const acknowledged: string[] = [];
   const notifying = { acknowledge: async (by: string) => void acknowledged.push(by) };
   const ordering = createOrdering({ state: () => state }, parts as unknown as AgentParts);
@@ -125,6 +127,8 @@ test("metrics tell how far each archive is behind", () => {
       archives: [{ dataStore: "orders-db", place: "bucket", behindMs: 2000, restoreMs: null, proof: null }],
     }),
   } as unknown as Agent;
-  const { metrics } = createHandlers(agent, { clock: { now: () => 0 } } as unknown as AgentParts);
+  const { metrics } = createHandlers(agent, {
+    clock: { ...systemClock, now: () => 0 },
+  } as unknown as AgentParts);
   assert.match(metrics(), /^holdfast_archive_behind_seconds\{data_store="orders-db",place="bucket"\} 2$/m);
 });

@@ -1,7 +1,9 @@
 /** Journeys on schedule: those that read run by themselves, one that writes only if somebody wrote how often. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
+import { systemClock } from "../../src/adapters/system/clock.ts";
 import { startJourneys } from "../../src/agent/checks/synthetic-checks.ts";
 import type { Journey, Topology } from "../../src/core/model/topology.ts";
 import { threeRegions } from "./three-regions.ts";
@@ -28,7 +30,7 @@ test("a journey that writes runs only as often as its topology says, and failure
     region: "west",
     signal: stop.signal,
     parts: {
-      clock: { now: () => 1, wall: () => 2 },
+      clock: { ...systemClock, now: () => 1, wall: () => 2 },
       prober: {
         http: () => assert.fail("no health is probed"),
         dependency: () => assert.fail("no service needs anything"),

@@ -1,10 +1,12 @@
 /** Orders for a level in a real store: the newest stands, and it ends by itself, whoever counts. */
+
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { openStore } from "../../src/adapters/adapters.ts";
+import { systemClock } from "../../src/adapters/system/clock.ts";
 import { orderLevel } from "../../src/agent/orders/levels.ts";
 import { type SeenOrders, watchOrders } from "../../src/agent/orders/orders.ts";
 import { ordersKept } from "../../src/core/model/order.ts";
@@ -19,7 +21,7 @@ async function open() {
     store: { kind: "embedded", path: join(folder, "store.db") },
   } as const;
   const store = await openStore(topology, folder, 2000);
-  const clock = { at: 0, wallAt: 1_000_000, now: () => clock.at, wall: () => clock.wallAt };
+  const clock = { ...systemClock, at: 0, wallAt: 1_000_000, now: () => clock.at, wall: () => clock.wallAt };
   return {
     store,
     clock,
@@ -48,7 +50,7 @@ test("an order says who, why and for how long; the next one ends it, and what wa
   await using place = await open();
   const order = (level: number, by: string) =>
     orderLevel(place, "orders", { level, forMs: 60_000, by, why: `for ${by}` }, soon());
-  assert.equal((await order(2, "lead")).kind, "ordered");
+  assert.equal((await order(2, "lead")).kind, "succeeded");
   place.clock.wallAt = 2_000_000;
   await order(1, "deputy");
   await order(0, "lead");
@@ -95,7 +97,7 @@ test("many at once are all taken, one after the other, and the record stays smal
     );
     assert.deepEqual(
       outcomes.map(({ kind }) => kind),
-      ["ordered", "ordered"],
+      ["succeeded", "succeeded"],
     );
   }
   const { record } = await stands(place.store);
@@ -117,7 +119,7 @@ test("an order whose answer was lost is not ordered twice", async () => {
   } as Store;
   const body = { level: 1, forMs: 0, by: "lead", why: "" };
   const outcome = await orderLevel({ ...place, store: forgetful }, "orders", body, soon());
-  assert.equal(outcome.kind, "ordered");
+  assert.equal(outcome.kind, "succeeded");
   const { record } = await stands(place.store);
   assert.deepEqual([tries, record.order.number], [2, 1]);
 });
@@ -175,7 +177,7 @@ test("an order without an end stands, and one that is not to be read is replaced
   assert.equal(poisoned.kind, "succeeded");
   assert.equal(
     (await orderLevel(place, "orders", { level: 1, forMs: 0, by: "lead", why: "" }, soon())).kind,
-    "ordered",
+    "succeeded",
   );
   place.clock.at = 1e12;
   const orders = watchOrders(place, () => {});

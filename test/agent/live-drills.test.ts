@@ -1,15 +1,18 @@
 /** Agents run a live drill over one control store, on a clock that the test moves. */
+
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { systemClock } from "../../src/adapters/system/clock.ts";
 import { createRehearsals } from "../../src/agent/history/drills.ts";
 import { createLiveDrills } from "../../src/agent/live-drills.ts";
 import type { AgentParts, MemberParts } from "../../src/agent/parts.ts";
 import { edgeFaultMs, type FaultOrder } from "../../src/core/model/review/fault.ts";
 import type { Store } from "../../src/ports/store.ts";
 import { crash, errors, regions, topology, view } from "../core/review/drill/world.ts";
+import { manualRuntime } from "../runtime/runtimes.ts";
 import { openSharedStore } from "./people/region.ts";
 
 const signal = () => AbortSignal.timeout(20_000);
@@ -22,7 +25,7 @@ async function installation(t: TestContext, reads = ["faults"]) {
     rmSync(root, { recursive: true, force: true });
   });
   const world = { now: 0, kills: 0, faultUntil: 0, isStoreLost: false };
-  const clock = { now: () => world.now, wall: () => world.now } as AgentParts["clock"];
+  const clock = { ...systemClock, now: () => world.now, wall: () => world.now } as AgentParts["clock"];
   const member = { database: { end: async () => void world.kills++ } } as unknown as MemberParts;
   const agents = Object.fromEntries(regions.map((name) => [name, { record: { boot: "first", reads } }]));
   const flaky = {
@@ -38,7 +41,8 @@ async function installation(t: TestContext, reads = ["faults"]) {
         return "";
       },
     };
-    const drills = createLiveDrills({
+    const runtime = manualRuntime({ store: flaky, clock });
+    const drills = createLiveDrills(runtime, {
       ...{ topology, region, boot, state: () => ({ topology, agents }), whyNoEvacuation: () => "" },
       view: () => ({ ...view, region, isStoreLost: world.isStoreLost }),
       parts: { store: flaky, clock, log: () => undefined, planes, members: new Map([["pg-west", member]]) },
@@ -51,13 +55,13 @@ async function installation(t: TestContext, reads = ["faults"]) {
       async run(forMs: number) {
         for (const until = world.now + forMs; world.now < until; world.now += 500) {
           const record = await store.get("fault", signal());
-          if (record) drills.hear(record);
-          await drills.look();
+          if (record) runtime.hear(record);
+          await runtime.spawn("the drill", drills.look);
         }
       },
     };
   };
-  return { world, agentOf, filed: createRehearsals(store).all };
+  return { world, agentOf, filed: createRehearsals({ store, clock }).all };
 }
 
 test("a primary is killed once, also if the order is sent twice and its agent restarts", async (t) => {

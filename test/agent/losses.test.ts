@@ -1,13 +1,16 @@
 /** Losses of writes that people settle, in a real store: all regions hear of it, and two at once both count. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { systemClock } from "../../src/adapters/system/clock.ts";
 import { createLosses } from "../../src/agent/history/losses.ts";
 import { recordKeys } from "../../src/core/model/record.ts";
 import type { StatusView } from "../../src/core/model/status.ts";
 import { folder } from "../edge/parts/edges.ts";
+import { manualRuntime } from "../runtime/runtimes.ts";
 import { openSharedStore } from "./people/region.ts";
 
-const clock = { now: () => 0, wall: () => 5 };
+const clock = { ...systemClock, now: () => 0, wall: () => 5 };
 const view = (...ids: readonly string[]) =>
   ({ dataStores: [{ name: "orders", losses: ids.map((id) => ({ id })) }] }) as unknown as StatusView;
 
@@ -19,7 +22,8 @@ async function opened(root: string) {
 test("what is settled in one region is shown in none, and nobody's settlement is lost", async () => {
   using home = folder();
   await using store = await opened(home.path);
-  const [west, east] = [createLosses(store, clock), createLosses(store, clock)];
+  const runtime = manualRuntime({ store, clock });
+  const [west, east] = [createLosses(runtime), createLosses(manualRuntime({ store, clock }))];
   const signal = AbortSignal.timeout(10_000);
   const all = view("a", "b", "c");
   assert.equal(await west.settle("a", "lead", "entered by hand", all, signal), "");
@@ -39,7 +43,7 @@ test("what is settled in one region is shown in none, and nobody's settlement is
   );
   const record = await store.get(recordKeys.losses, signal);
   assert.ok(record);
-  west.hear(record);
+  runtime.hear(record);
   for (const region of [west, east])
     assert.deepEqual(["a", "b", "c"].map(region.isSettled), [true, true, false]);
 });

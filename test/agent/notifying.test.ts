@@ -1,6 +1,8 @@
 /** Who tells people of a fault: one agent for all, and another one when it dies. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { systemClock } from "../../src/adapters/system/clock.ts";
 import { createNotifying, type Notifying } from "../../src/agent/notifying.ts";
 import type { Notice } from "../../src/core/model/notice.ts";
 import type { StatusView } from "../../src/core/model/status.ts";
@@ -65,7 +67,7 @@ class Agents {
             compareAndSwap: async (key: string, expect: number, value: string) =>
               this.#swap(key, expect, value),
           } as unknown as Store,
-          clock: { now: () => this.now, wall: () => this.now },
+          clock: { ...systemClock, now: () => this.now, wall: () => this.now },
           silence: (name) => (this.cutOff.has(region) || this.silent.has(name) ? 60_000 : 100),
           log: () => undefined,
           channels: new Map<string, OpenChannel>([

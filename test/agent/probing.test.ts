@@ -1,7 +1,9 @@
 /** How often places are probed, whom a change has looked at too, and what the machine is told of it. */
+
 import assert from "node:assert/strict";
 import { afterEach, beforeEach, mock, test } from "node:test";
 import { setImmediate as turn } from "node:timers/promises";
+import { systemClock } from "../../src/adapters/system/clock.ts";
 import { startProbing } from "../../src/agent/checks/probing.ts";
 import { withProblems } from "../../src/agent/status/service-view.ts";
 import type { AgentEventBody } from "../../src/core/machine/event.ts";
@@ -42,7 +44,7 @@ function start(services: readonly Service[]) {
     services,
     problems,
     everyMs,
-    clock: { now: () => Date.now() },
+    clock: { ...systemClock, now: () => Date.now() },
     prober: {
       http: async (url) => {
         looks.push({ url, at: Date.now() });

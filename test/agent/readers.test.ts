@@ -1,6 +1,8 @@
 /** Who may read from a standby, as its agent orders the gate; and that nobody does when it is promoted. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { systemClock } from "../../src/adapters/system/clock.ts";
 import type { AgentParts, MemberParts } from "../../src/agent/parts.ts";
 import { createReaders } from "../../src/agent/readers.ts";
 import type { AgentState } from "../../src/core/machine/state.ts";
@@ -38,7 +40,7 @@ function stateAt(
 function start(answer: (order: ReadersOrder) => Promise<boolean>) {
   const orders: ReadersOrder[] = [];
   const notes: string[] = [];
-  const clock = { now: () => performance.now(), wall: () => 0 };
+  const clock = { ...systemClock, now: () => performance.now(), wall: () => 0 };
   const orderReaders = (order: ReadersOrder) => {
     orders.push(order);
     return answer(order);

@@ -1,9 +1,11 @@
 /** Filed drills: the same one once, the oldest go, and what the command reads of a report is what the API takes. */
+
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import { systemClock } from "../../src/adapters/system/clock.ts";
 import { drillBodySchema } from "../../src/agent/api/schema.ts";
 import { createRehearsals } from "../../src/agent/history/drills.ts";
 import { drillsIn } from "../../src/cli/drill/drill-file.ts";
@@ -103,7 +105,7 @@ test("records of earlier versions are simulated, except their scheduled switchov
     const value = JSON.stringify({ schema: 1, by: "ada", ...body, ...one });
     await store.compareAndSwap(`drill/${one.id}`, 0, value, AbortSignal.timeout(20_000));
   }
-  const all = await createRehearsals(store).all();
+  const all = await createRehearsals({ store, clock: systemClock }).all();
   assert.deepEqual(
     all.map(({ isSimulated }) => isSimulated),
     [true, true, false],
@@ -115,7 +117,7 @@ test("a drill is filed once, and the oldest go, but not the last of its kind", a
   t.after(() => rmSync(root, { recursive: true, force: true }));
   const store = await openSharedStore(root);
   t.after(() => store.close());
-  const rehearsals = createRehearsals(store);
+  const rehearsals = createRehearsals({ store, clock: systemClock });
   const signal = AbortSignal.timeout(20_000);
   const body = only(drillsIn(JSON.stringify(report)));
   const file = (change: Partial<DrillBody>) => rehearsals.file({ ...body, ...change }, "release-bot", signal);

@@ -1,10 +1,12 @@
 /** When a rehearsal begins by itself, as an agent in its quiet hour finds out. */
+
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { createRehearsing } from "../../src/agent/history/rehearsing.ts";
+import { systemClock } from "../../src/adapters/system/clock.ts";
+import { createRehearsing } from "../../src/agent/rehearsing.ts";
 import type { Topology } from "../../src/core/model/topology.ts";
 import { emptyChronicle, type IncidentRecord } from "../../src/core/review/incident.ts";
 import { storeName } from "../../src/sim/shapes.ts";
@@ -41,7 +43,7 @@ test("a rehearsal begins once all was well for a minute, and never where the top
     const look = createRehearsing({
       topology: wanted,
       parts: {
-        clock: { now: () => seconds * 1000, wall: () => start + seconds * 1000 },
+        clock: { ...systemClock, now: () => seconds * 1000, wall: () => start + seconds * 1000 },
         ...{ store, log: (level, text) => assert.equal(level, "info", text) },
       },
       view: () => seen(sightAt(seconds)),

@@ -1,6 +1,8 @@
 /** What the control store keeps of past alarms: bounded, and never at the cost of what people wrote. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { systemClock } from "../../src/adapters/system/clock.ts";
 import { createReviews, type Reviews } from "../../src/agent/history/reviews.ts";
 import type { AlarmRecord } from "../../src/core/model/notice.ts";
 import type { CasOutcome, Store } from "../../src/ports/store.ts";
@@ -47,7 +49,7 @@ function agent(records: Map<string, string>, alarm: AlarmRecord | null, since = 
     region: "west",
     parts: {
       store,
-      clock: { now: () => now, wall: () => now },
+      clock: { ...systemClock, now: () => now, wall: () => now },
       planes: planes as unknown as Parameters<typeof createReviews>[0]["parts"]["planes"],
       log: () => undefined,
     },

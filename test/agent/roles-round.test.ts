@@ -1,9 +1,11 @@
 /** Edges learn whether sessions of SQL clients may outlive a primary. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { rolesRound } from "../../src/agent/checks/rounds.ts";
 import type { AgentParts } from "../../src/agent/parts.ts";
 import { edit, exampleText, topologyOf } from "../core/spec/text.ts";
+import { timedRuntime } from "../runtime/runtimes.ts";
 
 const three = exampleText("three-regions.yaml");
 const everywhere = edit(
@@ -29,6 +31,8 @@ for (const [text, outlives] of [
         },
       },
     };
-    await rolesRound(parts as unknown as AgentParts, topology, 1000, ending.signal).ended;
+    const runtime = timedRuntime({}, ending.signal);
+    rolesRound(parts as unknown as AgentParts, topology, 1000, runtime);
+    await runtime.ended;
     assert.deepEqual(told, [outlives]);
   });

@@ -1,6 +1,8 @@
 /** What an agent does with a topology that is brought to it: when it waits, and whom it waits for. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { systemClock } from "../../src/adapters/system/clock.ts";
 import { compileFor } from "../../src/agent/process/kept-topology.ts";
 import { createRollout } from "../../src/agent/rollout.ts";
 import { packTopology } from "../../src/agent/topology-text.ts";
@@ -55,7 +57,7 @@ function agentOf(
   overrides: number | null = null,
   leads?: Leads,
 ) {
-  const clock = { at: 100_000, now: () => clock.at, wall: () => clock.at };
+  const clock = { ...systemClock, at: 100_000, now: () => clock.at, wall: () => clock.at };
   const seen = (name: string) => {
     const record = agentRecord(name, { reads: Object.keys(formats), topology: topology.digest });
     return [name, { record, revision: 1, seenAt: clock.at, aliveSince: 0 }] as const;

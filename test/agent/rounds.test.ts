@@ -1,10 +1,13 @@
 /** How often an agent looks at a member: often while anything changes, seldom while it only works. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { systemClock } from "../../src/adapters/system/clock.ts";
 import { createStirs, inspectRound, neighboursRound } from "../../src/agent/checks/rounds.ts";
 import type { AgentParts, MemberParts } from "../../src/agent/parts.ts";
 import type { AgentEventBody } from "../../src/core/machine/event.ts";
 import type { LeaseRecord } from "../../src/core/model/record.ts";
+import { timedRuntime } from "../runtime/runtimes.ts";
 
 test("a member that looks the same is looked at less often, until it changes or somebody asks", async () => {
   let now = 0;
@@ -14,14 +17,15 @@ test("a member that looks the same is looked at less often, until it changes or 
     looks++;
     return { state, position: looks, inserted: looks, replicas: [] };
   };
-  const parts = { clock: { now: () => now } } as unknown as AgentParts;
+  const parts = { clock: { ...systemClock, now: () => now } } as unknown as AgentParts;
   const unit = {
     database: { inspect },
     fencer: { state: async () => null },
   } as unknown as MemberParts;
   const stopping = new AbortController();
   const pace = { everyMs: 1, calmEveryMs: 60_000 };
-  const round = inspectRound(parts, "pg-west", unit, pace, () => undefined, stopping.signal);
+  const runtime = timedRuntime({}, stopping.signal);
+  const round = inspectRound(parts, "pg-west", unit, pace, () => undefined, runtime);
   const until = async (is: () => boolean) => {
     for (let tries = 0; !is(); tries++) {
       assert.ok(tries < 5000, "in time");
@@ -35,10 +39,10 @@ test("a member that looks the same is looked at less often, until it changes or 
   await new Promise((wake) => setTimeout(wake, 50));
   assert.equal(looks, calm, "it waits for a minute");
   state = "standby";
-  round.now();
+  round.wake();
   await until(() => looks > calm + 5);
   stopping.abort();
-  await round.ended;
+  await runtime.ended;
 });
 
 test("a renewal stirs nobody; another phase, epoch or handover, and a request, do", () => {
@@ -78,7 +82,9 @@ test("an edge's changed fields are told, and a disk that is damaged or hangs kee
       spoken: () => ({ "edge a": { version: "1", reads: [] } }),
     };
     const parts = { planes, members: new Map(), awaiting } as unknown as AgentParts;
-    await neighboursRound(parts, 1, (event) => told.push(event), stopping.signal).ended;
+    const runtime = timedRuntime({}, stopping.signal);
+    neighboursRound(parts, 1, (event) => told.push(event), runtime);
+    await runtime.ended;
     const said = JSON.stringify(told.at(-1));
     assert.equal(checks, 5);
     assert.equal(said.includes('"awaits":["http"]'), index === 0, said);

@@ -1,4 +1,5 @@
 /** What one region changes comes to the others through the control store, and people are told what it waits for. */
+
 import assert from "node:assert/strict";
 import { cpSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -14,6 +15,7 @@ import {
   signerOf,
   trustFolderOf,
 } from "../../src/adapters/adapters.ts";
+import { systemClock } from "../../src/adapters/system/clock.ts";
 import type { AgentParts } from "../../src/agent/parts.ts";
 import { createSecretsKeeper } from "../../src/agent/secrets.ts";
 import type { RoutingTable, SignedTable } from "../../src/core/model/routing.ts";
@@ -41,6 +43,7 @@ function region(name: string, from?: SecretsFolder) {
   const edge = { refuses: "" };
   const log: string[] = [];
   const parts = {
+    clock: systemClock,
     store,
     secrets,
     members: new Map(),

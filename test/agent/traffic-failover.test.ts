@@ -1,4 +1,5 @@
 /** Traffic failover in agents that share a real control store, on a virtual clock: drains, brakes between regions, and probes. */
+
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -7,7 +8,8 @@ import { test } from "node:test";
 import { openStore } from "../../src/adapters/adapters.ts";
 import type { HaproxyLayout } from "../../src/adapters/haproxy/layout.ts";
 import { wantedBy } from "../../src/adapters/haproxy/wanted.ts";
-import { orderDrain, wholeDrain } from "../../src/agent/orders/drains.ts";
+import { systemClock } from "../../src/adapters/system/clock.ts";
+import { orderDrain } from "../../src/agent/orders/drains.ts";
 import type { AgentParts } from "../../src/agent/parts.ts";
 import { viewDrains } from "../../src/agent/status/drains-view.ts";
 import { decodeRecord } from "../../src/agent/store/decode.ts";
@@ -17,6 +19,7 @@ import { compileZone, plainView } from "../../src/core/dns/service-zone.ts";
 import { drainsOf } from "../../src/core/machine/drains.ts";
 import { type AgentState, initialState } from "../../src/core/machine/state.ts";
 import type { StatusView } from "../../src/core/model/status.ts";
+import { wholeDrain } from "../../src/core/model/status.ts";
 import type { DrainRecord } from "../../src/core/model/traffic/drain.ts";
 import type { RequestSample, ServiceTraffic } from "../../src/core/model/traffic/traffic-failover.ts";
 import { ofTraffic } from "../../src/core/review/conditions/traffic.ts";
@@ -73,7 +76,7 @@ async function deployment(fields = "", mode = "auto") {
     20_000,
   );
   let now = 0;
-  const clock = { now: () => now, wall: () => 1e12 + now } as AgentParts["clock"];
+  const clock = { ...systemClock, now: () => now, wall: () => 1e12 + now } as AgentParts["clock"];
   const agents = names.map((name) => [name, { record: agentRecord(name, { reads: ["drains"] }) }]);
   let state: AgentState = {
     ...initialState({ self: "west", boot: "b", topology, at: 0 }),

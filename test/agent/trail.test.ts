@@ -1,26 +1,29 @@
 /** What an agent has seen in the last hour goes with it from one topology to the next. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { systemClock } from "../../src/adapters/system/clock.ts";
 import { startTrail, type TrailMemory } from "../../src/agent/history/trail.ts";
 import type { StatusView } from "../../src/core/model/status.ts";
+import { manualRuntime } from "../runtime/runtimes.ts";
 import { statusView } from "./api/fake-handlers.ts";
 
 const calm: StatusView = { ...statusView, routing: { generation: 1 } as never, storeSeenMsAgo: 0 };
 const troubled: StatusView = { ...calm, breakGlass: [{ id: "g1", by: "root", why: "a test", until: 1 }] };
 
-test("another topology makes an agent forget nothing of the last hour, and end nothing that goes on", (context) => {
-  context.mock.timers.enable({ apis: ["setInterval"] });
+test("another topology makes an agent forget nothing of the last hour, and end nothing that goes on", () => {
+  let runtime = manualRuntime();
   let at = 1_000_000;
   let view = calm;
-  const clock = { now: () => at, wall: () => at };
+  const clock = { ...systemClock, now: () => at, wall: () => at };
   const start = (former: TrailMemory | null) => {
-    const ending = new AbortController();
-    return { ending, trail: startTrail(() => view, clock, ending.signal, former) };
+    runtime = manualRuntime({ clock });
+    return { trail: startTrail(() => view, runtime, former) };
   };
   const pass = (seconds: number) => {
     for (let second = 0; second < seconds; second++) {
       at += 1000;
-      context.mock.timers.tick(1000);
+      void runtime.look();
     }
   };
   const first = start(null);
@@ -29,7 +32,6 @@ test("another topology makes an agent forget nothing of the last hour, and end n
   pass(6);
   const before = first.trail.recent();
   assert.equal(before.changes.length, 1, JSON.stringify(before));
-  first.ending.abort();
 
   const next = start(first.trail.memory());
   // It has not looked at anything yet.
@@ -46,5 +48,4 @@ test("another topology makes an agent forget nothing of the last hour, and end n
     next.trail.recent().changes.map(({ kind }) => kind),
     ["began", "ended"],
   );
-  next.ending.abort();
 });

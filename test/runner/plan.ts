@@ -29,7 +29,7 @@ export function mayBegin(job: Job, others: readonly Job[], atATime: number): boo
 }
 
 /** The core has no clock and no process: its tests compute only, whatever they name. */
-const pure = /^test\/core\//;
+const pure = /^test\/(core\/|features\/[^/]+\/decisions)/;
 
 /** What is mutated and run in memory would be written down as compiled code, hundreds of megabytes of it. */
 const simulated = /^test\/(integration\/|full\/)?sim\//;

@@ -7,6 +7,7 @@
  * WALL-3. Only the process of an agent, the command line and the lab choose adapters, and only from these lists.
  * WALL-4. `host` is what every process needs of Node and of its package. It knows the words only.
  * WALL-5. What runs beside PostgreSQL (fencer) or in front of everything (edge) carries no more than it needs.
+ * WALL-6. A feature imports the runtime and the ports, never the agent or another feature. Its `decisions` are as pure as the core.
  */
 import type { Import } from "./imports.ts";
 
@@ -25,7 +26,6 @@ const mayKnow: Readonly<Record<string, readonly string[]>> = {
   "core/people": ["core/model"],
   "core/eventual": ["core/model"],
   "core/rollout": ["core/model"],
-  "core/plan": ["core/model", "core/people"],
   "core/archive": ["core/model"],
   "core/machine": [
     "core/model",
@@ -37,6 +37,19 @@ const mayKnow: Readonly<Record<string, readonly string[]>> = {
     "core/lease",
     "core/traffic",
   ],
+  decisions: ["core/model", "core/people"],
+  features: [
+    "core/model",
+    "core/review",
+    "core/machine",
+    "decisions",
+    "runtime",
+    "ports",
+    "host",
+    "node:",
+    "npm",
+  ],
+  runtime: ["core/model", "ports", "zod"],
   ports: ["core/model"],
   host: ["core/model", "node:"],
   "adapters/*": ["core/model", "ports", "host", "node:", "npm"],
@@ -55,7 +68,9 @@ const mayKnow: Readonly<Record<string, readonly string[]>> = {
     "core/review",
     "core/people",
     "core/rollout",
-    "core/plan",
+    "decisions",
+    "features",
+    "runtime",
     "core/archive",
     "core/machine",
     "ports",
@@ -70,6 +85,7 @@ const mayKnow: Readonly<Record<string, readonly string[]>> = {
     "core/archive",
     "core/machine",
     "agent",
+    "runtime",
     "ports",
     "host",
     "adapters/adapters.ts",
@@ -79,7 +95,7 @@ const mayKnow: Readonly<Record<string, readonly string[]>> = {
   fencer: ["core/model", "host", "node:"],
   edge: ["core/model", "core/observe", "core/traffic", "core/dns", "host", "node:", "npm"],
   // Runs in a browser, and shares with the agent what is pure.
-  console: ["core/model", "core/review", "core/plan", "preact", "preact/hooks", "htm"],
+  console: ["core/model", "core/review", "decisions", "preact", "preact/hooks", "htm"],
   // Compiled and installed in services: it stands alone.
   sdk: ["node:"],
   sim: ["core/model", "core/observe", "core/traffic", "core/machine"],
@@ -102,7 +118,7 @@ const mayKnow: Readonly<Record<string, readonly string[]>> = {
     "core/review",
     "core/people",
     "core/archive",
-    "core/plan",
+    "decisions",
     "core/machine",
     "agent",
     "agent/process",
@@ -150,6 +166,7 @@ const doors: Readonly<Record<string, Readonly<Record<string, string>>>> = {
 export function roomOf(file: string): string {
   const [, room = "", second = "", third] = file.split("/");
   if (room === "agent" && second === "process") return "agent/process";
+  if (room === "features") return /^decisions(\.ts)?$/.test(third ?? "") ? "decisions" : "features";
   if (room === "core") return third === undefined ? "core" : `core/${second}`;
   if (room === "adapters") return third === undefined ? `adapters/${second}` : `adapters/${second}/`;
   return room;
@@ -168,7 +185,8 @@ export function unusedIn(imports: readonly Import[]): readonly string[] {
       const [from = "", to = ""] = pair.split(" ");
       const fromRoom = from === room || (room === "adapters/*" && from.startsWith("adapters/"));
       if (!fromRoom) return false;
-      if (target === "npm") return !/^(core|ports|host|adapters|agent|node:)/.test(to);
+      if (target === "npm")
+        return !/^(core|ports|host|adapters|agent|features|decisions|runtime|node:)/.test(to);
       return to === target || (target === "adapters/*" && to.startsWith("adapters/"));
     });
   const doorsLeft = Object.entries(doors).flatMap(([from, ways]) =>
@@ -193,6 +211,9 @@ function whyWalled({ from, to, isOurs }: Import): string | null {
   const known = mayKnow[room] ?? (room.startsWith("adapters/") ? mayKnow["adapters/*"] : undefined);
   if (!known) return `${from}: the room ${room} is not in test/tidy/walls.ts: say there what it may know`;
   if (isOurs && !to.startsWith("src/")) return `${from} reaches out of the house: ${to}`;
+  const [own, other] = [from, to].map((file) => /^src\/features\/([^/]+)\//.exec(file)?.[1]);
+  if (own && other && own !== other)
+    return `${from} imports ${to}: the agent connects features, which never import each other`;
   const target = targetOf(to, isOurs);
   if (target === room) return null;
   const may =

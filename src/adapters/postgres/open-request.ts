@@ -1,7 +1,7 @@
 /** What the port `database` needs to know of a member and its host. */
 import type { ArchivePlace, DataStore, Member } from "../../core/model/topology.ts";
 import type { LiveTrust } from "../../host/trust/live-trust.ts";
-import type { Clock } from "../../ports/clock.ts";
+import type { ClockReadings } from "../../ports/clock.ts";
 import type { Objects } from "../../ports/objects.ts";
 import type { ReadPasswords } from "./server/declared.ts";
 import type { Secrets } from "./server/settings/server-files.ts";
@@ -14,7 +14,7 @@ export interface OpenRequest {
   readonly member: Member;
   /** May change while the member is open. */
   readonly secrets: Secrets;
-  readonly clock: Clock;
+  readonly clock: ClockReadings;
   /** The application's database and role; the role may make tables of its own in it. */
   readonly database?: string;
   readonly appRole?: string;

@@ -2,26 +2,11 @@
  * What the API answers, as `/v1/openapi.json` describes it; the status has a file of its own, `status-answer.ts`. Later versions add fields
  * and words: a reader of answers passes over what it does not know. A field that is described as required stays.
  */
+
 import { z } from "zod";
 import { secretNames } from "../../core/model/secrets.ts";
+import { millis, text, whole, word } from "../../runtime/routes.ts";
 
-/** What routes have in common that show something to whoever may look. */
-export const looks = {
-  method: "get",
-  needs: ["see"],
-  takes: null,
-  contentType: "application/json",
-} as const;
-
-/** And those that change something. */
-export const acts = { method: "post", contentType: "application/json" } as const;
-
-export const whole = z.int();
-export const millis = z.number().describe("milliseconds");
-export const text = z.string();
-/** Those of today; a later version may have more. */
-export const word = <const Known extends string>(...known: readonly Known[]) =>
-  z.union([z.enum(known), z.string()]);
 const mark = z.looseObject({ epoch: whole, generation: whole, digest: text });
 
 export const liveAnswer = z.looseObject({ live: z.boolean() });

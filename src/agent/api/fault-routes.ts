@@ -1,6 +1,6 @@
 /** Routes for live drills: faults in Holdfast's own processes on this installation. */
 import { z } from "zod";
-import { acts, looks } from "./answers.ts";
+import { acts, looks } from "../../runtime/routes.ts";
 
 const name = z.string().min(1).max(100);
 const by = z.string().min(1).max(200).describe("who asks");

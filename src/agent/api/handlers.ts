@@ -13,12 +13,14 @@ import type { TrendsView } from "../../core/model/review/trends.ts";
 import type { AnswerBody, Run, RunBody, RunView } from "../../core/model/run.ts";
 import type { SecretsBody, SecretsView } from "../../core/model/secrets.ts";
 import type { MemberSessions } from "../../core/model/session.ts";
-import type { DrainBody, LevelBody, Problem, RequestBody, StatusView } from "../../core/model/status.ts";
+import type { DrainBody, LevelBody, RequestBody, StatusView } from "../../core/model/status.ts";
 import type { LevelRecord } from "../../core/model/traffic/degradation.ts";
 import type { DrainRecord } from "../../core/model/traffic/drain.ts";
 import type { RoutersView } from "../../core/model/traffic/plane.ts";
+import type { RunOutcome } from "../../features/plans/requests.ts";
 import type { PeerAnswer, PeerQuestion, SealNotice, WalQuestion } from "../../ports/peers.ts";
 import type { WalPiece } from "../../ports/wal-tail.ts";
+import type { Refused } from "../../runtime/problem.ts";
 
 /** Standby -> how far it is behind. Open to everybody: it names nobody. */
 export type ReplayLags = Readonly<
@@ -112,28 +114,17 @@ export interface ApiHandlers {
 
 export type SubmitOutcome =
   | { readonly kind: "accepted"; readonly record: RequestRecord; readonly repeated: boolean }
-  | { readonly kind: "refused"; readonly problem: Problem };
+  | Refused;
 
-export type DegradeOutcome =
-  | { readonly kind: "ordered"; readonly record: LevelRecord }
-  | { readonly kind: "refused"; readonly problem: Problem };
+export type DegradeOutcome = { readonly kind: "ordered"; readonly record: LevelRecord } | Refused;
 
-export type FaultOutcome =
-  | { readonly kind: "ordered"; readonly order: FaultOrder }
-  | { readonly kind: "refused"; readonly problem: Problem };
+export type FaultOutcome = { readonly kind: "ordered"; readonly order: FaultOrder } | Refused;
 
-export type DrainOutcome =
-  | { readonly kind: "ordered"; readonly record: DrainRecord }
-  | { readonly kind: "refused"; readonly problem: Problem };
-
-export type RunOutcome =
-  | { readonly kind: "taken"; readonly view: RunView }
-  | { readonly kind: "refused"; readonly problem: Problem };
+export type DrainOutcome = { readonly kind: "ordered"; readonly record: DrainRecord } | Refused;
 
 export type SecretsOutcome =
   /** `number`: of the last change; `because`: why it is not a new one, empty: it is. */
-  | { readonly kind: "answered"; readonly number: number; readonly because: string }
-  | { readonly kind: "refused"; readonly problem: Problem };
+  { readonly kind: "answered"; readonly number: number; readonly because: string } | Refused;
 
 export interface IncidentSummary {
   readonly id: string;

@@ -1,16 +1,16 @@
 /** Takes what people ask for, and what plans do in their name: checked against what is, and written to the control store. */
+
 import type { AgentState } from "../../core/machine/state.ts";
 import { everyAgentReads } from "../../core/model/formats.ts";
 import type { RequestRecord } from "../../core/model/record.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { DrainBody, LevelBody, RequestBody } from "../../core/model/status.ts";
 import type { DataStore } from "../../core/model/topology.ts";
-import { problem } from "../../runtime/problem.ts";
-import { writeUntilKnown } from "../../runtime/writes.ts";
+import { problem, refuse } from "../../runtime/problem.ts";
+import { type Update, writeUntilKnown } from "../../runtime/writes.ts";
 import { openRestore } from "../archive/restoring.ts";
 import { orderDrain, whyNoDrain } from "../orders/drains.ts";
 import { orderLevel } from "../orders/levels.ts";
-import type { OrderOutcome } from "../orders/orders.ts";
 import type { AgentParts } from "../parts.ts";
 import { decodeRecord } from "../store/decode.ts";
 import type { ApiHandlers, DegradeOutcome, DrainOutcome, SubmitOutcome } from "./handlers.ts";
@@ -22,7 +22,7 @@ interface Stateful {
 }
 
 export function createOrdering(agent: Stateful, parts: Pick<AgentParts, "clock" | "store">): Ordering {
-  const { clock, store } = parts;
+  const { clock } = parts;
 
   const submit = async (id: string, body: RequestBody, signal: AbortSignal): Promise<SubmitOutcome> => {
     // The client repeats its request. Its own success may have raised the epoch, which is no reason to refuse it.
@@ -37,27 +37,24 @@ export function createOrdering(agent: Stateful, parts: Pick<AgentParts, "clock" 
       ...{ schema: 1, id, ...body, ifEpoch },
       ...{ at: clock.wall(), status: "pending", detail: "" },
     };
-    const outcome = await writeUntilKnown(store, recordKeys.request(id), 0, JSON.stringify(record), signal);
+    const outcome = await writeUntilKnown(parts, recordKeys.request(id), 0, JSON.stringify(record), signal);
     if (outcome.kind === "succeeded") return { kind: "accepted", record, repeated: false };
-    if (outcome.kind === "unknown") return { kind: "refused", problem: inDoubt(`request ${id}`, outcome) };
+    if (outcome.kind === "unknown") return inDoubt(`request ${id}`, outcome);
     if (outcome.current) {
       const decoded = decodeRecord(outcome.current.key, outcome.current.value);
       if (decoded.kind === "decoded")
         return { kind: "accepted", record: decoded.record as RequestRecord, repeated: true };
     }
-    return {
-      kind: "refused",
-      problem: problem(
-        "HOLDFAST_REQUEST_UNAVAILABLE",
-        "cannot write the request to the control store: an unreadable record has the same id",
-      ),
-    };
+    return refuse(
+      "HOLDFAST_REQUEST_UNAVAILABLE",
+      "cannot write the request to the control store: an unreadable record has the same id",
+    );
   };
 
   const degrade = async (service: string, body: LevelBody, signal: AbortSignal): Promise<DegradeOutcome> => {
     const refused = whyNoLevel(agent, service, body.level);
     if (refused) return { kind: "refused", problem: refused };
-    const outcome = await orderLevel(parts, service, body, signal).catch(failed);
+    const outcome = await orderLevel(parts, service, body, signal);
     return answered(outcome, `level ${body.level} of ${service}`);
   };
 
@@ -65,25 +62,22 @@ export function createOrdering(agent: Stateful, parts: Pick<AgentParts, "clock" 
     const state = agent.state();
     const refused = whyNoDrain(state, region, body);
     if (refused) return { kind: "refused", problem: refused };
-    const outcome = await orderDrain(parts, state, region, body, signal).catch(failed);
+    const outcome = await orderDrain(parts, state, region, body, signal);
     return answered(outcome, `the drain of ${region}`);
   };
 
   return { submit, degrade, drain };
 }
 
-const failed = (error: Error) => ({ kind: "failed" as const, because: error.message });
-
 /** `what`: the order, for people. */
-function answered<R>(outcome: OrderOutcome<R>, what: string) {
-  if (outcome.kind === "ordered") return outcome;
-  if (outcome.kind === "unknown") return { kind: "refused" as const, problem: inDoubt(what, outcome) };
-  const detail = `cannot order ${what}: ${outcome.because}`;
-  return { kind: "refused" as const, problem: problem("HOLDFAST_REQUEST_UNAVAILABLE", detail) };
+function answered<R>(outcome: Update<R>, what: string) {
+  if (outcome.kind === "succeeded") return { kind: "ordered" as const, record: outcome.record };
+  if (outcome.kind === "unknown") return inDoubt(what, outcome);
+  return refuse("HOLDFAST_REQUEST_UNAVAILABLE", `cannot order ${what}: ${outcome.because}`);
 }
 
 function inDoubt(what: string, { because }: { readonly because: string }) {
-  return problem(
+  return refuse(
     "HOLDFAST_REQUEST_OUTCOME_UNKNOWN",
     `the control store may or may not have stored ${what}; its last error: ${because}`,
   );

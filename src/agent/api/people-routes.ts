@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { roles } from "../../core/model/access/users.ts";
 import { tokenForMaxMs } from "../../core/people/directory.ts";
-import { acts, looks } from "./answers.ts";
+import { acts, looks } from "../../runtime/routes.ts";
 import { evidenceBodySchema } from "./schema.ts";
 
 const text = z.string();

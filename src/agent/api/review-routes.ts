@@ -1,6 +1,6 @@
 /** Routes for what was, and for what would be: the last hour and day, reviews, drills, months, and the loss of a region. */
 import { z } from "zod";
-import { acts, looks } from "./answers.ts";
+import { acts, looks } from "../../runtime/routes.ts";
 import { drillBodySchema, reviewBodySchema, settleBodySchema, settleVersionBodySchema } from "./schema.ts";
 
 const whole = z.int();

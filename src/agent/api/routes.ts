@@ -2,14 +2,13 @@
 import { z } from "zod";
 import type { Act } from "../../core/people/rules.ts";
 import { planRoutes } from "../../features/plans/routes.ts";
+import { acts, looks } from "../../runtime/routes.ts";
 import {
-  acts,
   drainAnswer,
   incidentAnswer,
   incidentsAnswer,
   levelAnswer,
   liveAnswer,
-  looks,
   peerAnswer,
   problemAnswer,
   readyAnswer,

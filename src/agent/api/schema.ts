@@ -1,7 +1,8 @@
 /** What the API takes, checked: the shapes of its bodies. */
+
 import { z } from "zod";
-import { runAnswers } from "../../core/model/run.ts";
 import { secretNames } from "../../core/model/secrets.ts";
+import { by, why } from "../../runtime/routes.ts";
 import { memberReport } from "../store/decode.ts";
 
 const named = (error?: string) =>
@@ -10,8 +11,6 @@ const named = (error?: string) =>
     .regex(/^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/, "small letters, digits and dashes, at most 63");
 const name = named();
 
-const by = z.string().min(1).max(200).describe("who asks");
-const why = z.string().max(1000).default("");
 const asked = { by, why };
 
 export const requestBodySchema = z
@@ -65,40 +64,6 @@ export const requestBodySchema = z
         },
         required: ["why", "ifEpoch"],
       },
-    ],
-  });
-
-export const runBodySchema = z.strictObject({
-  plan: z
-    .string()
-    .regex(/^[a-z0-9-]{1,63}( [a-z0-9-]{1,63})?$/, "the name of a plan, and the region that it is run for")
-    .describe("such as: leave eu-west"),
-  now: z
-    .enum(["planned", "unplanned"])
-    .optional()
-    .describe("whether the region answers; absent: as it is now"),
-  ...asked,
-});
-
-export const answerBodySchema = z
-  .strictObject({
-    step: z
-      .string()
-      .max(500)
-      .optional()
-      .describe("absent: the only one that asks; undo and stop are about all"),
-    answer: z.enum(runAnswers),
-    by: by.describe("who answers"),
-    why,
-  })
-  .superRefine(({ answer, why }, context) => {
-    if (answer === "skip" && why === "")
-      context.addIssue({ code: "custom", path: ["why"], message: "say why the step is skipped" });
-  })
-  .meta({
-    anyOf: [
-      { properties: { answer: { enum: runAnswers.filter((one) => one !== "skip") } } },
-      { properties: { why: { minLength: 1 } }, required: ["why"] },
     ],
   });
 

@@ -2,6 +2,7 @@
  * Keeps the archives of the data stores: takes turns with the agents of other regions, by one record for each place in the control store.
  * Nothing is decided by it, and nobody waits for it.
  */
+
 import { keylessUntil, missingKeys, withKeys } from "../../core/archive/keys.ts";
 import { timelineOf } from "../../core/archive/layout.ts";
 import {
@@ -15,17 +16,18 @@ import {
 import { completeUntil, givesAway, isOurTurn, type Source, sourceOf } from "../../core/archive/turn.ts";
 import type { AgentState } from "../../core/machine/state.ts";
 import type { ArchiveRecord, ArchiveView } from "../../core/model/archive.ts";
+import type { Seen } from "../../core/model/decision.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { everyAgentReads } from "../../core/model/formats.ts";
-import type { RegionName, Revision } from "../../core/model/id.ts";
+import type { RegionName } from "../../core/model/id.ts";
 import { describeSize, describeSpan } from "../../core/model/primitives/describe.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { InstantMs, SpanMs, WallMs } from "../../core/model/time.ts";
 import { type ArchivePlace, type DataStore, type Member, regionOf } from "../../core/model/topology.ts";
 import type { MemberWal } from "../../ports/member-wal.ts";
 import type { Objects } from "../../ports/objects.ts";
-import type { StoredRecord } from "../../ports/store.ts";
-import { startRound } from "../checks/rounds.ts";
+import { watchRecords } from "../../runtime/records.ts";
+import type { Runtime } from "../../runtime/runtime.ts";
 import type { AgentParts } from "../parts.ts";
 import { wasHeard } from "../status/served-by.ts";
 import { findUnopened } from "./key-check.ts";
@@ -43,46 +45,31 @@ const taskSoonMs: SpanMs = 10_000;
 const findLossEveryMs: SpanMs = 300_000;
 const markWithinMs: SpanMs = 5000;
 const shipWithinMs: SpanMs = 120_000;
-const writeWithinMs: SpanMs = 2000;
 /** How long another agent's base backup is waited for. An agent that was downgraded meanwhile never reports its end. */
 const backupWaitMs: SpanMs = 12 * 3_600_000;
 
 const placeCodes: readonly string[] = ["HOLDFAST_ARCHIVE_PLACE", "HOLDFAST_ARCHIVE_DAMAGED"];
 
-interface Seen {
-  readonly record: ArchiveRecord;
-  readonly revision: Revision;
-  readonly seenAt: InstantMs;
-}
-
 interface Options {
   readonly region: RegionName;
-  readonly parts: Pick<AgentParts, "store" | "clock" | "members" | "openPlace" | "runArchiveTask" | "log">;
+  readonly parts: Pick<AgentParts, "members" | "openPlace" | "runArchiveTask">;
   readonly state: () => AgentState;
-  readonly signal: AbortSignal;
 }
 
 export interface Archiving {
-  readonly hear: (record: Pick<StoredRecord, "key" | "value" | "revision">) => void;
   view(): readonly ArchiveView[];
-  /** Settled when nothing is under way any more. */
-  readonly ended: Promise<unknown>;
 }
 
-export function startArchiving({ region, parts, state, signal }: Options): Archiving {
-  const { store, clock, members, openPlace, runArchiveTask, log } = parts;
+export function startArchiving(runtime: Runtime, { region, parts, state }: Options): Archiving {
+  const { members, openPlace, runArchiveTask } = parts;
+  const { clock, log, signal } = runtime;
   const { dataStores } = state().topology;
-  const seen = new Map<string, Seen>();
+  const prefix = recordKeys.archive("", "").slice(0, -1);
+  const records = watchRecords(runtime, prefix, (text) => parseArchiveRecord(text) ?? undefined);
+  const { seen } = records;
   const startedAt = clock.now();
   /** What WAL the local members keep for archives, in bytes. */
   const kept = new Map<string, number>();
-
-  const hear: Archiving["hear"] = ({ key, value, revision }) => {
-    if (!key.startsWith(recordKeys.archive("", "").slice(0, -1))) return;
-    const record = parseArchiveRecord(value);
-    if (record && (seen.get(key)?.revision ?? 0) < revision)
-      seen.set(key, { record, revision, seenAt: clock.now() });
-  };
 
   const sourceNow = (dataStore: DataStore): Source | null => {
     const { lease, local } = state().dataStores[dataStore.name] ?? {};
@@ -98,17 +85,6 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
   const hasBegunAgain = ({ name }: DataStore) => {
     const lease = state().dataStores[name]?.lease?.record;
     return lease !== undefined && lease.restored?.at === lease.epoch;
-  };
-
-  const write = async (key: string, before: Seen | undefined, record: ArchiveRecord) => {
-    const value = JSON.stringify(record);
-    const within = AbortSignal.any([signal, AbortSignal.timeout(writeWithinMs)]);
-    const outcome = await store.compareAndSwap(key, before?.revision ?? 0, value, within);
-    if (outcome.kind === "succeeded") hear({ key, value, revision: outcome.revision });
-    else if (outcome.kind === "conflict" && outcome.current) hear(outcome.current);
-    // It was deleted, or the store began again.
-    else if (outcome.kind === "conflict") seen.delete(key);
-    return outcome.kind === "succeeded";
   };
 
   const startPlace = (dataStore: DataStore, place: ArchivePlace, objects: Objects) => {
@@ -152,14 +128,10 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
       return agent !== undefined && clock.now() - agent.seenAt < aliveMs;
     };
     /** Adds to the record, whoever has written it meanwhile. */
-    const add = async (change: (record: ArchiveRecord) => Partial<ArchiveRecord>) => {
-      for (let left = 5; left > 0; left--) {
-        const now = seen.get(key);
-        if (!now) return;
-        const record = { ...now.record, beat: now.record.beat + 1, ...change(now.record) };
-        if (await write(key, now, record)) return;
-      }
-    };
+    const add = (change: (record: ArchiveRecord) => Partial<ArchiveRecord>) =>
+      records.update(key, (now) => (now ? { ...now, beat: now.beat + 1, ...change(now) } : ""));
+    const write = async (before: Seen<ArchiveRecord> | undefined, record: ArchiveRecord) =>
+      (await records.write(key, before?.revision ?? 0, record)).kind === "succeeded";
     /** A base backup if one is due, else a trial restore. */
     const tend = async (own: Member, wal: MemberWal, source: Source) => {
       const { archive } = dataStore;
@@ -199,7 +171,7 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
         } else if (record.backups && record.upTo && findLossAt <= clock.now()) {
           findLossAt = clock.now() + findLossEveryMs;
           const { position } = record.upTo;
-          const within = AbortSignal.any([signal, AbortSignal.timeout(shipWithinMs)]);
+          const within = clock.timeout(shipWithinMs, signal);
           // If the place does not answer, shipping WAL reports that.
           const loss = await wal
             .findLoss(objects, record.backups.last.name, record.upTo, within)
@@ -208,10 +180,7 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
           log("alarm", `the archive of ${dataStore.name} has a gap, and gets a new base backup: ${loss}`);
           await add(() => ({ gap: { at: now, from: position, to: position }, walFrom: position }));
         } else if (isMarkDue(record, now)) {
-          const xid = await wal.mark(
-            source.writer.member,
-            AbortSignal.any([signal, AbortSignal.timeout(markWithinMs)]),
-          );
+          const xid = await wal.mark(source.writer.member, clock.timeout(markWithinMs, signal));
           const mark = { xid, begunAt: now, doneAt: clock.wall() };
           await add(({ marks }) => ({ marks: withMark(marks, mark) }));
         } else if (proof) {
@@ -236,9 +205,7 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
           return log("info", `work on ${objects.title} was cut short, and is repeated: ${because}`);
         const text = `the last try of a ${isBackupDue ? "base backup" : "trial restore"} of ${dataStore.name} in ${objects.title} failed, and is repeated later; it ended with: ${because}`;
         if (text !== record.undone?.text) log("warning", text);
-        await add(() => ({ undone: { kind: isBackupDue ? "back-up" : "prove", text } })).catch(
-          () => undefined,
-        );
+        await add(() => ({ undone: { kind: isBackupDue ? "back-up" : "prove", text } }));
       } finally {
         isBusy = false;
       }
@@ -268,17 +235,14 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
       const isMoved = (record?.of ?? address) !== address;
       const known = { upTo: null, completeAt: null, ...(!isMoved && record) };
       // Whoever takes a turn says so first, so that others need not try.
-      if (
-        (isMoved || record?.by !== region) &&
-        !(await write(key, before, { ...known, ...next, problem: "" }))
-      )
+      if ((isMoved || record?.by !== region) && !(await write(before, { ...known, ...next, problem: "" })))
         return;
       try {
         const { writer, end, timeline } = source;
         const at = clock.wall();
         const of = `${writer.incarnation} ${writer.epoch} ${timeline}`;
         if (awaited?.of !== of) awaited = { ...source.known, of };
-        const within = AbortSignal.any([signal, AbortSignal.timeout(shipWithinMs)]);
+        const within = clock.timeout(shipWithinMs, signal);
         const shipped = await wal.ship({ place: objects, upTo: known.upTo, end, timeline, writer }, within);
         failingSince = null;
         replaces ??= (await objects.replaces?.(within)) ?? false;
@@ -301,7 +265,7 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
         if (!isStillOurs()) return;
         // What was noted of the time that the restore has undone is not in this history.
         const isOther = hasBegunAgain(dataStore) && shipped.upTo.timeline !== known.upTo?.timeline;
-        await write(key, seen.get(key), {
+        await write(seen.get(key), {
           ...known,
           ...seen.get(key)?.record,
           ...(isOther && { backups: undefined, marks: [] }),
@@ -318,7 +282,7 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
           replaces: replaces || undefined,
           ...(shipped.gap && { gap: { at, ...shipped.gap } }),
         });
-        if (!shipped.isComplete) round.now();
+        if (!shipped.isComplete) loop.wake();
         else void tend(own, wal, source);
       } catch (error) {
         if (signal.aborted) return;
@@ -330,7 +294,7 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
         if (!isStillOurs()) return;
         const isGiven = givesAway(clock.now() - failingSince, others);
         if (isGiven) [gaveAt, failingSince] = [clock.now(), null];
-        await write(key, seen.get(key), {
+        await write(seen.get(key), {
           ...known,
           ...seen.get(key)?.record,
           ...next,
@@ -341,18 +305,13 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
         });
       }
     };
-    const round = startRound(shipEveryMs, () => look().catch(() => undefined), signal);
-    return round.ended;
+    const loop = runtime.every(`archiving ${dataStore.name} in ${place.name}`, shipEveryMs, look);
   };
 
-  const isHere = ({ to }: ArchivePlace) => to.kind === "s3" || to.region === region;
-  const rounds = dataStores.flatMap((dataStore) =>
-    (openPlace ? (dataStore.archive?.places ?? []) : [])
-      .filter(isHere)
-      .map((place) =>
-        startPlace(dataStore, place, openPlace!(place, dataStore.name, dataStore.archive?.keyFile)),
-      ),
-  );
+  for (const dataStore of dataStores)
+    for (const place of dataStore.archive?.places ?? [])
+      if (openPlace && (place.to.kind === "s3" || place.to.region === region))
+        startPlace(dataStore, place, openPlace(place, dataStore.name, dataStore.archive?.keyFile));
 
   /** ARCHIVESLOT-1. What no place needs any more, or ever did, is let go once. */
   const keep = async () => {
@@ -378,11 +337,9 @@ export function startArchiving({ region, parts, state, signal }: Options): Archi
       kept.set(name, bytes ?? 0);
     }
   };
-  rounds.push(startRound(keepEveryMs, () => keep().catch(() => undefined), signal).ended);
+  runtime.every("keeping WAL for the archives", keepEveryMs, keep);
 
   return {
-    hear,
-    ended: Promise.all(rounds),
     view: () =>
       dataStores.flatMap(({ name: dataStore, archive }) =>
         (archive?.places ?? []).map(({ name: place, to }): ArchiveView => {

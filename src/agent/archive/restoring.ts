@@ -3,13 +3,14 @@
  * Then the machine lets the data store begin with it (`core/machine/restore.ts`). If this agent or its region is lost, the agent of the next
  * primary goes on, since the request is all that there is to know.
  */
+
 import { isRestored } from "../../core/machine/restore.ts";
 import type { AgentState, SeenRequest } from "../../core/machine/state.ts";
 import type { ArchiveView } from "../../core/model/archive.ts";
 import type { RegionName, StoreName } from "../../core/model/id.ts";
 import { type RequestRecord, recordKeys } from "../../core/model/record.ts";
 import { type ArchivePlace, type DataStore, hasNamesakeIn } from "../../core/model/topology.ts";
-import { startRound } from "../checks/rounds.ts";
+import type { Runtime } from "../../runtime/runtime.ts";
 import type { AgentParts } from "../parts.ts";
 
 const lookEveryMs = 1000;
@@ -20,7 +21,6 @@ interface Options {
   readonly parts: Pick<AgentParts, "store" | "runArchiveTask" | "log">;
   readonly state: () => AgentState;
   readonly places: () => readonly ArchiveView[];
-  readonly signal: AbortSignal;
 }
 
 /** The restore in place that is not over; undefined: there is none. Every agent finds the same. */
@@ -37,25 +37,24 @@ export function openRestore({ requests, dataStores }: AgentState, name: StoreNam
     .sort((a, b) => (a.record.id < b.record.id ? -1 : 1))[0];
 }
 
-/** Settled when nothing is under way any more. */
-export function startRestoring(options: Options): Promise<unknown> {
-  const archived = options.state().topology.dataStores.filter(({ archive }) => archive !== undefined);
-  return Promise.all(archived.map((dataStore) => startStore(options, dataStore)));
+export function startRestoring(runtime: Runtime, options: Options): void {
+  for (const dataStore of options.state().topology.dataStores)
+    if (dataStore.archive) startStore(runtime, options, dataStore);
 }
 
 function startStore(
-  { region, parts: { store, runArchiveTask, log }, state, places, signal }: Options,
+  { signal, clock, every, spawn }: Runtime,
+  { region, parts: { store, runArchiveTask, log }, state, places }: Options,
   dataStore: DataStore,
-): Promise<unknown> {
+): void {
   const { name, archive, members } = dataStore;
   const own = members.find((member) => member.region === region);
   let task: { readonly request: string; readonly ending: AbortController } | null = null;
-  let running: Promise<unknown> = Promise.resolve();
 
   const answer = async (id: string, change: Pick<RequestRecord, "status" | "detail">) => {
     const seen = state().requests[id];
     if (!seen || (seen.record.status !== "pending" && seen.record.status !== "running")) return;
-    const within = AbortSignal.any([signal, AbortSignal.timeout(writeWithinMs)]);
+    const within = clock.timeout(writeWithinMs, signal);
     const value = JSON.stringify({ ...seen.record, ...change });
     await store.compareAndSwap(recordKeys.request(id), seen.revision, value, within);
   };
@@ -107,11 +106,9 @@ function startStore(
     const begin = (request: string, act: (ending: AbortSignal) => Promise<unknown>) => {
       const ending = new AbortController();
       task = { request, ending };
-      running = act(AbortSignal.any([signal, ending.signal]))
-        .catch(() => undefined)
-        .finally(() => {
-          task = null;
-        });
+      void spawn("restore", () => act(AbortSignal.any([signal, ending.signal]))).finally(() => {
+        task = null;
+      });
     };
     if (asked && leads && !(sight.restored?.request === asked.id && sight.restored.isReady))
       begin(asked.id, (ending) => restore(asked, ending));
@@ -124,8 +121,7 @@ function startStore(
         ),
       );
   };
-  const round = startRound(lookEveryMs, () => look().catch(() => undefined), signal);
-  return round.ended.then(() => running);
+  every(`the restore of ${name}`, lookEveryMs, look);
 }
 
 /** Those that have everything up to that moment, in the order of the topology. */

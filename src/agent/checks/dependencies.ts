@@ -49,6 +49,7 @@ export function startDependencies({ topology, parts, signal }: Options): Depende
     });
   };
   onSchedule(
+    parts.clock,
     planned.map((each) => ({ everyMs: each.everyMs, run: () => look(each) })),
     signal,
   );

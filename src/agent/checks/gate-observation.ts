@@ -1,8 +1,9 @@
 /** Adds to what is found of a member what its gate tells: how many sessions let their own commits wait for no standby, or nothing at all. */
+
 import type { MemberName } from "../../core/model/id.ts";
 import type { MemberInspection } from "../../core/model/inspection.ts";
 import { gateKey } from "../../core/model/remark.ts";
-import type { InstantMs } from "../../core/model/time.ts";
+import type { Clock } from "../../ports/clock.ts";
 import type { Gate } from "../../ports/router.ts";
 
 const everyMs = 5000;
@@ -15,14 +16,14 @@ const refusedCounts = 3;
 export function withGateSight(
   member: MemberName,
   gate: Pick<Gate, "sessions"> | null,
-  now: () => InstantMs = () => performance.now(),
+  clock: Clock,
 ): (seen: MemberInspection) => MemberInspection {
   let count = 0;
   let unanswered = 0;
   let nextAt = 0;
   const look = async () => {
     try {
-      const sessions = await gate?.sessions(member, AbortSignal.timeout(answerWithinMs));
+      const sessions = await gate?.sessions(member, clock.timeout(answerWithinMs));
       count = (sessions ?? []).filter(({ isEarly }) => isEarly).length;
       unanswered = 0;
     } catch (error) {
@@ -39,8 +40,8 @@ export function withGateSight(
   return (seen) => {
     if (seen.state !== "primary" && seen.state !== "standby") return seen;
     const isMissed = missedAfter <= unanswered;
-    if (nextAt <= now()) {
-      nextAt = now() + everyMs;
+    if (nextAt <= clock.now()) {
+      nextAt = clock.now() + everyMs;
       void look();
     }
     if (isMissed) {

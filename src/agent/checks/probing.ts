@@ -20,7 +20,7 @@ export interface ProbingOptions {
   /** Pause between two probes of a place, if there are few places. */
   readonly everyMs: SpanMs;
   readonly prober: Pick<Prober, "http">;
-  readonly clock: Pick<Clock, "now">;
+  readonly clock: Pick<Clock, "now" | "after">;
   readonly tell: (event: AgentEventBody) => void;
   /** Gets the reason for each target (`service/region`) whose last probe has failed. No decision depends on it. */
   readonly problems: Map<string, string>;
@@ -69,15 +69,15 @@ export async function startProbing(options: ProbingOptions): Promise<void> {
   let news: Record<string, Sight> = {};
   let isNews = false;
   let scannedAt = Number.NEGATIVE_INFINITY;
-  let timer: NodeJS.Timeout | null = null;
+  let cancel = () => {};
   let timerAt = Number.POSITIVE_INFINITY;
 
   const scanAt = (at: InstantMs) => {
     const soonest = Math.max(at, scannedAt + scanEveryMs);
     if (signal.aborted || timerAt <= soonest) return;
-    if (timer) clearTimeout(timer);
+    cancel();
     timerAt = soonest;
-    timer = setTimeout(scan, Math.ceil(Math.max(0, soonest - clock.now())));
+    cancel = clock.after(soonest - clock.now(), scan);
   };
 
   const scan = () => {
@@ -158,7 +158,7 @@ export async function startProbing(options: ProbingOptions): Promise<void> {
     if (signal.aborted) return resolve();
     signal.addEventListener("abort", () => resolve(), { once: true });
   });
-  if (timer) clearTimeout(timer);
+  cancel();
   await Promise.allSettled(underWay);
 }
 

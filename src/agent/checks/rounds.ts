@@ -1,4 +1,5 @@
 /** Inspects the members of an agent and their fencers regularly. For services see `probing.ts`. */
+
 import type { AgentEventBody } from "../../core/machine/event.ts";
 import { syncOverdueMs } from "../../core/model/database/storage.ts";
 import { ownCertificates } from "../../core/model/formats.ts";
@@ -7,59 +8,9 @@ import type { MemberInspection } from "../../core/model/inspection.ts";
 import { type LeaseRecord, recordKeys } from "../../core/model/record.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { type Speaks, version } from "../../core/model/version.ts";
+import type { Loop, Runtime } from "../../runtime/runtime.ts";
 import type { AgentParts, MemberParts } from "../parts.ts";
 import { withGateSight } from "./gate-observation.ts";
-
-/** Repeats a round at regular intervals, or at once on request, but never two at a time. Ends when the signal aborts. */
-export interface Round {
-  now(): void;
-  readonly ended: Promise<void>;
-}
-
-export function startRound(
-  everyMs: number | (() => number),
-  look: () => Promise<void>,
-  signal: AbortSignal,
-): Round {
-  let wake: (() => void) | null = null;
-  let asked = false;
-  const now = () => {
-    asked = true;
-    wake?.();
-  };
-  const pause = () =>
-    new Promise<void>((resolve) => {
-      if (asked || signal.aborted) return resolve();
-      const timer = setTimeout(resolve, inStep(typeof everyMs === "number" ? everyMs : everyMs()));
-      wake = () => {
-        clearTimeout(timer);
-        resolve();
-      };
-    });
-  signal.addEventListener("abort", () => wake?.(), { once: true });
-  const run = async () => {
-    while (!signal.aborted) {
-      asked = false;
-      await look();
-      await pause();
-      wake = null;
-    }
-  };
-  return { now, ended: run() };
-}
-
-const stepMs = 250;
-/** A timer may fire a little early. */
-const slackMs = 2;
-
-/**
- * Shortens a pause by at most half, so that it ends together with those of other rounds. To wake up costs an idle agent more than most
- * rounds do.
- */
-function inStep(pauseMs: number): number {
-  const earlyMs = (Math.floor(performance.now() + pauseMs + slackMs) % stepMs) - slackMs;
-  return pauseMs < stepMs || pauseMs < 2 * earlyMs ? pauseMs : pauseMs - earlyMs;
-}
 
 /** How often the agent inspects a member. */
 export interface InspectionPace {
@@ -79,14 +30,15 @@ export function inspectRound(
   unit: MemberParts,
   { everyMs, calmEveryMs }: InspectionPace,
   tell: (event: AgentEventBody) => void,
-  signal: AbortSignal,
-): Round {
-  const complete = withGateSight(name, unit.gate);
+  runtime: Runtime,
+): Loop {
+  const complete = withGateSight(name, unit.gate, parts.clock);
   let firedSeen = 0;
   let lastShape = "";
   let stirredAt = parts.clock.now();
   const isCalm = () => calmAfterMs < parts.clock.now() - stirredAt;
-  const round = startRound(
+  const loop = runtime.every(
+    `the inspection of ${name}`,
     () => (isCalm() ? calmEveryMs : everyMs),
     async () => {
       const startedAt = parts.clock.now();
@@ -102,14 +54,12 @@ export function inspectRound(
       firedSeen = fencer.firedEpoch;
       tell({ kind: "fencer-fired", member: name, epoch: fencer.firedEpoch });
     },
-    signal,
   );
   return {
-    now() {
+    wake() {
       stirredAt = parts.clock.now();
-      round.now();
+      loop.wake();
     },
-    ended: round.ended,
   };
 }
 
@@ -152,10 +102,11 @@ export function rolesRound(
   { planes, members }: AgentParts,
   { dataStores }: Topology,
   everyMs: number,
-  signal: AbortSignal,
-): Round {
+  runtime: Runtime,
+): Loop {
   let areKnown = false;
-  return startRound(
+  return runtime.every(
+    "sending SQL roles to the edges",
     () => (areKnown ? everyMs : rolesSoonMs),
     async () => {
       areKnown = true;
@@ -163,13 +114,12 @@ export function rolesRound(
         const unit = store.members.map(({ name }) => members.get(name)).find((one) => one !== undefined);
         const storedKeys = await unit?.database.storedKeys(1000).catch(() => undefined);
         if (unit !== undefined && Object.keys(storedKeys ?? {}).length === 0) areKnown = false;
-        if (storedKeys === undefined || signal.aborted) continue;
+        if (storedKeys === undefined || runtime.signal.aborted) continue;
         // Another region may not have the last rows of data that every region writes.
         const isSynchronous = store.replication === "synchronous" && !store.shared;
-        await planes.tellRoles(store.name, { storedKeys, isSynchronous }, signal);
+        await planes.tellRoles(store.name, { storedKeys, isSynchronous }, runtime.signal);
       }
     },
-    signal,
   );
 }
 
@@ -178,8 +128,8 @@ export function neighboursRound(
   { planes, members, certificates, awaiting }: AgentParts,
   everyMs: number,
   tell: (event: AgentEventBody) => void,
-  signal: AbortSignal,
-): Round {
+  runtime: Runtime,
+): Loop {
   const fencers: Record<string, Speaks> = {};
   let told = JSON.stringify([{}, []]);
   let awaits: Readonly<Record<string, readonly string[]>> = {};
@@ -191,32 +141,28 @@ export function neighboursRound(
     awaits = await awaiting().catch(() => ({}));
     isReading = false;
   };
-  return startRound(
-    everyMs,
-    async () => {
-      void readAwaits();
-      await planes.check(signal);
-      // A plane of a region without an agent answers after the others, for which the machine waits.
-      if (planes.ahead() > 0) tell({ kind: "table-applied", generation: planes.ahead() });
-      for (const [name, { fencer }] of members) {
-        const state = await fencer.state(250).catch(() => null);
-        if (state) fencers[`fencer ${name}`] = { version: state.version, reads: [] };
-      }
-      const spoken = Object.entries(planes.spoken()).map(([name, speaks]) => {
-        const fields = awaits[name.replace(/^edge /, "")];
-        return [name, fields ? { ...speaks, awaits: fields } : speaks] as const;
-      });
-      const neighbours = {
-        ...Object.fromEntries(spoken),
-        ...fencers,
-        ...(certificates?.sights().length && { [ownCertificates]: { version, reads: ["encrypted"] } }),
-      };
-      const silent = planes.silent();
-      const text = JSON.stringify([neighbours, silent]);
-      if (text === told || signal.aborted) return;
-      told = text;
-      tell({ kind: "neighbours-heard", neighbours, ...(silent.length > 0 && { silent }) });
-    },
-    signal,
-  );
+  return runtime.every("the check of the data planes", everyMs, async () => {
+    void readAwaits();
+    await planes.check(runtime.signal);
+    // A plane of a region without an agent answers after the others, for which the machine waits.
+    if (planes.ahead() > 0) tell({ kind: "table-applied", generation: planes.ahead() });
+    for (const [name, { fencer }] of members) {
+      const state = await fencer.state(250).catch(() => null);
+      if (state) fencers[`fencer ${name}`] = { version: state.version, reads: [] };
+    }
+    const spoken = Object.entries(planes.spoken()).map(([name, speaks]) => {
+      const fields = awaits[name.replace(/^edge /, "")];
+      return [name, fields ? { ...speaks, awaits: fields } : speaks] as const;
+    });
+    const neighbours = {
+      ...Object.fromEntries(spoken),
+      ...fencers,
+      ...(certificates?.sights().length && { [ownCertificates]: { version, reads: ["encrypted"] } }),
+    };
+    const silent = planes.silent();
+    const text = JSON.stringify([neighbours, silent]);
+    if (text === told || runtime.signal.aborted) return;
+    told = text;
+    tell({ kind: "neighbours-heard", neighbours, ...(silent.length > 0 && { silent }) });
+  });
 }

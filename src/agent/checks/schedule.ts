@@ -1,5 +1,7 @@
 /** Runs checks again and again, each at its own pace, and never all at once. */
+
 import type { SpanMs } from "../../core/model/time.ts";
+import type { Clock } from "../../ports/clock.ts";
 
 export interface Scheduled {
   readonly everyMs: SpanMs;
@@ -10,17 +12,15 @@ export interface Scheduled {
 /** With more checks each runs less often: they are a look, not a load. */
 const perSecondMax = 20;
 
-export function onSchedule(checks: readonly Scheduled[], signal: AbortSignal): void {
-  const leastMs = (checks.length / perSecondMax) * 1000;
+export function onSchedule(clock: Clock, checks: readonly Scheduled[], signal: AbortSignal): void {
   for (const [index, { everyMs, run }] of checks.entries()) {
-    const pauseMs = Math.max(everyMs, leastMs);
-    let timer: NodeJS.Timeout;
+    const pauseMs = Math.max(everyMs, (checks.length / perSecondMax) * 1000);
     const again = async () => {
       await run();
-      if (!signal.aborted) timer = setTimeout(() => void again(), pauseMs);
+      if (!signal.aborted) cancel = clock.after(pauseMs, () => void again());
     };
     // The edge may not have its first table yet.
-    timer = setTimeout(() => void again(), pauseMs * (1 + index / checks.length));
-    signal.addEventListener("abort", () => clearTimeout(timer), { once: true });
+    let cancel = clock.after(pauseMs * (1 + index / checks.length), () => void again());
+    signal.addEventListener("abort", () => cancel(), { once: true });
   }
 }

@@ -3,19 +3,19 @@
  *
  * JOURNEY-1. A journey that writes runs on schedule only if its `every` is written: the default alone never creates orders.
  */
-import { urlOf } from "../../core/model/address.ts";
+
 import type { RegionName } from "../../core/model/id.ts";
+import { entranceOf, isHarmless } from "../../core/model/journey.ts";
 import type { CheckView } from "../../core/model/review/checks.ts";
 import type { JourneyView } from "../../core/model/status.ts";
 import type { SpanMs } from "../../core/model/time.ts";
-import type { Edge, Journey, Topology } from "../../core/model/topology.ts";
+import type { Journey, Topology } from "../../core/model/topology.ts";
 import { withRun } from "../../core/review/check-history.ts";
 import type { AgentParts } from "../parts.ts";
 import { onSchedule } from "./schedule.ts";
 
 /** Default of `every`. */
 const everyDefaultMs: SpanMs = 5000;
-const safe = new Set(["GET", "HEAD", "OPTIONS"]);
 
 interface Options {
   readonly topology: Topology;
@@ -28,19 +28,6 @@ export interface Journeys {
   /** The last run of each, in the order of the topology. */
   view(): readonly JourneyView[];
   history(): readonly CheckView[];
-}
-
-/** Where customers of the region enter; null: it has no edge for HTTP. */
-export function entranceOf(
-  { edges }: Topology,
-  region: RegionName,
-): { readonly edge: Edge; readonly url: string } | null {
-  const open = edges.filter(({ http }) => http !== null);
-  const edge = open.find((candidate) => candidate.region === region);
-  if (!edge?.http) return null;
-  // If the edge listens on every address, use the host of its admin address.
-  const isAny = edge.http.host === "0.0.0.0" || edge.http.host === "::";
-  return { edge, url: urlOf(isAny ? { ...edge.http, host: edge.admin.host } : edge.http) };
 }
 
 export function startJourneys({ topology, region, parts, signal }: Options): Journeys {
@@ -67,6 +54,7 @@ export function startJourneys({ topology, region, parts, signal }: Options): Jou
     checks.set(key, { kind: "journey", service, name: journey.name, slots });
   };
   onSchedule(
+    parts.clock,
     planned.map(({ service, journey }) => ({
       everyMs: journey.everyMs,
       run: () => run(service, journey),
@@ -79,9 +67,4 @@ export function startJourneys({ topology, region, parts, signal }: Options): Jou
 /** JOURNEY-1. */
 function isScheduled(journey: Journey): boolean {
   return journey.everyMs !== everyDefaultMs || isHarmless(journey);
-}
-
-/** It only reads. */
-export function isHarmless({ steps }: Journey): boolean {
-  return steps.every(({ method }) => safe.has(method.toUpperCase()));
 }

@@ -1,4 +1,5 @@
 /** Counts what the edges of this region are asked for, hour by hour, and keeps it in the control store for all regions. */
+
 import { z } from "zod";
 import type { RegionName, StoreName } from "../../core/model/id.ts";
 import { lifeOf } from "../../core/model/life.ts";
@@ -20,7 +21,7 @@ import {
   steadyCounts,
 } from "../../core/review/demand.ts";
 import { readAs } from "../../host/files/read-as.ts";
-import { writeUntilKnown } from "../../runtime/writes.ts";
+import { updateRecord } from "../../runtime/writes.ts";
 import type { AgentParts } from "../parts.ts";
 
 export interface Demand {
@@ -53,7 +54,7 @@ const demandRecord = z.looseObject({
   days: z.array(z.looseObject({ at: z.number(), asked: z.number(), holds: rates })).optional(),
 });
 
-type Parts = Pick<AgentParts, "store" | "clock" | "planes" | "members" | "log">;
+type Parts = Pick<AgentParts, "store" | "clock" | "planes" | "members">;
 
 /** What was counted since the start of who counts it. */
 interface Counted {
@@ -73,7 +74,7 @@ export function createDemand(
   parts: Parts,
   view: () => Pick<StatusView, "dataStores" | "regions">,
 ): Demand {
-  const { store, clock, planes, members, log } = parts;
+  const { store, clock, planes, members } = parts;
   // Every agent tends the edges of regions without one: the first region counts them.
   const away = edgesTendedIn(topology, region).filter((edge) => edge.region !== region);
   const others = new Set(
@@ -87,7 +88,7 @@ export function createDemand(
 
   const ledHere = () => view().dataStores.filter(({ primary }) => primary?.region === region);
   const count = async (): Promise<Counted> => {
-    const { planes: each } = await planes.view(AbortSignal.timeout(readTimeoutMs));
+    const { planes: each } = await planes.view(clock.timeout(readTimeoutMs));
     const wal = ledHere().map(({ name, primary, members: all }) => {
       const { position = 0 } = all.find((member) => member.name === primary?.member) ?? {};
       return [name, position] as const;
@@ -113,7 +114,7 @@ export function createDemand(
   };
 
   const all = async () => {
-    const { records } = await store.list(recordKeys.demand(""), AbortSignal.timeout(readTimeoutMs));
+    const { records } = await store.list(recordKeys.demand(""), clock.timeout(readTimeoutMs));
     return records.flatMap(({ value }) => readAs<DemandRecord>(demandRecord, value) ?? []);
   };
 
@@ -129,30 +130,24 @@ export function createDemand(
       );
     },
     async look() {
-      try {
-        const [before, now] = [last, await count()];
-        last = now;
-        if (before === null || now.at - before.at < countEveryMs / 2) return;
-        const gone = view().regions.filter((one) => lifeOf(one) === "silent" || one.drains?.length);
-        const newest = {
-          at: clock.wall(),
-          ...(gone.length > 0 && { away: gone.map(({ name }) => name).join() }),
-          ...ratesBetween(before.edges, now.edges, now.at - before.at),
-          wrote: growthOf(before.wal, now.wal, now.at - before.at),
-        };
-        counts = [...counts, newest].slice(-steadyCounts);
-        const hour = steady(counts, newest);
-        if (written !== null && !isNews(hour, written)) return;
-        const signal = AbortSignal.timeout(readTimeoutMs);
-        const key = recordKeys.demand(region);
-        const found = await store.get(key, signal);
-        const known = readAs<DemandRecord>(demandRecord, found?.value ?? "");
-        const next = recorded(known, runs, hour, await sizes());
-        const outcome = await writeUntilKnown(store, key, found?.revision ?? 0, JSON.stringify(next), signal);
-        if (outcome.kind === "succeeded") written = next.hours.at(-1) ?? null;
-      } catch (error) {
-        log("info", "the demand of this hour is not written down yet", { because: String(error) });
-      }
+      const [before, now] = [last, await count()];
+      last = now;
+      if (before === null || now.at - before.at < countEveryMs / 2) return;
+      const gone = view().regions.filter((one) => lifeOf(one) === "silent" || one.drains?.length);
+      const newest = {
+        at: clock.wall(),
+        ...(gone.length > 0 && { away: gone.map(({ name }) => name).join() }),
+        ...ratesBetween(before.edges, now.edges, now.at - before.at),
+        wrote: growthOf(before.wal, now.wal, now.at - before.at),
+      };
+      counts = [...counts, newest].slice(-steadyCounts);
+      const hour = steady(counts, newest);
+      if (written !== null && !isNews(hour, written)) return;
+      const bytes = await sizes();
+      const outcome = await updateRecord(parts, recordKeys.demand(region), (found) =>
+        recorded(readAs<DemandRecord>(demandRecord, found?.value ?? ""), runs, hour, bytes),
+      );
+      if (outcome.kind === "succeeded") written = outcome.record.hours.at(-1) ?? null;
     },
   };
 }

@@ -1,11 +1,11 @@
 /** Drills that people have filed, in the control store, so that every region knows what was rehearsed. */
+
 import { z } from "zod";
 import { recordKeys } from "../../core/model/record.ts";
 import { type DrillBody, type DrillRecord, drillId, isSimulated } from "../../core/model/review/drill.ts";
 import { rehearsedOf } from "../../core/review/failures.ts";
 import { readAs } from "../../host/files/read-as.ts";
-import type { Store } from "../../ports/store.ts";
-import { writeUntilKnown } from "../../runtime/writes.ts";
+import { failureOf, type StorePorts, writeUntilKnown } from "../../runtime/writes.ts";
 
 export interface Rehearsals {
   /** The newest first. */
@@ -45,9 +45,10 @@ const drillRecord = z.looseObject({
   report: z.string(),
 });
 
-export function createRehearsals(store: Store): Rehearsals {
+export function createRehearsals(ports: StorePorts): Rehearsals {
+  const { clock, store } = ports;
   const read = async (): Promise<readonly { readonly drill: DrillRecord; readonly revision: number }[]> => {
-    const { records } = await store.list(recordKeys.drill(""), AbortSignal.timeout(readTimeoutMs));
+    const { records } = await store.list(recordKeys.drill(""), clock.timeout(readTimeoutMs));
     return records
       .flatMap(({ value, revision }) => {
         const drill = readAs<DrillRecord>(drillRecord, value);
@@ -62,19 +63,18 @@ export function createRehearsals(store: Store): Rehearsals {
     const kinds = [drills, drills.filter((drill) => !isSimulated(drill))].flatMap(rehearsedOf);
     const last = new Set(kinds.map((one) => one.last?.id));
     for (const { drill, revision } of known.slice(keptMax))
-      if (!last.has(drill.id)) await store.compareAndSwap(recordKeys.drill(drill.id), revision, null, signal);
+      if (!last.has(drill.id))
+        await writeUntilKnown(ports, recordKeys.drill(drill.id), revision, null, signal);
   };
   return {
     all: async () => (await read()).map(({ drill }) => drill),
     async file(body, by, signal) {
       const record: DrillRecord = { schema: 1, id: drillId(body), by, isSimulated: true, ...body };
       const key = recordKeys.drill(record.id);
-      const outcome = await writeUntilKnown(store, key, 0, JSON.stringify(record), signal);
-      if (outcome.kind === "unknown")
-        return `the control store has not said whether it took it: ${outcome.because}`;
+      const outcome = await writeUntilKnown(ports, key, 0, JSON.stringify(record), signal);
       // A drill too many does no harm, and the next one tries again.
-      await forgetOldest(signal).catch(() => undefined);
-      return "";
+      if (outcome.kind !== "unknown") await forgetOldest(signal).catch(() => undefined);
+      return failureOf(outcome);
     },
   };
 }

@@ -1,4 +1,5 @@
 /** Keeps what regions and people know of past troubles in the control store. */
+
 import { z } from "zod";
 import type { RegionName } from "../../core/model/id.ts";
 import type { AlarmRecord } from "../../core/model/notice.ts";
@@ -12,14 +13,15 @@ import type {
 } from "../../core/model/review/review.ts";
 import type { Run } from "../../core/model/run.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import type { RoutersView } from "../../core/model/traffic/plane.ts";
 import { votersOf } from "../../core/model/voters.ts";
 import { beginningOf } from "../../core/review/alarm.ts";
 import type { IncidentRecord } from "../../core/review/incident.ts";
+import { countsOf, difference } from "../../core/review/request-counts.ts";
 import { changedReview, reviewOf } from "../../core/review/review.ts";
 import { changesDuring } from "../../core/review/trends.ts";
 import { readAs } from "../../host/files/read-as.ts";
-import { writeUntilKnown } from "../../runtime/writes.ts";
+import type { StoredRecord } from "../../ports/store.ts";
+import { failureOf, updateRecord, writeUntilKnown } from "../../runtime/writes.ts";
 import type { AgentParts } from "../parts.ts";
 import type { Trail } from "./trail.ts";
 
@@ -83,7 +85,7 @@ const reviewRecord = z.looseObject({
 });
 
 export function createReviews({ topology, region, parts, trail, alarm }: Options): Reviews {
-  const { store, clock, planes, log } = parts;
+  const { store, clock, planes } = parts;
   let counting: {
     readonly alarm: string;
     readonly counts: RequestCounts | null;
@@ -92,13 +94,13 @@ export function createReviews({ topology, region, parts, trail, alarm }: Options
   let written = "";
 
   const evidence = async (prefix: string): Promise<readonly EvidenceRecord[]> => {
-    const { records } = await store.list(prefix, AbortSignal.timeout(readTimeoutMs));
+    const { records } = await store.list(prefix, clock.timeout(readTimeoutMs));
     return records.flatMap(({ value }) => readAs<EvidenceRecord>(evidenceRecord, value) ?? []);
   };
 
   /** What people have added to stays. */
   const forgetOldest = async () => {
-    const signal = AbortSignal.timeout(readTimeoutMs);
+    const signal = clock.timeout(readTimeoutMs);
     const { records } = await store.list("evidence/", signal);
     const alarmOf = (key: string) => key.split("/")[1] ?? "";
     // Ids begin with the time, so the oldest come first.
@@ -107,7 +109,7 @@ export function createReviews({ topology, region, parts, trail, alarm }: Options
     const reviewed = (await store.list(recordKeys.review(""), signal)).records.map(({ key }) => alarmOf(key));
     for (const id of reviewed) old.delete(id);
     for (const { key, revision } of records)
-      if (old.has(alarmOf(key))) await store.compareAndSwap(key, revision, null, signal);
+      if (old.has(alarmOf(key))) await writeUntilKnown(parts, key, revision, null, signal);
   };
 
   return {
@@ -131,7 +133,7 @@ export function createReviews({ topology, region, parts, trail, alarm }: Options
           ? [...filed, { schema: 1, region, alarm: last, changes: changesOf(trail, last), requests: null }]
           : filed;
       const during = seen[0]?.alarm;
-      const found = await store.get(recordKeys.review(id), AbortSignal.timeout(readTimeoutMs));
+      const found = await store.get(recordKeys.review(id), clock.timeout(readTimeoutMs));
       return reviewOf({
         id,
         evidence: seen,
@@ -147,62 +149,45 @@ export function createReviews({ topology, region, parts, trail, alarm }: Options
       });
     },
     async change(id, body, by, signal) {
-      for (let tries = 0; tries < 5; tries++) {
-        const found = await store.get(recordKeys.review(id), signal);
+      const change = (found: StoredRecord | null) => {
         const known = readAs<ReviewRecord>(reviewRecord, found?.value ?? "");
         if (found && known === null)
           return "its notes cannot be read, and stay as they are: a newer version may have written them";
-        const next = changedReview(known, body, by, clock.wall());
-        if (next === null) return "there is no open action with this number";
-        const outcome = await writeUntilKnown(
-          store,
-          recordKeys.review(id),
-          found?.revision ?? 0,
-          JSON.stringify(next),
-          signal,
-        );
-        if (outcome.kind === "succeeded") return "";
-        if (outcome.kind === "unknown")
-          return `the control store has not said whether it took it: ${outcome.because}`;
-      }
-      return "others change it at the same time: try again";
+        return changedReview(known, body, by, clock.wall()) ?? "there is no open action with this number";
+      };
+      return failureOf(await updateRecord(parts, recordKeys.review(id), change, signal));
     },
     async look() {
       const now = alarm();
       if (now === null || now.id === written) return;
-      try {
-        if (counting?.alarm !== now.id) {
-          const isFresh = clock.wall() - now.openedAt < freshMs && now.closedAt === null;
-          const counts = isFresh ? await countsOf(planes) : null;
-          counting = { alarm: now.id, counts, changes: new Set() };
-        }
-        // An alarm may last longer than the trail remembers.
-        for (const change of changesOf(trail, now))
-          if (counting.changes.size < changesMax) counting.changes.add(change);
-        if (now.closedAt === null) return;
-        // It was down all the time: nothing is known from here.
-        if (trail.recent().since > now.closedAt) {
-          written = now.id;
-          return;
-        }
-        const record: EvidenceRecord = {
-          schema: 1,
-          region,
-          alarm: now,
-          changes: [...counting.changes],
-          requests: counting.counts && difference(counting.counts, await countsOf(planes)),
-        };
-        const key = recordKeys.evidence(now.id, region);
-        const signal = AbortSignal.timeout(readTimeoutMs);
-        const outcome = await writeUntilKnown(store, key, 0, JSON.stringify(record), signal);
-        // A conflict: it was written before this agent started again.
-        if (outcome.kind !== "unknown") written = now.id;
-        if (outcome.kind === "succeeded") await forgetOldest();
-      } catch (error) {
-        log("warning", "what this region saw of an alarm is not written down yet", {
-          because: String(error),
-        });
+      if (counting?.alarm !== now.id) {
+        const isFresh = clock.wall() - now.openedAt < freshMs && now.closedAt === null;
+        const counts = isFresh ? countsOf(await planes.view(clock.timeout(readTimeoutMs))) : null;
+        counting = { alarm: now.id, counts, changes: new Set() };
       }
+      // An alarm may last longer than the trail remembers.
+      for (const change of changesOf(trail, now))
+        if (counting.changes.size < changesMax) counting.changes.add(change);
+      if (now.closedAt === null) return;
+      // It was down all the time: nothing is known from here.
+      if (trail.recent().since > now.closedAt) {
+        written = now.id;
+        return;
+      }
+      const record: EvidenceRecord = {
+        schema: 1,
+        region,
+        alarm: now,
+        changes: [...counting.changes],
+        requests:
+          counting.counts &&
+          difference(counting.counts, countsOf(await planes.view(clock.timeout(readTimeoutMs)))),
+      };
+      const key = recordKeys.evidence(now.id, region);
+      const outcome = await writeUntilKnown(parts, key, 0, JSON.stringify(record));
+      // A conflict: it was written before this agent started again.
+      if (outcome.kind !== "unknown") written = now.id;
+      if (outcome.kind === "succeeded") await forgetOldest();
     },
   };
 }
@@ -211,26 +196,4 @@ function changesOf(trail: Trail, alarm: AlarmRecord): EvidenceRecord["changes"] 
   const from = Math.min(alarm.openedAt - beforeMs, beginningOf(alarm));
   const until = alarm.closedAt ?? Number.POSITIVE_INFINITY;
   return trail.recent().changes.filter(({ at }) => from <= at && at <= until);
-}
-
-export async function countsOf(planes: AgentParts["planes"]): Promise<RequestCounts> {
-  const { planes: each }: RoutersView = await planes.view(AbortSignal.timeout(readTimeoutMs));
-  const rows = each.flatMap(({ counts }) => counts?.requests ?? []);
-  return {
-    answered: rows.reduce((sum, { answered }) => sum + answered, 0),
-    failed: rows.reduce((sum, { failed }) => sum + failed, 0),
-    held: each.reduce((sum, { counts }) => sum + (counts?.held ?? 0), 0),
-    late: each.reduce((sum, { counts }) => sum + (counts?.late ?? 0), 0),
-  };
-}
-
-/** An edge that has started again counts from zero. */
-export function difference(before: RequestCounts, after: RequestCounts): RequestCounts {
-  const since = (a: number, b: number) => (b >= a ? b - a : b);
-  return {
-    answered: since(before.answered, after.answered),
-    failed: since(before.failed, after.failed),
-    held: since(before.held, after.held),
-    late: since(before.late ?? 0, after.late ?? 0),
-  };
 }

@@ -1,10 +1,11 @@
 /** What this agent has seen in the last hour, in memory: what began and ended, who led, and how far copies were behind. */
+
 import type { RecentView } from "../../core/model/review/recent.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import type { WallMs } from "../../core/model/time.ts";
 import { type Watched, watch } from "../../core/review/changes.ts";
 import type { Condition } from "../../core/review/conditions/condition.ts";
-import type { Clock } from "../../ports/clock.ts";
+import type { Runtime } from "../../runtime/runtime.ts";
 
 const keepMs = 3_600_000;
 /** A part of the time until somebody is paged. */
@@ -35,8 +36,7 @@ export interface TrailMemory extends RecentView {
 /** `former`: of the agent of this process with the topology before. */
 export function startTrail(
   look: () => StatusView,
-  clock: Clock,
-  signal: AbortSignal,
+  { clock, every }: Pick<Runtime, "clock" | "every">,
   former: TrailMemory | null = null,
 ): RunningTrail {
   let watched = former?.watched ?? null;
@@ -59,8 +59,7 @@ export function startTrail(
     if (Math.abs(at - (last?.at ?? 0)) >= sampleEveryMs || (last && hasOtherLeader(last, view)))
       samples = kept([...samples, sampleOf(view, at)], at);
   };
-  const timer = setInterval(round, lookEveryMs);
-  signal.addEventListener("abort", () => clearInterval(timer), { once: true });
+  every("the history of the status", lookEveryMs, round);
   return {
     recent: () => ({ since, changes: kept(changes, clock.wall()), samples }),
     standing: () => [...(watched?.standing.values() ?? [])],

@@ -42,7 +42,7 @@ export function createController(options: ControllerOptions): Controller {
   let closed = false;
   let running = false;
   let lastAt: InstantMs = clock.now();
-  let timer: NodeJS.Timeout | null = null;
+  let disarm = () => {};
   const waiting: AgentEventBody[] = [];
 
   const step = (body: AgentEventBody) => {
@@ -64,12 +64,9 @@ export function createController(options: ControllerOptions): Controller {
   };
 
   const arm = () => {
-    if (timer) clearTimeout(timer);
-    timer = null;
+    disarm();
     if (closed || state.wakeAt === Number.POSITIVE_INFINITY) return;
-    // setTimeout counts whole milliseconds and may fire a little early: round up.
-    const inMs = Math.min(Math.ceil(Math.max(0, state.wakeAt - clock.now())), 60_000);
-    timer = setTimeout(() => tell({ kind: "woken" }), inMs);
+    disarm = clock.after(Math.min(state.wakeAt - clock.now(), 60_000), () => tell({ kind: "woken" }));
   };
 
   const tell = (body: AgentEventBody) => {
@@ -92,7 +89,7 @@ export function createController(options: ControllerOptions): Controller {
     close() {
       closed = true;
       waiting.length = 0;
-      if (timer) clearTimeout(timer);
+      disarm();
     },
   };
 }

@@ -1,7 +1,9 @@
 /** Operations on the PostgreSQL member beside an agent: each command of the machine becomes a call of the port `database`. */
+
 import type { MemberOp } from "../../core/machine/command.ts";
 import type { MemberOutcome } from "../../core/machine/event.ts";
 import type { MemberName } from "../../core/model/id.ts";
+import type { Clock } from "../../ports/clock.ts";
 import type { Outcome } from "../../ports/database.ts";
 import type { ReadWalTail } from "../../ports/wal-tail.ts";
 import type { AgentParts, MemberParts } from "../parts.ts";
@@ -14,6 +16,7 @@ export const graceMs = 1000;
  * operation without an end would block all further ones on the member for ever.
  */
 export function inTime(
+  clock: Clock,
   work: Promise<MemberOutcome>,
   op: MemberOp,
   limitMs: number,
@@ -21,19 +24,15 @@ export function inTime(
 ): Promise<MemberOutcome> {
   return new Promise((resolve) => {
     const giveUp = (because: string) => resolve({ kind: "unknown", op: op.kind, because });
-    let timer = setTimeout(
-      giveUp,
-      Math.min(limitMs, 2 ** 31 - 1),
-      `no answer within ${Math.round(limitMs)} ms`,
-    );
+    let cancel = clock.after(limitMs, () => giveUp(`no answer within ${Math.round(limitMs)} ms`));
     const hurry = () => {
-      clearTimeout(timer);
-      timer = setTimeout(giveUp, graceMs, "it was overtaken, and did not say how it ended");
+      cancel();
+      cancel = clock.after(graceMs, () => giveUp("it was overtaken, and did not say how it ended"));
     };
     overtaken.addEventListener("abort", hurry, { once: true });
     const settle = (outcome: MemberOutcome) => {
       overtaken.removeEventListener("abort", hurry);
-      clearTimeout(timer);
+      cancel();
       resolve(outcome);
     };
     work.then(settle, (error: unknown) => settle({ kind: "unknown", op: op.kind, because: String(error) }));

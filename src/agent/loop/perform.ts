@@ -3,8 +3,8 @@
 import type { Command, MemberOp } from "../../core/machine/command.ts";
 import type { AgentEventBody, MemberOutcome } from "../../core/machine/event.ts";
 import type { MemberName, StoreName } from "../../core/model/id.ts";
+import { nearestEntrance } from "../../core/model/journey.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import { entranceOf } from "../checks/synthetic-checks.ts";
 import type { AgentParts, MemberParts } from "../parts.ts";
 import type { Readers } from "../readers.ts";
 import { graceMs, inTime, runOp } from "./member-op.ts";
@@ -58,7 +58,7 @@ export function createPerformer(options: PerformerOptions): Performer {
     void tracked.finally(() => underWay.delete(tracked));
   };
   const within = (timeoutMs: number, ...others: AbortSignal[]) =>
-    AbortSignal.any([stopping.signal, AbortSignal.timeout(Math.max(1, Math.ceil(timeoutMs))), ...others]);
+    parts.clock.timeout(timeoutMs, stopping.signal, ...others);
 
   const { swap, reply, publish } = createStoreWrites(parts, tell, within, options.onReplaced);
 
@@ -95,6 +95,7 @@ export function createPerformer(options: PerformerOptions): Performer {
           };
         else
           outcome = await inTime(
+            parts.clock,
             runOp(parts, unit, name, op, within(timeoutMs, lane.signal), (text) =>
               parts.log("info", text, { member: name }),
             ),
@@ -153,12 +154,7 @@ export function createPerformer(options: PerformerOptions): Performer {
 
   const validate = async (id: number, dataStore: StoreName, timeoutMs: number) => {
     const problems: string[] = [];
-    const entrance =
-      entranceOf(topology, self) ??
-      topology.regions.reduce<ReturnType<typeof entranceOf>>(
-        (found, { name }) => found ?? entranceOf(topology, name),
-        null,
-      );
+    const entrance = nearestEntrance(topology, self);
     for (const service of topology.services) {
       if (!service.dataStores.includes(dataStore) || entrance === null) continue;
       for (const journey of service.journeys) {

@@ -1,4 +1,5 @@
 /** Orders to drain a region, or one service of it, and to end that (ORDER-1, ORDER-2). */
+
 import { decideDrain } from "../../core/machine/drains.ts";
 import type { AgentState } from "../../core/machine/state.ts";
 import { everyAgentReads } from "../../core/model/formats.ts";
@@ -15,8 +16,9 @@ import {
   type Maintenance,
 } from "../../core/model/traffic/drain.ts";
 import { problem } from "../../runtime/problem.ts";
+import type { Update } from "../../runtime/writes.ts";
 import type { AgentParts } from "../parts.ts";
-import { type OrderOutcome, placeOrder } from "./orders.ts";
+import { placeOrder } from "./orders.ts";
 
 export function orderDrain(
   parts: Pick<AgentParts, "store" | "clock">,
@@ -24,7 +26,7 @@ export function orderDrain(
   region: RegionName,
   body: DrainBody,
   signal: AbortSignal,
-): Promise<OrderOutcome<DrainRecord>> {
+): Promise<Update<DrainRecord>> {
   return placeOrder<DrainRecord>(
     parts,
     recordKeys.drain(drainName({ region, service: body.service })),
@@ -32,12 +34,6 @@ export function orderDrain(
     signal,
   );
 }
-
-/** All requests of a region, until somebody ends it. */
-export const wholeDrain: DrainBody = {
-  ...{ service: null, percent: 100, forMs: 0, maintenance: false },
-  ...{ by: "", why: "" },
-};
 
 /** null: it may be ordered. */
 export function whyNoDrain(state: AgentState, region: RegionName, body: DrainBody): Problem | null {

@@ -5,15 +5,16 @@ import { withOrder } from "../../core/model/order.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { LevelBody } from "../../core/model/status.ts";
 import type { LevelOrder, LevelRecord } from "../../core/model/traffic/degradation.ts";
+import type { Update } from "../../runtime/writes.ts";
 import type { AgentParts } from "../parts.ts";
-import { type OrderOutcome, placeOrder } from "./orders.ts";
+import { placeOrder } from "./orders.ts";
 
 export function orderLevel(
   parts: Pick<AgentParts, "store" | "clock">,
   service: ServiceName,
   body: LevelBody,
   signal: AbortSignal,
-): Promise<OrderOutcome<LevelRecord>> {
+): Promise<Update<LevelRecord>> {
   return placeOrder<LevelRecord>(
     parts,
     recordKeys.level(service),

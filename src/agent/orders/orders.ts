@@ -6,42 +6,28 @@
  * - ORDER-2. The time of an order does not depend on wall clocks. Each agent counts from when it first saw the order, by its own monotonic
  *   clock. An agent that restarts begins to count again, but the others end the order in time.
  */
+
 import type { AgentState } from "../../core/machine/state.ts";
 import type { OrderRecord, TimedOrder } from "../../core/model/order.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { InstantMs } from "../../core/model/time.ts";
-import type { Clock } from "../../ports/clock.ts";
-import type { Store } from "../../ports/store.ts";
 import type { Log } from "../../runtime/log.ts";
-import { writeUntilKnown } from "../../runtime/writes.ts";
+import { type StorePorts, type Update, updateRecord, writeUntilKnown } from "../../runtime/writes.ts";
 import { decodeRecord } from "../store/decode.ts";
 
-export type OrderOutcome<R> =
-  | { readonly kind: "ordered"; readonly record: R }
-  | { readonly kind: "failed"; readonly because: string }
-  /** The order may be in the store, now or later. */
-  | { readonly kind: "unknown"; readonly because: string };
-
-/** Two people at once, or an order that just ends, may cause conflicts. More of them mean that the store does not work. */
-const triesMax = 5;
-
-type Parts = { readonly store: Store; readonly clock: Clock };
-
 /** `next`: the record with the new order, given the present one; null: there is none, or it cannot be read. */
-export async function placeOrder<R extends OrderRecord<TimedOrder>>(
-  { store, clock }: Parts,
+export function placeOrder<R extends OrderRecord<TimedOrder>>(
+  ports: StorePorts,
   key: string,
   next: (before: R | null, at: number) => R,
   signal: AbortSignal,
-): Promise<OrderOutcome<R>> {
-  for (let tries = 0; tries < triesMax; tries++) {
-    const found = await store.get(key, signal);
-    const record = next(found ? read<R>(key, found.value) : null, clock.wall());
-    const outcome = await writeUntilKnown(store, key, found?.revision ?? 0, JSON.stringify(record), signal);
-    if (outcome.kind === "succeeded") return { kind: "ordered", record };
-    if (outcome.kind === "unknown") return outcome;
-  }
-  return { kind: "failed", because: `others changed it ${triesMax} times meanwhile` };
+): Promise<Update<R>> {
+  return updateRecord(
+    ports,
+    key,
+    (found) => next(found && read<R>(key, found.value), ports.clock.wall()),
+    signal,
+  );
 }
 
 /** An unreadable record is replaced, so that it does not block the order of a person. */
@@ -67,12 +53,11 @@ export interface SeenOrders {
   look(orders: StoredOrders): Promise<void>;
 }
 
-const writeTimeoutMs = 2000;
-
 /** Key -> the current order, and when this process first saw it. */
 export type OrderTimes = Map<string, { readonly order: string; readonly at: InstantMs }>;
 
-export function watchOrders({ store, clock }: Parts, log: Log, seen: OrderTimes = new Map()): SeenOrders {
+export function watchOrders(ports: StorePorts, log: Log, seen: OrderTimes = new Map()): SeenOrders {
+  const { clock } = ports;
   return {
     async look(orders) {
       const now = clock.now();
@@ -85,13 +70,8 @@ export function watchOrders({ store, clock }: Parts, log: Log, seen: OrderTimes 
         if (order.ended !== null || order.forMs === 0 || now < since + order.forMs) continue;
         const ended = { at: clock.wall(), because: "its time was over" };
         // ORDER-1. A conflict means that the order has already ended, or that there is another one.
-        const outcome = await store.compareAndSwap(
-          key,
-          revision,
-          JSON.stringify({ ...record, order: { ...order, ended } }),
-          AbortSignal.timeout(writeTimeoutMs),
-        );
-        if (outcome.kind === "succeeded")
+        const value = JSON.stringify({ ...record, order: { ...order, ended } });
+        if ((await writeUntilKnown(ports, key, revision, value)).kind === "succeeded")
           log("info", `the time of order ${order.number} for ${key} is over`, {
             by: order.by,
             why: order.why,

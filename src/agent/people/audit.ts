@@ -6,12 +6,13 @@
  * - TRAIL-2. Each act has an id and is in the chain once, even if several agents write it.
  * - TRAIL-3. The store keeps the newest entries alone. A region that was away for longer gets the others from another region.
  */
+
 import { createHash, randomBytes } from "node:crypto";
 import type { AuditDraft } from "../../core/model/access/audit.ts";
 import type { OpenGlass } from "../../core/model/access/users.ts";
 import { recordKeys, splitKey } from "../../core/model/record.ts";
 import { entryIn, firstLink, isWhole, type Link, lineAfter } from "../../core/people/chain.ts";
-import type { AuditCopy } from "../../ports/audit.ts";
+import type { AuditCopy, AuditNote } from "../../ports/audit.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Store, StoredRecord } from "../../ports/store.ts";
 import type { Log } from "../../runtime/log.ts";
@@ -27,7 +28,7 @@ const roundsUntilAsked = 2;
 export interface AuditParts {
   readonly region: string;
   readonly store: Store;
-  readonly clock: Pick<Clock, "wall">;
+  readonly clock: Clock;
   readonly copy: AuditCopy;
   readonly log: Log;
   /** Lines after entry `after` from any other region; empty: no region has them, or none answers. */
@@ -35,12 +36,6 @@ export interface AuditParts {
   /** Entries that the control store keeps, for tests. Default 500: some 300 KB. */
   readonly storedMax?: number;
 }
-
-export type AuditNote = Omit<AuditDraft, "id" | "at" | "region"> & {
-  readonly id?: string;
-  /** Id of an act that makes this one a matter of course. */
-  readonly unless?: string;
-};
 
 const sha256 = (text: string) => createHash("sha256").update(text).digest("hex");
 
@@ -185,7 +180,7 @@ export class Audit {
   }
 
   #soon(): AbortSignal {
-    return AbortSignal.any([this.#stopping.signal, AbortSignal.timeout(writeMs)]);
+    return this.#parts.clock.timeout(writeMs, this.#stopping.signal);
   }
 
   async #keepWaiting(): Promise<void> {
@@ -244,14 +239,13 @@ export class Audit {
 
   async #bring(): Promise<void> {
     if (!this.#isLoaded) return;
-    const { store } = this.#parts;
     for (let draft = this.#waiting[0]; draft !== undefined; draft = this.#waiting[0]) {
       if (!this.#ids.has(draft.id)) {
         await this.#hearMissed();
         if (this.#ids.has(draft.id)) continue;
         const line = lineAfter(this.#head, draft, sha256);
         const key = recordKeys.audit(this.#head.n + 1);
-        const outcome = await writeUntilKnown(store, key, 0, line, this.#soon());
+        const outcome = await writeUntilKnown(this.#parts, key, 0, line, this.#soon());
         if (outcome.kind === "unknown") return;
         if (outcome.kind === "conflict") {
           // AUDIT-2. Another agent was first: this act comes after its entry.

@@ -1,6 +1,6 @@
 /** What an agent did by itself, for the audit: read from its state after each event, so that no decision depends on it. */
 import type { AgentState, DataStoreState } from "../../core/machine/state.ts";
-import type { AuditNote } from "./audit.ts";
+import type { AuditNote } from "../../ports/audit.ts";
 
 /** Acts of this agent between two states. `before` null: it has just started, and may have acted before. */
 export function automaticActs(before: AgentState | null, after: AgentState): readonly AuditNote[] {

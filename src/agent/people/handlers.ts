@@ -9,7 +9,7 @@ import type {
 } from "../../core/model/access/users.ts";
 import type { Problem } from "../../core/model/status.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import type { AuditNote } from "./audit.ts";
+import type { AuditNote } from "../../ports/audit.ts";
 import type { IdentityTokens } from "./identity-provider.ts";
 import type { Identified, LoggedIn } from "./people.ts";
 

@@ -5,6 +5,7 @@
  * - ACCOUNT-1. The copy with the highest number stands. An agent brings it back to a store that has an older one, or none.
  * - Each request is judged by the current record, so removing an account ends its tokens and sessions at once.
  */
+
 import { createHash, randomBytes } from "node:crypto";
 import { z } from "zod";
 import {
@@ -20,18 +21,17 @@ import {
 import { recordKeys } from "../../core/model/record.ts";
 import { type Changed, changePeople, withoutProposal, withProposal } from "../../core/people/directory.ts";
 import type { Clock } from "../../ports/clock.ts";
+import type { Seal } from "../../ports/secrets.ts";
 import type { Store, StoredRecord } from "../../ports/store.ts";
 import type { Log } from "../../runtime/log.ts";
-import { writeUntilKnown } from "../../runtime/writes.ts";
+import { failureOf, updateRecord } from "../../runtime/writes.ts";
 import type { IdentityTokens } from "./identity-provider.ts";
-import { type Seal, type Session, sessionIn, sessionPrefix, sessionToken } from "./sessions.ts";
+import { type Session, sessionIn, sessionPrefix, sessionToken } from "./sessions.ts";
 
 /** A working day. */
 const sessionMs = 12 * 3_600_000;
-const triesMax = 5;
 /** Each asks the identity provider two or three times, and anybody may try. */
 const loginsMax = 8;
-const readMs = 2000;
 /** People talk it over, and look at the status. */
 export const proposalMs = 3_600_000;
 
@@ -50,7 +50,7 @@ export interface LoggedIn {
 
 export interface PeopleParts {
   readonly store: Store;
-  readonly clock: Pick<Clock, "wall">;
+  readonly clock: Clock;
   readonly seal: Seal;
   readonly log: Log;
   /** The copy on this host. */
@@ -116,18 +116,19 @@ export class People {
         () => undefined,
       );
     if (number === 0 || number <= this.#stored.number) return;
-    const { store, log } = this.#parts;
-    const found = await store.get(recordKeys.people, AbortSignal.timeout(readMs));
-    if (found) this.hear(found);
-    if (this.#record.number <= this.#stored.number) return;
-    const text = JSON.stringify(this.#record);
-    const signal = AbortSignal.timeout(readMs);
-    const outcome = await store.compareAndSwap(recordKeys.people, found?.revision ?? 0, text, signal);
+    const outcome = await updateRecord(this.#parts, recordKeys.people, (found) => {
+      if (found) this.hear(found);
+      return this.#record.number <= this.#stored.number ? "" : this.#record;
+    });
     if (outcome.kind !== "succeeded") return;
     this.#stored = { revision: outcome.revision, number };
-    log("warning", "the control store had an older record of people, or none: it has this region's now", {
-      number,
-    });
+    this.#parts.log(
+      "warning",
+      "the control store had an older record of people, or none: it has this region's now",
+      {
+        number,
+      },
+    );
   }
 
   identify(token: string): Identified {
@@ -278,27 +279,22 @@ export class People {
     next: (record: PeopleRecord) => Changed,
     signal: AbortSignal,
   ): Promise<Changed | { readonly kind: "failed" | "unknown"; readonly because: string }> {
-    const { store } = this.#parts;
-    for (let tries = 0; tries < triesMax; tries++) {
-      const found = await store.get(recordKeys.people, signal).catch((error: Error) => error);
-      if (found instanceof Error)
-        return { kind: "failed", because: `the control store does not answer: ${found.message}` };
+    let changed: Changed | undefined;
+    const change = (found: StoredRecord | null) => {
       if (found) this.hear(found);
-      const changed = next(this.#record);
-      if (changed.kind === "refused") return changed;
-      const text = JSON.stringify(changed.record);
-      const outcome = await writeUntilKnown(store, recordKeys.people, found?.revision ?? 0, text, signal);
-      if (outcome.kind === "unknown")
-        return {
-          kind: "unknown",
-          because: `the control store did not say whether it took it: ${outcome.because}`,
-        };
-      if (outcome.kind === "succeeded") {
-        this.hear({ key: recordKeys.people, value: text, revision: outcome.revision });
-        return changed;
-      }
-    }
-    return { kind: "failed", because: `others changed it ${triesMax} times meanwhile` };
+      changed = next(this.#record);
+      return changed.kind === "refused" ? "" : changed.record;
+    };
+    const outcome = await updateRecord(this.#parts, recordKeys.people, change, signal);
+    if (outcome.kind === "succeeded")
+      this.hear({
+        key: recordKeys.people,
+        value: JSON.stringify(outcome.record),
+        revision: outcome.revision,
+      });
+    if (outcome.kind === "failed" || outcome.kind === "unknown")
+      return { kind: outcome.kind, because: failureOf(outcome) };
+    return changed as Changed;
   }
 
   #take(record: PeopleRecord, text: string): void {

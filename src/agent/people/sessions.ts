@@ -2,9 +2,11 @@
  * Sessions of people: who it is and until when, signed with the key that all regions have. So every agent accepts a session, also one that
  * was made while the control store, the identity provider or the other regions were away.
  */
+
 import { z } from "zod";
 import { type Grant, roles } from "../../core/model/access/users.ts";
 import type { WallMs } from "../../core/model/time.ts";
+import type { Seal } from "../../ports/secrets.ts";
 
 export interface Session {
   readonly id: string;
@@ -17,11 +19,6 @@ export interface Session {
   readonly why: string;
   readonly at: WallMs;
   readonly until: WallMs;
-}
-
-export interface Seal {
-  sign(text: string): { readonly keyId: string; readonly signature: string };
-  verify(text: string, keyId: string, signature: string): boolean;
 }
 
 export const sessionPrefix = "hfs_";

@@ -1,4 +1,5 @@
 /** The process of an agent: runs it with one topology after the other, from the start to a clean end. */
+
 import { mkdirSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
@@ -22,7 +23,7 @@ import { comeFirst } from "../../host/priority.ts";
 import { logResource } from "../../host/telemetry/log-resource.ts";
 import { isWitness } from "../../host/witness-secrets.ts";
 import type { Log } from "../../runtime/log.ts";
-import { startRound } from "../checks/rounds.ts";
+import { createRuntime } from "../../runtime/runtime.ts";
 import type { OrderTimes } from "../orders/orders.ts";
 import { createRollout } from "../rollout.ts";
 import type { TopologyInForce } from "../topology-reader.ts";
@@ -104,7 +105,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
       return { refused: [...refused, ...lackingPasswords(next)], missing: [...missing, ...ofArchives] };
     },
     healthProblems: () => life.agent.healthProblems,
-    inHand: () => life.agent.planning.runs?.inHand() ?? "",
+    inHand: () => life.agent.planning.runs?.runningSteps() ?? "",
     settled: (before, now) =>
       void releaseMembers(before, now, options.secretsDir, log, () => inForce.topology === now),
   });
@@ -160,12 +161,12 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
   async function change(next: TopologyInForce): Promise<void> {
     const former = life;
     const beganAt = systemClock.now();
-    former.agent.planning.runs?.rest(true);
+    former.agent.planning.runs?.pause(true);
     try {
       await goOver(next);
     } catch (error) {
       trust.follow(inForce.topology);
-      if (former.isWhole()) former.agent.planning.runs?.rest(false);
+      if (former.isWhole()) former.agent.planning.runs?.pause(false);
       // It has let go of a member or a file, which is opened again as it was. A service manager does it where this fails.
       if (!former.isWhole())
         await goOver(inForce).catch((again: Error) => {
@@ -220,11 +221,12 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
   });
   const stopping = new AbortController();
   trust.keep(() => life.agent.state(), stopping.signal);
-  const round = startRound(rolloutEveryMs, rollout.look, stopping.signal);
+  const runtime = createRuntime({ clock: systemClock, log, store: life.store }, stopping.signal);
+  runtime.every("the rollout", rolloutEveryMs, rollout.look);
   await askedToEnd;
   stopping.abort();
   endWelcome();
-  await round.ended;
+  await runtime.idle();
   await listening.close();
   await life.close();
   await journal.close();

@@ -15,9 +15,9 @@ import { votingRegions } from "../../core/model/voters.ts";
 import { readFileIfAny, replaceFileLater } from "../../host/files/atomic-file.ts";
 import type { Connector } from "../../host/trust/connector.ts";
 import type { Log } from "../../runtime/log.ts";
+import { createRuntime } from "../../runtime/runtime.ts";
 import type { AgentOptions } from "../agent.ts";
 import type { ApiOptions } from "../api/api.ts";
-import { startRound } from "../checks/rounds.ts";
 import type { AgentParts } from "../parts.ts";
 import { createAccess, toldOfAccess } from "../people/access.ts";
 import { Audit, type AuditParts } from "../people/audit.ts";
@@ -91,15 +91,12 @@ export async function runPeople(options: {
   let state: AgentState | null = null;
   const keep = createEvidence({ topology, region, audit, isLoaded: () => state?.storeLoaded === true });
   const stopping = new AbortController();
-  const round = startRound(
-    lookEveryMs,
-    async () => {
-      if (!state?.storeLoaded) return;
-      await people.look().catch(() => undefined);
-      await audit.look();
-    },
-    stopping.signal,
-  );
+  const runtime = createRuntime({ clock, store, log }, stopping.signal);
+  runtime.every("updating users and the audit log", lookEveryMs, async () => {
+    if (!state?.storeLoaded) return;
+    await people.look();
+    await audit.look();
+  });
   return {
     access: createAccess({
       ...{ region, topology, people, audit, clock, state: () => state },
@@ -121,7 +118,7 @@ export async function runPeople(options: {
     async close() {
       stopping.abort();
       await audit.close();
-      await round.ended;
+      await runtime.idle();
     },
   };
 }

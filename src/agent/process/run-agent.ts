@@ -1,4 +1,5 @@
 /** Assembles an agent for one topology: the adapter for each port, and the order in which all parts start and stop. */
+
 import {
   digest,
   type FileJournal,
@@ -25,13 +26,13 @@ import { logResource } from "../../host/telemetry/log-resource.ts";
 import { MetricsExporter } from "../../host/telemetry/metrics-exporter.ts";
 import { SpanExporter } from "../../host/telemetry/span-exporter.ts";
 import type { Log } from "../../runtime/log.ts";
+import { createRuntime } from "../../runtime/runtime.ts";
 import { type Agent, startAgent } from "../agent.ts";
 import { createAlarmLinks } from "../alarm-links.ts";
 import { createAlarmPage } from "../api/alarm-page.ts";
 import { type Api, createApi } from "../api/api.ts";
 import { createConsole } from "../api/console.ts";
 import { Beacons } from "../checks/beacons.ts";
-import { startRound } from "../checks/rounds.ts";
 import { createHandlers } from "../handlers.ts";
 import { delaysOf, keepDelays, readDelays } from "../history/kept-delays.ts";
 import { createRecorder } from "../loop/journal.ts";
@@ -243,7 +244,8 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
   // Without the file, a lease is longer than it need be after the next start.
   const keep = () =>
     keepDelays(options.stateDir, running().state(), systemClock.now()).catch(() => undefined);
-  const keeping = startRound(delaysEveryMs, keep, stopping.signal);
+  const runtime = createRuntime(parts, stopping.signal);
+  runtime.every("saving the delays of this host", delaysEveryMs, keep);
   let resting: Promise<void> | null = null;
   const life: RunningAgent = {
     agent,
@@ -261,7 +263,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
     isWhole: () => resting === null && leaving === null,
     async close() {
       await life.rest();
-      await keeping.ended;
+      await runtime.idle();
       await keep();
       await running().close();
       await life.releasePeople();

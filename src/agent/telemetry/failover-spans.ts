@@ -10,7 +10,7 @@ import { regionOf } from "../../core/model/topology.ts";
 import { type IncidentRecord, titleOf } from "../../core/review/incident.ts";
 import { failoverFields, failoverIds } from "../../host/telemetry/failover-trace.ts";
 import type { Span } from "../../host/telemetry/span-exporter.ts";
-import type { Clock } from "../../ports/clock.ts";
+import type { ClockReadings } from "../../ports/clock.ts";
 import type { Log } from "../../runtime/log.ts";
 
 interface Seen {
@@ -20,7 +20,7 @@ interface Seen {
 
 /** Called with the state after each event. `push` is null: no collector wants spans. */
 export function createFailoverSpans(
-  clock: Clock,
+  clock: ClockReadings,
   push: ((span: Span) => void) | null,
   log: Log,
 ): (state: AgentState) => void {
@@ -63,7 +63,7 @@ function followed(
   self: RegionName,
   last: Seen,
   now: Seen,
-  clock: Clock,
+  clock: ClockReadings,
 ): Span {
   const { epoch, holder } = now.record;
   const sinceBoot = clock.wall() - clock.now();

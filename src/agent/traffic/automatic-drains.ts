@@ -41,9 +41,15 @@ export async function writeDrain(
   const record: DrainRecord = before
     ? withOrder(before.record, order, why)
     : { schema: 1, region, service, order, before: [] };
-  const signal = AbortSignal.timeout(writeWithinMs);
+  const signal = clock.timeout(writeWithinMs);
   const key = recordKeys.drain(name);
-  const outcome = await writeUntilKnown(store, key, before?.revision ?? 0, JSON.stringify(record), signal);
+  const outcome = await writeUntilKnown(
+    { store, clock },
+    key,
+    before?.revision ?? 0,
+    JSON.stringify(record),
+    signal,
+  );
   if (outcome.kind !== "succeeded") return;
   const message = `traffic failover: ${region} gets ${100 - percent} % of its requests for ${service}`;
   log(percent === 100 ? "warning" : "info", message, { because: why });

@@ -70,7 +70,7 @@ export function createTrafficRecords(
 
   const write = async (key: string, expect: number, record: object): Promise<boolean> => {
     const value = JSON.stringify(record);
-    const outcome = await writeUntilKnown(store, key, expect, value, AbortSignal.timeout(writeWithinMs));
+    const outcome = await writeUntilKnown({ store, clock }, key, expect, value, clock.timeout(writeWithinMs));
     if (outcome.kind === "succeeded") hear({ key, value, revision: outcome.revision });
     if (outcome.kind !== "conflict") return outcome.kind === "succeeded";
     if (outcome.current) hear(outcome.current);

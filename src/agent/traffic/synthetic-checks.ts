@@ -5,12 +5,12 @@
  * not pass an edge, and one without users at the moment.
  */
 import type { RegionName, ServiceName } from "../../core/model/id.ts";
+import { isHarmless } from "../../core/model/journey.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { Endpoint, Journey, Service } from "../../core/model/topology.ts";
 import type { RequestSample, TrafficFailoverRules } from "../../core/model/traffic/traffic-failover.ts";
 import { compareRegion, toLeave } from "../../core/traffic/failover/compare.ts";
 import type { Finding } from "../../core/traffic/failover/evacuation.ts";
-import { isHarmless } from "../checks/synthetic-checks.ts";
 import type { AgentParts } from "../parts.ts";
 
 export interface CheckResult {

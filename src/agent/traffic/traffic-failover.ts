@@ -1,6 +1,7 @@
 /** Traffic failover in an agent: once a second it reads the measurements, applies the rules of the core, and writes drains (ADR 0054). */
 
 import type { RegionName } from "../../core/model/id.ts";
+import { entranceOf } from "../../core/model/journey.ts";
 import { livingOf } from "../../core/model/life.ts";
 import type { DependencyView } from "../../core/model/review/checks.ts";
 import type { JourneyView, StatusView } from "../../core/model/status.ts";
@@ -17,7 +18,6 @@ import {
   settleMs,
 } from "../../core/traffic/failover/evacuation.ts";
 import type { StoredRecord } from "../../ports/store.ts";
-import { entranceOf } from "../checks/synthetic-checks.ts";
 import type { AgentParts } from "../parts.ts";
 import { brakeFactsOf, type DrainState, writeDrain } from "./automatic-drains.ts";
 import { createDependencyChecks } from "./dependency-checks.ts";

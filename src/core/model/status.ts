@@ -405,3 +405,9 @@ export interface Problem {
 export function isUnled({ primary, phase }: Pick<DataStoreView, "primary" | "phase">): boolean {
   return primary === null && phase !== "none" && phase !== "released";
 }
+
+/** All requests of a region, until somebody ends it. */
+export const wholeDrain: DrainBody = {
+  ...{ service: null, percent: 100, forMs: 0, maintenance: false },
+  ...{ by: "", why: "" },
+};

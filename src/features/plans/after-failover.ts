@@ -1,15 +1,15 @@
 /** Plans that begin by themselves after a failover. Every agent sees it in the lease, so the one that led it may die with its region. */
 
-import type { AgentParts } from "../../agent/parts.ts";
 import type { AgentState } from "../../core/machine/state.ts";
 import type { Epoch, RegionName, StoreName } from "../../core/model/id.ts";
 import type { Run } from "../../core/model/run.ts";
 import type { SpanMs, WallMs } from "../../core/model/time.ts";
 import { regionOf, type Topology } from "../../core/model/topology.ts";
-import type { Clock } from "../../ports/clock.ts";
+import type { ClockReadings } from "../../ports/clock.ts";
+import type { Ports } from "../../runtime/runtime.ts";
+import { storeTimeoutMs } from "../../runtime/writes.ts";
 import { planNames, verification } from "./decisions/expand.ts";
-import type { RunOrders } from "./requests.ts";
-import { writeMs } from "./run-records.ts";
+import type { RunRequests } from "./requests.ts";
 
 export interface DuePlan {
   readonly plan: string;
@@ -28,7 +28,7 @@ const keptMax = 20;
 /** To be called often: it compares what leads with what led before. */
 export function createLossWatch(
   topology: Topology,
-  clock: Clock,
+  clock: ClockReadings,
 ): (seen: Pick<AgentState, "dataStores" | "storeSeenAt">) => readonly DuePlan[] {
   const names = planNames(topology);
   const written = (topology.plans ?? []).flatMap(({ name, afterFailover }) => (afterFailover ? [name] : []));
@@ -66,13 +66,13 @@ export function createLossWatch(
   };
 }
 
-interface DueOptions extends Pick<RunOrders, "start">, Pick<AgentParts, "log"> {
+interface DueOptions extends Pick<RunRequests, "start"> {
   readonly due: () => readonly DuePlan[];
   readonly all: () => readonly Run[];
 }
 
 /** To be called often. Begins a plan once for each loss, also if several data stores were there. */
-export function createDueStarts({ due, all, start, log }: DueOptions): () => Promise<void> {
+export function createDueStarts({ clock, log }: Ports, { due, all, start }: DueOptions): () => Promise<void> {
   /** Losses after which a plan has begun. An incident may stay known for longer than the runs are kept. */
   const settled = new Set<string>();
   return async () => {
@@ -86,7 +86,7 @@ export function createDueStarts({ due, all, start, log }: DueOptions): () => Pro
         continue;
       }
       const body = { plan, now: "unplanned", by: "holdfast", why: `the failover ${incident}` } as const;
-      const outcome = await start(loss, body, AbortSignal.timeout(writeMs));
+      const outcome = await start(loss, body, clock.timeout(storeTimeoutMs));
       if (outcome.kind !== "taken") continue;
       settled.add(loss);
       log("info", `the plan ${plan} has begun by itself`, { run: outcome.view.id, incident });

@@ -3,9 +3,6 @@
  * control store, the login and every other region are gone.
  */
 
-import type { AgentParts } from "../../agent/parts.ts";
-import { missingCapacity } from "../../agent/status/outlook.ts";
-import { readIncidents } from "../../agent/store/incidents.ts";
 import { urlOf } from "../../core/model/address.ts";
 import { type PastTime, type PlanPlace, type PlansView, pageOf } from "../../core/model/plan.ts";
 import { percentile } from "../../core/model/primitives/percentile.ts";
@@ -15,6 +12,7 @@ import type { SpanMs } from "../../core/model/time.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { majorityOf, votersOf } from "../../core/model/voters.ts";
 import { type IncidentRecord, measured } from "../../core/review/incident.ts";
+import type { Runtime } from "../../runtime/runtime.ts";
 import { type ExpandedPlan, expandPlan, planNames } from "./decisions/expand.ts";
 import { planMarkdown } from "./decisions/page.ts";
 import type { PlanFacts } from "./decisions/region-plans.ts";
@@ -24,7 +22,10 @@ import { pastKey, viewPlan, whyStuck } from "./decisions/view.ts";
 export interface PlansOptions {
   readonly topology: Topology;
   readonly region: string;
-  readonly parts: Pick<AgentParts, "clock" | "store" | "plans" | "log">;
+  /** Saves all plans on the disk of this host, and their pages by name. undefined: they are not saved. */
+  readonly keep: ((view: PlansView, pages: Readonly<Record<string, string>>) => Promise<void>) | undefined;
+  readonly incidents: () => Promise<readonly IncidentRecord[]>;
+  readonly shortWithout: (status: StatusView) => NonNullable<PlanFacts["shortWithout"]>;
   readonly view: () => StatusView;
   readonly whyNoDrain: (region: string) => string;
   /** Carried out before. */
@@ -37,8 +38,6 @@ export interface Plans {
   facts(): PlanFacts;
   /** null: there is none of this name. */
   expand(name: string): ExpandedPlan | null;
-  /** Keeps what has changed. Never rejects. */
-  look(): Promise<void>;
 }
 
 const pastEveryMs = 300_000;
@@ -47,9 +46,8 @@ const recordedWithinMs = 30_000;
 /** People see by the time on the page that somebody still looks after it. */
 const writtenEveryMs = 3_600_000;
 
-export function createPlans(options: PlansOptions): Plans {
-  const { topology, region, parts, whyNoDrain } = options;
-  const { clock, store, log } = parts;
+export function startCatalog({ clock, every }: Runtime, options: PlansOptions): Plans {
+  const { topology, region, keep, whyNoDrain } = options;
   const names = planNames(topology);
   const voters = votersOf(topology);
   const places = topology.regions.map(({ name }) => placeOf(topology, name));
@@ -60,7 +58,7 @@ export function createPlans(options: PlansOptions): Plans {
 
   const factsOf = (status: StatusView): PlanFacts => ({
     ...{ topology, view: status, whyNoDrain },
-    shortWithout: (left) => missingCapacity(topology, status.services, [left]),
+    shortWithout: options.shortWithout(status),
     // A change of primary is timed best by its own record.
     past: { ...stepTimes(options.runs()), ...past },
   });
@@ -88,34 +86,28 @@ export function createPlans(options: PlansOptions): Plans {
     if (epochs !== led.epochs) led = { epochs, since: clock.now() };
     const isFresh = clock.now() - led.since < recordedWithinMs;
     if (!isFresh && clock.now() - pastReadAt < pastEveryMs) return;
-    past = pastTimes(await readIncidents(store));
+    past = pastTimes(await options.incidents());
     pastReadAt = clock.now();
   };
 
-  return {
-    view,
-    facts: () => factsOf(options.view()),
-    expand: (name) => expandPlan(factsOf(options.view()), name),
-    async look() {
-      // What an agent computes that hears nobody would replace the plan that is needed now.
-      const status = options.view();
-      if (parts.plans === undefined || status.isStoreLost || status.storeSeenMsAgo === null) return;
-      try {
-        await readPast(status);
-        const now = view();
-        const text = JSON.stringify({ ...now, at: 0 });
-        if (text === kept.text && clock.now() - kept.at < writtenEveryMs) return;
-        const iso = (at: number) => `${new Date(at).toISOString().slice(0, 16).replace("T", " ")} UTC`;
-        const pages = now.plans.map((plan) => [pageOf(plan), planMarkdown(now, plan, iso)]);
-        await parts.plans.keep(now, Object.fromEntries(pages));
-        kept = { text, at: clock.now() };
-      } catch (error) {
-        log("warning", "the plans on this host's disk are older than what is known now", {
-          because: (error as Error).message,
-        });
-      }
-    },
-  };
+  every("saving the plans on this host's disk", 10_000, async () => {
+    // What an agent computes that hears nobody would replace the plan that is needed now.
+    const status = options.view();
+    if (keep === undefined || status.isStoreLost || status.storeSeenMsAgo === null) return;
+    await readPast(status);
+    const now = view();
+    const text = JSON.stringify({ ...now, at: 0 });
+    if (text === kept.text && clock.now() - kept.at < writtenEveryMs) return;
+    const iso = (at: number) => `${new Date(at).toISOString().slice(0, 16).replace("T", " ")} UTC`;
+    await keep(
+      now,
+      Object.fromEntries(now.plans.map((plan) => [pageOf(plan), planMarkdown(now, plan, iso)])),
+    );
+    kept = { text, at: clock.now() };
+  });
+
+  const facts = () => factsOf(options.view());
+  return { view, facts, expand: (name) => expandPlan(facts(), name) };
 }
 
 /** Until customers were served again, not until the last step. */

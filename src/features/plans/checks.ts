@@ -1,20 +1,22 @@
 /** Tries what the steps of all plans need of this host, and changes nothing: commands, files, and whether others answer. */
 
-import type { AgentParts, PlanParts } from "../../agent/parts.ts";
 import type { PlanCheck } from "../../core/model/plan.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { readToken } from "../../host/token.ts";
+import type { HostCommands } from "../../ports/host-commands.ts";
+import type { Prober } from "../../ports/prober.ts";
 import type { Plans } from "./catalog.ts";
 import { planNames } from "./decisions/expand.ts";
 import { whyImpossible } from "./decisions/view.ts";
-import { type Gauge, isMeasuredIn } from "./measurements.ts";
+import { isMeasuredIn, type Measurements } from "./measurements.ts";
 
 interface Options {
   readonly topology: Topology;
   readonly region: string;
-  readonly parts: Pick<AgentParts, "prober"> & { readonly plans?: PlanParts };
+  readonly prober: Prober;
+  readonly commands: HostCommands | undefined;
   readonly plans: Plans;
-  readonly gauge: Gauge;
+  readonly measurements: Measurements;
 }
 
 const answerWithinMs = 2000;
@@ -22,9 +24,10 @@ const answerWithinMs = 2000;
 export async function checkPlans({
   topology,
   region,
-  parts,
+  prober,
+  commands,
   plans,
-  gauge,
+  measurements,
 }: Options): Promise<readonly PlanCheck[]> {
   const facts = plans.facts();
   const all = planNames(topology).flatMap((name) => {
@@ -44,7 +47,7 @@ export async function checkPlans({
       const told = { plan, step: id };
       if (act.kind === "command") {
         const isMeant = act.region === null ? (act.about ?? about) !== region : act.region === region;
-        const because = parts.plans?.commands.whyNot(act.run) ?? "this agent carries no plans out";
+        const because = commands?.whyNot(act.run) ?? "this agent carries no plans out";
         return {
           ...told,
           by: act.region ?? "any",
@@ -60,7 +63,7 @@ export async function checkPlans({
               return `there is no file ${act.tokenFile}`;
             // Not only in an outage, when the disk of this host may hang.
             await import("../../host/network/external-fetch.ts");
-            return (await parts.prober.dependency(new URL(act.url).origin, answerWithinMs)).problem;
+            return (await prober.dependency(new URL(act.url).origin, answerWithinMs)).problem;
           }),
         };
       // Whether it is true now says nothing; whether it can be asked does.
@@ -68,7 +71,7 @@ export async function checkPlans({
       if (condition?.kind === "prometheus" || condition?.kind === "rows") {
         if (!isMeasuredIn(region, condition, topology, facts.view))
           return { ...told, by: "all", because: "" };
-        const because = await once(JSON.stringify(condition), () => gauge.whyNoAnswer(condition));
+        const because = await once(JSON.stringify(condition), () => measurements.whyNoAnswer(condition));
         return { ...told, by: "all", because };
       }
       return { ...told, by: "all", because: whyImpossible(facts, act) };

@@ -2,8 +2,8 @@
  * Tries the steps of people's own plans once a day. Each agent writes what its host lacks into the control store and reads that of the
  * others: one agent sends the messages for all, and a command is missing only if no host allows it.
  */
+
 import { z } from "zod";
-import type { AgentParts } from "../../agent/parts.ts";
 import { isAlive } from "../../core/model/needed.ts";
 import type { PlanCheck, PlanChecksView, PlanTrouble } from "../../core/model/plan.ts";
 import { recordKeys } from "../../core/model/record.ts";
@@ -12,27 +12,21 @@ import type { SpanMs } from "../../core/model/time.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
 import { readAs } from "../../host/files/read-as.ts";
+import type { Runtime } from "../../runtime/runtime.ts";
+import { updateRecord } from "../../runtime/writes.ts";
 import { troublesIn } from "./decisions/troubles.ts";
 
 interface Options {
   readonly topology: Topology;
   readonly region: string;
-  readonly parts: Pick<AgentParts, "clock" | "store" | "log">;
   readonly view: () => StatusView;
   /** Tries the steps on this host. */
   readonly check: () => Promise<readonly PlanCheck[]>;
 }
 
-export interface DailyChecks {
-  troubles(): readonly PlanTrouble[];
-  /** Never rejects. While a step would fail it is tried each time, so that the end of that is known soon. */
-  look(): Promise<void>;
-}
-
-/** At a start, neither PostgreSQL nor others may be there yet. */
-const firstAfterMs: SpanMs = 300_000;
+/** Also the delay after a start, when PostgreSQL and other services may not be there yet. */
+const everyMs: SpanMs = 300_000;
 const dayMs: SpanMs = 86_400_000;
-const storeWithinMs: SpanMs = 5000;
 
 const record = z.looseObject({
   schema: z.literal(1),
@@ -42,30 +36,33 @@ const record = z.looseObject({
   steps: z.array(z.looseObject({ plan: z.string(), step: z.string(), by: z.string(), because: z.string() })),
 });
 
-export function createDailyChecks({ topology, region, parts, view, check }: Options): DailyChecks {
-  const { clock, store, log } = parts;
+/** Returns what would fail. Such a step is tried in each round, so that its recovery is known soon. */
+export function startDailyChecks(
+  runtime: Runtime,
+  { topology, region, view, check }: Options,
+): () => readonly PlanTrouble[] {
+  const { clock, store } = runtime;
   const { plans = [], dataStores, digest } = topology;
   const hasOwnSteps = plans.length > 0 || dataStores.some(({ checks }) => checks);
   const startedAt = clock.now();
   let lookedAt: number | null = null;
   let found: readonly PlanTrouble[] = [];
 
-  const tell = async () => {
+  const publish = async () => {
     const steps = (await check()).filter(({ plan, by, because }) => {
       // What Holdfast computes is always as good as it can be.
       const isOwn = !["leave", "return"].includes(nameOf(plan));
       return isOwn && (by === "any" || (because !== "" && (by === "all" || by === region)));
     });
-    const [key, signal] = [recordKeys.planChecks(region), AbortSignal.timeout(storeWithinMs)];
-    const text = JSON.stringify({ schema: 1, digest, region, steps });
-    const before = await store.get(key, signal);
-    const outcome =
-      before?.value === text ? null : await store.compareAndSwap(key, before?.revision ?? 0, text, signal);
-    if (outcome === null || outcome.kind === "succeeded") lookedAt = clock.now();
+    const next = { schema: 1, digest, region, steps };
+    const { kind } = await updateRecord(runtime, recordKeys.planChecks(region), (before) =>
+      before?.value === JSON.stringify(next) ? "" : next,
+    );
+    if (kind === "succeeded" || kind === "skipped") lookedAt = clock.now();
   };
 
-  const hear = async (): Promise<readonly PlanTrouble[]> => {
-    const { records } = await store.list(recordKeys.planChecks(""), AbortSignal.timeout(storeWithinMs));
+  const collect = async (): Promise<readonly PlanTrouble[]> => {
+    const { records } = await store.list(recordKeys.planChecks(""), clock.timeout(5000));
     const status = view();
     const alive = votersOf(topology).filter((name) => isAlive(status, name));
     const heard = records
@@ -81,19 +78,13 @@ export function createDailyChecks({ topology, region, parts, view, check }: Opti
     return [...new Map(all.map((one) => [`${one.plan}/${one.step}`, one])).values()];
   };
 
-  return {
-    troubles: () => found,
-    async look() {
-      const now = clock.now();
-      if (!hasOwnSteps || now - startedAt < firstAfterMs) return;
-      try {
-        if (lookedAt === null || dayMs <= now - lookedAt || found.length > 0) await tell();
-        found = await hear();
-      } catch (error) {
-        log("warning", "the steps of plans could not be tried", { because: (error as Error).message });
-      }
-    },
-  };
+  runtime.every("the daily check of plans", everyMs, async () => {
+    const now = clock.now();
+    if (!hasOwnSteps || now - startedAt < everyMs) return;
+    if (lookedAt === null || dayMs <= now - lookedAt || found.length > 0) await publish();
+    found = await collect();
+  });
+  return () => found;
 }
 
 /** Without the region that it would be run for. */

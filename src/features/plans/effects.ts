@@ -1,24 +1,43 @@
 /** Does what a step says: an order of Holdfast as people give it, a command that this host allows, or a request. */
-import { setTimeout as pause } from "node:timers/promises";
-import type { Ordering } from "../../agent/api/ordering.ts";
-import { wholeDrain } from "../../agent/orders/drains.ts";
+import { once } from "node:events";
 import type { AgentState } from "../../core/machine/state.ts";
 import { withoutLogin } from "../../core/model/address.ts";
 import type { PlanStep, StepAct } from "../../core/model/plan.ts";
 import type { Run } from "../../core/model/run.ts";
-import type { Problem, StatusView } from "../../core/model/status.ts";
+import type { StatusView } from "../../core/model/status.ts";
+import { type DrainBody, type LevelBody, type RequestBody, wholeDrain } from "../../core/model/status.ts";
 import { sayWhy, wasNeverSent } from "../../host/network/failure.ts";
 import { answerText } from "../../host/network/response-text.ts";
 import { readToken } from "../../host/token.ts";
+import type { AuditNote } from "../../ports/audit.ts";
+import type { Clock } from "../../ports/clock.ts";
 import type { HostCommands } from "../../ports/host-commands.ts";
+import type { Refused } from "../../runtime/problem.ts";
+import { retry, sleep } from "../../runtime/waiting.ts";
+import type { StepTask } from "./decisions/controller.ts";
 import { isDrained, whyNotDone } from "./decisions/measure.ts";
 import { alreadyDone, type Effect, isRepeatable } from "./decisions/run.ts";
 
+/** Gives the orders that operators give. */
+export interface Orders {
+  submit(
+    id: string,
+    body: RequestBody,
+    signal: AbortSignal,
+  ): Promise<{ readonly kind: "accepted" } | Refused>;
+  drain(region: string, body: DrainBody, signal: AbortSignal): Promise<Ordered>;
+  degrade(service: string, body: LevelBody, signal: AbortSignal): Promise<Ordered>;
+}
+
+type Ordered = { readonly kind: "ordered" } | Refused;
+
 export interface EffectParts {
+  readonly clock: Clock;
   readonly region: string;
   readonly state: () => AgentState;
   readonly view: () => StatusView;
-  readonly ordering: Ordering;
+  readonly ordering: Orders;
+  readonly note: (note: AuditNote) => Promise<void>;
   readonly commands: HostCommands;
   readonly digest: (text: string) => string;
 }
@@ -27,8 +46,9 @@ export interface EffectParts {
 const tryForMs = 60_000;
 const againAfterMs = 1000;
 const stepMs = 2500;
-/** A longer one would be over at once. */
-const timerMaxMs = 2 ** 31 - 1;
+/** RUN-2: others take a silent agent for gone only after more than twice as long. */
+const beginWithinMs = 2000;
+const noteWithinMs = 1000;
 const followEveryMs = 200;
 
 /** Why this agent cannot do it; empty: it can. */
@@ -41,10 +61,45 @@ export function whyNotHere({ region, commands }: EffectParts, run: Run, act: Ste
   return commands.whyNot(act.run);
 }
 
+/** Performs a step and audits it. An agent that stops does not interrupt the step, nor wait for it: others find out what came of it. */
+export function performTask(
+  parts: EffectParts,
+  { run, step, decidedAt }: StepTask,
+  isPaused: boolean,
+  stopping: AbortSignal,
+): Promise<Effect> {
+  const key = `${run.id}/${step.id}/${run.progress[step.id]?.tries ?? 1}`;
+  const audited = async (): Promise<Effect> => {
+    const effect: Effect =
+      isPaused || beginWithinMs < parts.clock.now() - decidedAt
+        ? { kind: "not-begun", because: `the agent of ${parts.region} was held up before it began` }
+        : await perform(parts, run, step, key);
+    const { kind, because } = effect;
+    const noted = parts.note({
+      ...{
+        id: `run/${key}`,
+        who: `agent ${parts.region}`,
+        how: "rule",
+        act: `plan step ${step.id}`,
+        epoch: 0,
+      },
+      on: "dataStore" in step.act ? step.act.dataStore : (run.region ?? ""),
+      outcome: kind === "failed" || kind === "not-begun" ? "refused" : kind,
+      why: `${run.plan}, begun by ${run.by}`,
+      evidence: { run: run.id, ...(because !== "" && { because }) },
+    });
+    // A disk that hangs would keep the step from the others, who see that this agent lives.
+    await Promise.race([noted, sleep(parts.clock, noteWithinMs)]);
+    return effect;
+  };
+  return Promise.race([audited(), once(stopping, "abort").then(() => Promise.reject(stopping.reason))]);
+}
+
 /** `key`: the same in each repetition. Never rejects. */
 export async function perform(parts: EffectParts, run: Run, step: PlanStep, key: string): Promise<Effect> {
   const { act } = step;
-  const signal = AbortSignal.timeout(Math.min(step.withinMs ?? 600_000, timerMaxMs));
+  const { clock, ordering } = parts;
+  const signal = clock.timeout(step.withinMs ?? 600_000);
   // Who approves a failover is seldom the person who has started the plan.
   const approval = run.answers.findLast((given) => given.step === step.id && given.answer === "approve");
   const by = `${approval?.by ?? run.by} (plan ${run.plan})`;
@@ -63,11 +118,11 @@ export async function perform(parts: EffectParts, run: Run, step: PlanStep, key:
           by,
           why,
         };
-        return await ordered(() => parts.ordering.drain(act.region, body, AbortSignal.timeout(stepMs)));
+        return await ordered(clock, () => ordering.drain(act.region, body, clock.timeout(stepMs)));
       }
       case "degrade": {
         const body = { level: act.level, forMs: 0, by, why };
-        return await ordered(() => parts.ordering.degrade(act.service, body, AbortSignal.timeout(stepMs)));
+        return await ordered(clock, () => ordering.degrade(act.service, body, clock.timeout(stepMs)));
       }
       case "switchover":
       case "failback":
@@ -79,7 +134,7 @@ export async function perform(parts: EffectParts, run: Run, step: PlanStep, key:
         return await parts.commands.run(act.run, told, signal);
       }
       case "request":
-        return await send(act, key, signal);
+        return await send(clock, act, key, signal);
       default:
         return { kind: "done", because: "" };
     }
@@ -88,68 +143,69 @@ export async function perform(parts: EffectParts, run: Run, step: PlanStep, key:
   }
 }
 
-/** Tries again while the control store is silent: an order that arrives twice is the same order. */
-async function ordered(
-  order: () => Promise<
-    { readonly kind: "ordered" } | { readonly kind: "refused"; readonly problem: Problem }
-  >,
+/** Repeats `attempt` while it returns a string: the reason of a failure that may pass. */
+async function persist(
+  clock: Clock,
+  attempt: (lastFailure: string) => Promise<Effect | string>,
+  ...signals: readonly AbortSignal[]
 ): Promise<Effect> {
-  for (const until = performance.now() + tryForMs; ; await pause(againAfterMs)) {
+  let because = "";
+  const effect = await retry(clock, againAfterMs, clock.timeout(tryForMs, ...signals), async () => {
+    const result = await attempt(because);
+    if (typeof result !== "string") return result;
+    because = result;
+    return undefined;
+  });
+  return effect ?? { kind: "failed", because: because || "it took too long" };
+}
+
+/** Tries again while the control store is silent: an order that arrives twice is the same order. */
+function ordered(clock: Clock, order: () => Promise<Ordered>): Promise<Effect> {
+  return persist(clock, async () => {
     const outcome = await order();
     if (outcome.kind === "ordered") return { kind: "done", because: "" };
     const { code, detail } = outcome.problem;
     const isSilent = code === "HOLDFAST_REQUEST_UNAVAILABLE" || code === "HOLDFAST_REQUEST_OUTCOME_UNKNOWN";
-    if (!isSilent || until < performance.now()) return { kind: "failed", because: detail };
-  }
+    return isSilent ? detail : { kind: "failed", because: detail };
+  });
 }
 
 type Change = Extract<StepAct, { kind: "switchover" | "failback" | "approve" }>;
 
 /** Each request is for the epoch that it changes. So one that arrives late, or twice, moves nothing again. */
-async function change(
-  { state, view, ordering, digest }: EffectParts,
+function change(
+  { clock, state, view, ordering, digest }: EffectParts,
   act: Change,
   said: { readonly by: string; readonly why: string },
   key: string,
   signal: AbortSignal,
 ): Promise<Effect> {
   const { dataStore } = act;
-  let refusal = "";
-  for (const until = performance.now() + tryForMs; performance.now() < until && !signal.aborted; ) {
+  const attempt = async (refusal: string): Promise<Effect | string> => {
     if (whyNotDone(act, view()) === "")
       return { kind: "done", ...(refusal === "" ? alreadyDone : { because: "" }) };
     const ifEpoch = state().dataStores[dataStore]?.lease?.record.epoch;
     if (ifEpoch === undefined) return { kind: "failed", because: `${dataStore} has no primary yet` };
-    const id = digest(`${key} ${ifEpoch} ${refusal === "" ? "" : Math.floor(performance.now())}`).slice(
-      0,
-      16,
-    );
+    const id = digest(`${key} ${ifEpoch} ${refusal === "" ? "" : Math.floor(clock.now())}`).slice(0, 16);
     const toRegion = act.kind === "approve" ? null : act.toRegion;
     const body = { kind: act.kind, dataStore, toRegion, ifEpoch, ...said };
-    const outcome = await ordering.submit(id, body, AbortSignal.timeout(stepMs));
-    if (outcome.kind === "refused") refusal = outcome.problem.detail;
-    else {
-      const { status, detail } = await followed(state, id, signal);
-      // What came of it is measured next.
-      if (status === "succeeded" || status === "unknown") return { kind: "done", because: detail };
-      if (status === "failed") return { kind: "failed", because: detail };
-      refusal = detail;
-    }
-    await pause(againAfterMs);
-  }
-  return { kind: "failed", because: refusal || "it took too long" };
-}
-
-async function followed(state: () => AgentState, id: string, signal: AbortSignal) {
-  for (const until = performance.now() + tryForMs; performance.now() < until && !signal.aborted; ) {
-    const record = state().requests[id]?.record;
-    if (record && record.status !== "pending" && record.status !== "running") return record;
-    await pause(followEveryMs);
-  }
-  return { status: "refused", detail: "nobody has taken the request up in time" } as const;
+    const outcome = await ordering.submit(id, body, clock.timeout(stepMs));
+    if (outcome.kind === "refused") return outcome.problem.detail;
+    const finished = await retry(clock, followEveryMs, clock.timeout(tryForMs, signal), () => {
+      const record = state().requests[id]?.record;
+      return record?.status === "pending" || record?.status === "running" ? undefined : record;
+    });
+    if (!finished) return "nobody has taken the request up in time";
+    const { status, detail: because } = finished;
+    // What came of it is measured next.
+    if (status === "succeeded" || status === "unknown") return { kind: "done", because };
+    return status === "failed" ? { kind: "failed", because } : because;
+  };
+  return persist(clock, attempt, signal);
 }
 
 async function send(
+  clock: Clock,
   act: Extract<StepAct, { kind: "request" }>,
   key: string,
   signal: AbortSignal,
@@ -165,8 +221,7 @@ async function send(
   const what = `${act.method} ${withoutLogin(act.url)}`;
   // Most agents never need it.
   const { fetchOutside } = await import("../../host/network/external-fetch.ts");
-  for (const until = performance.now() + tryForMs; ; await pause(againAfterMs)) {
-    const isLast = until < performance.now() || signal.aborted;
+  const attempt = async (): Promise<Effect | string> => {
     try {
       const response = await fetchOutside(act.url, { method: act.method, headers, body: act.body, signal });
       const said = (await answerText(response)).trim().slice(0, 200);
@@ -174,13 +229,12 @@ async function send(
       const because = `${what}: status ${response.status}${said && `: ${said}`}`;
       if (isGood) return { kind: "done", because: `status ${response.status}` };
       const isBusy = response.status === 429 || response.status >= 500;
-      if (!isBusy || !isRepeatable(act) || isLast) return { kind: "failed", because };
+      return isBusy && isRepeatable(act) ? because : { kind: "failed", because };
     } catch (error) {
       const cause = (error as Error).cause ?? error;
       const because = `${what}: ${sayWhy(cause, null)}`;
-      const isCertain = wasNeverSent(cause);
-      if (!isCertain && !isRepeatable(act)) return { kind: "unknown", because };
-      if (isLast) return { kind: "failed", because };
+      return wasNeverSent(cause) || isRepeatable(act) ? because : { kind: "unknown", because };
     }
-  }
+  };
+  return await persist(clock, attempt, signal);
 }

@@ -1,23 +1,25 @@
 /** Measures what the status does not tell: journeys, a Prometheus, rows, and whether customers are really served. */
 
-import { entranceOf, isHarmless } from "../../agent/checks/synthetic-checks.ts";
-import { countsOf, difference } from "../../agent/history/reviews.ts";
-import type { AgentParts } from "../../agent/parts.ts";
 import { withoutLogin } from "../../core/model/address.ts";
+import { entranceOf, isHarmless, nearestEntrance } from "../../core/model/journey.ts";
 import { isAlive } from "../../core/model/needed.ts";
 import type { Condition } from "../../core/model/plan.ts";
 import type { RequestCounts } from "../../core/model/review/review.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { Service, Topology } from "../../core/model/topology.ts";
-import type { PlaneView } from "../../core/model/traffic/plane.ts";
+import type { PlaneView, RoutersView } from "../../core/model/traffic/plane.ts";
 import { votersOf } from "../../core/model/voters.ts";
+import { countsOf, difference } from "../../core/review/request-counts.ts";
 import { sayWhy } from "../../host/network/failure.ts";
 import { answerText } from "../../host/network/response-text.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { Database } from "../../ports/database.ts";
+import type { Prober } from "../../ports/prober.ts";
 import { type Answers, compareAnswers } from "./decisions/compare.ts";
 import { isDrained, leadersOf, whyNot } from "./decisions/measure.ts";
 
-export interface Gauge {
+export interface Measurements {
   /** Empty: it is true. null: it was not measured yet in the last `withinMs`, or another agent measures it. */
   whyNot(condition: Condition, withinMs?: SpanMs): string | null;
   /** Whether a look in the last `withinMs` has shown that it does not come true. */
@@ -31,7 +33,12 @@ type Question = Extract<Condition, { kind: "prometheus" | "rows" }>;
 interface Options {
   readonly topology: Topology;
   readonly region: string;
-  readonly parts: Pick<AgentParts, "clock" | "planes" | "prober" | "members">;
+  readonly parts: {
+    readonly clock: Clock;
+    readonly planes: { view(signal: AbortSignal): Promise<RoutersView> };
+    readonly prober: Prober;
+    readonly members: ReadonlyMap<string, { readonly database: Pick<Database, "answer"> }>;
+  };
   readonly view: () => StatusView;
 }
 
@@ -60,7 +67,7 @@ interface Compared {
   readonly isWorse: boolean;
 }
 
-export function createGauge({ topology, region, parts, view }: Options): Gauge {
+export function createMeasurements({ topology, region, parts, view }: Options): Measurements {
   const { clock, planes, prober, members } = parts;
   const measured = new Map<string, Measured>();
   const measuring = new Set<string>();
@@ -70,10 +77,7 @@ export function createGauge({ topology, region, parts, view }: Options): Gauge {
   let counting: { readonly counts: RequestCounts; readonly at: InstantMs; readonly before: string } | null =
     null;
 
-  // Who only votes enters where others do.
-  const entrance = [region, ...topology.regions.map(({ name }) => name)].reduce<
-    ReturnType<typeof entranceOf>
-  >((found, name) => found ?? entranceOf(topology, name), null);
+  const entrance = nearestEntrance(topology, region);
 
   const passes = async (service: Service, sinceAt: InstantMs, name?: string): Promise<string> => {
     if (entrance === null) return "";
@@ -97,7 +101,7 @@ export function createGauge({ topology, region, parts, view }: Options): Gauge {
   ): Promise<string> => {
     const { service, region: where, requests, worseBy, forMs } = condition;
     const key = JSON.stringify(condition);
-    const { planes: each } = await planes.view(AbortSignal.timeout(askWithinMs));
+    const { planes: each } = await planes.view(clock.timeout(askWithinMs));
     const now = answersOf(each, condition, trialOf(view(), service, where));
     const last = compared.get(key);
     const isOld =
@@ -120,7 +124,7 @@ export function createGauge({ topology, region, parts, view }: Options): Gauge {
 
   /** Requests of real clients, at the edges of this region. */
   const countRequests = async (sinceAt: InstantMs): Promise<string> => {
-    const counts = await countsOf(planes);
+    const counts = countsOf(await planes.view(clock.timeout(2000)));
     // Another agent may have ended the step before in the middle of a count.
     const isOld = counting === null || counting.at < sinceAt || oldAfterMs < clock.now() - counting.at;
     const since = isOld || counting === null ? { counts, at: clock.now(), before: "" } : counting;
@@ -142,7 +146,7 @@ export function createGauge({ topology, region, parts, view }: Options): Gauge {
 
   /** Rejects if there is no answer. */
   const ask = async (question: Question): Promise<string> => {
-    if (question.kind === "prometheus") return await askPrometheus(question);
+    if (question.kind === "prometheus") return await askPrometheus(clock, question);
     const member = topology.dataStores
       .filter(({ name, shared }) => (shared?.of ?? name) === question.dataStore)
       .flatMap((store) => store.members)
@@ -317,10 +321,13 @@ function describeStatus(status: number): string {
     : `status ${status}`;
 }
 
-async function askPrometheus({ url, query }: Extract<Condition, { kind: "prometheus" }>): Promise<string> {
+async function askPrometheus(
+  clock: Clock,
+  { url, query }: Extract<Condition, { kind: "prometheus" }>,
+): Promise<string> {
   const place = `${url.replace(/\/+$/, "")}/api/v1/query?query=${encodeURIComponent(query)}`;
   const { fetchOutside } = await import("../../host/network/external-fetch.ts");
-  const response = await fetchOutside(place, { signal: AbortSignal.timeout(askWithinMs) });
+  const response = await fetchOutside(place, { signal: clock.timeout(askWithinMs) });
   const { data, error } = prometheusResponseIn(await answerText(response));
   if (!response.ok || !data)
     throw new Error(`${withoutLogin(url)} refuses ${query}: ${error ?? describeStatus(response.status)}`);

@@ -1,10 +1,17 @@
 /**
- * Runs as text of the control store. They are signed, since they say where agents send requests, what commands are told, and what people
+ * Runs in the control store. They are signed, since they say where agents send requests, what commands are told, and what people
  * have approved: who can only write to the store cannot make one, or change it.
  */
+
 import { z } from "zod";
-import type { Seal } from "../../agent/people/sessions.ts";
+import type { Revision } from "../../core/model/id.ts";
+import { recordKeys } from "../../core/model/record.ts";
 import type { Run } from "../../core/model/run.ts";
+import type { Seal } from "../../ports/secrets.ts";
+import { watchRecords } from "../../runtime/records.ts";
+import type { Runtime } from "../../runtime/runtime.ts";
+import { writeUntilKnown } from "../../runtime/writes.ts";
+import type { StoredRun } from "./decisions/controller.ts";
 
 /** A word of a later version: nobody who reads it so acts on the run. */
 const word = <const Known extends string>(...known: readonly Known[]) =>
@@ -56,14 +63,85 @@ const acts: Readonly<Record<Run["steps"][number]["act"]["kind"], true>> = {
   ...{ command: true, request: true, person: true, approval: true, wait: true },
 };
 
+export interface RecordParts {
+  readonly seal: Seal;
+  /** On the disk of this host: run, and when it started -> how often its record was written (RUN-5). */
+  readonly marks: {
+    read(): Readonly<Record<string, number>>;
+    keep(marks: Readonly<Record<string, number>>): Promise<void>;
+  };
+}
+
+export type RunRecords = ReturnType<typeof watchRuns>;
+
+/** Finished runs in the control store. */
+export const keptMax = 50;
+/** Runs that this host knows to be finished, long after the store has forgotten them. */
+const marksMax = 2000;
+
+export function watchRuns(runtime: Runtime, { seal, marks }: RecordParts) {
+  const written = new Map(Object.entries(marks.read()));
+  let areMarksSaved = true;
+  const decode = (text: string, before: StoredRun | undefined): StoredRun | undefined => {
+    const read = readRun(text, seal);
+    if (read.kind === "unreadable")
+      return void runtime.log("alarm", "ignored a run of a plan in the control store", {
+        because: read.because,
+      });
+    const { id, at, writes } = read.run;
+    // Once the store has forgotten a run, another one may get its id.
+    const mark = `${id} ${at}`;
+    if (writes < (written.get(mark) ?? 0)) {
+      runtime.log("alarm", "somebody has put an older record of a plan back into the control store", {
+        run: id,
+      });
+      return before && { ...before, isReplaced: true };
+    }
+    areMarksSaved &&= writes === written.get(mark);
+    written.delete(mark);
+    written.set(mark, writes);
+    return read;
+  };
+  const { seen, write, refresh } = watchRecords(runtime, recordKeys.run(""), decode, ({ run }) =>
+    runText({ ...run, writes: run.writes + 1 }, seal),
+  );
+  const each = () => [...seen.values()].sort((a, b) => b.record.run.at - a.record.run.at);
+  /** Drops the finished runs beyond the newest `count` from the cache. */
+  const forgetBeyond = (count: number) =>
+    each()
+      .slice(count)
+      .filter(({ record: { run } }) => run.ended !== null && seen.delete(recordKeys.run(run.id)));
+  return {
+    refresh,
+    /** The newest first. */
+    each,
+    all: () => each().map(({ record }) => record.run),
+    get: (id: string) => seen.get(recordKeys.run(id)),
+    /** RUN-1: a conflict means that another agent, or an operator, was faster. */
+    write: (run: Run, expect: Revision, signal?: AbortSignal) =>
+      write(recordKeys.run(run.id), expect, { run, isKnown: true }, signal),
+    async saveMarks() {
+      if (areMarksSaved) return;
+      areMarksSaved = true;
+      for (const id of [...written.keys()].slice(0, -marksMax)) written.delete(id);
+      await marks.keep(Object.fromEntries(written));
+    },
+    async deleteOldest() {
+      for (const { record, revision } of forgetBeyond(keptMax))
+        await writeUntilKnown(runtime, recordKeys.run(record.run.id), revision, null);
+    },
+    /** The watch does not report deleted runs, but the store never has so many. */
+    forgetGone: () => void forgetBeyond(2 * keptMax),
+  };
+}
+
 export function runText(run: Run, seal: Seal): string {
   const told = { ...run, steps: JSON.stringify(run.steps) };
   return JSON.stringify({ ...told, ...seal.sign(signed(told)) });
 }
 
 export type ReadRun =
-  /** `isKnown` false: a newer version has written something that this one must leave alone. */
-  | { readonly kind: "read"; readonly run: Run; readonly isKnown: boolean }
+  | ({ readonly kind: "read" } & StoredRun)
   | { readonly kind: "unreadable"; readonly because: string };
 
 export function readRun(text: string, seal: Seal): ReadRun {

@@ -1,20 +1,22 @@
-/** What people want of runs of plans: that one begins, and what they answer to its questions. */
+/** Requests of operators: to start a run, and to answer its questions. */
 
-import type { RunOutcome } from "../../agent/api/handlers.ts";
-import type { AgentParts } from "../../agent/parts.ts";
 import type { PlanCase } from "../../core/model/plan.ts";
-import type { AnswerBody, Run, RunBody } from "../../core/model/run.ts";
+import type { AnswerBody, Run, RunBody, RunView } from "../../core/model/run.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import type { CasOutcome } from "../../ports/store.ts";
-import { problem, type RequestErrorCode } from "../../runtime/problem.ts";
+import { type Refused, refuse } from "../../runtime/problem.ts";
+import type { Runtime } from "../../runtime/runtime.ts";
+import { failureOf } from "../../runtime/writes.ts";
 import { answered, answersTo } from "./decisions/answers.ts";
 import { type ExpandedPlan, inCase } from "./decisions/expand.ts";
 import { viewRun } from "./decisions/run-view.ts";
 import { caseOf } from "./decisions/view.ts";
-import { keptMax, type RunRecords } from "./run-records.ts";
+import { keptMax, type RunRecords } from "./record.ts";
 import { withStartLock } from "./start-lock.ts";
 
-export interface RunOrders {
+export type RunOutcome = { readonly kind: "taken"; readonly view: RunView } | Refused;
+
+export interface RunRequests {
   /** The same request begins one run. */
   start(request: string, body: RunBody, signal: AbortSignal): Promise<RunOutcome>;
   /** `whyNotOther`: why the person who answers may not give the approval of the run, which takes somebody else; empty: they may. */
@@ -27,24 +29,22 @@ export interface RunOrders {
 }
 
 interface Options {
-  readonly parts: Pick<AgentParts, "clock" | "digest" | "store">;
+  readonly digest: (text: string) => string;
   readonly records: RunRecords;
   readonly view: () => StatusView;
   /** null: there is no such plan. */
   readonly expand: (name: string) => ExpandedPlan | null;
 }
 
-export function createRunOrders({ parts, records, view, expand }: Options): RunOrders {
-  const { clock, digest } = parts;
+export function createRunRequests(runtime: Runtime, { digest, records, view, expand }: Options): RunRequests {
+  const { clock } = runtime;
 
   /** RUN-6. The order of the store counts: clocks of hosts differ. */
   const lastOf = (plan: string): string =>
     records
       .each()
-      .filter(({ run }) => run.plan === plan)
-      .reduce((one, other) => (one.revision < other.revision ? other : one), {
-        ...{ run: { id: "none" }, revision: 0 },
-      }).run.id;
+      .filter(({ record }) => record.run.plan === plan)
+      .sort((a, b) => b.revision - a.revision)[0]?.record.run.id ?? "none";
 
   /**
    * Passes over earlier runs that this agent has not heard of yet, and those that nobody carries on, since they were signed with a key that
@@ -57,17 +57,17 @@ export function createRunOrders({ parts, records, view, expand }: Options): RunO
     for (let last = lastOf(plan), left = 2 * keptMax; ; left--) {
       const id = idAfter(last);
       const outcome = await records.write({ ...run, id }, 0, signal);
-      const other = records.get(id)?.run;
+      const other = records.get(id)?.record.run;
       const isPast = other === undefined || (other.ended !== null && other.request !== run.request);
       if (outcome.kind !== "conflict" || !isPast || left === 0) return outcomeOf(outcome, { ...run, id });
       last = id;
     }
   };
 
-  const start: RunOrders["start"] = async (request, { plan, now: wanted, by, why }, signal) => {
+  const start: RunRequests["start"] = async (request, { plan, now: wanted, by, why }, signal) => {
     const begunBy = () => records.all().find((run) => run.request === request);
     // The store may have a run that this agent has not heard of yet, and have forgotten some that it remembers.
-    if (!begunBy()) await records.read(signal).catch(() => undefined);
+    if (!begunBy()) await records.refresh(signal).catch(() => undefined);
     const known = begunBy();
     if (known) return { kind: "taken", view: viewRun(known) };
     const found = expand(plan);
@@ -88,7 +88,7 @@ export function createRunOrders({ parts, records, view, expand }: Options): RunO
       ...{ progress: {}, answers: [], isBack: false, ended: null },
     };
     const outcome = await writeFirst(run, signal);
-    await records.forgetOldest().catch(() => undefined);
+    await records.deleteOldest();
     if (outcome) return outcome;
     // Another agent has heard the same request, or another person was faster.
     const other = begunBy();
@@ -99,14 +99,14 @@ export function createRunOrders({ parts, records, view, expand }: Options): RunO
   return {
     async start(request, body, signal) {
       if (!expand(body.plan)?.excludes) return start(request, body, signal);
-      const outcome = await withStartLock(parts.store, request, signal, () => start(request, body, signal));
+      const outcome = await withStartLock(runtime, request, signal, () => start(request, body, signal));
       return outcome ?? refuse("HOLDFAST_REQUEST_CONFLICT", "another plan is being started: try again");
     },
     async answer(id, { step, answer, by, why }, whyNotOther, signal) {
       for (let tries = 0; tries < 5; tries++) {
         const found = records.get(id);
         if (!found) return refuse("HOLDFAST_REQUEST_UNKNOWN", `there is no run ${id}`);
-        const { run, revision, isKnown } = found;
+        const { run, isKnown } = found.record;
         if (!isKnown)
           return refuse(
             "HOLDFAST_REQUEST_CONFLICT",
@@ -127,7 +127,7 @@ export function createRunOrders({ parts, records, view, expand }: Options): RunO
         if (forbidden !== "") return refuse("HOLDFAST_REQUEST_FORBIDDEN", forbidden);
         const next = answered(run, { step: meant, answer, by, why, at: clock.wall() });
         if (typeof next === "string") return refuse("HOLDFAST_REQUEST_CONFLICT", next);
-        const outcome = outcomeOf(await records.write(next, revision, signal), next);
+        const outcome = outcomeOf(await records.write(next, found.revision, signal), next);
         if (outcome) return outcome;
       }
       return refuse("HOLDFAST_REQUEST_CONFLICT", "it changes at the same time: try again");
@@ -135,16 +135,8 @@ export function createRunOrders({ parts, records, view, expand }: Options): RunO
   };
 }
 
-function refuse(code: RequestErrorCode, detail: string): RunOutcome {
-  return { kind: "refused", problem: problem(code, detail) };
-}
-
 /** null: somebody else was faster. */
 function outcomeOf(outcome: CasOutcome, run: Run): RunOutcome | null {
   if (outcome.kind === "succeeded") return { kind: "taken", view: viewRun(run) };
-  if (outcome.kind === "conflict") return null;
-  return refuse(
-    "HOLDFAST_REQUEST_OUTCOME_UNKNOWN",
-    `the control store has not said whether it took it: ${outcome.because}`,
-  );
+  return outcome.kind === "conflict" ? null : refuse("HOLDFAST_REQUEST_OUTCOME_UNKNOWN", failureOf(outcome));
 }

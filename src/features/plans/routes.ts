@@ -1,8 +1,43 @@
 /** Routes for plans, and for runs of them. */
+
 import { z } from "zod";
-import { acts, looks, millis, text, whole, word } from "../../agent/api/answers.ts";
-import { answerBodySchema, runBodySchema } from "../../agent/api/schema.ts";
 import { runAnswers } from "../../core/model/run.ts";
+import { acts, by, looks, millis, text, whole, why, word } from "../../runtime/routes.ts";
+
+export const runBodySchema = z.strictObject({
+  plan: z
+    .string()
+    .regex(/^[a-z0-9-]{1,63}( [a-z0-9-]{1,63})?$/, "the name of a plan, and the region that it is run for")
+    .describe("such as: leave eu-west"),
+  now: z
+    .enum(["planned", "unplanned"])
+    .optional()
+    .describe("whether the region answers; absent: as it is now"),
+  by,
+  why,
+});
+
+export const answerBodySchema = z
+  .strictObject({
+    step: z
+      .string()
+      .max(500)
+      .optional()
+      .describe("absent: the only one that asks; undo and stop are about all"),
+    answer: z.enum(runAnswers),
+    by: by.describe("who answers"),
+    why,
+  })
+  .superRefine(({ answer, why }, context) => {
+    if (answer === "skip" && why === "")
+      context.addIssue({ code: "custom", path: ["why"], message: "say why the step is skipped" });
+  })
+  .meta({
+    anyOf: [
+      { properties: { answer: { enum: runAnswers.filter((one) => one !== "skip") } } },
+      { properties: { why: { minLength: 1 } }, required: ["why"] },
+    ],
+  });
 
 const step = z.looseObject({
   id: text.describe("unique in its plan"),

@@ -1,7 +1,6 @@
 /** Lets one start at a time check and write its run, for plans that share an included plan. Their runs have different keys (RUN-6). */
-import { setTimeout as sleep } from "node:timers/promises";
-import type { Store } from "../../ports/store.ts";
-import { writeUntilKnown } from "../../runtime/writes.ts";
+import { retry } from "../../runtime/waiting.ts";
+import { type StorePorts, writeUntilKnown } from "../../runtime/writes.ts";
 
 const key = "plan-start";
 const pollMs = 50;
@@ -10,26 +9,20 @@ const staleAfterLooks = 100;
 
 /** null: the lock was not free before the signal aborted. */
 export async function withStartLock<T>(
-  store: Store,
+  ports: StorePorts,
   request: string,
   signal: AbortSignal,
   start: () => Promise<T>,
 ): Promise<T | null> {
   let [held, looks] = [0, 0];
-  while (!signal.aborted) {
+  const lock = await retry(ports.clock, pollMs, signal, async () => {
     const expect = staleAfterLooks <= looks ? held : 0;
-    const outcome = await writeUntilKnown(store, key, expect, JSON.stringify({ schema: 1, request }), signal);
-    if (outcome.kind === "unknown") return null;
-    if (outcome.kind === "succeeded")
-      try {
-        return await start();
-      } finally {
-        await store.compareAndSwap(key, outcome.revision, null, AbortSignal.timeout(2000));
-      }
+    const outcome = await writeUntilKnown(ports, key, expect, JSON.stringify({ schema: 1, request }), signal);
+    if (outcome.kind !== "conflict") return outcome;
     const revision = outcome.current?.revision ?? 0;
-    looks = revision === held ? looks + 1 : 0;
-    held = revision;
-    await sleep(pollMs);
-  }
-  return null;
+    [held, looks] = [revision, revision === held ? looks + 1 : 0];
+    return undefined;
+  });
+  if (lock?.kind !== "succeeded") return null;
+  return await start().finally(() => writeUntilKnown(ports, key, lock.revision, null));
 }

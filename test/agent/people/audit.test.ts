@@ -5,8 +5,8 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "nod
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import type { AuditNote } from "../../../src/agent/people/audit.ts";
 import { entryIn, flawsOf, lateIn, lineAfter } from "../../../src/core/people/chain.ts";
+import type { AuditNote } from "../../../src/ports/audit.ts";
 import { type OpenRegion, openRegion, openSharedStore } from "./region.ts";
 
 const digest = (text: string) => createHash("sha256").update(text).digest("hex");

@@ -1,7 +1,9 @@
 /** Regions with people and an audit on one control store, without PostgreSQL: each with its API and its files. */
+
 import { cpSync, existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { FileAuditCopy, openStore, SecretsFolder, sealOf } from "../../../src/adapters/adapters.ts";
+import { systemClock } from "../../../src/adapters/system/clock.ts";
 import type { Guard } from "../../../src/agent/api/access.ts";
 import { createApi } from "../../../src/agent/api/api.ts";
 import { createAccess, toldOfAccess } from "../../../src/agent/people/access.ts";
@@ -35,7 +37,7 @@ export async function openRegion(root: string, name: string, store: Store, guard
   const first = join(root, "west", "secrets");
   if (name !== "west" && !existsSync(secretsDir)) cpSync(first, secretsDir, { recursive: true });
   const secrets = new SecretsFolder(secretsDir);
-  const clock = { shift: 0, wall: () => Date.now() + clock.shift };
+  const clock = { ...systemClock, shift: 0, wall: () => Date.now() + clock.shift };
   const log: string[] = [];
   const say = (_: string, text: string) => void log.push(text);
   const others: Audit[] = [];

@@ -1,6 +1,8 @@
 /** What an agent makes of a step, with orders and receivers of the test. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { systemClock } from "../../../src/adapters/system/clock.ts";
 import type { PlanStep, StepAct } from "../../../src/core/model/plan.ts";
 import type { Run } from "../../../src/core/model/run.ts";
 import { wordsOf } from "../../../src/features/plans/decisions/step-words.ts";
@@ -26,7 +28,12 @@ test("a region that is not drained has nothing to end, also while edges elsewher
     return { kind: "ordered" };
   };
   const outcomeOf = (sights: Seen) =>
-    perform({ view: () => seen(sights), ordering: { drain } } as unknown as EffectParts, run, undrain, "k");
+    perform(
+      { clock: systemClock, view: () => seen(sights), ordering: { drain } } as unknown as EffectParts,
+      run,
+      undrain,
+      "k",
+    );
   assert.deepEqual(await outcomeOf({}), { kind: "done", code: "already-done", because: "it was so already" });
   assert.deepEqual(ordered, []);
   assert.deepEqual(await outcomeOf({ drained: { west: 1 } }), { kind: "done", because: "" });
@@ -60,7 +67,7 @@ test("a step may take a month", async () => {
     return { kind: signal.aborted ? "failed" : "done", because: "" };
   };
   const step: PlanStep = { id: "copy", after: [], act, withinMs: 30 * 86_400_000 };
-  const parts = { commands: { run: slowly } } as unknown as EffectParts;
+  const parts = { clock: systemClock, commands: { run: slowly } } as unknown as EffectParts;
   assert.equal((await perform(parts, run, step, "k")).kind, "done");
 });
 
@@ -73,6 +80,7 @@ test("a failover is approved in the name of the person who did it", async () => 
   const given = { step: "go", answer: "approve", by: "anna", why: "", at: 1 } as const;
   let asked = "";
   const parts = {
+    clock: systemClock,
     view: () => seen({}),
     digest: () => "id",
     state: () => ({

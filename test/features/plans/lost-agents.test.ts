@@ -1,19 +1,24 @@
 /** What agents do with runs of others, on a clock of the test: who is taken for gone, and what begins by itself. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { digest } from "../../../src/adapters/adapters.ts";
+import { systemClock } from "../../../src/adapters/system/clock.ts";
 import type { PlanStep } from "../../../src/core/model/plan.ts";
 import type { Run } from "../../../src/core/model/run.ts";
 import type { DuePlan } from "../../../src/features/plans/after-failover.ts";
-import { createRuns, type Runs } from "../../../src/features/plans/controller.ts";
+import { type Runs, startRuns } from "../../../src/features/plans/controller.ts";
 import { runText } from "../../../src/features/plans/record.ts";
 import type { CasOutcome, StoredRecord } from "../../../src/ports/store.ts";
+import type { Ports } from "../../../src/runtime/runtime.ts";
 import { eventually } from "../../lab/demo-process.ts";
+import { manualRuntime } from "../../runtime/runtimes.ts";
 import { seen } from "./decisions/seen.ts";
 
-type Options = Parameters<typeof createRuns>[0];
+type Options = Parameters<typeof startRuns>[1];
+type Agent = Runs & Pick<ReturnType<typeof manualRuntime>, "hear" | "look">;
 
-const seal: Options["parts"]["plans"]["seal"] = {
+const seal: Options["seal"] = {
   sign: (text) => ({ keyId: "k", signature: digest(text) }),
   verify: (text, _keyId, signature) => signature === digest(text),
 };
@@ -41,33 +46,29 @@ class World {
   #revision = 0;
 
   /** `silentMs`: as in the profile `cautious`. `marks`: of a host that has a disk of its own. */
-  agent(region: string, due: readonly DuePlan[] = [], marks = this.marks): Runs {
+  agent(region: string, due: readonly DuePlan[] = [], marks = this.marks): Agent {
     const state = () => ({ agents: this.agents, timing: { silentMs: 22_500 }, requests: {}, dataStores: {} });
-    return createRuns({
-      ...{ region, boot: "1", signal: new AbortController().signal, due: () => due },
+    const store = {
+      compareAndSwap: async (...given: Parameters<World["swap"]>) => this.swap(...given),
+      list: async () => ({ records: [...this.records.values()], revision: this.#revision }),
+    };
+    const clock = { ...systemClock, now: () => this.now, wall: () => this.now };
+    const runtime = manualRuntime({ clock, store } as unknown as Ports);
+    const runs = startRuns(runtime, {
+      ...{ region, boot: "1", due: () => due, digest, seal, marks },
       ...{ view: () => ({ ...seen({}), isStoreLost: this.isStoreLost }), state },
-      gauge: { whyNot: () => "", isHopeless: () => false },
-      ordering: {},
+      measurements: { whyNot: () => "", isHopeless: () => false },
       expand: (name: string) => ({ name, region: "west", effects: [], steps: [stop] }),
-      parts: {
-        ...{ digest, log: () => undefined, clock: { now: () => this.now, wall: () => this.now } },
-        store: {
-          compareAndSwap: async (...given: Parameters<World["swap"]>) => this.swap(...given),
-          list: async () => ({ records: [...this.records.values()], revision: this.#revision }),
-        },
-        plans: {
-          ...{ seal, keep: async () => undefined, marks },
-          note: () => (this.isDiskHung ? new Promise(() => undefined) : Promise.resolve()),
-          commands: {
-            whyNot: () => "",
-            run: async (name: string) => {
-              this.happened.push(name);
-              return { kind: "done", because: "" };
-            },
-          },
+      note: () => (this.isDiskHung ? new Promise(() => undefined) : Promise.resolve()),
+      commands: {
+        whyNot: () => "",
+        run: async (name: string) => {
+          this.happened.push(name);
+          return { kind: "done", because: "" };
         },
       },
     } as unknown as Options);
+    return { ...runs, hear: runtime.hear, look: runtime.look };
   }
 
   beat(region: string): void {
@@ -131,10 +132,10 @@ test("an agent begins nothing before the others know it", async () => {
   await central.look();
   assert.deepEqual(world.happened, []);
   world.beat("central");
-  central.rest(true);
+  central.pause(true);
   await central.look();
   assert.deepEqual(world.happened, [], "another agent takes its place");
-  central.rest(false);
+  central.pause(false);
   await central.look();
   assert.deepEqual(world.happened, ["stop"]);
 });
@@ -185,7 +186,7 @@ test("an agent that never starts a run forgets those of others, but none that is
 test("of two people who start one plan at once, through two agents, one is told that it is under way", async () => {
   const world = new World();
   const agents = [world.agent("central"), world.agent("east")];
-  const start = (agent: Runs, request: string) =>
+  const start = (agent: Agent, request: string) =>
     agent.start(request, { plan: "leave west", by: request, why: "" }, soon());
   const both = await Promise.all(agents.map((agent, at) => start(agent, `person ${at}`)));
   assert.deepEqual(both.map(({ kind }) => kind).sort(), ["refused", "taken"]);
@@ -204,7 +205,7 @@ test("of two people who start one plan at once, through two agents, one is told 
     await agents[0]?.look();
     await new Promise((resolve) => setImmediate(resolve));
   }
-  assert.equal((await start(agents[0] as Runs, "person 3")).kind, "taken");
+  assert.equal((await start(agents[0] as Agent, "person 3")).kind, "taken");
   assert.equal(world.records.size, 2);
 });
 
@@ -224,7 +225,7 @@ test("a signed record that somebody puts back begins no step again, also after a
   world.beat("central");
   await central.start("a", { plan: "leave west", by: "lead", why: "" }, soon());
   const [first] = [...world.records.values()] as [StoredRecord];
-  const look = async (agent: Runs) => {
+  const look = async (agent: Agent) => {
     for (let looks = 0; looks < 4; looks++) {
       await agent.look();
       await new Promise((resolve) => setImmediate(resolve));
@@ -250,7 +251,7 @@ test("a signed record that somebody puts back begins no step again, also after a
 test("a plan begins whenever it is wanted, also if the control store has forgotten its runs and the hosts have not", async () => {
   const world = new World();
   const central = world.agent("central");
-  const carryOut = async (agent: Runs, plan: string) => {
+  const carryOut = async (agent: Agent, plan: string) => {
     world.now += 1000;
     world.beat("central");
     const before = world.happened.length;
@@ -311,6 +312,9 @@ test("a step whose agent has a disk that hangs is known to the others", async ()
   const central = world.agent("central");
   await central.start("a", { plan: "leave west", by: "lead", why: "" }, soon());
   await central.look();
-  await eventually("it is told", 10_000, () => central.all()[0]?.progress.stop?.state === "done");
+  await eventually("it is told", 10_000, async () => {
+    await central.look();
+    return central.all()[0]?.progress.stop?.state === "done";
+  });
   assert.deepEqual(world.happened, ["stop"]);
 });

@@ -5,7 +5,7 @@ import type { AddressInfo } from "node:net";
 import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { systemClock } from "../../../src/adapters/adapters.ts";
-import { createGauge } from "../../../src/features/plans/measurements.ts";
+import { createMeasurements } from "../../../src/features/plans/measurements.ts";
 import { seen, topology } from "./decisions/seen.ts";
 
 const responses: Readonly<Record<string, readonly [status: number, body: string, reason: RegExp]>> = {
@@ -25,7 +25,7 @@ test("a response that is no result is reported with its status, and never as a s
   t.after(() => server.close().closeAllConnections());
   const host = `127.0.0.1:${(server.address() as AddressInfo).port}`;
   const options = { topology, region: "west", view: () => seen({}), parts: { clock: systemClock } };
-  const gauge = createGauge(options as unknown as Parameters<typeof createGauge>[0]);
+  const measurements = createMeasurements(options as unknown as Parameters<typeof createMeasurements>[0]);
   for (const [query, [, , expected]] of Object.entries(responses)) {
     const condition = {
       kind: "prometheus",
@@ -34,9 +34,9 @@ test("a response that is no result is reported with its status, and never as a s
       atLeast: 1,
       atMost: null,
     } as const;
-    const waiting = gauge.whyNot(condition);
-    while (gauge.whyNot(condition) === waiting) await pause(10, undefined, { signal: t.signal });
-    assert.match(gauge.whyNot(condition) ?? "", expected);
-    assert.doesNotMatch(gauge.whyNot(condition) ?? "", /secret|Unexpected token/);
+    const waiting = measurements.whyNot(condition);
+    while (measurements.whyNot(condition) === waiting) await pause(10, undefined, { signal: t.signal });
+    assert.match(measurements.whyNot(condition) ?? "", expected);
+    assert.doesNotMatch(measurements.whyNot(condition) ?? "", /secret|Unexpected token/);
   }
 });

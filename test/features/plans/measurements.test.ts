@@ -1,11 +1,13 @@
 /** What agents measure besides the status: customers who are served, and a version that answers worse than the old one. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { systemClock } from "../../../src/adapters/system/clock.ts";
 import type { Condition } from "../../../src/core/model/plan.ts";
 import type { StatusView } from "../../../src/core/model/status.ts";
 import type { Topology } from "../../../src/core/model/topology.ts";
 import type { VersionCounts } from "../../../src/core/model/traffic/plane.ts";
-import { createGauge, isMeasuredIn } from "../../../src/features/plans/measurements.ts";
+import { createMeasurements, isMeasuredIn } from "../../../src/features/plans/measurements.ts";
 import { threeRegions } from "../../agent/three-regions.ts";
 import { type Seen, seen } from "./decisions/seen.ts";
 
@@ -33,13 +35,13 @@ class World {
   versions: readonly VersionCounts[] = [];
   journey = "";
   journeys = 0;
-  readonly gauge: ReturnType<typeof createGauge>;
+  readonly measurements: ReturnType<typeof createMeasurements>;
 
   constructor(of = topology) {
-    this.gauge = createGauge({
+    this.measurements = createMeasurements({
       ...{ topology: of, region: "west", view: () => this.#view() },
       parts: {
-        clock: { now: () => this.now, wall: () => this.now },
+        clock: { ...systemClock, now: () => this.now, wall: () => this.now },
         prober: {
           journey: async () => {
             this.journeys++;
@@ -63,7 +65,7 @@ class World {
           }),
         },
         members: new Map(),
-      } as unknown as Parameters<typeof createGauge>[0]["parts"],
+      } as unknown as Parameters<typeof createMeasurements>[0]["parts"],
     });
   }
 
@@ -84,10 +86,10 @@ class World {
     for (let second = 0; second < seconds; second++) {
       this.now += 1000;
       count();
-      this.gauge.whyNot(condition);
+      this.measurements.whyNot(condition);
       await new Promise((resolve) => setImmediate(resolve));
     }
-    return this.gauge.whyNot(condition);
+    return this.measurements.whyNot(condition);
   }
 }
 
@@ -98,7 +100,7 @@ test("a journey that writes runs again until it has passed, and not for each loo
   const beganAt = world.now;
   const look = async () => {
     world.now += 1000;
-    world.gauge.whyNot(condition, world.now - beganAt);
+    world.measurements.whyNot(condition, world.now - beganAt);
     await new Promise((resolve) => setImmediate(resolve));
   };
   for (let looks = 0; looks < 3; looks++) await look();
@@ -106,9 +108,9 @@ test("a journey that writes runs again until it has passed, and not for each loo
   world.journey = "";
   for (let looks = 0; looks < 10; looks++) await look();
   assert.equal(world.journeys, 4);
-  assert.equal(world.gauge.whyNot(condition, world.now - beganAt), "");
+  assert.equal(world.measurements.whyNot(condition, world.now - beganAt), "");
   world.now += 1000;
-  world.gauge.whyNot(condition, 0);
+  world.measurements.whyNot(condition, 0);
   await new Promise((resolve) => setImmediate(resolve));
   assert.equal(world.journeys, 5, "the next step wants to know it anew");
 });
@@ -116,7 +118,7 @@ test("a journey that writes runs again until it has passed, and not for each loo
 test("customers are served only when journeys pass, and requests at the edges neither fail nor are late", async () => {
   const served: Condition = { kind: "served" };
   const world = new World();
-  assert.equal(world.gauge.whyNot(served), null);
+  assert.equal(world.measurements.whyNot(served), null);
   world.journey = "status 503";
   assert.match(String(await world.after(3, served)), /journey .* fails .*status 503/);
   world.journey = "";
@@ -132,9 +134,13 @@ test("customers are served only when journeys pass, and requests at the edges ne
   assert.match(String(heard), /of \d+ requests failed at the edges of west/);
   for (let looks = 0; looks < 12 && heard !== ""; looks++) heard = await world.after(1, served, count(0));
   assert.equal(heard, "");
-  assert.equal(world.gauge.whyNot(served, 0), "", "it was looked at in this very moment");
+  assert.equal(world.measurements.whyNot(served, 0), "", "it was looked at in this very moment");
   world.now += 500;
-  assert.equal(world.gauge.whyNot(served, 100), null, "what was true before a step says nothing of it");
+  assert.equal(
+    world.measurements.whyNot(served, 100),
+    null,
+    "what was true before a step says nothing of it",
+  );
 });
 
 test("a new version passes with enough good answers, and is hopeless when it fails more often than the old one", async () => {
@@ -153,20 +159,20 @@ test("a new version passes with enough good answers, and is hopeless when it fai
   assert.equal(await good.after(5, sound("west"), answer(good, 0)), "");
   const bad = new World();
   assert.match(String(await bad.after(12, sound("west"), answer(bad, 1))), /requests failed, elsewhere 0 of/);
-  assert.equal(bad.gauge.isHopeless(sound("west"), 12_000), true);
-  assert.equal(good.gauge.isHopeless(sound("west"), 12_000), false);
+  assert.equal(bad.measurements.isHopeless(sound("west"), 12_000), true);
+  assert.equal(good.measurements.isHopeless(sound("west"), 12_000), false);
 
   // The same step of the next run, with a version that was mended.
-  assert.equal(bad.gauge.isHopeless(sound("west"), 0), false);
+  assert.equal(bad.measurements.isHopeless(sound("west"), 0), false);
   const begun = bad.now;
-  const look = () => bad.gauge.whyNot(sound("west"), bad.now - begun);
+  const look = () => bad.measurements.whyNot(sound("west"), bad.now - begun);
   for (let second = 0; second < 10; second++)
     await bad.after(1, sound("west"), () => {
       answer(bad, 0)();
       look();
     });
   assert.equal(look(), "");
-  assert.equal(bad.gauge.isHopeless(sound("west"), bad.now - begun), false);
+  assert.equal(bad.measurements.isHopeless(sound("west"), bad.now - begun), false);
   assert.equal(await good.after(2, sound("central")), null, "the agent of central compares it");
 });
 
@@ -210,7 +216,10 @@ test("of two versions in one region, the new one is compared with the old one, a
       world.versions = [of("", 900, [0, 9]), of("2", 100, [failed, slow])];
     };
     count();
-    return { told: await world.after(9, sound, count), isHopeless: world.gauge.isHopeless(sound, 10_000) };
+    return {
+      told: await world.after(9, sound, count),
+      isHopeless: world.measurements.isHopeless(sound, 10_000),
+    };
   };
   assert.deepEqual(await runOf(0, 1), { told: "", isHopeless: false });
   const failing = await runOf(5, 1);

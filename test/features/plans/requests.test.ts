@@ -1,16 +1,18 @@
 /** Starts of plans that include one another, from agents that share a real control store. */
+
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { digest, SecretsFolder, sealOf, systemClock } from "../../../src/adapters/adapters.ts";
+import { digest, SecretsFolder, sealOf } from "../../../src/adapters/adapters.ts";
 import { compileTopology } from "../../../src/core/spec/spec.ts";
 import { expandPlan } from "../../../src/features/plans/decisions/expand.ts";
-import { createRunOrders } from "../../../src/features/plans/requests.ts";
-import { createRunRecords } from "../../../src/features/plans/run-records.ts";
+import { watchRuns } from "../../../src/features/plans/record.ts";
+import { createRunRequests } from "../../../src/features/plans/requests.ts";
 import { openSharedStore } from "../../agent/people/region.ts";
 import { composed, sha256 } from "../../agent/three-regions.ts";
+import { manualRuntime } from "../../runtime/runtimes.ts";
 import { seen } from "./decisions/seen.ts";
 
 const request = { request: { url: "http://127.0.0.1:1/" } };
@@ -36,12 +38,17 @@ test("of plans that share an included plan only one starts, also at the same mom
   try {
     const seal = sealOf(new SecretsFolder(join(root, "secrets")));
     const marks = { read: () => ({}), keep: async () => undefined };
-    const parts = { clock: systemClock, store, digest, log: () => undefined, plans: { seal, marks } };
     const view = () => seen({});
     const expand = (name: string) =>
       expandPlan({ topology: compiled.topology, view: view(), past: {}, whyNoDrain: () => "" }, name);
     const start = async (plan: string) => {
-      const orders = createRunOrders({ parts, records: createRunRecords(parts), view, expand });
+      const runtime = manualRuntime({ store });
+      const orders = createRunRequests(runtime, {
+        digest,
+        records: watchRuns(runtime, { seal, marks }),
+        view,
+        expand,
+      });
       const outcome = await orders.start(
         plan,
         { plan, by: "operator", why: "a test" },

@@ -1,4 +1,5 @@
 /** Three agents carry a run on through a real control store, and die in the middle of its steps. */
+
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -9,7 +10,7 @@ import type { AgentState } from "../../../src/core/machine/state.ts";
 import type { Run } from "../../../src/core/model/run.ts";
 import type { RequestBody } from "../../../src/core/model/status.ts";
 import type { DuePlan } from "../../../src/features/plans/after-failover.ts";
-import { createRuns, type Runs } from "../../../src/features/plans/controller.ts";
+import { type Runs, startRuns } from "../../../src/features/plans/controller.ts";
 import type { ExpandedPlan } from "../../../src/features/plans/decisions/expand.ts";
 import { whyNot } from "../../../src/features/plans/decisions/measure.ts";
 import { inSequence } from "../../../src/features/plans/decisions/region-plans.ts";
@@ -19,6 +20,7 @@ import type { Store } from "../../../src/ports/store.ts";
 import { storeName } from "../../../src/sim/shapes.ts";
 import { openSharedStore } from "../../agent/people/region.ts";
 import { eventually } from "../../lab/demo-process.ts";
+import { timedRuntime } from "../../runtime/runtimes.ts";
 import { type Seen, seen } from "./decisions/seen.ts";
 
 const root = mkdtempSync(join(tmpdir(), "holdfast-runs-"));
@@ -89,21 +91,16 @@ class World {
           [storeName]: { lease: { record: { epoch: this.sights.leader === "central" ? 4 : 3 } } },
         },
       }) as unknown as AgentState;
-    const runs = createRuns({
-      ...{ region, boot, state, view },
-      parts: {
-        ...{ clock: systemClock, store, digest, log: () => undefined },
-        plans: {
-          ...{ keep: async () => undefined, seal, note: async () => undefined, marks: noMarks },
-          commands: {
-            whyNot: () => "",
-            run: (name, { key }) =>
-              effect<CommandOutcome>(`${name} ${key}`, () => undefined, {
-                kind: "done",
-                because: "exit code 0",
-              }),
-          },
-        },
+    const runtime = timedRuntime({ store }, life.signal);
+    const runs = startRuns(runtime, {
+      ...{ region, boot, state, view, digest, seal, note: async () => undefined, marks: noMarks },
+      commands: {
+        whyNot: () => "",
+        run: (name, { key }) =>
+          effect<CommandOutcome>(`${name} ${key}`, () => undefined, {
+            kind: "done",
+            because: "exit code 0",
+          }),
       },
       ordering: {
         drain: (name) =>
@@ -125,10 +122,9 @@ class World {
           return { kind: "accepted", record: record as never, repeated: false };
         },
       },
-      gauge: { whyNot: (condition) => whyNot(condition, view()) ?? "", isHopeless: () => false },
+      measurements: { whyNot: (condition) => whyNot(condition, view()) ?? "", isHopeless: () => false },
       expand: (name) => (name === plan.name ? plan : null),
       due: () => this.due,
-      signal: life.signal,
     });
     void (async () => {
       for await (const event of store.watch("run/", 0, life.signal)) {
@@ -138,13 +134,7 @@ class World {
             : event.kind === "changes"
               ? event.changes.flatMap((one) => (one.kind === "put" ? [one.record] : []))
               : [];
-        for (const record of records) runs.hear(record);
-      }
-    })();
-    void (async () => {
-      while (!isDead()) {
-        await runs.look();
-        await new Promise((resolve) => setTimeout(resolve, 25));
+        for (const record of records) runtime.hear(record);
       }
     })();
     this.agents.set(region, { runs, end: () => life.abort() });
@@ -214,7 +204,8 @@ test("a plan that follows a failover begins once for each loss, whichever agents
     plan: plan.name,
     region: "west",
     incident,
-    since: Date.now() - 1000,
+    // The runs of the tests before are not for this loss.
+    since: Date.now(),
   }));
   try {
     for (const region of ["central", "east"]) world.start(region);

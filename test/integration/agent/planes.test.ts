@@ -1,4 +1,5 @@
 /** A region with an edge of ours and a HAProxy: both take each table, and what one of them lost is put right. */
+
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
@@ -8,6 +9,7 @@ import { HaproxyRouter } from "../../../src/adapters/haproxy/haproxy-router.ts";
 import { type HaproxyLayout, socketPathOf } from "../../../src/adapters/haproxy/layout.ts";
 import { prepareFiles } from "../../../src/adapters/haproxy/prepare.ts";
 import { RuntimeSocket } from "../../../src/adapters/haproxy/runtime-socket.ts";
+import { systemClock } from "../../../src/adapters/system/clock.ts";
 import { neighboursRound } from "../../../src/agent/checks/rounds.ts";
 import type { AgentParts } from "../../../src/agent/parts.ts";
 import { createPlanes, type Plane, type Planes } from "../../../src/agent/planes.ts";
@@ -22,6 +24,7 @@ import { freePort, skip, startHaproxy } from "../../adapters/haproxy/place.ts";
 import { edgeConfig, folder, startProcess, until } from "../../edge/parts/edges.ts";
 import { startOrigin } from "../../edge/parts/origins.ts";
 import { adminToken, keys, service, signed, table, target } from "../../edge/parts/tables.ts";
+import { timedRuntime } from "../../runtime/runtimes.ts";
 
 const soon = () => AbortSignal.timeout(10_000);
 
@@ -32,7 +35,7 @@ interface Logged {
 
 function watch(...planes: readonly Plane[]): Logged {
   const log: string[] = [];
-  const clock = { now: () => performance.now() };
+  const clock = { ...systemClock, now: () => performance.now() };
   return {
     planes: createPlanes({
       region: "west",
@@ -169,11 +172,12 @@ test("an edge in a region without an agent says so too, though nobody waits for 
     await planes.apply(by(7), soon());
     await until(hasTaken, "it has table 7", 30_000);
     await planes.apply(by(5), soon());
-    const round = neighboursRound(parts, 10, (event) => told.push(event), stopping.signal);
+    const runtime = timedRuntime({}, stopping.signal);
+    neighboursRound(parts, 10, (event) => told.push(event), runtime);
     const isTold = async () => told.some((event) => event.kind === "table-applied" && event.generation === 7);
     await until(isTold, "the machine hears of table 7", 5000);
     stopping.abort();
-    await round.ended;
+    await runtime.ended;
   } finally {
     stopping.abort();
     await planes.close();
@@ -213,7 +217,7 @@ test("an edge is silent after 90 s without an answer, also one that never gave a
   const planes = createPlanes({
     region: "west",
     planes: all,
-    clock: { now: () => now },
+    clock: { ...systemClock, now: () => now },
     log: () => undefined,
   });
   const silentAt = async (at: number) => {

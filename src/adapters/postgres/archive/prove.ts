@@ -8,7 +8,7 @@ import type { Damage } from "../../../core/model/database/backup.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import { describeSize } from "../../../core/model/primitives/describe.ts";
 import type { SpanMs, WallMs } from "../../../core/model/time.ts";
-import type { Clock } from "../../../ports/clock.ts";
+import type { ClockReadings } from "../../../ports/clock.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import { checkPages } from "../backup/page-checksum.ts";
 import { databasesQuery, readTables } from "../backup/restore-test.ts";
@@ -30,7 +30,7 @@ export interface ProofRequest {
   readonly folder: string;
   readonly binDir: string | undefined;
   readonly runAs: string | undefined;
-  readonly clock: Clock;
+  readonly clock: ClockReadings;
 }
 
 export interface Proof {

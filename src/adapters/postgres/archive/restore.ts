@@ -12,7 +12,7 @@ import { formatLsn, parseLsn } from "../../../core/model/database/lsn.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import { describeSize } from "../../../core/model/primitives/describe.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
-import type { Clock } from "../../../ports/clock.ts";
+import type { ClockReadings } from "../../../ports/clock.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import { findLinks, ScratchServer } from "../backup/scratch-server.ts";
 import type { WalEdit } from "../backup/wal-tablespaces.ts";
@@ -36,7 +36,7 @@ export interface RestoreRequest {
   readonly folder: string;
   readonly binDir: string | undefined;
   readonly runAs: string | undefined;
-  readonly clock: Clock;
+  readonly clock: ClockReadings;
   /** Of the last trial restore. Absent: none is known. */
   readonly rates?: RestoreRates | undefined;
   /** At each tenth of the copy, and of the recovery. */

@@ -5,7 +5,7 @@ import type { ArchivedBackup } from "../../../core/model/archive.ts";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
 import { defaultDatabase } from "../../../core/model/database/postgres.ts";
 import type { DataStore } from "../../../core/model/topology.ts";
-import type { Clock } from "../../../ports/clock.ts";
+import type { ClockReadings } from "../../../ports/clock.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import { backupName } from "../backup/shelf.ts";
 import { type BackupTls, findSource } from "../backup/source.ts";
@@ -26,7 +26,7 @@ export interface BaseRequest {
   readonly tls?: BackupTls | undefined;
   /** Earlier WAL is missing from the archive, or no listed key opens it. */
   readonly walFrom: Lsn;
-  readonly clock: Clock;
+  readonly clock: ClockReadings;
   /** Version of Holdfast. */
   readonly by: string;
   readonly onProgress: (doneBytes: number, totalBytes: number) => void;

@@ -9,7 +9,7 @@
 import { readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { BackupRecord, BackupTest, Damage, KeptBackup } from "../../../core/model/database/backup.ts";
-import type { Clock } from "../../../ports/clock.ts";
+import type { ClockReadings } from "../../../ports/clock.ts";
 import { listCommits } from "../changes/divergence.ts";
 import { DatabaseError } from "../database-error.ts";
 import { manifestFile } from "../replication/base-backup.ts";
@@ -33,7 +33,7 @@ export interface TestRequest {
   readonly scratch: string;
   readonly binDir: string | undefined;
   readonly runAs: string | undefined;
-  readonly clock: Clock;
+  readonly clock: ClockReadings;
   /** Version of Holdfast. */
   readonly by: string;
   readonly say: (text: string) => void;

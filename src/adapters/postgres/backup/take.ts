@@ -4,7 +4,7 @@ import { dirname, join } from "node:path";
 import type { BackupRecord, KeptBackup, ListedFile } from "../../../core/model/database/backup.ts";
 import { defaultDatabase } from "../../../core/model/database/postgres.ts";
 import type { DataStore } from "../../../core/model/topology.ts";
-import type { Clock } from "../../../ports/clock.ts";
+import type { ClockReadings } from "../../../ports/clock.ts";
 import { DatabaseError } from "../database-error.ts";
 import { manifestFile, takeBaseBackup } from "../replication/base-backup.ts";
 import { tellProgress } from "../replication/progress.ts";
@@ -37,7 +37,7 @@ export interface TakeRequest {
   /** Password of the role `replicator`. */
   readonly password: string;
   readonly tls?: BackupTls | undefined;
-  readonly clock: Clock;
+  readonly clock: ClockReadings;
   /** Version of Holdfast. */
   readonly by: string;
   readonly say: (text: string) => void;

@@ -26,7 +26,7 @@ export interface RunFacts {
   /** Whether the agent of this name has ended, or is silent. */
   readonly isGone: (by: string) => boolean;
   /** Whether this agent is doing the step at this moment. */
-  readonly isInHand: (step: string) => boolean;
+  readonly isRunningHere: (step: string) => boolean;
   /** Why this agent cannot do it; empty: it can. */
   readonly whyNotHere: (act: StepAct) => string;
   /** Empty: it is true. null: it was not measured yet in the last `withinMs`. */
@@ -106,7 +106,7 @@ function moveOf(run: Run, step: PlanStep, facts: RunFacts): RunMove | null {
     case "ready":
       return step.after.every((id) => isOver(run.progress[id])) ? beginning(run, step, facts) : null;
     case "begun":
-      if (now.by === facts.self ? facts.isInHand(step.id) : !facts.isGone(now.by)) return null;
+      if (now.by === facts.self ? facts.isRunningHere(step.id) : !facts.isGone(now.by)) return null;
       return settling(run, step, now, facts);
     case "ordered":
       return measuring(run, step, facts);
@@ -153,7 +153,7 @@ function beginning(run: Run, step: PlanStep, facts: RunFacts): RunMove | null {
 
 function performing(run: Run, step: PlanStep, facts: RunFacts): RunMove | null {
   // What was given up may still be under way here.
-  if (facts.isInHand(step.id)) return null;
+  if (facts.isRunningHere(step.id)) return null;
   const why = facts.whyNotHere(step.act);
   if (why === "")
     return { kind: "perform", run: withProgress(run, step.id, { state: "begun", because: "" }, facts), step };

@@ -29,7 +29,7 @@ function runWith(bake: "ordered" | "done"): Run {
 /** The run after all that one agent writes. `measured`: what its comparison says; null: it has none. */
 function after(run: Run, sights: Seen, measured: string | null, seenForMs = 0): Run {
   const facts: RunFacts = {
-    ...{ self: "west/1", wall: 1, view: seen(sights), isGone: () => false, isInHand: () => false },
+    ...{ self: "west/1", wall: 1, view: seen(sights), isGone: () => false, isRunningHere: () => false },
     ...{ whyNotHere: () => "", whyNot: () => measured, isHopeless: () => false, seenForMs: () => seenForMs },
   };
   for (let now = run, moves = 0; moves < 20; moves++) {

@@ -83,7 +83,7 @@ class World {
     return {
       ...{ self: this.name(region), wall: 1, view: seen(this.sights) },
       isGone: (by) => this.dead.has(by.split("/")[0] ?? "") || this.name(by.split("/")[0] ?? "") !== by,
-      isInHand: (id) => this.inHand.has(`${this.name(region)} ${id}`),
+      isRunningHere: (id) => this.inHand.has(`${this.name(region)} ${id}`),
       ...{
         whyNotHere: () => "",
         whyNot: () => this.comparison,

@@ -1,4 +1,5 @@
 /** What the steps of plans need, tried against a real Prometheus and real files, and told to all agents once a day. */
+
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -13,11 +14,12 @@ import type { Condition, WrittenAct } from "../../../../src/core/model/plan.ts";
 import type { Topology } from "../../../../src/core/model/topology.ts";
 import { checkPlans } from "../../../../src/features/plans/checks.ts";
 import { expandPlan } from "../../../../src/features/plans/decisions/expand.ts";
-import { createDailyChecks } from "../../../../src/features/plans/diagnostics.ts";
-import { createGauge } from "../../../../src/features/plans/measurements.ts";
+import { startDailyChecks } from "../../../../src/features/plans/diagnostics.ts";
+import { createMeasurements } from "../../../../src/features/plans/measurements.ts";
 import { openSharedStore } from "../../../agent/people/region.ts";
 import { topology as plain, seen } from "../../../features/plans/decisions/seen.ts";
 import { eventually } from "../../../lab/demo-process.ts";
+import { manualRuntime } from "../../../runtime/runtimes.ts";
 
 const root = mkdtempSync(join(tmpdir(), "holdfast-plan-checks-"));
 after(() => rmSync(root, { recursive: true, force: true }));
@@ -31,14 +33,16 @@ function withSteps(acts: Readonly<Record<string, WrittenAct>>): Topology {
 }
 
 function hostOf(topology: Topology, region: string) {
-  const parts = { clock: systemClock, plans: { commands: openHostCommands(commandsOf(region)) } };
-  const gauge = createGauge({ topology, region, view, parts } as unknown as Parameters<
-    typeof createGauge
+  const [parts, commands] = [{ clock: systemClock }, openHostCommands(commandsOf(region))];
+  const measurements = createMeasurements({ topology, region, view, parts } as unknown as Parameters<
+    typeof createMeasurements
   >[0]);
   const facts = () => ({ topology, view: view(), past: {}, whyNoDrain: () => "" });
   const plans = { facts, expand: (name: string) => expandPlan(facts(), name) };
-  const options = { topology, region, parts, plans, gauge } as unknown as Parameters<typeof checkPlans>[0];
-  return { gauge, check: () => checkPlans(options) };
+  const options = { topology, region, commands, plans, measurements } as unknown as Parameters<
+    typeof checkPlans
+  >[0];
+  return { measurements, check: () => checkPlans(options) };
 }
 
 test("a real Prometheus is asked: a number beyond its bounds is waited for, and only a query without an answer would fail", {
@@ -74,10 +78,10 @@ test("a real Prometheus is asked: a number beyond its bounds is waited for, and 
     atMost: null,
   });
   const acts = Object.entries(table).map(([name, [query]]) => [name, { kind: "wait", for: asking(query) }]);
-  const { gauge, check } = hostOf(withSteps(Object.fromEntries(acts)), "west");
+  const { measurements, check } = hostOf(withSteps(Object.fromEntries(acts)), "west");
   for (const [query, expected] of Object.values(table))
     await eventually(`${query} gives ${expected}`, 30_000, () =>
-      expected.test(gauge.whyNot(asking(query)) ?? "not yet"),
+      expected.test(measurements.whyNot(asking(query)) ?? "not yet"),
     );
   const failing = (await check()).flatMap(({ step, because }) => (because === "" ? [] : [step]));
   assert.deepEqual(failing, ["several", "empty", "wrong"]);
@@ -97,9 +101,16 @@ test("each day every agent learns of a command that no host allows, or not the o
   };
   let now = 0;
   const parts = { store, clock: { ...systemClock, now: () => now }, log: () => assert.fail("a warning") };
-  const agents = ["west", "central", "east"].map((region) =>
-    createDailyChecks({ topology, region, parts, view, check: hostOf(topology, region).check }),
-  );
+  const agents = ["west", "central", "east"].map((region) => {
+    const runtime = manualRuntime(parts);
+    const troubles = startDailyChecks(runtime, {
+      topology,
+      region,
+      view,
+      check: hostOf(topology, region).check,
+    });
+    return { troubles, look: runtime.look };
+  });
   /** As west knows them, which has nothing to do with either step. */
   const troublesAfter = async (minutes: number) => {
     now += minutes * 60_000;

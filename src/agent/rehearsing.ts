@@ -1,17 +1,17 @@
 /** Begins the plan `rehearse` when its time has come, and files what came of it as a drill. */
 
-import type { StatusView } from "../../core/model/status.ts";
-import type { InstantMs, SpanMs } from "../../core/model/time.ts";
-import type { Topology } from "../../core/model/topology.ts";
-import { version } from "../../core/model/version.ts";
-import { drillOfRun, isQuietHour, isRehearsalDue, whyNoRehearsal } from "../../core/review/rehearsal.ts";
-import type { Runs } from "../../features/plans/controller.ts";
-import { rehearsal } from "../../features/plans/decisions/expand.ts";
-import type { Guard } from "../api/access.ts";
-import type { AgentParts } from "../parts.ts";
-import { outlookOf, withAccount } from "../status/outlook.ts";
-import { readIncidents } from "../store/incidents.ts";
-import { createRehearsals } from "./drills.ts";
+import type { StatusView } from "../core/model/status.ts";
+import type { InstantMs, SpanMs } from "../core/model/time.ts";
+import type { Topology } from "../core/model/topology.ts";
+import { version } from "../core/model/version.ts";
+import { drillOfRun, isQuietHour, isRehearsalDue, whyNoRehearsal } from "../core/review/rehearsal.ts";
+import type { Runs } from "../features/plans/controller.ts";
+import { rehearsal } from "../features/plans/decisions/expand.ts";
+import type { Guard } from "./api/access.ts";
+import { createRehearsals } from "./history/drills.ts";
+import type { AgentParts } from "./parts.ts";
+import { outlookOf, withAccount } from "./status/outlook.ts";
+import { readIncidents } from "./store/incidents.ts";
 
 interface Options {
   readonly topology: Topology;
@@ -25,9 +25,9 @@ const writeMs = 2000;
 /** An agent that has just started still takes a lost region for alive, and one that is just back may go again. */
 const wellForMs: SpanMs = 60_000;
 
-/** Looks once. Never rejects. */
+/** Looks once. */
 export function createRehearsing({ topology, parts, view, runs, guard }: Options): () => Promise<void> {
-  const { clock, store, log } = parts;
+  const { clock, log } = parts;
   const rtoMs = Math.min(...topology.services.map(({ objectives }) => objectives.rtoMs));
   const filed = new Set<string>();
   let told = "";
@@ -38,8 +38,8 @@ export function createRehearsing({ topology, parts, view, runs, guard }: Options
   const file = async () => {
     for (const run of runs.all()) {
       if (run.plan !== rehearsal || run.ended === null || filed.has(run.id)) continue;
-      const drill = drillOfRun(run, await readIncidents(store), { rtoMs, version });
-      const because = await createRehearsals(store).file(drill, run.by, AbortSignal.timeout(writeMs));
+      const drill = drillOfRun(run, await readIncidents(parts), { rtoMs, version });
+      const because = await createRehearsals(parts).file(drill, run.by, clock.timeout(writeMs));
       if (because === "") filed.add(run.id);
     }
   };
@@ -60,7 +60,7 @@ export function createRehearsing({ topology, parts, view, runs, guard }: Options
     const since = wellSince ?? clock.now();
     wellSince = null;
     if (!rehearse || !isQuietHour(rehearse, now)) return;
-    if (!isRehearsalDue(rehearse, await readIncidents(store), now)) return;
+    if (!isRehearsalDue(rehearse, await readIncidents(parts), now)) return;
     const day = new Date(now).toISOString().slice(0, 10);
     // The same of all agents, and so one run in a night.
     const request = `${rehearsal} ${day}`;
@@ -79,16 +79,12 @@ export function createRehearsing({ topology, parts, view, runs, guard }: Options
     await runs.start(
       request,
       { plan: rehearsal, now: "planned", by: "holdfast", why },
-      AbortSignal.timeout(writeMs),
+      clock.timeout(writeMs),
     );
   };
 
   return async () => {
-    try {
-      await file();
-      await begin();
-    } catch (error) {
-      log("warning", "a rehearsal could not be looked after", { because: (error as Error).message });
-    }
+    await file();
+    await begin();
   };
 }

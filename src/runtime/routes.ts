@@ -1,0 +1,22 @@
+/** What the route tables of the API and of the features have in common. */
+import { z } from "zod";
+
+/** A route that shows something to every user who may look. */
+export const looks = {
+  method: "get",
+  needs: ["see"],
+  takes: null,
+  contentType: "application/json",
+} as const;
+
+/** A route that changes something. */
+export const acts = { method: "post", contentType: "application/json" } as const;
+
+export const whole = z.int();
+export const millis = z.number().describe("milliseconds");
+export const text = z.string();
+/** Today's values; a later version may have more. */
+export const word = <const Known extends string>(...known: readonly Known[]) =>
+  z.union([z.enum(known), z.string()]);
+export const by = z.string().min(1).max(200).describe("who asks");
+export const why = z.string().max(1000).default("");
