@@ -11,7 +11,9 @@ import { endForGood } from "../../src/adapters/postgres/server/process/terminate
 
 const binaries =
   process.env.HOLDFAST_TEST_PG_BIN ??
-  ["18", "17", "16", "15"].map((v) => `/usr/lib/postgresql/${v}/bin`).find((path) => existsSync(path)) ??
+  ["19", "18", "17", "16", "15"]
+    .map((v) => `/usr/lib/postgresql/${v}/bin`)
+    .find((path) => existsSync(path)) ??
   "";
 
 export interface TestPostgres extends AsyncDisposable {

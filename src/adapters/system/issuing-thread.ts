@@ -22,7 +22,7 @@ import type { IssuingOrder } from "./authority.ts";
 type Key = webcrypto.CryptoKey;
 
 const { subtle } = webcrypto;
-/** Read by every OpenSSL that PostgreSQL 15 to 18 is built with. */
+/** Read by every OpenSSL that PostgreSQL 15 to 19 is built with. */
 const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
 /** Clocks of hosts differ. */
 const earlierMs = 3_600_000;

@@ -45,7 +45,7 @@ export function register(program: Command): void {
     )
     .option(
       "--pg-bin <folder>",
-      "folder of PostgreSQL's programs; default: HOLDFAST_PG_BIN, else the newest installed PostgreSQL (15 to 18), else the npm package. Existing data always runs with its own major version",
+      "folder of PostgreSQL's programs; default: HOLDFAST_PG_BIN, else the newest installed PostgreSQL (15 to 19), else the npm package. Existing data always runs with its own major version",
       fromHere,
     )
     .option(

@@ -175,14 +175,17 @@ export async function partLines(topology: Topology, regions: RegionsHere): Promi
   if (majors.size > 1) majors.delete(undefined);
   const lines: DoctorLine[] = [];
   for (const major of majors) {
-    const { found, looked, advice } = await discover({ account: nobody, major });
+    const { found, looked, advice, unsupported } = await discover({ account: nobody, major });
     lines.push({
       what: majors.size === 1 ? "parts: PostgreSQL" : `parts: PostgreSQL ${major}`,
       fit: !found ? "problem" : found.origin === "embedded" || !found.pgRewind ? "warning" : "ok",
       measured: found
         ? `${found.version} in ${found.binDir}${found.pgRewind ? ", with pg_rewind" : ", without pg_rewind"}`
-        : ["none", ...looked.map(({ place, result }) => `${place}: ${result}`)].join("; "),
-      fits: "PostgreSQL 15 to 18 from your distribution, with pg_rewind, and the same major version in all regions",
+        : [
+            unsupported ? `unsupported version ${unsupported.join(" and ")}` : "none",
+            ...looked.map(({ place, result }) => `${place}: ${result}`),
+          ].join("; "),
+      fits: "PostgreSQL 15 to 19 from your distribution, with pg_rewind, and the same major version in all regions",
       advice: !found
         ? advice
         : found.origin === "embedded"

@@ -28,11 +28,12 @@ export async function installations(): Promise<readonly Installation[]> {
   return (await allInstallations()).slice(0, isThorough ? undefined : 1);
 }
 
-/** For tests that need a particular version, or two different ones. */
+/** For tests that need a particular version, or two different ones. HOLDFAST_TEST_PG_BIN names the only one to use. */
 export async function allInstallations(): Promise<readonly Installation[]> {
   const account = findOsUser(undefined);
   const found: { name: string; binDir: string }[] = [];
-  const system = await discover({ account }, { PATH: process.env.PATH });
+  const binDir = process.env.HOLDFAST_TEST_PG_BIN;
+  const system = await discover({ account, binDir }, { PATH: process.env.PATH });
   if (system.found)
     found.push({
       name: `PostgreSQL ${system.found.major} (${system.found.origin})`,
@@ -40,7 +41,7 @@ export async function allInstallations(): Promise<readonly Installation[]> {
     });
   // With no system to be found, the package is.
   const embedded = await discover({ account, onlyEmbedded: true }, {});
-  if (embedded.found && embedded.found.binDir !== system.found?.binDir)
+  if (binDir === undefined && embedded.found && embedded.found.binDir !== system.found?.binDir)
     found.push({ name: `PostgreSQL ${embedded.found.major} (embedded)`, binDir: embedded.found.binDir });
   assert.ok(found.length > 0, system.advice);
   return found;

@@ -193,7 +193,7 @@ const rows: readonly (readonly [
       "  settings: { Shared_Bufers: 1GB, auto_explain.log_min_duration: 1s, jit: off }\n  members:",
     ),
     "error",
-    /PostgreSQL 15 to 18 has no setting "Shared_Bufers"/,
+    /PostgreSQL 15 to 19 has no setting "Shared_Bufers"/,
     /did you mean shared_buffers/,
   ],
   [
@@ -220,7 +220,7 @@ const rows: readonly (readonly [
   [
     edit(three, "  members:", "  settings: { xyzzy: 1 }\n  members:"),
     "warning",
-    /PostgreSQL 15 to 18 has no setting "xyzzy"/,
+    /PostgreSQL 15 to 19 has no setting "xyzzy"/,
     /leave it out, or correct its name/,
   ],
   [edit(three, "expectStatus: 200", "expectStatus: 100"), "warning", /ends with status 100/, /200/],

@@ -142,7 +142,7 @@ test("an edge whose port is taken names it", async (t) => {
 
 test("an agent without PostgreSQL says where it has looked and what would do", async (t) => {
   const { agent } = await place(t);
-  complains(await agent("--pg-bin", "/nonexistent"), 1, /HOLDFAST_PG_NOT_FOUND/, /\/nonexistent/, /15 to 18/);
+  complains(await agent("--pg-bin", "/nonexistent"), 1, /HOLDFAST_PG_NOT_FOUND/, /\/nonexistent/, /15 to 19/);
 });
 
 test("an agent does not touch the data folder of another topology", async (t) => {

@@ -58,7 +58,7 @@ export async function restartPrimary(
 
 /** PostgreSQL does not start with more prepared transactions than `max_prepared_transactions` allows. */
 async function requireRoomForPrepared(server: Server): Promise<void> {
-  const { max_prepared_transactions: most } = coupledOf(server.place.conf);
+  const { max_prepared_transactions: most } = coupledOf(server.place);
   const [row] = await server.query<{ count: number; gid: string | null }>(
     "select count(*)::int as count, min(gid) as gid from pg_prepared_xacts",
   );

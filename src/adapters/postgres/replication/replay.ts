@@ -191,7 +191,7 @@ export async function whatToRaise(server: Server, timeoutMs: number): Promise<st
   const [row] = await server.watch<HoldRow>(lookAtHold, timeoutMs);
   if (!row?.standby) return "";
   const low = [
-    ...tooLow(row.coupled, coupledOf(server.place.conf)),
+    ...tooLow(row.coupled, coupledOf(server.place)),
     ...tooLow(row.coupled, readNeeded(server.dataDir)),
   ];
   const highest = new Map(low.sort((a, b) => a.needed - b.needed).map((one) => [one.name, one]));

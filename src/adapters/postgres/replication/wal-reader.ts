@@ -1,4 +1,4 @@
-/** Reads pages, records and commits from PostgreSQL's WAL (versions 15 to 18), without pg_waldump. */
+/** Reads pages, records and commits from PostgreSQL's WAL (versions 15 to 19), without pg_waldump. */
 import { formatLsn, type Lsn } from "../../../core/model/database/lsn.ts";
 import type { LostTransaction } from "../../../ports/database.ts";
 import { crc32c } from "./crc32c.ts";
@@ -9,6 +9,7 @@ const magics: ReadonlyMap<number, number> = new Map([
   [0xd113, 16],
   [0xd116, 17],
   [0xd118, 18],
+  [0xd122, 19],
 ]);
 
 const pageBytes = 8192;

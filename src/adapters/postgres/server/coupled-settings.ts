@@ -6,19 +6,19 @@ import { coupledNames } from "../../../core/model/database/postgres.ts";
 
 export type CoupledSettings = Readonly<Record<(typeof coupledNames)[number], number>>;
 
-/** PostgreSQL's defaults in versions 12 to 18. */
-const defaults: CoupledSettings = {
+/** PostgreSQL's defaults. */
+const defaultsOf = (major: number): CoupledSettings => ({
   max_connections: 100,
   max_worker_processes: 8,
   max_wal_senders: 10,
   max_prepared_transactions: 0,
-  max_locks_per_transaction: 64,
-};
+  max_locks_per_transaction: major < 19 ? 64 : 128,
+});
 
 /**
  * The values that the primary last wrote to the WAL, as far as this data has replayed it; null: they cannot be read. In
- * `pg_control` of PostgreSQL 13 to 18 the five values stand in this order, before the constant that identifies the
- * floating-point format.
+ * `pg_control` of PostgreSQL 13 to 19 the five values stand in this order, before the constant that identifies the
+ * floating-point format. Version 19 has moved them all by 8 bytes.
  */
 export function readNeeded(dataDir: string): CoupledSettings | null {
   let bytes: Buffer;
@@ -27,8 +27,9 @@ export function readNeeded(dataDir: string): CoupledSettings | null {
   } catch {
     return null;
   }
-  if (bytes.length < 216 || bytes.readDoubleLE(208) !== 1_234_567) return null;
-  const at = (offset: number) => bytes.readInt32LE(offset);
+  const shift = [0, 8].find((by) => 216 + by <= bytes.length && bytes.readDoubleLE(208 + by) === 1_234_567);
+  if (shift === undefined) return null;
+  const at = (offset: number) => bytes.readInt32LE(offset + shift);
   return {
     max_connections: at(180),
     max_worker_processes: at(184),
@@ -61,7 +62,8 @@ export function tooLow(is: CoupledSettings, needed: CoupledSettings | null): rea
 }
 
 /** The values that a server would start with: those of its configuration, or the defaults. */
-export function configured(settings: Readonly<Record<string, string>>): CoupledSettings {
+export function configured(settings: Readonly<Record<string, string>>, major: number): CoupledSettings {
+  const defaults = defaultsOf(major);
   const values = coupledNames.map((name) => {
     const given = Number(settings[name] ?? "");
     return [name, settings[name] === undefined || !Number.isInteger(given) ? defaults[name] : given];
@@ -69,7 +71,7 @@ export function configured(settings: Readonly<Record<string, string>>): CoupledS
   return Object.fromEntries(values) as CoupledSettings;
 }
 
-/** The few fields of global/pg_control that have the same place in PostgreSQL 11 to 18. */
+/** The few fields of global/pg_control that have the same place in PostgreSQL 11 to 19. */
 export interface ControlFile {
   readonly systemId: string;
   /** How the server ended. Only the first two are orderly shutdowns (`DBState` in pg_control.h). */

@@ -202,4 +202,4 @@ export interface ConnectionCount {
 }
 
 /** Major versions of PostgreSQL that Holdfast runs, oldest first. */
-export const supportedMajors: readonly number[] = [15, 16, 17, 18];
+export const supportedMajors: readonly number[] = [15, 16, 17, 18, 19];

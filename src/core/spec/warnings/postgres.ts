@@ -54,7 +54,7 @@ function unknownSettings(draft: Draft<"DataStore">): readonly Doubt[] {
         cause: `setting ${plain}`,
         draft,
         path: ["spec", "settings", name],
-        message: `PostgreSQL 15 to 18 has no setting ${quote(name)}`,
+        message: `PostgreSQL 15 to 19 has no setting ${quote(name)}`,
         hint: meant === null ? "leave it out, or correct its name" : `did you mean ${meant}?`,
       },
     ];

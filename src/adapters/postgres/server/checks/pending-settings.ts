@@ -42,7 +42,7 @@ export async function settingsInForce(
 }
 
 function coupledIn(server: Server, rows: readonly Row[]): CoupledReport {
-  const wanted = coupledOf(server.place.conf);
+  const wanted = coupledOf(server.place);
   const each = coupledNames.map((name) => {
     const has = Number(rows.find((row) => row.name === name)?.is ?? wanted[name]);
     return { name, has, wants: wanted[name] };
@@ -63,7 +63,7 @@ function toLower(
   role: "standby" | "primary",
   rows: readonly Row[],
 ): readonly PendingSetting[] {
-  const wanted = coupledOf(server.place.conf);
+  const wanted = coupledOf(server.place);
   const needed = role === "primary" ? wanted : readNeeded(server.dataDir);
   return coupledNames.flatMap((name) => {
     const row = rows.find((one) => one.name === name && !one.pending);

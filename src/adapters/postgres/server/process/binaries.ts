@@ -48,6 +48,9 @@ export async function discover(
   environment: NodeJS.ProcessEnv = process.env,
 ): Promise<Discovery> {
   const unsupported = new Set<string>();
+  const { major } = request;
+  if (major !== undefined && !supportedMajors.includes(major))
+    return { found: null, looked: [], unsupported: [String(major)], advice: unsupportedAdvice(major) };
   const discovery = await search(request, environment, unsupported);
   return unsupported.size === 0 ? discovery : { ...discovery, unsupported: [...unsupported] };
 }
@@ -134,10 +137,19 @@ export async function findBinaries(
   const discovery = await discover(request, environment);
   if (discovery.found !== null) return discovery.found;
   const places = discovery.looked.map((each) => `${each.place}: ${each.result}`).join("; ");
-  throw new DatabaseError(
-    "HOLDFAST_PG_NOT_FOUND",
-    `found no PostgreSQL ${request.major ?? `${oldestMajor} to ${newestMajor}`}${places && ` (${places})`}; ${discovery.advice}`,
-  );
+  const { major } = request;
+  const isMissing = major !== undefined && supportedMajors.includes(major);
+  const fact =
+    discovery.unsupported && !isMissing
+      ? `PostgreSQL ${discovery.unsupported.join(" and ")} is not supported`
+      : `found no PostgreSQL ${major ?? `${oldestMajor} to ${newestMajor}`}`;
+  throw new DatabaseError("HOLDFAST_PG_NOT_FOUND", `${fact}${places && ` (${places})`}; ${discovery.advice}`);
+}
+
+/** For existing data: installing programs would not help. */
+function unsupportedAdvice(major: number): string {
+  const step = major < oldestMajor ? "upgrade the data with pg_upgrade first" : "install a newer Holdfast";
+  return `this release of Holdfast runs PostgreSQL ${oldestMajor} to ${newestMajor}: ${step}`;
 }
 
 /** Major version of the data in a folder; undefined if there is none, or it cannot be read. */
@@ -174,7 +186,7 @@ async function inspectFolder(
   const major = Number.parseInt(version, 10);
   if (major < oldestMajor || newestMajor < major) {
     unsupported?.add(version);
-    return `version ${version} is not ${oldestMajor} to ${newestMajor}`;
+    return `version ${version} is not supported, only ${oldestMajor} to ${newestMajor}`;
   }
   return {
     binDir,

@@ -15,13 +15,15 @@ interface Configured {
   readonly conf: ConfPlace;
   readonly account: OsUser;
   readonly note?: ((text: string) => void) | undefined;
+  readonly binaries: { readonly major: number };
   /** What a standby needs of the coupled settings before its own data says so (COUPLED-1). Absent: nothing more. */
   readonly atLeast?: Readonly<Record<string, number>> | undefined;
 }
 
 /** Whether a standby starts with more than its own settings and its data need (COUPLED-1). */
-export function startsWithMore({ conf, atLeast }: Configured): boolean {
-  const own = highest(readNeeded(conf.member.dataDir), coupledOf(conf));
+export function startsWithMore(place: Configured): boolean {
+  const { conf, atLeast } = place;
+  const own = highest(readNeeded(conf.member.dataDir), coupledOf(place));
   return 0 < tooLow(own, highest(null, atLeast)).length;
 }
 
@@ -31,12 +33,13 @@ type Files = Readonly<Record<string, string>>;
 export async function configurationFor(place: Configured, role: "standby" | "primary"): Promise<Files> {
   const { conf, note } = place;
   const needed = role === "standby" ? highest(readNeeded(conf.member.dataDir), place.atLeast) : null;
-  for (const { name, is, needed: value } of tooLow(coupledOf(conf), needed))
+  const low = tooLow(coupledOf(place), needed);
+  for (const { name, is, needed: value } of low)
     note?.(
       `${conf.member.name} starts with ${name} = ${value}, as its primary has or will have, and not with ${is}: with less its replay would stop`,
     );
   const found = await foundByHost(hostsOfMembers(conf.store));
-  return { "postgresql.conf": staticConf(conf, found, needed), ...accessFiles(place, found) };
+  return { "postgresql.conf": staticConf(conf, found, low), ...accessFiles(place, found) };
 }
 
 /** The files that say who may log in. */

@@ -12,7 +12,7 @@ import type { Epoch, MemberName } from "../../../../core/model/id.ts";
 import { secondOf } from "../../../../core/model/secrets.ts";
 import type { Address, DataStore, Member } from "../../../../core/model/topology.ts";
 import type { Upstream } from "../../../../ports/database.ts";
-import { type CoupledSettings, configured, tooLow } from "../coupled-settings.ts";
+import { type CoupledSettings, configured, type TooLow } from "../coupled-settings.ts";
 import type { AdoptedSettings } from "../storage/adopted-settings.ts";
 import { harmless } from "./harmless-settings.ts";
 import { clientTls, type MemberTls, replicatorAccess, serverTls } from "./member-tls.ts";
@@ -112,18 +112,16 @@ export type FoundAddresses = ReadonlyMap<string, readonly string[]>;
 /** The file with the settings that depend on the role. It is included last. */
 export const roleFile = "holdfast.role.conf";
 
-/** `needed`: the coupled settings that a standby needs. Lower values are raised to these. */
+/** `low`: the coupled settings that a standby has to raise. */
 export function staticConf(
   place: ConfPlace,
   found: FoundAddresses = new Map(),
-  needed: CoupledSettings | null = null,
+  low: readonly TooLow[] = [],
 ): string {
   const own = fixed(place, found);
   const given = givenIn(place);
   const preloaded = [receiverLibrary, given.shared_preload_libraries].filter(Boolean).join(", ");
-  const raised: Settings = Object.fromEntries(
-    tooLow(coupledOf(place), needed).map((each) => [each.name, String(each.needed)]),
-  );
+  const raised: Settings = Object.fromEntries(low.map((each) => [each.name, String(each.needed)]));
   const all = {
     ...defaults,
     ...place.sized,
@@ -138,8 +136,11 @@ export function staticConf(
 }
 
 /** The configured values of settings that a standby needs at least as high as its primary has them. */
-export function coupledOf(place: ConfPlace): CoupledSettings {
-  return configured({ ...defaults, ...givenIn(place) });
+export function coupledOf(place: {
+  readonly conf: ConfPlace;
+  readonly binaries: { readonly major: number };
+}): CoupledSettings {
+  return configured({ ...defaults, ...givenIn(place.conf) }, place.binaries.major);
 }
 
 /** `wal_keep_size` and `max_slot_wal_keep_size` with their units, for which PostgreSQL has a default. */

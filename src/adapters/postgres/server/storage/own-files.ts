@@ -37,6 +37,7 @@ const files = new Set([
   "holdfast.member.json",
   "holdfast.role.conf",
   "pg_hba.conf",
+  "pg_hosts.conf",
   "pg_ident.conf",
   "postgresql.auto.conf",
   "postgresql.auto.conf.tmp",

@@ -27,7 +27,7 @@ const account = findOsUser(undefined);
 const [one, other] = await allInstallations();
 
 test("a version that is not there is told with its package, and where it was looked for", async (t) => {
-  const majors = [15, 16, 17, 18];
+  const majors = [15, 16, 17, 18, 19];
   const are = await Promise.all(majors.map(async (major) => (await discover({ account, major })).found));
   const missing = majors.find((_, index) => are[index] === null);
   if (missing === undefined) return t.skip("all versions are installed");

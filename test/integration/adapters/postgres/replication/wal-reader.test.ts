@@ -71,7 +71,7 @@ for (const { name, binDir } of await installations())
     );
     const waldump = join(binDir, "pg_waldump");
     if (existsSync(waldump)) assert.deepEqual(listed, dumpCommits(waldump, walDir, from, to));
-    else assert.ok(binDir.includes("holdfast"), "only the npm package comes without pg_waldump");
+    else assert.ok(!existsSync(join(binDir, "psql")), "only the npm package comes without pg_waldump");
     // Nothing that is not WAL is taken for it: beyond the end lie zeros, or a segment's life before.
     assert.deepEqual(
       await listCommits(walAlong(walDir, parseHistory(1, "")), to, Number.POSITIVE_INFINITY),
