@@ -2,6 +2,7 @@
 import { z } from "zod";
 import type { Act } from "../../core/people/rules.ts";
 import { planRoutes } from "../../features/plans/routes.ts";
+import { topologyAnswer, topologyBodySchema } from "../../features/rollout/routes.ts";
 import { acts, looks } from "../../runtime/routes.ts";
 import {
   drainAnswer,
@@ -33,8 +34,6 @@ import {
   walQuestionSchema,
 } from "./schema.ts";
 import { statusAnswer } from "./status-answer.ts";
-
-import { topologyAnswer, topologyBodySchema } from "./topology-shapes.ts";
 
 /** A field of the query or of the header that a route reads, besides what all of them do. */
 interface Parameter {

@@ -10,11 +10,11 @@ import { dirname, join, resolve } from "node:path";
 import { Worker } from "node:worker_threads";
 import type { Topology } from "../../core/model/topology.ts";
 import { compileTopology } from "../../core/spec/spec.ts";
+import type { TopologyInForce } from "../../features/rollout/reader.ts";
 import { digest } from "../../host/digest.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { readTextFile } from "../../host/files/text-file.ts";
 import { programFile } from "../../host/program-file.ts";
-import type { TopologyInForce } from "../topology-reader.ts";
 
 interface KeptTopology {
   readonly schema: 1;

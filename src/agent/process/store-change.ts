@@ -4,8 +4,8 @@ import { askEtcd, EtcdCluster, openMarkedStore, readEtcdSecrets } from "../../ad
 import { recordKeys } from "../../core/model/record.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { hostChanges } from "../../core/spec/plan.ts";
+import { decodeRollout } from "../../features/rollout/record.ts";
 import type { Log } from "../../runtime/log.ts";
-import { decodeRollout } from "../topology-text.ts";
 import { hasOwnEtcd, type OwnMember, ownMember } from "./own-member.ts";
 
 const answerWithinMs = 2000;

@@ -31,7 +31,7 @@ export interface RolloutRecord {
   readonly reached: number;
   /** Whether all of them are well with it, and only a person's word is missing. */
   readonly isWell: boolean;
-  /** Troubles that were there before (`rollout/rollout.ts`). */
+  /** Troubles that were there before (`features/rollout/decisions/progress.ts`). */
   readonly known: readonly string[];
   /**
    * How long a region must have run it without a new trouble before the next one takes it; a trouble that lasts as long ends the rollout.

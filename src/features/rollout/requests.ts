@@ -1,19 +1,19 @@
 /** What people want of a rollout: the record that begins it, and the one that confirms it or takes it back. */
-import type { AgentState } from "../core/machine/state.ts";
-import { everyAgentReads, type Readers } from "../core/model/formats.ts";
-import type { RegionName } from "../core/model/id.ts";
-import type { RolloutRecord, TopologyBody } from "../core/model/rollout.ts";
-import type { Problem } from "../core/model/status.ts";
-import type { Topology } from "../core/model/topology.ts";
-import { votersOf } from "../core/model/voters.ts";
-import { type HeardAgent, troublesOf, watchedIn } from "../core/rollout/rollout.ts";
-import { whyNotApplicable } from "../core/spec/plan.ts";
-import type { Clock } from "../ports/clock.ts";
-import type { Seal } from "../ports/secrets.ts";
-import { problem } from "../runtime/problem.ts";
-import { inOrder, leadersOf } from "./rollout-order.ts";
-import type { TopologyInForce } from "./topology-reader.ts";
-import { packTopology } from "./topology-text.ts";
+import type { AgentState } from "../../core/machine/state.ts";
+import { everyAgentReads, type Readers } from "../../core/model/formats.ts";
+import type { RegionName } from "../../core/model/id.ts";
+import type { RolloutRecord, TopologyBody } from "../../core/model/rollout.ts";
+import type { Problem } from "../../core/model/status.ts";
+import type { Topology } from "../../core/model/topology.ts";
+import { votersOf } from "../../core/model/voters.ts";
+import { whyNotApplicable } from "../../core/spec/plan.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { Seal } from "../../ports/secrets.ts";
+import { problem } from "../../runtime/problem.ts";
+import { inOrder, leadersOf } from "./decisions/order.ts";
+import { type HeardAgent, troublesOf, watchedIn } from "./decisions/progress.ts";
+import type { TopologyInForce } from "./reader.ts";
+import { packTopology } from "./record.ts";
 
 interface Facts {
   readonly region: RegionName;

@@ -1,9 +1,9 @@
 /** The record `topology` of the control store as text, and the topologies in it. */
 import { deflateRawSync, inflateRawSync } from "node:zlib";
 import { z } from "zod";
-import type { RolloutRecord, StoredTopology } from "../core/model/rollout.ts";
-import { readAs } from "../host/files/read-as.ts";
-import type { Seal } from "../ports/secrets.ts";
+import type { RolloutRecord, StoredTopology } from "../../core/model/rollout.ts";
+import { readAs } from "../../host/files/read-as.ts";
+import type { Seal } from "../../ports/secrets.ts";
 
 /** Of the text of a topology. With thousands of services it has some megabytes, and a tenth of that in the control store. */
 export const topologyBytesMax = 16 * 2 ** 20;

@@ -1,11 +1,11 @@
 /** Whether this is a moment for an agent to take another topology. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { whyBusy } from "../../src/agent/rollout-order.ts";
-import { type DataStoreState, initialState } from "../../src/core/machine/state.ts";
-import type { LeaseRecord } from "../../src/core/model/record.ts";
-import { plainShape, storeName, topologyOf } from "../../src/sim/shapes.ts";
-import { committedLease } from "../core/parts/lease.ts";
+import { type DataStoreState, initialState } from "../../../../src/core/machine/state.ts";
+import type { LeaseRecord } from "../../../../src/core/model/record.ts";
+import { whyBusy } from "../../../../src/features/rollout/decisions/order.ts";
+import { plainShape, storeName, topologyOf } from "../../../../src/sim/shapes.ts";
+import { committedLease } from "../../../core/parts/lease.ts";
 
 function withEndedLease(phase: LeaseRecord["phase"]): string {
   const state = initialState({ self: "east", boot: "east-2", topology: topologyOf(plainShape), at: 1000 });

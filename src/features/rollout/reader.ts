@@ -1,8 +1,8 @@
 /** Reads topologies as the control store has them, and as people send them: each text is compiled once. */
-import type { StoredTopology } from "../core/model/rollout.ts";
-import type { Topology } from "../core/model/topology.ts";
-import type { Seal } from "../ports/secrets.ts";
-import { unpackTopology } from "./topology-text.ts";
+import type { StoredTopology } from "../../core/model/rollout.ts";
+import type { Topology } from "../../core/model/topology.ts";
+import type { Seal } from "../../ports/secrets.ts";
+import { unpackTopology } from "./record.ts";
 
 /** The topology that an agent runs, with its text. */
 export interface TopologyInForce {

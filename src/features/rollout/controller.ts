@@ -1,8 +1,8 @@
-/** Takes the topology that `holdfast apply` brings, and moves the rollout on: see `core/rollout/rollout.ts`. */
+/** Takes the topology that `holdfast apply` brings, and moves the rollout on: see `features/rollout/decisions/progress.ts`. */
 
-import type { AgentState } from "../core/machine/state.ts";
-import type { RegionName, Revision } from "../core/model/id.ts";
-import { recordKeys } from "../core/model/record.ts";
+import type { AgentState } from "../../core/machine/state.ts";
+import type { RegionName, Revision } from "../../core/model/id.ts";
+import { recordKeys } from "../../core/model/record.ts";
 import type {
   HostLacks,
   InForceView,
@@ -10,22 +10,22 @@ import type {
   RolloutView,
   TopologyBody,
   TopologyView,
-} from "../core/model/rollout.ts";
-import type { Problem } from "../core/model/status.ts";
-import type { InstantMs } from "../core/model/time.ts";
-import type { Topology } from "../core/model/topology.ts";
-import { votersOf } from "../core/model/voters.ts";
-import { type RolloutWatch, troublesOf, wantedIn, watchedIn, watchRollout } from "../core/rollout/rollout.ts";
-import type { Clock } from "../ports/clock.ts";
-import type { Seal } from "../ports/secrets.ts";
-import type { Store, StoredRecord } from "../ports/store.ts";
-import type { Log } from "../runtime/log.ts";
-import { problem, type RequestErrorCode } from "../runtime/problem.ts";
-import { writeUntilKnown } from "../runtime/writes.ts";
-import { whyAbandoned, whyBusy } from "./rollout-order.ts";
-import { agentsOf, answerRollout, beginRollout } from "./rollout-request.ts";
-import { createTopologyReader, type TopologyInForce } from "./topology-reader.ts";
-import { decodeRollout } from "./topology-text.ts";
+} from "../../core/model/rollout.ts";
+import type { Problem } from "../../core/model/status.ts";
+import type { InstantMs } from "../../core/model/time.ts";
+import type { Topology } from "../../core/model/topology.ts";
+import { votersOf } from "../../core/model/voters.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { Seal } from "../../ports/secrets.ts";
+import type { Store, StoredRecord } from "../../ports/store.ts";
+import type { Log } from "../../runtime/log.ts";
+import { problem, type RequestErrorCode } from "../../runtime/problem.ts";
+import { writeUntilKnown } from "../../runtime/writes.ts";
+import { whyAbandoned, whyBusy } from "./decisions/order.ts";
+import { type RolloutWatch, troublesOf, wantedIn, watchedIn, watchRollout } from "./decisions/progress.ts";
+import { createTopologyReader, type TopologyInForce } from "./reader.ts";
+import { decodeRollout } from "./record.ts";
+import { agentsOf, answerRollout, beginRollout } from "./requests.ts";
 
 export interface RolloutOptions {
   readonly region: RegionName;

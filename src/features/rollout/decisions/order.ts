@@ -1,7 +1,7 @@
 /** Which region takes a topology when: the order of all, and whether this is a moment for this one. */
-import type { AgentState } from "../core/machine/state.ts";
-import type { MemberName, RegionName } from "../core/model/id.ts";
-import { regionOf, type Topology } from "../core/model/topology.ts";
+import type { AgentState } from "../../../core/machine/state.ts";
+import type { MemberName, RegionName } from "../../../core/model/id.ts";
+import { regionOf, type Topology } from "../../../core/model/topology.ts";
 
 /** Leading regions come last, and the one that publishes routing tables at the very end: by then all others have tried the endpoints. */
 export function inOrder(

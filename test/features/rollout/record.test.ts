@@ -1,8 +1,8 @@
 /** Topologies in the control store: packed, and worth something only with a signature that a region accepts. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { packTopology, unpackTopology } from "../../src/agent/topology-text.ts";
-import { composed, sha256 } from "./three-regions.ts";
+import { packTopology, unpackTopology } from "../../../src/features/rollout/record.ts";
+import { composed, sha256 } from "../../agent/three-regions.ts";
 
 const sealWith = (key: string) => ({
   sign: (text: string) => ({ keyId: key, signature: sha256(key + text) }),

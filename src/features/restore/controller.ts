@@ -4,6 +4,7 @@
  * primary goes on, since the request is all that there is to know.
  */
 
+import type { AgentParts } from "../../agent/parts.ts";
 import { isRestored } from "../../core/machine/restore.ts";
 import type { AgentState, SeenRequest } from "../../core/machine/state.ts";
 import type { ArchiveView } from "../../core/model/archive.ts";
@@ -11,7 +12,6 @@ import type { RegionName, StoreName } from "../../core/model/id.ts";
 import { type RequestRecord, recordKeys } from "../../core/model/record.ts";
 import { type ArchivePlace, type DataStore, hasNamesakeIn } from "../../core/model/topology.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
-import type { AgentParts } from "../parts.ts";
 
 const lookEveryMs = 1000;
 const writeWithinMs = 2000;

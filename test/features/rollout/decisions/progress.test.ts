@@ -1,16 +1,16 @@
 /** How a topology reaches all regions, or is taken back. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { AgentRecord, MemberReport } from "../../../src/core/model/record.ts";
-import type { RolloutRecord } from "../../../src/core/model/rollout.ts";
-import { version } from "../../../src/core/model/version.ts";
+import type { AgentRecord, MemberReport } from "../../../../src/core/model/record.ts";
+import type { RolloutRecord } from "../../../../src/core/model/rollout.ts";
+import { version } from "../../../../src/core/model/version.ts";
 import {
   type HeardAgent,
   type RolloutWatch,
   troublesOf,
   wantedIn,
   watchRollout,
-} from "../../../src/core/rollout/rollout.ts";
+} from "../../../../src/features/rollout/decisions/progress.ts";
 
 const stored = (number: number, digest: string) => ({ number, digest, packed: "", keyId: "", signature: "" });
 const regions = ["east", "north", "west"];

@@ -2,19 +2,19 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { systemClock } from "../../src/adapters/system/clock.ts";
-import { compileFor } from "../../src/agent/process/kept-topology.ts";
-import { createRollout } from "../../src/agent/rollout.ts";
-import { packTopology } from "../../src/agent/topology-text.ts";
-import { initialState } from "../../src/core/machine/state.ts";
-import { formats } from "../../src/core/model/formats.ts";
-import type { LeaseRecord } from "../../src/core/model/record.ts";
-import type { RolloutRecord } from "../../src/core/model/rollout.ts";
-import type { Topology } from "../../src/core/model/topology.ts";
-import type { Store } from "../../src/ports/store.ts";
-import { committedLease } from "../core/parts/lease.ts";
-import { agentRecord } from "../core/parts/member.ts";
-import { composed, sha256 } from "./three-regions.ts";
+import { systemClock } from "../../../src/adapters/system/clock.ts";
+import { compileFor } from "../../../src/agent/process/kept-topology.ts";
+import { initialState } from "../../../src/core/machine/state.ts";
+import { formats } from "../../../src/core/model/formats.ts";
+import type { LeaseRecord } from "../../../src/core/model/record.ts";
+import type { RolloutRecord } from "../../../src/core/model/rollout.ts";
+import type { Topology } from "../../../src/core/model/topology.ts";
+import { createRollout } from "../../../src/features/rollout/controller.ts";
+import { packTopology } from "../../../src/features/rollout/record.ts";
+import type { Store } from "../../../src/ports/store.ts";
+import { composed, sha256 } from "../../agent/three-regions.ts";
+import { committedLease } from "../../core/parts/lease.ts";
+import { agentRecord } from "../../core/parts/member.ts";
 
 const seal = {
   sign: (text: string) => ({ keyId: "ours", signature: sha256(text) }),

@@ -9,12 +9,12 @@
  * - ROLLOUT-4. Before its end, and after it was taken back, regions that were not reached go on with what they have. A file that a person
  *     changed on a host after the last rollout counts there until the next one reaches it.
  */
-import type { RegionName } from "../model/id.ts";
-import type { AgentRecord } from "../model/record.ts";
-import type { RolloutEnd, RolloutRecord, StoredTopology } from "../model/rollout.ts";
-import type { InstantMs, SpanMs, WallMs } from "../model/time.ts";
-import { copiesIn, type Topology } from "../model/topology.ts";
-import { firstVersion, version } from "../model/version.ts";
+import type { RegionName } from "../../../core/model/id.ts";
+import type { AgentRecord } from "../../../core/model/record.ts";
+import type { RolloutEnd, RolloutRecord, StoredTopology } from "../../../core/model/rollout.ts";
+import type { InstantMs, SpanMs, WallMs } from "../../../core/model/time.ts";
+import { copiesIn, type Topology } from "../../../core/model/topology.ts";
+import { firstVersion, version } from "../../../core/model/version.ts";
 
 /** What an agent runs. */
 export interface RunningTopology {

@@ -1,6 +1,6 @@
 /** What the routes of the topology take and give. */
 import { z } from "zod";
-import { topologyBytesMax } from "../topology-text.ts";
+import { topologyBytesMax } from "./record.ts";
 
 const by = z.string().min(1).max(200).describe("who asks");
 const why = z.string().max(1000).default("");
