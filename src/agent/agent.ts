@@ -205,7 +205,7 @@ export function startAgent(options: AgentOptions): Agent {
   const dependencies = startDependencies({ topology, parts, signal: stopping.signal });
   const losses = createLosses(runtime);
   const archiving = startArchiving(runtime, { region, parts, state: controller.state });
-  startRestoring(runtime, { region, parts, state: controller.state, places: archiving.view });
+  if (parts.runArchiveTask) startRestoring(runtime, controller.state, archiving.view, parts.runArchiveTask);
   const healthProblems = new Map<string, string>();
   const view = (): StatusView => {
     const archives = archiving.view();

@@ -9,6 +9,7 @@ import { storeTimeoutMs, type Update, untilNoConflict, writeUntilKnown } from ".
 export interface Records<R> {
   /** By key. */
   readonly seen: Map<string, Seen<R>>;
+  receive(record: StoredRecord): void;
   write(key: string, expect: Revision, record: R, signal?: AbortSignal): Promise<CasOutcome>;
   /** Read-modify-write on the cached record. If `change` returns a string, nothing is written. */
   update(
@@ -38,6 +39,7 @@ export function watchRecords<R extends object | null>(
   runtime.listeners.add(receive);
   const records: Records<R> = {
     seen,
+    receive,
     update: (key, change, signal) =>
       untilNoConflict(
         () => change(seen.get(key)?.record),

@@ -5,8 +5,7 @@ import { everyAgentReads } from "../../core/model/formats.ts";
 import type { RequestRecord } from "../../core/model/record.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { DrainBody, LevelBody, RequestBody } from "../../core/model/status.ts";
-import type { DataStore } from "../../core/model/topology.ts";
-import { openRestore } from "../../features/restore/controller.ts";
+import { whyNoRestore } from "../../features/restore/decisions.ts";
 import { problem, refuse } from "../../runtime/problem.ts";
 import { type Update, writeUntilKnown } from "../../runtime/writes.ts";
 import { orderDrain, whyNoDrain } from "../orders/drains.ts";
@@ -100,15 +99,6 @@ function whyNoLevel(agent: Stateful, name: string, level: number) {
       ? "it has no levels: add them in the topology"
       : `it has ${["0 (everything)", ...steps.map((step, index) => `${index + 1} (${step.name})`)].join(", ")}`;
   return problem("HOLDFAST_REQUEST_INVALID", `${name} has no level ${level}; ${known}`);
-}
-
-function whyNoRestore(state: AgentState, { name, archive, shared }: DataStore): string {
-  if (shared) return `every region writes ${name}: restore a copy beside it, and copy rows back`;
-  if (!archive) return `${name} has no archive: add spec.archive to it`;
-  if (!everyAgentReads(state, "archives"))
-    return 'an agent is silent, or of a version that knows no archives: "holdfast status" shows which';
-  const under = openRestore(state, name)?.record;
-  return under ? `a restore of ${name} is under way (request ${under.id}): ${under.detail}` : "";
 }
 
 /** Checks a request before it is stored: names that are not in the topology, an old epoch, an unknown kind. */

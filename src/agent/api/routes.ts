@@ -1,8 +1,9 @@
 /** The routes of the API: the one table that the server serves and `/v1/openapi.json` describes. */
+
 import { z } from "zod";
 import type { Act } from "../../core/people/rules.ts";
 import { planRoutes } from "../../features/plans/routes.ts";
-import { topologyAnswer, topologyBodySchema } from "../../features/rollout/routes.ts";
+import { rolloutRoutes } from "../../features/rollout/routes.ts";
 import { acts, looks } from "../../runtime/routes.ts";
 import {
   drainAnswer,
@@ -218,28 +219,7 @@ export const routes = {
       504: "the control store has not said whether it took it",
     },
   },
-  topology: {
-    ...looks,
-    path: "/v1/topology",
-    gives: topologyAnswer,
-    summary: "The topology that this region runs, and the last one that was applied",
-    answers: { 200: "a TopologyView" },
-  },
-  changeTopology: {
-    ...acts,
-    path: "/v1/topology",
-    gives: topologyAnswer,
-    summary: "Bring a topology to all regions, one after the other; confirm it, or take it back",
-    needs: ["apply", "end-apply", "try-apply"],
-    takes: topologyBodySchema,
-    answers: {
-      200: "a TopologyView: its first region is about to take it",
-      409: "another one is on its way or in force, or a rule is against it",
-      422: "not a topology, or not an order",
-      503: "the control store did not take it",
-      504: "the control store has not said whether it took it",
-    },
-  },
+  ...rolloutRoutes,
   incidents: {
     ...looks,
     path: "/v1/incidents",

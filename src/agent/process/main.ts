@@ -18,7 +18,7 @@ import { HoldfastError } from "../../core/model/error-code.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
 import { votingRegions } from "../../core/model/voters.ts";
-import { createRollout } from "../../features/rollout/controller.ts";
+import { startRollout } from "../../features/rollout/controller.ts";
 import type { TopologyInForce } from "../../features/rollout/reader.ts";
 import { keepNames, namesFile } from "../../host/network/dns-cache.ts";
 import { comeFirst } from "../../host/priority.ts";
@@ -45,9 +45,6 @@ export interface AgentProcessOptions
   /** The topology file of this host. */
   readonly file: string;
 }
-
-/** How soon the next step of a rollout is taken. */
-const rolloutEveryMs = 500;
 
 /** Runs until SIGTERM or SIGINT, and then ends the process. Rejects if the agent cannot start. */
 export async function runAgentProcess(options: AgentProcessOptions): Promise<void> {
@@ -83,11 +80,17 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
   const seenOrders: OrderTimes = new Map();
   let life: RunningAgent;
 
-  const rollout = createRollout({
-    region,
+  const stopping = new AbortController();
+  const ports = {
     clock: systemClock,
     log,
-    store: () => life.store,
+    get store() {
+      return life.store;
+    },
+  };
+  const runtime = createRuntime(ports, stopping.signal);
+  const rollout = startRollout(runtime, {
+    region,
     state: () => life.agent.state(),
     inForce: () => inForce,
     compile: (text) => compileAside(file, text),
@@ -105,7 +108,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
       return { refused: [...refused, ...lackingPasswords(next)], missing: [...missing, ...ofArchives] };
     },
     healthProblems: () => life.agent.healthProblems,
-    inHand: () => life.agent.planning.runs?.runningSteps() ?? "",
+    runningSteps: () => life.agent.planning.runs?.runningSteps() ?? "",
     settled: (before, now) =>
       void releaseMembers(before, now, options.secretsDir, log, () => inForce.topology === now),
   });
@@ -219,10 +222,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
       return load && { ...load, cores: availableParallelism() };
     },
   });
-  const stopping = new AbortController();
   trust.keep(() => life.agent.state(), stopping.signal);
-  const runtime = createRuntime({ clock: systemClock, log, store: life.store }, stopping.signal);
-  runtime.every("the rollout", rolloutEveryMs, rollout.look);
   await askedToEnd;
   stopping.abort();
   endWelcome();

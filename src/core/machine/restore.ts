@@ -1,7 +1,7 @@
 /**
  * Lets a data store begin again with data of an earlier moment, when a person asks.
  *
- * The agent of the primary first has that data restored beside its member (`features/restore/controller.ts`), while everything runs. Then the
+ * The agent of the primary first has that data restored beside its member (`features/restore/decisions.ts`), while everything runs. Then the
  * primary stops as for a handover, and the same agent claims the next epoch with the restored data.
  *
  * RESTORE-4. Until the restored data leads, the lease says of the copies what it said before. If the claim fails, any member that has every

@@ -13,7 +13,7 @@ export interface Seen<R> {
 export interface Task<Effect, Report> {
   readonly effect: Effect;
   readonly isRunning: boolean;
-  /** Its latest progress, then its result. Absent: it has reported nothing, or has thrown. */
+  /** Its latest progress, or its result. Absent: it has reported nothing. */
   readonly report?: Report;
 }
 

@@ -71,13 +71,11 @@ export function startRuns(runtime: Runtime, options: RunsOptions): Runs {
 
   const tasks = startController<ControllerFacts, StoredRun, StepTask, Effect>(runtime, {
     ...{ name: "running plans", everyMs: 250, decide: decideRun },
-    records: {
-      async write(_key, expect, { run }) {
-        const outcome = await records.write(run, expect);
-        if (outcome.kind === "succeeded" && run.ended)
-          log("info", `the plan ${run.plan} is over: ${run.ended.because}`, { run: run.id });
-        return outcome;
-      },
+    async write(_key, expect, { run }) {
+      const outcome = await records.write(run, expect);
+      if (outcome.kind === "succeeded" && run.ended)
+        log("info", `the plan ${run.plan} is over: ${run.ended.because}`, { run: run.id });
+      return outcome;
     },
     async *observe(tasks) {
       records.forgetGone();
@@ -116,7 +114,7 @@ export function startRuns(runtime: Runtime, options: RunsOptions): Runs {
         };
       }
     },
-    perform: (task, signal) => performTask(effects, task, isPaused, signal),
+    perform: (task, signal, report) => performTask(effects, task, isPaused, signal).then(report),
   });
 
   return {

@@ -1,6 +1,7 @@
 /** Takes the topology that `holdfast apply` brings, and moves the rollout on: see `features/rollout/decisions/progress.ts`. */
 
 import type { AgentState } from "../../core/machine/state.ts";
+import type { Seen } from "../../core/model/decision.ts";
 import type { RegionName, Revision } from "../../core/model/id.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type {
@@ -11,28 +12,32 @@ import type {
   TopologyBody,
   TopologyView,
 } from "../../core/model/rollout.ts";
-import type { Problem } from "../../core/model/status.ts";
 import type { InstantMs } from "../../core/model/time.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
-import type { Clock } from "../../ports/clock.ts";
 import type { Seal } from "../../ports/secrets.ts";
-import type { Store, StoredRecord } from "../../ports/store.ts";
-import type { Log } from "../../runtime/log.ts";
-import { problem, type RequestErrorCode } from "../../runtime/problem.ts";
-import { writeUntilKnown } from "../../runtime/writes.ts";
-import { whyAbandoned, whyBusy } from "./decisions/order.ts";
-import { type RolloutWatch, troublesOf, wantedIn, watchedIn, watchRollout } from "./decisions/progress.ts";
+import type { StoredRecord } from "../../ports/store.ts";
+import { startController } from "../../runtime/controller.ts";
+import { type Refused, refuse } from "../../runtime/problem.ts";
+import { watchRecords } from "../../runtime/records.ts";
+import type { Runtime } from "../../runtime/runtime.ts";
+import { failureOf, storeTimeoutMs } from "../../runtime/writes.ts";
+import { whyBusy, whyNotAdopted } from "./decisions/order.ts";
+import {
+  type ControllerFacts,
+  decideRollout,
+  type RolloutWatch,
+  troublesOf,
+  wantedIn,
+  watchedIn,
+  watchRollout,
+} from "./decisions/progress.ts";
 import { createTopologyReader, type TopologyInForce } from "./reader.ts";
 import { decodeRollout } from "./record.ts";
 import { agentsOf, answerRollout, beginRollout } from "./requests.ts";
 
 export interface RolloutOptions {
   readonly region: RegionName;
-  readonly clock: Clock;
-  readonly log: Log;
-  /** Of the agent that runs now. */
-  readonly store: () => Store;
   readonly state: () => AgentState;
   readonly inForce: () => TopologyInForce;
   readonly seal: Seal;
@@ -45,7 +50,7 @@ export interface RolloutOptions {
   /** Why agents could not use the control store of `next`, as far as it can be seen from here; empty: they can. */
   readonly whyNoStore: (next: Topology) => Promise<string>;
   /** What this agent does for a plan at this moment, and could not tell the outcome of afterwards; empty: nothing. Absent: nothing ever. */
-  readonly inHand?: () => string;
+  readonly runningSteps?: () => string;
   readonly healthProblems?: () => ReadonlyMap<string, string>;
   /** What this host lacks for the members that `next` gives it. */
   readonly lacks: (next: Topology) => Promise<HostLacks>;
@@ -53,100 +58,79 @@ export interface RolloutOptions {
   readonly settled: (before: Topology, now: Topology) => void;
 }
 
-export type TopologyOutcome =
-  | { readonly kind: "answered"; readonly view: TopologyView }
-  | { readonly kind: "refused"; readonly problem: Problem };
+export type TopologyOutcome = { readonly kind: "answered"; readonly view: TopologyView } | Refused;
 
 export interface Rollout {
   hear(record: StoredRecord): void;
-  /** Takes the topology that this region should have, and writes the next step if it is time. Never rejects. */
-  look(): Promise<void>;
   view(): TopologyView;
   inForce(): InForceView;
   change(body: TopologyBody, signal: AbortSignal): Promise<TopologyOutcome>;
 }
 
-const writeTimeoutMs = 2000;
+const key = recordKeys.topology;
 /** A change of primary is over by then, or will not end. */
 const busyMaxMs = 15_000;
 /** A change that failed may have stopped the agent for a moment: its lease must be renewed in between. */
 const againAfterMs = 5000;
 
-export function createRollout(options: RolloutOptions): Rollout {
-  const { region, clock, log } = options;
-  let heard: { readonly record: RolloutRecord; readonly revision: Revision } | null = null;
+export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout {
+  const { region } = options;
+  const { clock, log } = runtime;
   let watch: RolloutWatch | null = null;
   let watched: { readonly digest: string; readonly names: ReadonlySet<string> } | null = null;
   let keptFor: Revision = 0;
   let busySince: InstantMs | null = null;
-  let failed: { readonly digest: string; readonly at: InstantMs } | null = null;
+  let failure: { readonly digest: string; readonly at: InstantMs } | undefined;
   let trouble = "";
-  let looking: Promise<void> | null = null;
   const { compile, open } = createTopologyReader(options);
 
-  const tell = (now: string) => {
-    if (now !== "" && now !== trouble) log("warning", `this agent keeps its topology: ${now}`);
-    trouble = now;
-  };
-
-  const hear = ({ key, value, revision }: StoredRecord) => {
-    if (key !== recordKeys.topology || revision <= (heard?.revision ?? 0)) return;
-    const record = decodeRollout(value);
-    if (record === null)
-      return log("alarm", `ignored an invalid record in the control store: ${key} does not fit`);
-    const isEnd = record.ended !== null && heard?.record.ended === null;
-    heard = { record, revision };
-    if (record.ended !== null && isEnd)
+  const records = watchRecords<RolloutRecord>(runtime, key, (text, before) => {
+    const record = decodeRollout(text);
+    if (record === null) log("alarm", `ignored an invalid record in the control store: ${key} does not fit`);
+    else if (record.ended !== null && before?.ended === null)
       log(
         record.ended.how === "kept" ? "info" : "warning",
         `topology ${record.next.number} of ${record.by} ${record.ended.how === "kept" ? "is in force" : "was taken back"}: ${record.ended.because}`,
       );
+    return record ?? undefined;
+  });
+  const current = () => records.seen.get(key)?.record;
+
+  const setTrouble = (now: string): null => {
+    if (now !== "" && now !== trouble) log("warning", `this agent keeps its topology: ${now}`);
+    trouble = now;
+    return null;
   };
 
-  const take = async () => {
-    if (heard === null) return;
-    const { revision } = heard;
+  /** The topology that this agent is to switch to now. */
+  const adoptable = async ({ record, revision }: Seen<RolloutRecord>) => {
     const { topology, overrides } = options.inForce();
-    const { digest, profile } = topology;
-    const wanted = wantedIn(heard.record, region, { digest, profile: profile.name, overrides });
+    const wanted = wantedIn(record, region, {
+      digest: topology.digest,
+      profile: topology.profile.name,
+      overrides,
+    });
     if (wanted === null) {
-      tell("");
       // The file of this host may be the one that was taken back: the next start must not take it for a change.
-      if (heard.record.ended !== null && overrides === null && keptFor !== heard.revision) options.keep();
-      const { ended, next } = heard.record;
+      if (record.ended !== null && overrides === null && keptFor !== revision) options.keep();
       // A file that was changed on this host says nothing of the other regions.
-      if (ended?.how === "kept" && next.digest === topology.digest && keptFor !== heard.revision) {
-        const before = await open(heard.record.before);
+      if (record.ended?.how === "kept" && record.next.digest === topology.digest && keptFor !== revision) {
+        const before = await open(record.before);
         if (typeof before !== "string") options.settled(before.topology, topology);
       }
       keptFor = revision;
-      return;
+      return setTrouble("");
     }
-    if (failed?.digest === wanted.digest && clock.now() - failed.at < againAfterMs) return;
+    if (failure?.digest === wanted.digest && clock.now() - failure.at < againAfterMs) return null;
     const next = await open(wanted);
-    // Something else may be wanted by now.
-    if (heard.revision !== revision) return;
-    // The new agent could read nothing, and nobody would renew the lease.
-    if (isStoreSilent(options.state(), clock.now())) return tell("the control store does not answer");
-    const inHand = options.inHand?.() ?? "";
-    const busy = whyBusy(options.state()) || (inHand && `this agent does a step of a plan: ${inHand}`);
-    busySince = busy === "" ? null : (busySince ?? clock.now());
+    const [state, now, steps] = [options.state(), clock.now(), options.runningSteps?.() ?? ""];
+    const busy = whyBusy(state) || (steps && `this agent does a step of a plan: ${steps}`);
+    busySince = busy === "" ? null : (busySince ?? now);
     // What was taken back may be the reason.
-    const isUrgent = wanted === heard.record.before && clock.now() - (busySince ?? clock.now()) >= busyMaxMs;
-    if (busy !== "" && !isUrgent) return tell(busy);
-    if (typeof next === "string") return tell(next);
-    if (!votersOf(next.topology).includes(region))
-      return tell(`topology ${wanted.number} has no agent in ${region}`);
-    // Once it has ended, the other regions no longer know this member, and another one has to lead.
-    const abandoned = heard.record.ended === null ? whyAbandoned(options.state(), next.topology) : "";
-    if (abandoned !== "") return tell(abandoned);
-    try {
-      await options.change(next);
-      tell("");
-    } catch (error) {
-      failed = { digest: wanted.digest, at: clock.now() };
-      tell(`it cannot go over to topology ${wanted.number}: ${(error as Error).message}`);
-    }
+    const isUrgent = wanted === record.before && now - (busySince ?? now) >= busyMaxMs;
+    const facts = { number: wanted.number, now, busy: isUrgent ? "" : busy };
+    const because = whyNotAdopted(state, record, typeof next === "string" ? next : next.topology, facts);
+    return because === "" && typeof next !== "string" ? next : setTrouble(because);
   };
 
   const watchedBefore = async ({ before }: RolloutRecord): Promise<ReadonlySet<string>> => {
@@ -159,9 +143,8 @@ export function createRollout(options: RolloutOptions): Rollout {
     return watched.names;
   };
 
-  const goOn = async () => {
-    if (heard === null || heard.record.ended !== null || !options.state().storeLoaded) return;
-    const { record, revision } = heard;
+  const nextStep = async (record: RolloutRecord) => {
+    if (record.ended !== null || !options.state().storeLoaded) return null;
     const watchedNames = await watchedBefore(record);
     const agents = agentsOf(options.state(), clock.now());
     const troubles = troublesOf(agents, record, watchedNames, record.next);
@@ -179,13 +162,30 @@ export function createRollout(options: RolloutOptions): Rollout {
       because: record.regions[record.reached - 1] === region ? trouble : "",
     });
     watch = step.watch;
-    if (step.write === null) return;
-    // ROLLOUT-3: a conflict means that another agent was faster.
-    const value = JSON.stringify(step.write);
-    const signal = clock.timeout(writeTimeoutMs);
-    const outcome = await options.store().compareAndSwap(recordKeys.topology, revision, value, signal);
-    if (outcome.kind === "succeeded") hear({ key: recordKeys.topology, value, revision: outcome.revision });
+    return step.write;
   };
+
+  startController<ControllerFacts<TopologyInForce>, RolloutRecord, TopologyInForce, never>(runtime, {
+    ...{ name: "the rollout of a topology", everyMs: 500, write: records.write, decide: decideRollout },
+    async *observe(tasks) {
+      const [seen, task] = [records.seen.get(key), tasks.get(key)];
+      // While the agent is being replaced, its view of the others stands still.
+      if (!seen || task?.isRunning) return;
+      const step = await nextStep(seen.record);
+      const next = step || task ? null : await adoptable(seen);
+      // Something else may be wanted by now.
+      if (seen === records.seen.get(key)) yield { revision: seen.revision, step, next, task };
+    },
+    async perform(next) {
+      try {
+        await options.change(next);
+        setTrouble("");
+      } catch (error) {
+        failure = { digest: next.topology.digest, at: clock.now() };
+        setTrouble(`it cannot go over to topology ${next.number}: ${(error as Error).message}`);
+      }
+    },
+  });
 
   const viewRollout = ({ next, before: _before, schema: _schema, ...rest }: RolloutRecord): RolloutView => ({
     ...rest,
@@ -195,14 +195,14 @@ export function createRollout(options: RolloutOptions): Rollout {
   });
 
   const view = (): TopologyView => {
-    const { topology, text, number } = options.inForce();
+    const [{ topology, text, number }, record] = [options.inForce(), current()];
     return {
       region,
       digest: topology.digest,
       source: number > 0 ? "applied" : "file",
       number,
       text,
-      rollout: heard && viewRollout(heard.record),
+      rollout: record ? viewRollout(record) : null,
     };
   };
 
@@ -214,7 +214,7 @@ export function createRollout(options: RolloutOptions): Rollout {
       const isAlive = seen !== undefined && clock.now() - seen.seenAt <= timing.silentMs;
       return isAlive && name !== region && seen.record.topology !== topology.digest;
     });
-    const record = heard?.record;
+    const record = current();
     return {
       source: number > 0 ? "applied" : "file",
       number,
@@ -234,71 +234,41 @@ export function createRollout(options: RolloutOptions): Rollout {
     };
   };
 
-  const look = async () => {
-    try {
-      // First: a change that takes long to fail must not keep this agent from saying why the one before it failed.
-      await goOn();
-      await take();
-    } catch (error) {
-      log("warning", "the rollout of a topology could not be moved on", { error: String(error) });
-    }
-  };
-
   return {
-    hear,
-    look() {
-      looking ??= look().finally(() => {
-        looking = null;
-      });
-      return looking;
-    },
+    hear: records.receive,
     view,
     inForce,
     async change(body, signal) {
-      const refuse = (code: RequestErrorCode, detail: string): TopologyOutcome => ({
-        kind: "refused",
-        problem: problem(code, detail),
-      });
       if (body.act === "try") {
         const next = await compile(body.text);
         if (typeof next === "string") return refuse("HOLDFAST_REQUEST_INVALID", next);
         return { kind: "answered", view: { ...view(), lacks: await lacksFor(next) } };
       }
       const topology = body.act === "apply" ? await compile(body.text) : "";
-      const inTime = () => clock.timeout(writeTimeoutMs, signal);
-      const found = await options
-        .store()
-        .get(recordKeys.topology, inTime())
+      const found = await runtime.store
+        .get(key, clock.timeout(storeTimeoutMs, signal))
         .catch((error: Error) => error);
       if (found instanceof Error)
         return refuse("HOLDFAST_REQUEST_UNAVAILABLE", `the control store does not answer: ${found.message}`);
-      if (found !== null) hear(found);
+      if (found !== null) records.receive(found);
       const next =
         body.act === "apply"
-          ? beginRollout(body, topology, heard?.record, options)
-          : answerRollout(body, heard?.record, clock);
+          ? beginRollout(body, topology, current(), { ...options, clock })
+          : answerRollout(body, current(), clock);
       if ("code" in next) return { kind: "refused", problem: next };
       const whyNoStore = typeof topology === "string" ? "" : await options.whyNoStore(topology);
       if (whyNoStore !== "") return refuse("HOLDFAST_REQUEST_CONFLICT", whyNoStore);
       const { refused } = typeof topology === "string" ? { refused: [] } : await lacksFor(topology);
       if (refused.length > 0) return refuse("HOLDFAST_REQUEST_CONFLICT", refused.join("; "));
-      const value = JSON.stringify(next);
-      const outcome = await writeUntilKnown(
-        { clock, store: options.store() },
-        recordKeys.topology,
+      const outcome = await records.write(
+        key,
         found?.revision ?? 0,
-        value,
-        // To read the topology may have taken longer.
-        inTime(),
+        next,
+        clock.timeout(storeTimeoutMs, signal),
       );
-      if (outcome.kind === "unknown")
-        return refuse(
-          "HOLDFAST_REQUEST_OUTCOME_UNKNOWN",
-          `it is not known whether the control store took it: ${outcome.because}`,
-        );
+      if (outcome.kind === "unknown") return refuse("HOLDFAST_REQUEST_OUTCOME_UNKNOWN", failureOf(outcome));
       if (outcome.kind === "conflict")
         return refuse("HOLDFAST_REQUEST_CONFLICT", "the rollout has changed at the same moment: try again");
-      hear({ key: recordKeys.topology, value, revision: outcome.revision });
       return { kind: "answered", view: view() };
     },
   };
@@ -309,8 +279,4 @@ function describeProgress({ next, by, regions, reached, isWell }: RolloutRecord)
   return isWell
     ? `every region has ${what}: confirm it with "holdfast apply --confirm", or it is taken back`
     : `${what} is on its way: ${regions[reached - 1]} takes it (${reached} of ${regions.length})`;
-}
-
-function isStoreSilent({ storeSeenAt, timing }: AgentState, now: InstantMs): boolean {
-  return timing.storeLostMs < now - storeSeenAt;
 }

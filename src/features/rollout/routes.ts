@@ -1,13 +1,13 @@
 /** What the routes of the topology take and give. */
+
 import { z } from "zod";
+import { acts, by, looks, text, why } from "../../runtime/routes.ts";
 import { topologyBytesMax } from "./record.ts";
 
-const by = z.string().min(1).max(200).describe("who asks");
-const why = z.string().max(1000).default("");
 /** A day: a topology that is on its way for longer was forgotten. */
 const confirmMaxMs = 86_400_000;
 
-export const topologyBodySchema = z.discriminatedUnion("act", [
+const topologyBodySchema = z.discriminatedUnion("act", [
   z.strictObject({
     act: z.literal("apply"),
     text: z.string().min(1).max(topologyBytesMax).describe("holdfast.yaml"),
@@ -35,11 +35,10 @@ export const topologyBodySchema = z.discriminatedUnion("act", [
   }),
 ]);
 
-const text = z.string();
 const whole = z.int().min(0);
 const millis = z.number();
 
-export const topologyAnswer = z.looseObject({
+const topologyAnswer = z.looseObject({
   region: text,
   digest: text,
   source: z.enum(["applied", "file"]),
@@ -69,3 +68,28 @@ export const topologyAnswer = z.looseObject({
     .optional()
     .describe("the answer to `try`"),
 });
+
+export const rolloutRoutes = {
+  topology: {
+    ...looks,
+    path: "/v1/topology",
+    gives: topologyAnswer,
+    summary: "The topology that this region runs, and the last one that was applied",
+    answers: { 200: "a TopologyView" },
+  },
+  changeTopology: {
+    ...acts,
+    path: "/v1/topology",
+    gives: topologyAnswer,
+    summary: "Bring a topology to all regions, one after the other; confirm it, or take it back",
+    needs: ["apply", "end-apply", "try-apply"],
+    takes: topologyBodySchema,
+    answers: {
+      200: "a TopologyView: its first region is about to take it",
+      409: "another one is on its way or in force, or a rule is against it",
+      422: "not a topology, or not an order",
+      503: "the control store did not take it",
+      504: "the control store has not said whether it took it",
+    },
+  },
+} as const;

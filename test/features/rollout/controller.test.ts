@@ -9,12 +9,13 @@ import { formats } from "../../../src/core/model/formats.ts";
 import type { LeaseRecord } from "../../../src/core/model/record.ts";
 import type { RolloutRecord } from "../../../src/core/model/rollout.ts";
 import type { Topology } from "../../../src/core/model/topology.ts";
-import { createRollout } from "../../../src/features/rollout/controller.ts";
+import { startRollout } from "../../../src/features/rollout/controller.ts";
 import { packTopology } from "../../../src/features/rollout/record.ts";
 import type { Store } from "../../../src/ports/store.ts";
 import { composed, sha256 } from "../../agent/three-regions.ts";
 import { committedLease } from "../../core/parts/lease.ts";
 import { agentRecord } from "../../core/parts/member.ts";
+import { manualRuntime } from "../../runtime/runtimes.ts";
 
 const seal = {
   sign: (text: string) => ({ keyId: "ours", signature: sha256(text) }),
@@ -86,18 +87,16 @@ function agentOf(
     name,
     { ...one, lease: lease ?? null },
   ]);
-  const rollout = createRollout({
+  const store = {
+    get: async () => null,
+    async compareAndSwap(_key, _revision, value) {
+      agent.written.push(JSON.parse(String(value)));
+      return { kind: "succeeded", revision: 8 };
+    },
+  } as Partial<Store> as Store;
+  const runtime = manualRuntime({ clock, store });
+  const rollout = startRollout(runtime, {
     region: "west",
-    clock,
-    log: () => undefined,
-    store: () =>
-      ({
-        get: async () => null,
-        async compareAndSwap(_key, _revision, value) {
-          agent.written.push(JSON.parse(String(value)));
-          return { kind: "succeeded", revision: 8 };
-        },
-      }) as Partial<Store> as Store,
     state: () => ({
       ...start,
       dataStores: Object.fromEntries(dataStores),
@@ -117,7 +116,14 @@ function agentOf(
     lacks: async ({ digest }) => (digest === next.digest ? agent.lacks : agent.lacksNow),
     settled: (from, to) => agent.settled.push([from.digest, to.digest]),
   });
-  return { agent, rollout };
+  /** A switch that finishes wakes the controller once more. */
+  const look = async () => {
+    const before = agent.changes + agent.clock.at;
+    await runtime.look();
+    await runtime.idle();
+    if (before !== agent.changes + agent.clock.at) await runtime.look();
+  };
+  return { agent, rollout: { ...rollout, look } };
 }
 
 function without(from: Topology, member: string): Topology {

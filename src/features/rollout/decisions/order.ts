@@ -1,7 +1,11 @@
 /** Which region takes a topology when: the order of all, and whether this is a moment for this one. */
+
 import type { AgentState } from "../../../core/machine/state.ts";
 import type { MemberName, RegionName } from "../../../core/model/id.ts";
+import type { RolloutRecord } from "../../../core/model/rollout.ts";
+import type { InstantMs } from "../../../core/model/time.ts";
 import { regionOf, type Topology } from "../../../core/model/topology.ts";
+import { votersOf } from "../../../core/model/voters.ts";
 
 /** Leading regions come last, and the one that publishes routing tables at the very end: by then all others have tried the endpoints. */
 export function inOrder(
@@ -36,7 +40,7 @@ export function whyAbandoned(state: Pick<AgentState, "dataStores">, next: Topolo
   return "";
 }
 
-/** Why this is no moment to look at everything afresh; empty: it is. */
+/** Why the lease machine must not be restarted now; empty: it may. */
 export function whyBusy({ dataStores }: AgentState): string {
   for (const { dataStore, local, lease, tenure, overSince } of Object.values(dataStores)) {
     if (local.op && local.op.op.kind !== "follow")
@@ -53,4 +57,20 @@ export function whyBusy({ dataStores }: AgentState): string {
       return `the primary of ${dataStore.name} is changing`;
   }
   return "";
+}
+
+/** Why this agent does not switch to `next` now; empty: it does. `busy`: from `whyBusy`, or a running step of a plan. */
+export function whyNotAdopted(
+  state: AgentState,
+  { ended }: RolloutRecord,
+  next: Topology | string,
+  facts: { readonly number: number; readonly now: InstantMs; readonly busy: string },
+): string {
+  // The new agent could read nothing, so no agent would renew the lease.
+  if (state.timing.storeLostMs < facts.now - state.storeSeenAt) return "the control store does not answer";
+  if (facts.busy !== "") return facts.busy;
+  if (typeof next === "string") return next;
+  if (!votersOf(next).includes(state.self)) return `topology ${facts.number} has no agent in ${state.self}`;
+  // Once the rollout has finished, the other regions no longer know this member, and another one has to be primary.
+  return ended === null ? whyAbandoned(state, next) : "";
 }

@@ -9,12 +9,38 @@
  * - ROLLOUT-4. Before its end, and after it was taken back, regions that were not reached go on with what they have. A file that a person
  *     changed on a host after the last rollout counts there until the next one reaches it.
  */
-import type { RegionName } from "../../../core/model/id.ts";
+
+import type { Decision, Task } from "../../../core/model/decision.ts";
+import type { RegionName, Revision } from "../../../core/model/id.ts";
 import type { AgentRecord } from "../../../core/model/record.ts";
+import { recordKeys } from "../../../core/model/record.ts";
 import type { RolloutEnd, RolloutRecord, StoredTopology } from "../../../core/model/rollout.ts";
 import type { InstantMs, SpanMs, WallMs } from "../../../core/model/time.ts";
 import { copiesIn, type Topology } from "../../../core/model/topology.ts";
 import { firstVersion, version } from "../../../core/model/version.ts";
+
+export interface ControllerFacts<Next> {
+  readonly revision: Revision;
+  /** From `watchRollout`. */
+  readonly step: RolloutRecord | null;
+  /** The topology that this agent may switch to now. */
+  readonly next: Next | null;
+  /** The last switch, which has finished. */
+  readonly task: Task<Next, never> | undefined;
+}
+
+/** The step comes first: a switch that takes long to fail must not keep this agent from saying why the last one failed. */
+export function decideRollout<Next>({
+  revision,
+  step,
+  next,
+  task,
+}: ControllerFacts<Next>): Decision<RolloutRecord, Next> {
+  const key = recordKeys.topology;
+  if (step) return { write: { key, expect: revision, record: step } };
+  if (task) return { stop: key };
+  return next ? { start: { id: key, effect: next } } : {};
+}
 
 /** What an agent runs. */
 export interface RunningTopology {

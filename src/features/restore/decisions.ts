@@ -1,0 +1,105 @@
+/**
+ * Prepares a restore in place: the primary's agent restores the data beside its member, and reports its progress in the request. Then the
+ * lease machine starts the data store with it (`core/machine/restore.ts`). The request is the only shared state, so after a failover the
+ * next primary's agent continues.
+ */
+import { isRestored } from "../../core/machine/restore.ts";
+import type { AgentState, SeenRequest } from "../../core/machine/state.ts";
+import type { ArchiveView } from "../../core/model/archive.ts";
+import type { Decision, Task } from "../../core/model/decision.ts";
+import { everyAgentReads } from "../../core/model/formats.ts";
+import type { StoreName } from "../../core/model/id.ts";
+import { type RequestRecord, recordKeys } from "../../core/model/record.ts";
+import { type ArchivePlace, type DataStore, hasNamesakeIn } from "../../core/model/topology.ts";
+
+export interface RestoreEffect {
+  readonly dataStore: DataStore;
+  /** null: remove restored data that no request waits for. */
+  readonly request: RequestRecord | null;
+  /** In the order in which they are tried. */
+  readonly places: readonly ArchivePlace[];
+}
+
+export type Progress = Pick<RequestRecord, "status" | "detail">;
+
+export interface RestoreFacts {
+  readonly state: AgentState;
+  readonly dataStore: DataStore;
+  readonly archives: readonly ArchiveView[];
+  readonly task: Task<RestoreEffect, Progress> | undefined;
+}
+
+export function decideRestore(facts: RestoreFacts): Decision<RequestRecord, RestoreEffect> {
+  const { state, dataStore, task } = facts;
+  const { name: id, archive } = dataStore;
+  const { lease, local, member } = state.dataStores[id] ?? {};
+  const { state: role, restored } = local?.sight ?? {};
+  const { phase, holder, handover } = lease?.record ?? {};
+  const isPrimary = phase === "committed" && holder === member && handover === null && role === "primary";
+  const open = openRestore(state, id);
+  if (task && (task.effect.request?.id !== open?.record.id || (open && !isPrimary))) return { stop: id };
+  if (!open) {
+    if (task) return task.isRunning ? {} : { stop: id };
+    // A member without data may still need it (`returnKept`).
+    const isUnused = restored && (restored.isReady || role !== "absent");
+    return isUnused
+      ? { start: { id, effect: { dataStore, request: null, places: archive?.places ?? [] } } }
+      : {};
+  }
+  if (!isPrimary) return {};
+  const { record: request, revision: expect } = open;
+  const report = (progress: Progress) =>
+    progress.status === request.status && progress.detail === request.detail
+      ? {}
+      : { write: { key: recordKeys.request(request.id), expect, record: { ...request, ...progress } } };
+  if (task) {
+    const update = task.report ? report(task.report) : {};
+    // The task is forgotten one round after its report, when an inspection has shown the restored data.
+    return "write" in update || task.isRunning ? update : { stop: id };
+  }
+  // The lease machine waits for `running`, which this agent may not have written before it was killed.
+  if (restored?.request === request.id && restored.isReady) return report(readyIn(member ?? ""));
+  const places = placesFor(facts, request);
+  // An archive is some seconds behind.
+  return places.length === 0
+    ? report({ status: "running", detail: "waiting until the archive has everything up to that moment" })
+    : { start: { id, effect: { dataStore, request, places } } };
+}
+
+export function readyIn(member: string): Progress {
+  return { status: "running", detail: `${member} begins with the restored data` };
+}
+
+/** The restore in place that has not finished; undefined: there is none. Every agent finds the same. */
+function openRestore({ requests, dataStores }: AgentState, name: StoreName): SeenRequest | undefined {
+  const lease = dataStores[name]?.lease?.record;
+  return Object.values(requests)
+    .filter(
+      ({ record }) =>
+        record.kind === "restore" &&
+        record.dataStore === name &&
+        (record.status === "pending" || record.status === "running") &&
+        !(lease && isRestored(lease, record.id)),
+    )
+    .sort((a, b) => (a.record.id < b.record.id ? -1 : 1))[0];
+}
+
+/** The archive destinations that this region reaches and that have everything up to the target time. */
+function placesFor({ state, dataStore, archives }: RestoreFacts, { restore }: RequestRecord) {
+  const { to = null, from = null } = restore ?? {};
+  return (dataStore.archive?.places ?? []).filter((place) => {
+    const view = archives.find((one) => one.dataStore === dataStore.name && one.place === place.name);
+    const isComplete = to === null || (view?.completeAt != null && to <= view.completeAt);
+    return isComplete && (from === null ? !hasNamesakeIn(state.self, place, dataStore) : from === place.name);
+  });
+}
+
+/** Why a request for a restore is refused; empty: it is not. */
+export function whyNoRestore(state: AgentState, { name, archive, shared }: DataStore): string {
+  if (shared) return `every region writes ${name}: restore a copy beside it, and copy rows back`;
+  if (!archive) return `${name} has no archive: add spec.archive to it`;
+  if (!everyAgentReads(state, "archives"))
+    return 'an agent is silent, or of a version that knows no archives: "holdfast status" shows which';
+  const under = openRestore(state, name)?.record;
+  return under ? `a restore of ${name} is under way (request ${under.id}): ${under.detail}` : "";
+}
