@@ -5,7 +5,7 @@ import type { AgentEvent, AgentEventBody, SharedRecord } from "../core/machine/e
 import type { AgentState } from "../core/machine/state.ts";
 import { recordKeys } from "../core/model/record.ts";
 import type { Ablation } from "./ablation.ts";
-import { Agent } from "./agent.ts";
+import { Agent, type AgentOptions } from "./agent.ts";
 import { Client, type Write } from "./clients.ts";
 import type { Coverage } from "./coverage.ts";
 import { Edge } from "./edge.ts";
@@ -37,6 +37,8 @@ export interface WorldOptions {
   readonly coverage?: Coverage;
   /** Region whose agent looks to the others like version 0.1.0. Absent: none. */
   readonly firstVersionIn?: string;
+  /** Absent: agents run the lease machine only. */
+  readonly createAgent?: (options: AgentOptions) => Agent;
 }
 
 /** All parts of one region. */
@@ -148,9 +150,9 @@ export class World {
   }
 
   #agentOf(site: Place, index: number): Agent {
-    const { firstVersionIn, shape } = this.options;
+    const { firstVersionIn, shape, createAgent = (options) => new Agent(options) } = this.options;
     const files = [fileOf(shape, index, 1), fileOf(shape, index, 2)] as const;
-    return new Agent({
+    return createAgent({
       world: this,
       site,
       topologyIn: (life) => files[life > 1 ? 1 : 0],

@@ -19,7 +19,11 @@ const PATIENCE_MS = 30_000;
 
 const deadline = (ms = PATIENCE_MS) => AbortSignal.timeout(ms);
 
-export function storeContract(name: string, newPlace: () => Promise<StorePlace>): void {
+export function storeContract(
+  name: string,
+  newPlace: () => Promise<StorePlace>,
+  { hasProcesses = true } = {},
+): void {
   void suite(`store contract: ${name}`, () => {
     const inPlace = (fact: string, body: (place: StorePlace) => Promise<void>): void => {
       void test(fact, { timeout: 120_000 }, async () => {
@@ -31,6 +35,8 @@ export function storeContract(name: string, newPlace: () => Promise<StorePlace>)
         }
       });
     };
+    /** For cases that open the store from other processes. */
+    const withProcesses = hasProcesses ? inPlace : () => {};
     const withStore = (fact: string, body: (store: Store, place: StorePlace) => Promise<void>): void =>
       inPlace(fact, async (place) => {
         const store = await place.open();
@@ -171,7 +177,7 @@ export function storeContract(name: string, newPlace: () => Promise<StorePlace>)
       }
     });
 
-    inPlace("four processes count exactly, one of them killed", async (place) => {
+    withProcesses("four processes count exactly, one of them killed", async (place) => {
       const times = 60;
       const clients = ["a", "b", "c", "d"].map((name) =>
         startClient(place, { kind: "count", key: "n", name, times }),
@@ -198,58 +204,59 @@ export function storeContract(name: string, newPlace: () => Promise<StorePlace>)
       }
     });
 
-    withStore(
-      "no change of three writing processes is missing or doubled in any watch or list",
-      async (store, place) => {
-        const before = await swap(store, "w/before", 0, "1");
-        using fromStart = new Reader(store, "w/", 0);
-        using fromRevision = new Reader(store, "w/", before);
-        using ofPart = new Reader(store, "w/shared/", before);
-        const clients = ["a", "b", "c"].map((name) =>
-          startClient(place, { kind: "write", prefix: "w/", name, times: 100 }),
-        );
-        const lists: Awaited<ReturnType<Store["list"]>>[] = [];
-        try {
-          let running = true;
-          const exits = Promise.all(clients.map((client) => client.exit)).finally(() => {
-            running = false;
-          });
-          while (running) {
-            lists.push(await store.list("w/", deadline()));
-            await new Promise((resolve) => setTimeout(resolve, 20));
+    if (hasProcesses)
+      withStore(
+        "no change of three writing processes is missing or doubled in any watch or list",
+        async (store, place) => {
+          const before = await swap(store, "w/before", 0, "1");
+          using fromStart = new Reader(store, "w/", 0);
+          using fromRevision = new Reader(store, "w/", before);
+          using ofPart = new Reader(store, "w/shared/", before);
+          const clients = ["a", "b", "c"].map((name) =>
+            startClient(place, { kind: "write", prefix: "w/", name, times: 100 }),
+          );
+          const lists: Awaited<ReturnType<Store["list"]>>[] = [];
+          try {
+            let running = true;
+            const exits = Promise.all(clients.map((client) => client.exit)).finally(() => {
+              running = false;
+            });
+            while (running) {
+              lists.push(await store.list("w/", deadline()));
+              await new Promise((resolve) => setTimeout(resolve, 20));
+            }
+            assert.deepEqual(await exits, [0, 0, 0]);
+          } finally {
+            for (const client of clients) await client[Symbol.asyncDispose]();
           }
-          assert.deepEqual(await exits, [0, 0, 0]);
-        } finally {
-          for (const client of clients) await client[Symbol.asyncDispose]();
-        }
-        const written = clients
-          .flatMap(({ lines }) => lines as { change: StoreChange }[])
-          .map(({ change }) => change)
-          .sort((x, y) => revisionOf(x) - revisionOf(y));
-        assert.equal(written.length, 300);
-        const last = revisionOf(written.at(-1)!);
-        for (const reader of [fromStart, fromRevision, ofPart]) await reader.reaches(last);
-        assert.deepEqual(fromRevision.model.history, written);
-        assert.deepEqual(
-          ofPart.model.history,
-          written.filter((change) => keyOf(change).startsWith("w/shared/")),
-        );
-        assert.equal(fromStart.events[0]?.kind, "snapshot");
-        const missed = written.length - fromStart.model.history.length;
-        assert.deepEqual(fromStart.model.history, written.slice(missed));
-        using late = new Reader(store, "w/", revisionOf(written[149]!));
-        await late.reaches(last);
-        assert.deepEqual(late.model.history, written.slice(150));
-        assert.deepEqual((await store.list("w/", deadline())).records, fromStart.model.list("w/"));
-        assert.ok(0 < lists.length);
-        for (const { records, revision } of lists) {
-          const then = new StoreModel();
-          then.apply({ kind: "put", record: { key: "w/before", value: "1", revision: before } });
-          for (const change of written) if (revisionOf(change) <= revision) then.apply(change);
-          assert.deepEqual(records, then.list("w/"), `at revision ${revision}`);
-        }
-      },
-    );
+          const written = clients
+            .flatMap(({ lines }) => lines as { change: StoreChange }[])
+            .map(({ change }) => change)
+            .sort((x, y) => revisionOf(x) - revisionOf(y));
+          assert.equal(written.length, 300);
+          const last = revisionOf(written.at(-1)!);
+          for (const reader of [fromStart, fromRevision, ofPart]) await reader.reaches(last);
+          assert.deepEqual(fromRevision.model.history, written);
+          assert.deepEqual(
+            ofPart.model.history,
+            written.filter((change) => keyOf(change).startsWith("w/shared/")),
+          );
+          assert.equal(fromStart.events[0]?.kind, "snapshot");
+          const missed = written.length - fromStart.model.history.length;
+          assert.deepEqual(fromStart.model.history, written.slice(missed));
+          using late = new Reader(store, "w/", revisionOf(written[149]!));
+          await late.reaches(last);
+          assert.deepEqual(late.model.history, written.slice(150));
+          assert.deepEqual((await store.list("w/", deadline())).records, fromStart.model.list("w/"));
+          assert.ok(0 < lists.length);
+          for (const { records, revision } of lists) {
+            const then = new StoreModel();
+            then.apply({ kind: "put", record: { key: "w/before", value: "1", revision: before } });
+            for (const change of written) if (revisionOf(change) <= revision) then.apply(change);
+            assert.deepEqual(records, then.list("w/"), `at revision ${revision}`);
+          }
+        },
+      );
 
     withStore(
       "a watch from a revision whose history is gone begins with a snapshot",
@@ -392,7 +399,7 @@ export function storeContract(name: string, newPlace: () => Promise<StorePlace>)
       for await (const _ of store.watch("", 0, deadline())) assert.fail("a closed store told something");
     });
 
-    inPlace("a process whose store is closed ends by itself", async (place) => {
+    withProcesses("a process whose store is closed ends by itself", async (place) => {
       await using client = startClient(place, { kind: "open-and-close" });
       assert.equal(await client.exit, 0);
       assert.deepEqual(client.lines, [{ closed: true }]);

@@ -1,0 +1,163 @@
+/** The ports to one region's member, fencer, gate, edge and peers, on the models of the simulator. */
+import type { AgentParts, MemberParts } from "../../../src/agent/parts.ts";
+import { createPlanes } from "../../../src/agent/planes.ts";
+import type { MemberOp } from "../../../src/core/machine/command.ts";
+import { speaks } from "../../../src/core/model/formats.ts";
+import type { MemberInspection } from "../../../src/core/model/inspection.ts";
+import type { Clock } from "../../../src/ports/clock.ts";
+import type { Router } from "../../../src/ports/router.ts";
+import { raiseFloor } from "../../../src/sim/disk.ts";
+import { millis } from "../../../src/sim/kernel.ts";
+import type { Timeline } from "../../../src/sim/timeline.ts";
+import type { Site, World } from "../../../src/sim/world.ts";
+import type { Life } from "./store.ts";
+
+/** Data that was restored beside a member. It is on the host's disk, and survives its agent. */
+export interface Restored extends NonNullable<MemberInspection["restored"]> {
+  readonly timeline: Timeline;
+  readonly position: number;
+}
+
+export interface HostDisk {
+  restored?: Restored | undefined;
+}
+
+/** The host name of an endpoint that never responds. */
+export const brokenHost = "broken";
+
+export function hostParts(world: World, site: Site, disk: HostDisk, life: Life, clock: Clock) {
+  const { kernel } = world;
+  const { region, postgres, operations, fencer, gate, edge } = site;
+  if (!postgres || !operations || !fencer || !gate || !edge) throw new Error(`${region} lacks a part`);
+
+  /** A call that reaches its target after a millisecond, unless the agent is dead. */
+  const call = <T>(act: (reply: (result: T) => void) => void) =>
+    new Promise<T>((resolve) => {
+      if (life.isAlive()) kernel.after(millis(1), () => act((result) => life.deliver(() => resolve(result))));
+    });
+  const ask = <T>(respond: () => T) => call<T>((reply) => reply(respond()));
+
+  const operate =
+    (kind: MemberOp["kind"]) =>
+    (request: object, signal = request as AbortSignal) =>
+      call((reply) => {
+        const op = { ...(signal !== request && request), kind } as MemberOp;
+        const isWanted = () => !signal.aborted && (kind !== "rejoin" || life.isAlive());
+        const giveUp = () => {
+          if (kind === "stop-in-order") postgres.kill();
+          reply({ kind: "unknown", because: "no response in time" });
+        };
+        signal.addEventListener("abort", giveUp);
+        site.agent.operations++;
+        operations.perform(op, isWanted, (outcome) => {
+          signal.removeEventListener("abort", giveUp);
+          reply({ how: "followed", divergence: null, ...outcome });
+        });
+      });
+
+  /** Puts the restored data in the place of the member's own. `initialize` then starts it. */
+  const swapInRestored = (epoch: number) => {
+    const { restored } = disk;
+    if (!restored?.isReady || postgres.disk.ledEpoch === epoch) return;
+    const { timeline: parent, position } = restored;
+    postgres.kill();
+    postgres.eraseData();
+    raiseFloor(postgres.disk, epoch);
+    const own = {
+      id: -epoch,
+      number: 100 + epoch,
+      member: postgres.name,
+      epoch,
+      acknowledged: -1,
+      recent: [],
+    };
+    const timeline = { ...own, parent, forkedAt: position };
+    const incarnation = postgres.newIncarnation();
+    Object.assign(postgres.disk, { incarnation, ledEpoch: epoch, timeline, position: position + 100 });
+    disk.restored = undefined;
+    world.oracle.lossAcceptedEpoch = epoch;
+    world.oracle.onPromoted(postgres, epoch);
+  };
+
+  const member = {
+    database: {
+      inspect: () =>
+        ask(() => ({ ...postgres.inspect(), ...(disk.restored && { restored: disk.restored }) })),
+      initialize(request: { readonly epoch: number; readonly restores?: true }, signal: AbortSignal) {
+        if (request.restores && life.isAlive()) swapInRestored(request.epoch);
+        return operate("initialize")(request, signal);
+      },
+      ...{ rejoin: operate("rejoin"), startSealed: operate("start-sealed"), seal: operate("seal") },
+      ...{ follow: operate("follow"), promote: operate("promote"), setQuorum: operate("set-quorum") },
+      ...{ freeze: operate("freeze"), thaw: operate("thaw"), prepareStop: operate("prepare-stop") },
+      ...{ stopInOrder: operate("stop-in-order"), end: operate("end"), onLost() {}, expect() {} },
+      storedKeys: async () => ({ app: "key" }),
+      answer: async () => "",
+      remember: ({ epoch, publication }: { readonly epoch: number; readonly publication: number }) =>
+        ask(() => {
+          if (postgres.disk.floor === epoch)
+            postgres.disk.publication = Math.max(postgres.disk.publication, publication);
+        }),
+    } as unknown as MemberParts["database"],
+    fencer: {
+      keepAlive: ({ epoch, deadline }) => ask(() => fencer.keepAlive(epoch, deadline)),
+      disarm: ({ epoch }) => ask(() => fencer.disarm(epoch)),
+      state: () =>
+        ask(() => ({
+          ...{ version: speaks.version, armed: fencer.kind === "armed", epoch: fencer.epoch },
+          ...{ deadline: fencer.deadlineMs, firedEpoch: fencer.firedEpoch, fired: 0, lastFiring: "" },
+        })),
+      close: async () => {},
+    },
+    gate: {
+      order: (order) => ask(() => gate.order(order)).then(() => true),
+      drain: () => ask(() => gate.drain()).then(() => 0),
+      sessions: async () => [],
+      close: async () => {},
+    },
+  } satisfies MemberParts;
+
+  const router = {
+    abilities: {} as Router["abilities"],
+    apply: ({ table }) =>
+      ask(() => {
+        for (const route of Object.values(table.stores))
+          if (route.writer?.region !== region) gate.see(route.epoch);
+        const kind = edge.apply(table) ? "applied" : "refused";
+        return { kind, because: "it is older", generation: edge.table?.generation ?? 0 };
+      }),
+    look: () => ask(() => ({ speaks, table: edge.table, drift: [] })),
+  } as Partial<Router> as Router;
+
+  const probe = (url: string) =>
+    ask(() => {
+      const { hostname, pathname } = new URL(url);
+      if (hostname === brokenHost) world.oracle.onProbeFailed(region, pathname.split("/")[1] ?? "");
+      const ok = hostname !== brokenHost && world.serves(region, hostname);
+      return { ok, tookMs: 1, problem: ok ? "" : "no response", certificateEndsAt: null };
+    });
+
+  return {
+    members: new Map([[postgres.name, member]]),
+    planes: createPlanes({
+      region,
+      clock,
+      log() {},
+      planes: [{ name: `edge-${region}`, kind: "edge", router }],
+    }),
+    prober: { http: probe, journey: probe, dependency: probe, close: async () => {} },
+    peers: {
+      ask: (to, question) =>
+        call((reply) =>
+          world.askPeer(region, to, question, (promised, because) =>
+            reply(promised ? { kind: "promised" } : { kind: "refused", because }),
+          ),
+        ),
+      tell: (to, { member, ...told }) =>
+        ask(() => world.tellPeer(region, to, { kind: "seal-told", member, told })),
+      readWal: () => Promise.reject(new Error("there is no copy of the WAL")),
+      keepNear: async () => {},
+      close: async () => {},
+    },
+  } satisfies Partial<AgentParts>;
+}

@@ -1,0 +1,166 @@
+/** The production agent, with its lease loop and all its controllers, as a process of a simulated world. */
+import { type Agent as RunningAgent, startAgent } from "../../../src/agent/agent.ts";
+import type { AgentParts } from "../../../src/agent/parts.ts";
+import type { AgentEventBody } from "../../../src/core/machine/event.ts";
+import type { Topology } from "../../../src/core/model/topology.ts";
+import { type Rollout, startRollout } from "../../../src/features/rollout/controller.ts";
+import type { TopologyInForce } from "../../../src/features/rollout/reader.ts";
+import type { Clock } from "../../../src/ports/clock.ts";
+import type { Seal } from "../../../src/ports/secrets.ts";
+import type { Log } from "../../../src/runtime/log.ts";
+import { createRuntime } from "../../../src/runtime/runtime.ts";
+import { Agent, type AgentOptions } from "../../../src/sim/agent.ts";
+import { textDigest, type World } from "../../../src/sim/world.ts";
+import { type HostDisk, hostParts } from "./host-parts.ts";
+import { type Life, simulatedClock, simulatedStore } from "./store.ts";
+
+/** What a scenario observes and provides. */
+export interface Hooks {
+  readonly topology: Topology;
+  /** Called when an agent has promises to run. */
+  onWoken(): void;
+  onWrite(agent: WholeAgent, key: string): void;
+  onSwitch?(agent: WholeAgent, next: Topology): void;
+  /** Ports for the effects of a feature. */
+  effects?(
+    agent: WholeAgent,
+    life: Life,
+  ): { readonly run?: NonNullable<AgentParts["plans"]>["commands"]["run"] } & Pick<
+    AgentParts,
+    "runArchiveTask"
+  >;
+}
+
+const seal: Seal = {
+  sign: (text) => ({ keyId: "sim", signature: textDigest(text) }),
+  verify: (text, _keyId, signature) => signature === textDigest(text),
+};
+
+export class WholeAgent extends Agent {
+  readonly disk: HostDisk & { marks: Readonly<Record<string, number>>; inForce: TopologyInForce };
+  /** Those of the current life. */
+  running!: RunningAgent;
+  rollout!: Rollout;
+  clock!: Clock;
+  readonly #world: World;
+  readonly #hooks: Hooks;
+
+  constructor(options: AgentOptions, hooks: Hooks) {
+    super(options);
+    this.#world = options.world as World;
+    this.#hooks = hooks;
+    const { topology } = hooks;
+    this.disk = {
+      marks: {},
+      inForce: { topology, text: JSON.stringify(topology), number: 0, overrides: null },
+    };
+  }
+
+  /** Like `src/agent/process/main.ts`. */
+  override start(): void {
+    const { region, process, disk } = this;
+    const [world, hooks] = [this.#world, this.#hooks];
+    const { kernel } = world;
+    const site = world.site(region);
+    process.start();
+    this.boots++;
+    const number = process.life;
+    const life: Life = {
+      isAlive: () => number === process.life,
+      deliver: (act) =>
+        process.deliverTo(number, () => {
+          hooks.onWoken();
+          act();
+        }),
+    };
+    const clock = simulatedClock(kernel, site.host, life);
+    const store = simulatedStore({
+      kernel,
+      shared: world.store,
+      region,
+      life,
+      onWrite: (key) => hooks.onWrite(this, key),
+    });
+    const log: Log = (_level, text, fields) => {
+      if (life.isAlive()) kernel.tell("part", `agent ${region}`, `${text} ${fields?.because ?? ""}`);
+      // The runtime logs exceptions and goes on, but these are defects.
+      if (/is not a function|Cannot read prop/.test(String(fields?.because ?? fields?.error)))
+        kernel.violate("exception", `${text}: ${fields?.because ?? fields?.error}`);
+    };
+    const { run = async () => ({ kind: "done", because: "" }) as const, ...effects } =
+      hooks.effects?.(this, life) ?? {};
+    const parts: AgentParts = {
+      ...{ clock, store, log, digest: textDigest, isSigned: () => true, ...effects },
+      ...hostParts(world, site, disk, life, clock),
+      sign: (table) => ({ table, keyId: "sim", signature: "0" }),
+      journal: { append: async () => {}, close: async () => {} },
+      secrets: { number: 0, revokedHere: [], look: async () => {} } as unknown as AgentParts["secrets"],
+      plans: {
+        ...{ seal, keep: undefined, note: async () => {}, commands: { whyNot: () => "", run } },
+        marks: {
+          read: () => disk.marks,
+          async keep(marks) {
+            if (life.isAlive()) disk.marks = marks;
+          },
+        },
+      },
+    };
+    const launch = () => {
+      const crash = (what: string) => (error?: unknown) => kernel.violate(what, `in ${region}: ${error}`);
+      this.state = null;
+      this.running = startAgent({
+        ...{ topology: disk.inForce.topology, region, boot: `${region}-${kernel.acts}`, parts },
+        ...{ onBug: crash("bug"), onReplacedStore: crash("replaced store"), onRival: crash("RIVAL-1") },
+        onOther: (record) => rollout.hear(record),
+        record: (event, commands, state) => {
+          if (!life.isAlive()) return;
+          world.onTransition(this, this.state ?? state, event, state, commands);
+          this.state = state;
+        },
+      });
+    };
+    const rollout = startRollout(createRuntime(parts, new AbortController().signal), {
+      ...{
+        region,
+        seal,
+        state: () => this.running.state(),
+        inForce: () => disk.inForce,
+        keep() {},
+        settled() {},
+      },
+      compile: async (text) => JSON.parse(text) as Topology,
+      whyNoStore: async () => "",
+      lacks: async () => ({ refused: [], missing: [] }),
+      change: async (next) => {
+        hooks.onSwitch?.(this, next.topology);
+        if (life.isAlive()) await this.running.rest();
+        if (!life.isAlive()) return;
+        disk.inForce = next;
+        launch();
+      },
+    });
+    Object.assign(this, { rollout, clock });
+    launch();
+    hooks.onWoken();
+  }
+
+  override resume(): void {
+    this.process.resume();
+  }
+
+  override tell(event: AgentEventBody): void {
+    if (event.kind === "seal-told")
+      this.process.deliver(() => this.running.takeSeal({ member: event.member, ...event.told }));
+    this.#hooks.onWoken();
+  }
+
+  override ask(...[question, respond]: Parameters<Agent["ask"]>): void {
+    this.process.deliver(() => {
+      this.#hooks.onWoken();
+      void this.running.answerPeer(question, 1000).then((answer) => {
+        if (answer.kind === "promised") this.#world.onPromised();
+        respond(answer.kind === "promised", answer.kind === "refused" ? answer.because : "");
+      });
+    });
+  }
+}

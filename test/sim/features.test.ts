@@ -1,0 +1,30 @@
+/** Whole agents on virtual time: each feature survives the death of its agent at every step, under random faults. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { isThorough } from "../thorough.ts";
+import { crashRun, type Stage } from "./agents/crash-run.ts";
+import { planRun, restoreInPlace, rollout } from "./agents/scenarios.ts";
+
+const scenarios = {
+  "a restore in place": restoreInPlace,
+  "a plan run": planRun,
+  "a rollout": (stage: Stage) => rollout(stage, false),
+  "the rollback of a broken topology": (stage: Stage) => rollout(stage, true),
+};
+
+for (const [name, scenario] of Object.entries(scenarios))
+  test(`${name} finishes correctly, whichever step its agent is killed at`, async (context) => {
+    let runs = 0;
+    for (let seed = 1; seed <= (isThorough ? 10 : 1); seed++)
+      for (let killAt = 0, steps = 0; killAt <= steps; killAt++, runs++) {
+        const run = await crashRun(scenario, seed, killAt);
+        assert.equal(run.violation, null, `seed ${seed}, step ${killAt}:\n${run.story.join("\n")}`);
+        if (killAt === 0) steps = run.steps;
+        assert.ok(steps >= 3, `only ${steps} steps`);
+      }
+    context.diagnostic(`${runs} runs`);
+  });
+
+test("a seed gives the same run of whole agents each time", async () => {
+  assert.deepEqual(await crashRun(restoreInPlace, 2, 2), await crashRun(restoreInPlace, 2, 2));
+});
