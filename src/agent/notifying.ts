@@ -7,6 +7,7 @@
  * SPEAKER-3. A region that has failed to deliver a message for a while, such as one without a way out, leaves it to the next.
  */
 
+import { alertJson } from "../core/model/diagnostic-json.ts";
 import type { RegionName, Revision } from "../core/model/id.ts";
 import type { AlarmRecord, Notice, Notifier, Urgency } from "../core/model/notice.ts";
 import { recordKeys } from "../core/model/record.ts";
@@ -24,7 +25,6 @@ import {
   withAcknowledgement,
 } from "../core/review/alarm.ts";
 import type { AlarmFacts } from "../core/review/alarm-text.ts";
-import type { Condition } from "../core/review/conditions/condition.ts";
 import type { Alert, OpenChannel } from "../ports/messenger.ts";
 import type { StoredRecord } from "../ports/store.ts";
 import { sleep } from "../runtime/waiting.ts";
@@ -207,7 +207,7 @@ export function createNotifying({ topology, region, parts, trail, view, signal }
     const at = clock.wall();
     const before = posted;
     const alerts = standing.map(
-      ({ condition, since }): Alert => ({ ...alertOf(condition), since, until: null }),
+      ({ condition, since }): Alert => ({ ...alertJson(condition), since, until: null }),
     );
     const ended = posted.alerts
       .filter(({ key, until }) => until === null && !alerts.some((alert) => alert.key === key))
@@ -341,15 +341,6 @@ export function createNotifying({ topology, region, parts, trail, view, signal }
       sendAll(step);
     },
   };
-}
-
-function alertOf({
-  key,
-  urgency,
-  text,
-  advice,
-}: Condition): Pick<Alert, "key" | "urgency" | "text" | "advice"> {
-  return { key, urgency, text, advice };
 }
 
 const order: readonly Urgency[] = ["note", "look", "page"];

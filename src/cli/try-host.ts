@@ -1,10 +1,12 @@
 /** `holdfast join --try`: judges a host before it joins, by what its region will need of it. Changes nothing. */
+
 import { statfsSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { setTimeout as pause } from "node:timers/promises";
 import { makeId, nearestFolder } from "../adapters/adapters.ts";
 import type { HostNeeds } from "../agent/process/guests/question.ts";
 import { ownMember } from "../agent/process/own-member.ts";
+import { type Diagnostic, diagnostic, worstOf } from "../core/model/diagnostic.ts";
 import type { Topology } from "../core/model/topology.ts";
 import { version } from "../core/model/version.ts";
 import { votingRegions } from "../core/model/voters.ts";
@@ -13,7 +15,8 @@ import { lint } from "../core/spec/analysis/lint.ts";
 import { complain } from "./connect.ts";
 import { agentLines, diskLines, partLines, watchLoop } from "./doctor/host-lines.ts";
 import { exit, exitWith } from "./exit.ts";
-import { type DoctorLine, lineOf, round, table } from "./output/line.ts";
+import { measurementTable } from "./output/diagnostics.ts";
+import { measurement, round } from "./output/measurement.ts";
 import { paintFor } from "./output/paint.ts";
 import { whyUsedBefore } from "./setup/earlier.ts";
 import { type GivenHost, withUser } from "./setup/host.ts";
@@ -78,8 +81,8 @@ export async function tryHost(text: string, given: GivenHost): Promise<void> {
     ...topologyLines(topology, region, links.flat()),
     versionLine(seen.version),
   ];
-  process.stdout.write(`${table(lines, paintFor(process.stdout))}\n`);
-  const isFit = lines.every(({ fit }) => fit !== "problem");
+  process.stdout.write(`${measurementTable(lines, paintFor(process.stdout))}\n`);
+  const isFit = worstOf(lines) !== "error";
   process.stdout.write(
     isFit
       ? `this host can join as ${region}: run the command again, without --try${isInstalledLater ? ", and with --install" : ""}\n`
@@ -88,13 +91,13 @@ export async function tryHost(text: string, given: GivenHost): Promise<void> {
   exitWith(isFit ? exit.ok : exit.objectivesNotMet);
 }
 
-function problemLine(measured: string): DoctorLine {
+function problemLine(measured: string): Diagnostic {
   const fits = "a host on which everything can be set up";
-  return { what: "set up", fit: "problem", measured, fits, advice: "", numbers: {} };
+  return measurement("host-setup", "set up", measured, { fit: "problem", fits, advice: "" });
 }
 
-function laterLine(lacks: string): DoctorLine {
-  return { ...problemLine(lacks), fit: "warning", advice: "in a terminal join offers to install it" };
+function laterLine(lacks: string): Diagnostic {
+  return { ...problemLine(lacks), severity: "warning", advice: "in a terminal join offers to install it" };
 }
 
 /** `perSecond`: bytes that arrived from the host that invited. */
@@ -102,11 +105,19 @@ function needLines({ perSecond: wal, bytes, cores: theirs }: HostNeeds, perSecon
   const { bavail, bsize } = statfsSync(nearestFolder(stateDir) ?? "/");
   const [free, cores] = [bavail * bsize, availableParallelism()];
   return [
-    lineOf("link: bandwidth", `${rate(perSecond)} from the host that invited`, fitBandwidth(perSecond, wal), {
-      bytesPerSecond: round(perSecond),
+    measurement(
+      "bandwidth",
+      "link: bandwidth",
+      `${rate(perSecond)} from the host that invited`,
+      fitBandwidth(perSecond, wal),
+      {
+        bytesPerSecond: round(perSecond),
+      },
+    ),
+    measurement("disk-space", "disk: space", `${Math.floor(free / 1e9)} GB free`, fitSpace(free, bytes), {
+      freeBytes: free,
     }),
-    lineOf("disk: space", `${Math.floor(free / 1e9)} GB free`, fitSpace(free, bytes), { freeBytes: free }),
-    lineOf("host: cores", String(cores), fitCores(cores, theirs), { cores }),
+    measurement("cores", "host: cores", String(cores), fitCores(cores, theirs), { cores }),
   ];
 }
 
@@ -114,23 +125,23 @@ function needLines({ perSecond: wal, bytes, cores: theirs }: HostNeeds, perSecon
 function topologyLines(
   topology: Topology,
   region: string,
-  links: readonly DoctorLine[],
-): readonly DoctorLine[] {
-  const farthestMs = Math.max(...links.map(({ numbers }) => numbers.medianMs ?? 0), 1);
+  links: readonly Diagnostic[],
+): readonly Diagnostic[] {
+  const farthestMs = Math.max(...links.map(({ params }) => Number(params.medianMs ?? 0)), 1);
   // A write to etcd goes to its leader and to a majority before others see it.
   const findings = lint(topology, { roundTripMs: 2 * farthestMs });
   const isMeant = new RegExp(`(^|[^\\w-])${region}($|[^\\w-])`);
-  return findings.flatMap(({ severity, subject, sentence, advice, numbers }) => {
-    if (severity === "info" || !isMeant.test(`${subject} ${sentence}`)) return [];
-    const fit = severity === "error" ? "problem" : "warning";
-    const fits = 'a topology without this finding of "holdfast check"';
-    return [lineOf(`topology: ${subject.split("/")[1]}`, sentence, { fit, fits, advice }, numbers)];
-  });
+  const wanted = 'a topology without this finding of "holdfast check"';
+  return findings
+    .filter(({ severity, subject, text }) => severity !== "info" && isMeant.test(`${subject} ${text}`))
+    .map(({ code, subject, severity, text, advice }) =>
+      diagnostic(code, `topology: ${subject.split("/")[1]}`, severity, text, advice, { wanted }),
+    );
 }
 
-function versionLine(theirs: string): DoctorLine {
+function versionLine(theirs: string): Diagnostic {
   const isSame = theirs === version;
   const advice = isSame ? "" : "install the same";
   const verdict = { fit: isSame ? "ok" : "warning", fits: "the same version on all hosts", advice } as const;
-  return lineOf("version", `${version}, the other host has ${theirs}`, verdict);
+  return measurement("versions", "version", `${version}, the other host has ${theirs}`, verdict);
 }

@@ -1,11 +1,13 @@
 /** Data stores: who leads, how far the copies are behind, now and over the last hour. */
+
 import type { VNode } from "preact";
 import type { ArchiveView } from "../core/model/archive.ts";
 import { describeArchive } from "../core/model/archive-text.ts";
 import type { LossView } from "../core/model/database/loss.ts";
+import { worstOf } from "../core/model/diagnostic.ts";
 import { heardOf } from "../core/model/life.ts";
 import { describeSize, describeSpan, withoutCommand } from "../core/model/primitives/describe.ts";
-import { remarksOf } from "../core/model/remark.ts";
+import { memberDiagnostics } from "../core/model/remark.ts";
 import type { RecentView } from "../core/model/review/recent.ts";
 import { copiesOf, type DataStoreView, type MemberView, type StatusView } from "../core/model/status.ts";
 import { ActButton } from "./act.ts";
@@ -86,7 +88,7 @@ function Member(props: {
 }): VNode {
   const { store, member, isHeard } = props;
   const { name, region, role, streaming, lagBytes, replayLagMs = 0, freePercent } = member;
-  const remarks = remarksOf(member);
+  const remarks = memberDiagnostics(member);
   const behind = role === "primary" ? "" : behindBy(lagBytes);
   return html`<tr>
     <th><${Mark} tone=${isHeard ? toneOf(member, store) : "quiet"} /> ${name}<br /><span class="quiet">${region}</span></th>
@@ -112,7 +114,7 @@ function behindBy(bytes: number | null): string {
 function toneOf(member: MemberView, { primary }: DataStoreView): Tone {
   const { role, streaming, state } = member;
   if (state === "unknown") return "quiet";
-  const urgencies = remarksOf(member).map(({ urgency }) => urgency);
-  if (urgencies.includes("page") || (role !== "primary" && !streaming && primary !== null)) return "bad";
-  return urgencies.includes("look") ? "warn" : "good";
+  const worst = worstOf(memberDiagnostics(member));
+  if (worst === "error" || (role !== "primary" && !streaming && primary !== null)) return "bad";
+  return worst === "warning" ? "warn" : "good";
 }

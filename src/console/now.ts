@@ -1,9 +1,11 @@
 /** The first page: whether customers are served, by whom, what is wrong, and what would happen next. */
+
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import type { AccountView, Todo } from "../core/model/account.ts";
 import { hostIn } from "../core/model/address.ts";
 import { enterRows, type LossView } from "../core/model/database/loss.ts";
+import { worstOf } from "../core/model/diagnostic.ts";
 import { withoutCommand } from "../core/model/primitives/describe.ts";
 import type { RecentView } from "../core/model/review/recent.ts";
 import type { StatusView } from "../core/model/status.ts";
@@ -60,7 +62,7 @@ function Verdict(props: {
 function Alarm(props: { readonly view: StatusView; readonly isFirst: boolean }): VNode | null {
   const { alarm, isStoreLost } = props.view;
   // What is back joins the alarm only when it has lasted.
-  const isCalm = !isStoreLost && conditionsOf(props.view).every(({ urgency }) => urgency !== "page");
+  const isCalm = !isStoreLost && worstOf(conditionsOf(props.view)) !== "error";
   if (!alarm || (alarm.isPast && !isCalm)) return null;
   const { id, acknowledgedBy, openedAt, since = openedAt, text = "opened", isPast = false } = alarm;
   const state =

@@ -9,6 +9,7 @@ import type { StatusView } from "../../src/core/model/status.ts";
 import type { Topology } from "../../src/core/model/topology.ts";
 import type { OpenChannel, SendOutcome } from "../../src/ports/messenger.ts";
 import type { CasOutcome, Store, StoredRecord } from "../../src/ports/store.ts";
+import { alerting } from "../diagnostics.ts";
 import { statusView } from "./api/fake-handlers.ts";
 import { threeRegions } from "./three-regions.ts";
 
@@ -53,12 +54,7 @@ class Agents {
               ...[...this.silent].map(([name, since]) => [`region-silent/${name}`, since] as const),
               ...[this.believes.get(region) ?? []].flat().map((key) => [key, 0] as const),
             ].map(([key, since]) => ({
-              condition: {
-                key,
-                urgency: "page",
-                text: `${key.replace("region-silent/", "")} is silent`,
-                advice: "",
-              },
+              condition: alerting(key, "page", `${key.replace("region-silent/", "")} is silent`),
               since,
             })),
         },

@@ -18,6 +18,7 @@ import { types } from "../../src/core/dns/record.ts";
 import { compileZone, plainView } from "../../src/core/dns/service-zone.ts";
 import { drainsOf } from "../../src/core/machine/drains.ts";
 import { type AgentState, initialState } from "../../src/core/machine/state.ts";
+import { alertJson } from "../../src/core/model/diagnostic-json.ts";
 import type { StatusView } from "../../src/core/model/status.ts";
 import { wholeDrain } from "../../src/core/model/status.ts";
 import type { DrainRecord } from "../../src/core/model/traffic/drain.ts";
@@ -164,9 +165,9 @@ async function deployment(fields = "", mode = "auto") {
     /** As the agent of north, which is never the one at fault, sees them. */
     brakes: () => all[2]?.view(names)?.held.map(({ brake }) => brake),
     alerts: () =>
-      ofTraffic({ ...viewOf("north"), traffic: all[2]?.view(names) } as StatusView).map(
-        ({ key, urgency }) => `${urgency} ${key}`,
-      ),
+      ofTraffic({ ...viewOf("north"), traffic: all[2]?.view(names) } as StatusView)
+        .map(alertJson)
+        .map(({ key, urgency }) => `${urgency} ${key}`),
     async order(percent: number) {
       await orderDrain(
         { store, clock },

@@ -1,14 +1,16 @@
 /** What `doctor dns` says of the mistakes that people make with domains: each finding names its mend. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { judgeZoneFile } from "../../src/adapters/survey/zone-file.ts";
 import { type Delegation, glueLine, serversLine } from "../../src/cli/doctor/delegation-lines.ts";
 import { copyLine } from "../../src/cli/doctor/dns-lines.ts";
 import { resolverLine } from "../../src/cli/doctor/resolver-lines.ts";
-import type { DoctorLine } from "../../src/cli/output/line.ts";
 import { zoneFileLine } from "../../src/cli/topology/zone-file-lines.ts";
 import { parseName } from "../../src/core/dns/name.ts";
 import { parseZoneFile } from "../../src/core/dns/zone-file.ts";
+import type { Diagnostic } from "../../src/core/model/diagnostic.ts";
+import { doctorJson } from "../../src/core/model/diagnostic-json.ts";
 
 const domain = "shop.example.com";
 const [ns1, ns2] = [`ns1.${domain}`, `ns2.${domain}`];
@@ -44,7 +46,7 @@ const file = (text: string) => {
   return zoneFileLine(domain, judgeZoneFile(zone, parseZoneFile(text, parseName(`${domain}.`) ?? "")));
 };
 
-const cases: readonly (readonly [what: string, line: DoctorLine, fit: string, text: RegExp])[] = [
+const cases: readonly (readonly [what: string, line: Diagnostic, fit: string, text: RegExp])[] = [
   ["a whole delegation", servers({}), "ok", /keep it for 24 h/],
   ["one server is missing", servers({ found: [ns1] }), "warning", /add to the parent zone: .* NS ns2\./],
   [
@@ -148,8 +150,9 @@ const cases: readonly (readonly [what: string, line: DoctorLine, fit: string, te
   ],
 ];
 
-for (const [what, { fit, measured, advice }, expected, text] of cases)
+for (const [what, line, expected, text] of cases)
   test(`doctor dns: ${what}`, () => {
+    const { fit, measured, advice } = doctorJson(line);
     assert.equal(fit, expected, measured);
     assert.match(`${measured}\n${advice}`, text);
   });

@@ -1,7 +1,9 @@
 /** Keys and DS records in each state of a change of keys, and in those that people get into. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Signing, signingLine } from "../../src/cli/doctor/signing-line.ts";
+import { doctorJson } from "../../src/core/model/diagnostic-json.ts";
 
 const domain = "shop.example.com";
 const [old, next] = [
@@ -51,8 +53,8 @@ const cases: readonly (readonly [string, Partial<Signing>, string, RegExp])[] = 
 for (const [what, signing, fit, text] of cases)
   test(`doctor dns on signatures: ${what}`, () => {
     const line = signingLine({ domain, isWanted: true, keys: [], parents: [], ...signing });
-    assert.equal(line?.fit, fit);
-    assert.match(`${line?.measured}\n${line?.advice}`, text);
+    assert.equal(line && doctorJson(line).fit, fit);
+    assert.match(`${line?.text}\n${line?.advice}`, text);
   });
 
 test("a zone without signatures, and without a DS record, needs no line", () => {

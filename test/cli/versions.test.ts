@@ -1,10 +1,12 @@
 /** How a half-done upgrade is told. */
+
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
 import { openStore } from "../../src/adapters/adapters.ts";
 import { versionLines } from "../../src/cli/doctor/version-lines.ts";
 import { tellHalfDone } from "../../src/cli/upgrade/versions.ts";
+import { doctorJson } from "../../src/core/model/diagnostic-json.ts";
 import { threeRegions } from "../agent/three-regions.ts";
 import { agentRecord } from "../core/parts/member.ts";
 import { folder } from "../edge/parts/edges.ts";
@@ -46,7 +48,7 @@ test("the doctor reads them in the control store, and an agent that names none i
       AbortSignal.timeout(5000),
     );
   await store.close();
-  const [line] = await versionLines(topology, home.path);
+  const [line] = (await versionLines(topology, home.path)).map(doctorJson);
   assert.equal(line?.fit, "warning");
   assert.equal(line.measured, `an upgrade is not finished: 0.1.0 in ${one}; 9.0.0 in ${other}`);
 });

@@ -93,7 +93,7 @@ export class Pager {
 }
 
 function troublesOf(view: StatusView): readonly string[] {
-  const pages = conditionsOf(view).filter(({ urgency }) => urgency === "page");
+  const pages = conditionsOf(view).filter(({ severity }) => severity === "error");
   const open = view.dataStores.filter(({ primary, takeover }) => !primary || takeover?.needs !== "nothing");
   return [...pages.map(({ text }) => text), ...open.map(({ name }) => `nobody can take ${name} over`)];
 }

@@ -415,7 +415,7 @@ export const mutants: readonly Mutant[] = [
     replace: "isPublished(lease, copy.member)",
     also: [
       {
-        file: "decide/claim.ts",
+        file: "model/promotion.ts",
         find: "b.position - a.position ||",
         replace: "",
       },

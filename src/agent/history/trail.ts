@@ -1,10 +1,10 @@
 /** What this agent has seen in the last hour, in memory: what began and ended, who led, and how far copies were behind. */
 
+import type { Diagnostic } from "../../core/model/diagnostic.ts";
 import type { RecentView } from "../../core/model/review/recent.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import type { WallMs } from "../../core/model/time.ts";
 import { type Watched, watch } from "../../core/review/changes.ts";
-import type { Condition } from "../../core/review/conditions/condition.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 
 const keepMs = 3_600_000;
@@ -21,7 +21,7 @@ type Sample = RecentView["samples"][number];
 export interface Trail {
   recent(): RecentView;
   /** What is wrong now, and since when. */
-  standing(): readonly { readonly condition: Condition; readonly since: WallMs }[];
+  standing(): readonly { readonly condition: Diagnostic; readonly since: WallMs }[];
 }
 
 export interface RunningTrail extends Trail {

@@ -1,8 +1,9 @@
 /** `holdfast check`: compute which objectives a topology can meet, before anything runs. */
 
 import { type Command, InvalidArgumentError } from "commander";
+import { type Diagnostic, worstOf } from "../../core/model/diagnostic.ts";
+import { checkJson } from "../../core/model/diagnostic-json.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
-import type { Finding } from "../../core/spec/analysis/finding.ts";
 import { lint } from "../../core/spec/analysis/lint.ts";
 import {
   type Assumptions,
@@ -12,7 +13,7 @@ import {
 } from "../../core/spec/analysis/recovery.ts";
 import { parseDuration } from "../../core/spec/decoding/units.ts";
 import { exit, exitWith } from "../exit.ts";
-import { frame } from "../output/frame.ts";
+import { countOf, sourceFrame } from "../output/diagnostics.ts";
 import { type Paint, paintFor } from "../output/paint.ts";
 import { gathered } from "../output/rows.ts";
 import {
@@ -65,7 +66,7 @@ export function register(program: Command): void {
               file: loaded.file,
               assumptions,
               recovery: { silence, crash },
-              findings,
+              findings: findings.map(checkJson),
               warnings: loaded.doubts,
             },
             null,
@@ -73,7 +74,7 @@ export function register(program: Command): void {
           )
         : report(loaded, findings, { silence, crash }, assumptions, paintFor(process.stdout));
       process.stdout.write(`${output}\n`);
-      if (findings.some(({ severity }) => severity === "error")) exitWith(exit.objectivesNotMet);
+      if (worstOf(findings) === "error") exitWith(exit.objectivesNotMet);
     });
 }
 
@@ -86,33 +87,24 @@ function roundTrip(text: string): number {
 
 function report(
   loaded: LoadedTopology & { kind: "valid" },
-  findings: readonly Finding[],
+  findings: readonly Diagnostic[],
   recovery: { readonly silence: Recovery; readonly crash: Recovery },
   assumptions: Assumptions,
   paint: Paint,
 ): string {
-  const { topology, file, text, places } = loaded;
+  const { topology, file } = loaded;
   const blocks = findings
     .filter(({ severity }) => severity !== "info")
-    .map(({ code, severity, subject, sentence, advice }) => {
-      const place = places.get(subject) ?? null;
-      const message = `${subject}: ${sentence}`;
-      return frame({ severity, message, hint: advice, label: code, place, related: [] }, file, text, paint);
-    });
+    .map((one) => sourceFrame(one, loaded, paint));
   const infos = findings
     .filter(({ severity }) => severity === "info")
-    .map(({ subject, sentence }) => ({ mark: "", name: subject, text: sentence }));
+    .map(({ subject, text }) => ({ mark: "", name: subject, text }));
   const numbers = gathered(infos).map(({ name, text }) => `  ${paint("bold", name)}: ${text}`);
-  const count = (severity: Finding["severity"]) => findings.filter((one) => one.severity === severity).length;
-  const [errors, warnings] = [count("error"), count("warning")];
-  const plural = (number: number, noun: string) => `${number} ${noun}${number === 1 ? "" : "s"}`;
+  const warnings = countOf(findings, "warning");
   const verdict =
-    errors > 0
-      ? paint(
-          "red",
-          `${file} cannot meet its objectives: ${plural(errors, "error")}, ${plural(warnings, "warning")}`,
-        )
-      : paint("green", `${file} can meet its objectives: ${plural(warnings, "warning")}`);
+    worstOf(findings) === "error"
+      ? paint("red", `${file} cannot meet its objectives: ${countOf(findings, "error")}, ${warnings}`)
+      : paint("green", `${file} can meet its objectives: ${warnings}`);
   const assumed = `assumes that a write to the ${topology.store.kind} store is visible in other regions after ${describeSpan(assumptions.roundTripMs)},\n  and that hosts have CPU time to spare. Busy ones take longer: "holdfast readiness" has what was measured`;
   return [
     ...blocks,

@@ -1,7 +1,10 @@
 /** `holdfast doctor`: measure store, disks, clocks and links from this host, judge each figure, and advise. */
+
 import { setTimeout as pause } from "node:timers/promises";
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { makeId } from "../../adapters/adapters.ts";
+import { type Diagnostic, worstOf } from "../../core/model/diagnostic.ts";
+import { doctorJson, severityNames } from "../../core/model/diagnostic-json.ts";
 import type { Address, Topology } from "../../core/model/topology.ts";
 import { votingRegions } from "../../core/model/voters.ts";
 import { parseAddress } from "../../core/spec/decoding/units.ts";
@@ -14,7 +17,7 @@ import { storeLines } from "../doctor/store-lines.ts";
 import { versionLines } from "../doctor/version-lines.ts";
 import { exit, exitWith } from "../exit.ts";
 import { parseSpan } from "../input/span.ts";
-import { type DoctorLine, table } from "../output/line.ts";
+import { measurementTable } from "../output/diagnostics.ts";
 import { paintFor } from "../output/paint.ts";
 import { secretsDir } from "../place.ts";
 import { regionsHere } from "../regions-here.ts";
@@ -155,17 +158,13 @@ async function run(file: string, options: Options): Promise<void> {
   tell(loaded.file, topology, lines, options.json ?? false);
 }
 
-function tell(file: string, topology: Topology, lines: readonly DoctorLine[], isJson: boolean): void {
-  const fit = lines.some((line) => line.fit === "problem")
-    ? "problem"
-    : lines.some((line) => line.fit === "warning")
-      ? "warning"
-      : "ok";
+function tell(file: string, topology: Topology, lines: readonly Diagnostic[], isJson: boolean): void {
+  const { fit } = severityNames[worstOf(lines)];
   if (isJson)
     process.stdout.write(
-      `${JSON.stringify({ file, profile: topology.profile.name, fit, lines }, null, 2)}\n`,
+      `${JSON.stringify({ file, profile: topology.profile.name, fit, lines: lines.map(doctorJson) }, null, 2)}\n`,
     );
-  else process.stdout.write(`${table(lines, paintFor(process.stdout))}\n`);
+  else process.stdout.write(`${measurementTable(lines, paintFor(process.stdout))}\n`);
   const silent = lines.some(({ code }) => code === "store-unreachable");
   exitWith(silent ? exit.unreachable : fit === "problem" ? exit.objectivesNotMet : exit.ok);
 }

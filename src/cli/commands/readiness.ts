@@ -1,4 +1,5 @@
 /** `holdfast readiness`: what each failure would bring now, how well that is known, and what to do about it. */
+
 import { readFileSync } from "node:fs";
 import { type Command, Option } from "commander";
 import {
@@ -14,6 +15,7 @@ import { readAs } from "../../host/files/read-as.ts";
 import { askAgents, type ConnectOptions, complain, withConnection } from "../connect.ts";
 import { exit, exitWith } from "../exit.ts";
 import { columns } from "../output/columns.ts";
+import { numberedList } from "../output/diagnostics.ts";
 import { type Ink, type Paint, paintFor } from "../output/paint.ts";
 
 interface Options extends ConnectOptions {
@@ -102,13 +104,7 @@ function readinessText(view: ReadinessView, since: Since, paint: Paint): string 
           since.changes.length === 0 ? ["nothing has changed"] : since.changes,
         )
       : []),
-    ...section(
-      "To do, in this order",
-      findings.flatMap(({ text, advice }, at) => [
-        `${String(at + 1).padStart(2)}. ${text}`,
-        ...(advice === "" ? [] : [`    ${advice}`]),
-      ]),
-    ),
+    ...section("To do, in this order", numberedList(findings)),
   ];
   return `${lines.join("\n")}\n`;
 }

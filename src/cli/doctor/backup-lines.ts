@@ -3,18 +3,19 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { listBackups } from "../../adapters/adapters.ts";
+import type { Diagnostic } from "../../core/model/diagnostic.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { fitBackups } from "../../core/spec/analysis/fit-backups.ts";
-import { type DoctorLine, lineOf } from "../output/line.ts";
+import { measurement } from "../output/measurement.ts";
 import type { RegionsHere } from "../regions-here.ts";
 
 export async function backupLines(
   { dataStores }: Topology,
   regions: RegionsHere,
   nowMs: number,
-): Promise<readonly DoctorLine[]> {
-  const lines: DoctorLine[] = [];
+): Promise<readonly Diagnostic[]> {
+  const lines: Diagnostic[] = [];
   for (const { name, backups: policy } of dataStores) {
     if (!policy) continue;
     const folder = join(policy.folder, name);
@@ -30,20 +31,19 @@ export async function backupLines(
           ? `${kept.length}, the newest ${newest.name}, ${describeSpan(Math.max(0, ageMs))} old, ${newest.test?.outcome ?? "not tested"}`
           : `none in ${folder}`;
       lines.push(
-        lineOf(what, measured, fitBackups(policy, kept, nowMs), {
+        measurement("backups", what, measured, fitBackups(policy, kept, nowMs), {
           backups: kept.length,
           ...(ageMs === null ? {} : { ageMs }),
         }),
       );
     } catch (error) {
-      lines.push({
-        what,
-        fit: "problem",
-        measured: `cannot read ${folder}: ${(error as Error).message}`,
-        fits: "backups that this user can read",
-        advice: "run doctor as the user that takes backups, on the host that stores them",
-        numbers: {},
-      });
+      lines.push(
+        measurement("backups", what, `cannot read ${folder}: ${(error as Error).message}`, {
+          fit: "problem",
+          fits: "backups that this user can read",
+          advice: "run doctor as the user that takes backups, on the host that stores them",
+        }),
+      );
     }
   }
   return lines;

@@ -1,14 +1,16 @@
 /** Doctor's results for certificates of agents and edges, and for lists of revoked ones: what has ended, will soon, or is missing. */
+
 import { checkCertificates, readTrust, trustFolderOf } from "../../adapters/adapters.ts";
 import { revocationListsIn } from "../../agent/process/revocation-lists.ts";
+import type { Diagnostic } from "../../core/model/diagnostic.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { revocationListAdvice, tellRevocationList } from "../../core/review/conditions/people.ts";
-import type { DoctorLine } from "../output/line.ts";
+import { measurement } from "../output/measurement.ts";
 import { certificatePlaces, isWell, tellCertificate } from "../process-certificates.ts";
 
 /** Empty where no process speaks TLS: that is for a person to begin. */
-export async function certificateLines(topology: Topology): Promise<readonly DoctorLine[]> {
+export async function certificateLines(topology: Topology): Promise<readonly Diagnostic[]> {
   const found = (await checkCertificates(certificatePlaces(topology))).filter(
     ({ state }) => state !== "silent",
   );
@@ -16,21 +18,23 @@ export async function certificateLines(topology: Topology): Promise<readonly Doc
   const ill = found.filter((one) => !isWell(one));
   const hasEnded = ill.some(({ shows }) => shows !== null && shows.endsAt < Date.now());
   return [
-    {
-      what: "certificates",
-      fit: hasEnded ? "problem" : ill.length > 0 ? "warning" : "ok",
-      measured:
-        ill.map((one) => `${one.name} ${tellCertificate(one)}`).join("; ") ||
+    measurement(
+      "certificates",
+      "certificates",
+      ill.map((one) => `${one.name} ${tellCertificate(one)}`).join("; ") ||
         `${found.length} processes have one that holds`,
-      fits: "each process has one, and renews it ten days before its end",
-      advice: ill.length > 0 ? 'see the log of its agent, and "holdfast trust"' : "",
-      numbers: { processes: found.length, ill: ill.length },
-    },
+      {
+        fit: hasEnded ? "problem" : ill.length > 0 ? "warning" : "ok",
+        fits: "each process has one, and renews it ten days before its end",
+        advice: ill.length > 0 ? 'see the log of its agent, and "holdfast trust"' : "",
+      },
+      { processes: found.length, ill: ill.length },
+    ),
   ];
 }
 
 /** Of this host. Empty where there is no list that ends. */
-export function revocationLines(secretsDir: string, now: number): readonly DoctorLine[] {
+export function revocationLines(secretsDir: string, now: number): readonly Diagnostic[] {
   const what = "revoked certificates";
   const fits = "the next list of each authority is there long before the last one ends";
   try {
@@ -40,21 +44,25 @@ export function revocationLines(secretsDir: string, now: number): readonly Docto
       lateMs === undefined ? [] : [{ authority, lateMs }],
     );
     return [
-      {
+      measurement(
+        "revocation-lists",
         what,
-        fit: late.some(({ lateMs }) => lateMs <= 0) ? "problem" : late.length > 0 ? "warning" : "ok",
-        measured:
-          late.map(({ authority, lateMs }) => tellRevocationList(authority, lateMs)).join("; ") ||
+        late.map(({ authority, lateMs }) => tellRevocationList(authority, lateMs)).join("; ") ||
           `${lists.length === 1 ? "the list holds" : `${lists.length} lists hold`} for another ${describeSpan(Math.min(...lists.map(({ endsAt }) => endsAt)) - now)}`,
-        fits,
-        advice: late.length > 0 ? revocationListAdvice : "",
-        numbers: { lists: lists.length, late: late.length },
-      },
+        {
+          fit: late.some(({ lateMs }) => lateMs <= 0) ? "problem" : late.length > 0 ? "warning" : "ok",
+          fits,
+          advice: late.length > 0 ? revocationListAdvice : "",
+        },
+        { lists: lists.length, late: late.length },
+      ),
     ];
   } catch (error) {
     // A person may run this who may not read the folder: agents say the same in their status.
     if (/EACCES|EPERM|permission/.test(String(error))) return [];
     const measured = (error as Error).message;
-    return [{ what, fit: "problem", measured, fits, advice: revocationListAdvice, numbers: {} }];
+    return [
+      measurement("revocation-lists", what, measured, { fit: "problem", fits, advice: revocationListAdvice }),
+    ];
   }
 }

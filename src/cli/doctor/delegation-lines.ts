@@ -1,11 +1,12 @@
 /** What the parent zone says of a domain: which servers, at which addresses, with which keys. */
 
 import { askNameServer, askZoneKeys, type NameRecord } from "../../adapters/adapters.ts";
+import type { Diagnostic } from "../../core/model/diagnostic.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import type { Address, DnsZone } from "../../core/model/topology.ts";
 import { isSameIp } from "../../core/model/traffic/network.ts";
 import { formatAddress } from "../../core/spec/decoding/units.ts";
-import { type DoctorLine, lineOf } from "../output/line.ts";
+import { measurement } from "../output/measurement.ts";
 import { signingLine } from "./signing-line.ts";
 
 /** `source`: one of our servers that answers; null: none does. */
@@ -13,7 +14,7 @@ export async function delegationLines(
   zone: DnsZone,
   parent: Address,
   source: Address | null,
-): Promise<readonly DoctorLine[]> {
+): Promise<readonly Diagnostic[]> {
   const { domain, dnssec } = zone;
   const [told, own] = await Promise.all([
     askNameServer({ server: parent, name: domain, type: "NS" }),
@@ -21,7 +22,7 @@ export async function delegationLines(
   ]);
   if (told.kind === "silent")
     return [
-      lineOf(`${domain}: delegation`, `${formatAddress(parent)}: ${told.because}`, {
+      measurement("dns-delegation", `${domain}: delegation`, `${formatAddress(parent)}: ${told.because}`, {
         fit: "problem",
         fits: "an answer",
         advice: "name a server of the domain above with --parent",
@@ -53,7 +54,7 @@ export interface Delegation {
   readonly glue: readonly Pick<NameRecord, "name" | "text">[];
 }
 
-export function serversLine({ zone, found, own, ttlSeconds }: Delegation): DoctorLine {
+export function serversLine({ zone, found, own, ttlSeconds }: Delegation): Diagnostic {
   const { domain, servers, secondaries = [] } = zone;
   const ours = [
     ...servers.map(({ name }) => `${name}.${domain}`),
@@ -68,7 +69,7 @@ export function serversLine({ zone, found, own, ttlSeconds }: Delegation): Docto
   const numbers = { ttlSeconds };
   if (missing.length === 0 && strange.length === 0) {
     const kept = `${measured}; resolvers keep it for ${describeSpan(1000 * ttlSeconds)}`;
-    return lineOf(what, kept, { fit: "ok", fits, advice: "" }, numbers);
+    return measurement("dns-delegation", what, kept, { fit: "ok", fits, advice: "" }, numbers);
   }
   const recordsOf = (names: readonly string[]) => names.map((name) => `${domain}. NS ${name}.`).join("; ");
   const fromFile = missing.filter((name) => !ours.includes(name));
@@ -86,10 +87,16 @@ export function serversLine({ zone, found, own, ttlSeconds }: Delegation): Docto
       : []),
   ].join("; ");
   const isReached = found.some((name) => expected.includes(name));
-  return lineOf(what, measured, { fit: isReached ? "warning" : "problem", fits, advice }, numbers);
+  return measurement(
+    "dns-delegation",
+    what,
+    measured,
+    { fit: isReached ? "warning" : "problem", fits, advice },
+    numbers,
+  );
 }
 
-export function glueLine({ zone, glue }: Delegation): DoctorLine {
+export function glueLine({ zone, glue }: Delegation): Diagnostic {
   const { domain, servers } = zone;
   const what = `${domain}: glue`;
   const fits = "the addresses of the topology";
@@ -109,13 +116,14 @@ export function glueLine({ zone, glue }: Delegation): DoctorLine {
   const measured = wrong.map(
     ({ host, told }) => `${host} ${told.length === 0 ? "has no address" : `is ${told.join(", ")}`}`,
   );
-  if (wrong.length > 0) return lineOf(what, measured.join("; "), { fit: "problem", fits, advice });
+  if (wrong.length > 0)
+    return measurement("dns-glue", what, measured.join("; "), { fit: "problem", fits, advice });
   const partly = compared.filter(({ missing }) => missing.length > 0);
   if (partly.length > 0) {
     const text = partly.map(({ host, missing }) => `${host} lacks ${missing.join(", ")}`).join("; ");
-    return lineOf(what, text, { fit: "warning", fits, advice });
+    return measurement("dns-glue", what, text, { fit: "warning", fits, advice });
   }
-  return lineOf(what, "the addresses of all servers", { fit: "ok", fits, advice: "" });
+  return measurement("dns-glue", what, "the addresses of all servers", { fit: "ok", fits, advice: "" });
 }
 
 function glueOf(servers: DnsZone["servers"], domain: string): string {

@@ -1,10 +1,11 @@
 /** What the doctor finds of domains: who answers and by which table, copies at others, the delegation, and what resolvers keep. */
 
 import { askNameServer, findParentServer, type Told } from "../../adapters/adapters.ts";
+import type { Diagnostic } from "../../core/model/diagnostic.ts";
 import type { Address, DnsZone, Topology } from "../../core/model/topology.ts";
 import { formatAddress } from "../../core/spec/decoding/units.ts";
 import { serverPlaces } from "../entrance-places.ts";
-import { type DoctorLine, lineOf, shown } from "../output/line.ts";
+import { measurement, shown } from "../output/measurement.ts";
 import { zoneFileLines } from "../topology/zone-file-lines.ts";
 import { codeName } from "./answer-code.ts";
 import { delegationLines } from "./delegation-lines.ts";
@@ -20,7 +21,7 @@ export interface DnsQuestion {
   readonly parent: Address | null;
 }
 
-export async function dnsLines({ topology, resolvers, parent }: DnsQuestion): Promise<readonly DoctorLine[]> {
+export async function dnsLines({ topology, resolvers, parent }: DnsQuestion): Promise<readonly Diagnostic[]> {
   const zones = await Promise.all(
     (topology.dnsZones ?? []).map(async (zone) => {
       const servers = await Promise.all(zone.servers.map((server) => askOurs(topology, zone, server)));
@@ -115,7 +116,7 @@ function serverLine(
   { domain }: DnsZone,
   { name, edge, at, serial, told, overTcp, closed }: Ours,
   newest: number | null,
-): DoctorLine {
+): Diagnostic {
   const what = `${domain}: ${name}`;
   const fits = "an answer with authority, over UDP and TCP, by the newest table";
   const place = formatAddress(at);
@@ -125,15 +126,21 @@ function serverLine(
       told.kind === "silent"
         ? `does ${edge} run, and is UDP port ${at.port} open?`
         : `GET /v1/state of ${edge} says why it does not serve the zone`;
-    return lineOf(what, `${place}: ${because}`, { fit: "problem", fits, advice });
+    return measurement("dns-server", what, `${place}: ${because}`, { fit: "problem", fits, advice });
   }
   const numbers = { serial, tookMs: Number(told.tookMs.toPrecision(3)) };
   if (overTcp.kind === "silent") {
     const advice = `open TCP port ${at.port}: long answers and limited resolvers come that way`;
-    return lineOf(what, `${place}: ${overTcp.because}`, { fit: "problem", fits, advice }, numbers);
+    return measurement(
+      "dns-server",
+      what,
+      `${place}: ${overTcp.because}`,
+      { fit: "problem", fits, advice },
+      numbers,
+    );
   }
   const warning = (measured: string, advice: string) =>
-    lineOf(what, measured, { fit: "warning", fits, advice }, numbers);
+    measurement("dns-server", what, measured, { fit: "warning", fits, advice }, numbers);
   if (serial !== newest)
     return warning(
       `serial ${serial}, the newest is ${newest}`,
@@ -144,7 +151,13 @@ function serverLine(
       `serial ${serial} at ${place}, but no answer at ${closed.map(formatAddress).join(", ")}`,
       "resolvers ask there: open UDP and TCP port 53, and lead it to the edge. Behind the same NAT as the edge that address may not work: then run this elsewhere",
     );
-  return lineOf(what, `serial ${serial} in ${shown(told.tookMs)}`, { fit: "ok", fits, advice: "" }, numbers);
+  return measurement(
+    "dns-server",
+    what,
+    `serial ${serial} in ${shown(told.tookMs)}`,
+    { fit: "ok", fits, advice: "" },
+    numbers,
+  );
 }
 
 /** `source`: one of our servers that has the newest table; null: none answers. */
@@ -152,7 +165,7 @@ async function secondaryLine(
   { domain }: DnsZone,
   { name, address }: NonNullable<DnsZone["secondaries"]>[number],
   source: Address | null,
-): Promise<DoctorLine> {
+): Promise<Diagnostic> {
   const told = await askNameServer({ server: address, name: domain, type: "SOA" });
   const what = `${domain}: ${name ?? formatAddress(address)}`;
   if (told.kind === "silent") {
@@ -161,7 +174,7 @@ async function secondaryLine(
       fits: "an answer",
       advice: "does it run, and may this host ask it?",
     } as const;
-    return lineOf(what, `${formatAddress(address)}: ${told.because}`, verdict);
+    return measurement("dns-secondary", what, `${formatAddress(address)}: ${told.because}`, verdict);
   }
   // Asked after it, since a table may have come in between.
   const own = source && (await askNameServer({ server: source, name: domain, type: "SOA" }));
@@ -174,23 +187,23 @@ export function copyLine(
   domain: string,
   serial: number | string,
   newest: number | null,
-): DoctorLine {
+): Diagnostic {
   const fits = "the serial number of our edges within a second or two";
   if (typeof serial === "string") {
     const advice =
       "see its log for the transfer: the key, and the addresses of our edges as primaries. REFUSED: its configuration lacks this domain";
-    return lineOf(what, `no copy: ${serial}`, { fit: "problem", fits, advice });
+    return measurement("dns-secondary", what, `no copy: ${serial}`, { fit: "problem", fits, advice });
   }
   const numbers = { serial };
   const measured = `copy with serial ${serial}`;
   if (newest === null || newest === serial)
-    return lineOf(what, measured, { fit: "ok", fits, advice: "" }, numbers);
+    return measurement("dns-secondary", what, measured, { fit: "ok", fits, advice: "" }, numbers);
   const compared = `${measured}, the newest is ${newest}`;
   if (isLater(newest, serial)) {
     const advice =
       "until it looks by itself, it leads people to where regions were: let it take NOTIFY from our edges (BIND: primaries or allow-notify, Knot: acl)";
-    return lineOf(what, compared, { fit: "warning", fits, advice }, numbers);
+    return measurement("dns-secondary", what, compared, { fit: "warning", fits, advice }, numbers);
   }
   const advice = `it takes no table whose number is lower than its own: on that server run \`rndc retransfer ${domain}\` (BIND) or \`knotc zone-retransfer ${domain}\` (Knot)`;
-  return lineOf(what, compared, { fit: "problem", fits, advice }, numbers);
+  return measurement("dns-secondary", what, compared, { fit: "problem", fits, advice }, numbers);
 }

@@ -13,6 +13,7 @@ import {
 } from "../../adapters/adapters.ts";
 import { hiddenNames, meetingHosts } from "../../agent/process/addresses.ts";
 import { urlOf } from "../../core/model/address.ts";
+import type { Diagnostic } from "../../core/model/diagnostic.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import type { VotingRegion } from "../../core/model/voters.ts";
 import {
@@ -23,23 +24,22 @@ import {
   fitPeer,
   type Verdict,
 } from "../../core/spec/analysis/fit.ts";
-import { type DoctorLine, lineOf, round, shown, summarize } from "../output/line.ts";
+import { measurement, round, shown, summarize } from "../output/measurement.ts";
 import type { RegionsHere } from "../regions-here.ts";
 
 /** An agent that takes longer is also too slow to extend a lease (LEASE-6). */
 const agentTimeoutMs = 2000;
 
 /** Names of the topology that mean this host alone. Its processes listen there, and no other host reaches them. */
-export async function nameLines(topology: Topology): Promise<readonly DoctorLine[]> {
+export async function nameLines(topology: Topology): Promise<readonly Diagnostic[]> {
   const hidden = await hiddenNames(meetingHosts(topology));
-  return hidden.map(({ host, address }) => ({
-    what: "names: this host",
-    fit: "warning",
-    measured: `${host} means ${address} here`,
-    fits: "an address that other hosts reach",
-    advice: `give ${host} the address of its network in /etc/hosts, or write that address in holdfast.yaml`,
-    numbers: {},
-  }));
+  return hidden.map(({ host, address }) =>
+    measurement("host-name", "names: this host", `${host} means ${address} here`, {
+      fit: "warning",
+      fits: "an address that other hosts reach",
+      advice: `give ${host} the address of its network in /etc/hosts, or write that address in holdfast.yaml`,
+    }),
+  );
 }
 
 /** Round trips to an agent, and its clock at the beginning and at the end. */
@@ -47,29 +47,31 @@ export async function agentLines(
   { profile }: Topology,
   { name, agent }: VotingRegion,
   forMs: number,
-): Promise<readonly DoctorLine[]> {
+): Promise<readonly Diagnostic[]> {
   const url = `${urlOf(agent)}/livez`;
   const [what, clocks] = [`agent: ${name}`, `clock: ${name}`];
   const first = await sightAgent(url, agentTimeoutMs);
   if (first.because !== "")
     return [
-      {
-        what,
+      measurement("agent-link", what, `no answer at ${agent.host}:${agent.port}: ${first.because}`, {
         fit: "warning",
-        measured: `no answer at ${agent.host}:${agent.port}: ${first.because}`,
         fits: "every agent can reach every other: otherwise they cannot extend leases while the control store is down (LEASE-6)",
         advice: "if its host has joined, start the agent, or check the link and the firewall",
-        numbers: {},
-      },
+      }),
     ];
   await pause(Math.max(0, forMs - 2400));
   const second = await sightAgent(url, agentTimeoutMs);
   const found = summarize([...first.ms, ...second.ms]);
-  const lines = found ? [lineOf(what, found.text, fitPeer(profile, found.p99Ms), found.numbers)] : [];
+  const lines = found
+    ? [measurement("agent-link", what, found.text, fitPeer(profile, found.p99Ms), found.numbers)]
+    : [];
   if (!first.clock || !second.clock) {
     const measured = "not measured: the agent's answers contain no time, or arrive too slowly";
     const fits = "an agent of this version that answers within a second";
-    return [...lines, { what: clocks, fit: "warning", measured, fits, advice: "measure again", numbers: {} }];
+    return [
+      ...lines,
+      measurement("clock", clocks, measured, { fit: "warning", fits, advice: "measure again" }),
+    ];
   }
   const [a, b] = [first.clock, second.clock];
   const overMs = b.at - a.at;
@@ -87,7 +89,8 @@ export async function agentLines(
       : "its speed could not be judged in";
   return [
     ...lines,
-    lineOf(
+    measurement(
+      "clock",
       clocks,
       `${offset}; ${speed} ${shown(overMs)}`,
       worse(fitOffset(b.offsetMs, b.errorMs), fitDrift(profile, ratio, errorRatio)),
@@ -106,7 +109,7 @@ export async function diskLines(
   { dataStores, edges, store }: Topology,
   regions: RegionsHere,
   id: string,
-): Promise<readonly DoctorLine[]> {
+): Promise<readonly Diagnostic[]> {
   const here = (one: { readonly region: string }) => regions?.has(one.region) ?? true;
   const paths: readonly (readonly [name: string, path: string])[] = [
     ...dataStores.flatMap(({ members }) =>
@@ -123,28 +126,36 @@ export async function diskLines(
     const folder = nearestFolder(path);
     if (folder !== null) users.set(folder, [...(users.get(folder) ?? []), name]);
   }
-  const lines: DoctorLine[] = [];
+  const lines: Diagnostic[] = [];
   // In turn: parallel measurements would disturb each other.
   for (const [folder, names] of users) {
     const what = `disk: ${names.join(", ")}`;
     const { ms, because } = await timeFsync(folder, id, 500);
     const found = summarize(ms);
     if (!found || because)
-      lines.push({
-        what,
-        fit: "warning",
-        measured: `not measured in ${folder}: ${because}`,
-        fits: "a folder that this user can write to",
-        advice: "run doctor as the user that runs the agent",
-        numbers: {},
-      });
-    else lines.push(lineOf(what, `fsync in ${folder}: ${found.text}`, fitFsync(found.p99Ms), found.numbers));
+      lines.push(
+        measurement("disk-sync", what, `not measured in ${folder}: ${because}`, {
+          fit: "warning",
+          fits: "a folder that this user can write to",
+          advice: "run doctor as the user that runs the agent",
+        }),
+      );
+    else
+      lines.push(
+        measurement(
+          "disk-sync",
+          what,
+          `fsync in ${folder}: ${found.text}`,
+          fitFsync(found.p99Ms),
+          found.numbers,
+        ),
+      );
   }
   return lines;
 }
 
 /** Samples the event loop until the returned function is called. The other measurements load it like an idle agent. */
-export function watchLoop({ profile }: Topology): () => DoctorLine {
+export function watchLoop({ profile }: Topology): () => Diagnostic {
   const resolutionMs = 10;
   const histogram = monitorEventLoopDelay({ resolution: resolutionMs });
   histogram.enable();
@@ -156,7 +167,8 @@ export function watchLoop({ profile }: Topology): () => DoctorLine {
       late(histogram.percentile(99)),
       late(histogram.max),
     ];
-    return lineOf(
+    return measurement(
+      "event-loop",
       "host: event loop",
       `late by median ${shown(median)}, p99 ${shown(p99)}, at most ${shown(max)}`,
       fitLoopDelay(profile, p99),
@@ -165,7 +177,7 @@ export function watchLoop({ profile }: Topology): () => DoctorLine {
   };
 }
 
-export async function partLines(topology: Topology, regions: RegionsHere): Promise<readonly DoctorLine[]> {
+export async function partLines(topology: Topology, regions: RegionsHere): Promise<readonly Diagnostic[]> {
   const { isRoot, cgroup, watchdog } = lookAtParts();
   const members = topology.dataStores
     .flatMap((store) => store.members)
@@ -173,45 +185,53 @@ export async function partLines(topology: Topology, regions: RegionsHere): Promi
   // Existing data needs its own major version; new data can use the newest.
   const majors = new Set(members.map(({ dataDir }) => majorOf(dataDir)));
   if (majors.size > 1) majors.delete(undefined);
-  const lines: DoctorLine[] = [];
+  const lines: Diagnostic[] = [];
   for (const major of majors) {
     const { found, looked, advice, unsupported } = await discover({ account: nobody, major });
-    lines.push({
-      what: majors.size === 1 ? "parts: PostgreSQL" : `parts: PostgreSQL ${major}`,
-      fit: !found ? "problem" : found.origin === "embedded" || !found.pgRewind ? "warning" : "ok",
-      measured: found
-        ? `${found.version} in ${found.binDir}${found.pgRewind ? ", with pg_rewind" : ", without pg_rewind"}`
-        : [
-            unsupported ? `unsupported version ${unsupported.join(" and ")}` : "none",
-            ...looked.map(({ place, result }) => `${place}: ${result}`),
-          ].join("; "),
-      fits: "PostgreSQL 15 to 19 from your distribution, with pg_rewind, and the same major version in all regions",
-      advice: !found
-        ? advice
-        : found.origin === "embedded"
-          ? "install your distribution's PostgreSQL: the npm package is only for rehearsals"
-          : found.pgRewind
-            ? ""
-            : "install pg_rewind: without it a diverged member needs a full copy of the primary",
-      numbers: found ? { major: found.major } : {},
-    });
+    lines.push(
+      measurement(
+        "postgres-programs",
+        majors.size === 1 ? "parts: PostgreSQL" : `parts: PostgreSQL ${major}`,
+        found
+          ? `${found.version} in ${found.binDir}${found.pgRewind ? ", with pg_rewind" : ", without pg_rewind"}`
+          : [
+              unsupported ? `unsupported version ${unsupported.join(" and ")}` : "none",
+              ...looked.map(({ place, result }) => `${place}: ${result}`),
+            ].join("; "),
+        {
+          fit: !found ? "problem" : found.origin === "embedded" || !found.pgRewind ? "warning" : "ok",
+          fits: "PostgreSQL 15 to 19 from your distribution, with pg_rewind, and the same major version in all regions",
+          advice: !found
+            ? advice
+            : found.origin === "embedded"
+              ? "install your distribution's PostgreSQL: the npm package is only for rehearsals"
+              : found.pgRewind
+                ? ""
+                : "install pg_rewind: without it a diverged member needs a full copy of the primary",
+        },
+        found ? { major: found.major } : {},
+      ),
+    );
   }
-  lines.push({
-    what: "parts: rights",
-    fit: "ok",
-    measured: `${isRoot ? "root" : "not root"}; cgroups version 2: ${cgroup}`,
-    fits: "agent and fencer run as the same user; they need neither root nor cgroups",
-    advice: isRoot ? "run doctor as the user that runs agent and fencer" : "",
-    numbers: {},
-  });
-  lines.push({
-    what: "parts: watchdog",
-    fit: "ok",
-    measured: watchdog ?? "none",
-    fits: "optional: it restarts the host if the fencer cannot kill PostgreSQL",
-    advice: watchdog ? "" : "to use one, run modprobe softdog on hosts that may restart on their own",
-    numbers: {},
-  });
+  lines.push(
+    measurement(
+      "privileges",
+      "parts: rights",
+      `${isRoot ? "root" : "not root"}; cgroups version 2: ${cgroup}`,
+      {
+        fit: "ok",
+        fits: "agent and fencer run as the same user; they need neither root nor cgroups",
+        advice: isRoot ? "run doctor as the user that runs agent and fencer" : "",
+      },
+    ),
+  );
+  lines.push(
+    measurement("watchdog", "parts: watchdog", watchdog ?? "none", {
+      fit: "ok",
+      fits: "optional: it restarts the host if the fencer cannot kill PostgreSQL",
+      advice: watchdog ? "" : "to use one, run modprobe softdog on hosts that may restart on their own",
+    }),
+  );
   return lines;
 }
 

@@ -1,12 +1,14 @@
 /** A dry run for names at DNS providers: what edges would change there while all regions serve. */
+
 import { surveyProvider } from "../../adapters/adapters.ts";
 import { servedNames } from "../../agent/units.ts";
 import { firstTable } from "../../core/machine/first-table.ts";
+import type { Diagnostic } from "../../core/model/diagnostic.ts";
 import type { DnsZone, Topology } from "../../core/model/topology.ts";
 import { digest } from "../../host/digest.ts";
-import { type DoctorLine, lineOf } from "../output/line.ts";
+import { measurement } from "../output/measurement.ts";
 
-export async function providerLines(topology: Topology, zone: DnsZone): Promise<readonly DoctorLine[]> {
+export async function providerLines(topology: Topology, zone: DnsZone): Promise<readonly Diagnostic[]> {
   const { providers = [], near = [], secondaries = [] } = zone;
   if (providers.length === 0) return [];
   const plan = { ...zone, near, secondaries, names: servedNames(zone.names, topology.services) };
@@ -18,16 +20,20 @@ export async function providerLines(topology: Topology, zone: DnsZone): Promise<
       const fits = "the addresses of the topology while all regions serve";
       if (survey.kind === "failed") {
         const advice = `run this on a host of ${provider.edges.join(" or ")}, where ${provider.credentialsFile} must be valid`;
-        return lineOf(what, survey.because, { fit: "problem", fits, advice });
+        return measurement("dns-provider", what, survey.because, { fit: "problem", fits, advice });
       }
       const { writtenBy, changes } = survey;
       const by = writtenBy
         ? `written by table ${writtenBy.generation}, epoch ${writtenBy.epoch}`
         : "no edge has written there yet";
       if (changes.length === 0)
-        return lineOf(what, `nothing to change, ${by}`, { fit: "ok", fits, advice: "" });
+        return measurement("dns-provider", what, `nothing to change, ${by}`, { fit: "ok", fits, advice: "" });
       const advice = `nothing was changed now: ${provider.edges.join(" or ")} does it with the next routing table, unless a region is failing or drained`;
-      return lineOf(what, `would change ${changes.join("; ")} (${by})`, { fit: "warning", fits, advice });
+      return measurement("dns-provider", what, `would change ${changes.join("; ")} (${by})`, {
+        fit: "warning",
+        fits,
+        advice,
+      });
     }),
   );
 }

@@ -1,9 +1,11 @@
 /** What resolvers still answer for the names of services, and for how long. */
+
 import { askNameServer, type NameRecord, type Told } from "../../adapters/adapters.ts";
+import type { Diagnostic } from "../../core/model/diagnostic.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import type { Address, DnsZone, Topology } from "../../core/model/topology.ts";
 import { isSameIp } from "../../core/model/traffic/network.ts";
-import { type DoctorLine, lineOf } from "../output/line.ts";
+import { measurement } from "../output/measurement.ts";
 import { codeName } from "./answer-code.ts";
 
 /** `source`: a server that has the names as they are to be; null: none answers. */
@@ -12,7 +14,7 @@ export async function resolverLines(
   zone: DnsZone,
   resolver: Address,
   source: Address | null,
-): Promise<readonly DoctorLine[]> {
+): Promise<readonly Diagnostic[]> {
   return Promise.all(
     Object.entries(zone.names)
       .filter(([label]) => !label.includes("*"))
@@ -85,7 +87,7 @@ export function resolverLine(
   resolver: string,
   kept: readonly Kept[] | Missing,
   { now, elsewhere, ttlSeconds }: Expected,
-): DoctorLine {
+): Diagnostic {
   const texts = (records: readonly Kept[]) => records.map(({ text }) => text).sort();
   const fits = now.length > 0 ? texts(now).join(", ") : "an address";
   const what = `${name} at ${resolver}`;
@@ -100,7 +102,7 @@ export function resolverLine(
             `no address, ${codeName(kept.code)}`,
             codeAdvice.get(kept.code) ?? "--parent shows the delegation",
           ];
-    return lineOf(what, measured, { fit: "problem", fits, advice });
+    return measurement("dns-resolver", what, measured, { fit: "problem", fits, advice });
   }
   const leftSeconds = Math.min(...kept.map((record) => record.ttlSeconds));
   const left = describeSpan(1000 * leftSeconds);
@@ -117,5 +119,11 @@ export function resolverLine(
         ]
       : []),
   ].join("; ");
-  return lineOf(what, measured, { fit: advice === "" ? "ok" : "warning", fits, advice }, { leftSeconds });
+  return measurement(
+    "dns-resolver",
+    what,
+    measured,
+    { fit: advice === "" ? "ok" : "warning", fits, advice },
+    { leftSeconds },
+  );
 }

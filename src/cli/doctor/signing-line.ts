@@ -1,7 +1,9 @@
 /** Whether resolvers that validate accept the zone: its keys against the DS records of the parent zone. */
+
 import type { ZoneKey } from "../../adapters/adapters.ts";
+import type { Diagnostic } from "../../core/model/diagnostic.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
-import { type DoctorLine, lineOf } from "../output/line.ts";
+import { measurement } from "../output/measurement.ts";
 
 export interface Signing {
   readonly domain: string;
@@ -14,16 +16,16 @@ export interface Signing {
 }
 
 /** null: the zone is not signed, and its parent says so too. */
-export function signingLine({ domain, isWanted, keys, parents }: Signing): DoctorLine | null {
+export function signingLine({ domain, isWanted, keys, parents }: Signing): Diagnostic | null {
   const what = `${domain}: DS`;
   const problem = (measured: string, fits: string, advice: string) =>
-    lineOf(what, measured, {
+    measurement("dns-signing", what, measured, {
       fit: "problem",
       fits,
       advice: `resolvers that validate refuse every answer: ${advice}`,
     });
   const warning = (measured: string, fits: string, advice: string) =>
-    lineOf(what, measured, { fit: "warning", fits, advice });
+    measurement("dns-signing", what, measured, { fit: "warning", fits, advice });
   const recordsOf = (some: readonly ZoneKey[]) => some.map(({ ds }) => `${domain}. DS ${ds}`).join("; ");
   const numbersOf = (some: readonly ZoneKey[]) => some.map(({ tag }) => tag).join(", ");
 
@@ -81,5 +83,5 @@ export function signingLine({ domain, isWanted, keys, parents }: Signing): Docto
   const next = keys.filter(({ signs }) => !signs);
   const more = next.length > 0 ? `; key ${numbersOf(next)} has one too` : "";
   const measured = `of key ${numbersOf(signing)}, which signs${more}; resolvers keep it for ${describeSpan(waitMs)}`;
-  return lineOf(what, measured, { fit: "ok", fits: recordsOf(keys), advice: "" });
+  return measurement("dns-signing", what, measured, { fit: "ok", fits: recordsOf(keys), advice: "" });
 }

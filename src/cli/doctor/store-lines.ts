@@ -3,6 +3,7 @@
 import { existsSync } from "node:fs";
 import { setTimeout as pause } from "node:timers/promises";
 import { askEtcd, type EtcdStatus, openStore, timeCommits, timeReads } from "../../adapters/adapters.ts";
+import type { Diagnostic } from "../../core/model/diagnostic.ts";
 import { describeSize } from "../../core/model/primitives/describe.ts";
 import type { ControlStore, Topology } from "../../core/model/topology.ts";
 import { majorityOf } from "../../core/model/voters.ts";
@@ -13,7 +14,7 @@ import {
   fitElections,
   shortestFitting,
 } from "../../core/spec/analysis/fit.ts";
-import { type DoctorLine, lineOf, round, shown, summarize } from "../output/line.ts";
+import { measurement, round, shown, summarize } from "../output/measurement.ts";
 
 export interface StoreQuestion {
   readonly topology: Topology;
@@ -30,18 +31,15 @@ const everyMs = 50;
 /** Size at which etcd refuses writes by default (--quota-backend-bytes). */
 const quotaBytes = 2 * 1024 ** 3;
 
-export async function storeLines(question: StoreQuestion): Promise<readonly DoctorLine[]> {
+export async function storeLines(question: StoreQuestion): Promise<readonly Diagnostic[]> {
   const { store } = question.topology;
   if (store.kind === "embedded" && !existsSync(store.path))
     return [
-      {
-        what: "control store",
+      measurement("store-missing", "control store", `${store.path} does not exist yet`, {
         fit: "warning",
-        measured: `${store.path} does not exist yet`,
         fits: "the first agent creates it",
         advice: "run doctor on the agents' host after the first agent has started",
-        numbers: {},
-      },
+      }),
     ];
   const [commits, ...rest] = await Promise.all([
     commitLines(question),
@@ -58,7 +56,7 @@ async function commitLines({
   id,
   forMs,
   electionMs,
-}: StoreQuestion): Promise<readonly DoctorLine[]> {
+}: StoreQuestion): Promise<readonly Diagnostic[]> {
   const { profile } = topology;
   const what = "store: commits";
   let timings: Awaited<ReturnType<typeof timeCommits>>;
@@ -70,17 +68,18 @@ async function commitLines({
       await store.close();
     }
   } catch (error) {
-    return [{ ...unanswered(what, (error as Error).message), code: "store-unreachable" }];
+    return [unanswered("store-unreachable", what, (error as Error).message)];
   }
   const found = summarize(timings.ms);
-  if (!found) return [{ ...unanswered(what, timings.because), code: "store-unreachable" }];
+  if (!found) return [unanswered("store-unreachable", what, timings.because)];
   const { kind } = topology.store;
   const verdict = fitCommit(profile, kind, found.p99Ms);
   const failed = timings.failed > 0 ? `; ${timings.failed} without an answer: ${timings.because}` : "";
   const best = shortestFitting(kind, found.p99Ms);
   const limitMs = attemptMs(profile, kind);
   return [
-    lineOf(
+    measurement(
+      "store-commits",
       what,
       `${found.text}${failed}`,
       timings.failed > 0 && verdict.fit === "ok"
@@ -88,34 +87,39 @@ async function commitLines({
         : verdict,
       { ...found.numbers, limitMs, failed: timings.failed },
     ),
-    {
-      what: "lease profile",
-      fit: verdict.fit,
-      measured:
-        best === "fitted" && profile.name === best
-          ? "fitted; commits take at most half of the time that it allows, and would take more with fast"
-          : `${profile.name}; the shortest profile that leaves a margin of half is ${best ?? "none"}`,
-      fits: verdict.fits,
-      advice:
-        verdict.fit === "ok" && best !== null && ![best, "fitted"].includes(profile.name)
-          ? `leaseProfile: ${best} would also fit`
-          : verdict.advice,
-      numbers: { limitMs },
-    },
+    measurement(
+      "lease-profile",
+      "lease profile",
+      best === "fitted" && profile.name === best
+        ? "fitted; commits take at most half of the time that it allows, and would take more with fast"
+        : `${profile.name}; the shortest profile that leaves a margin of half is ${best ?? "none"}`,
+      {
+        fit: verdict.fit,
+        fits: verdict.fits,
+        advice:
+          verdict.fit === "ok" && best !== null && ![best, "fitted"].includes(profile.name)
+            ? `leaseProfile: ${best} would also fit`
+            : verdict.advice,
+      },
+      { limitMs },
+    ),
     ...(kind === "etcd" ? [electionLine(topology, electionMs, found.p99Ms)] : []),
   ];
 }
 
-function electionLine({ profile }: Topology, electionMs: number, p99Ms: number): DoctorLine {
+function electionLine({ profile }: Topology, electionMs: number, p99Ms: number): Diagnostic {
   const verdict = fitElection(profile, electionMs, p99Ms);
   const measured = `up to ${shown(verdict.worstMs)} without a leader, calculated from --etcd-election ${electionMs}ms`;
-  return lineOf("etcd: an election", measured, verdict, { electionMs, worstMs: round(verdict.worstMs) });
+  return measurement("etcd-election-time", "etcd: an election", measured, verdict, {
+    electionMs,
+    worstMs: round(verdict.worstMs),
+  });
 }
 
 async function endpointLine(
   { topology, secretsDir, id, forMs }: StoreQuestion,
   endpoint: string,
-): Promise<DoctorLine> {
+): Promise<Diagnostic> {
   const what = `etcd: ${endpoint}`;
   const only: Topology = { ...topology, store: { kind: "etcd", endpoints: [endpoint] } };
   try {
@@ -123,8 +127,9 @@ async function endpointLine(
     try {
       const { ms, because } = await timeReads(store, id, { forMs, everyMs: 4 * everyMs, timeoutMs });
       const found = summarize(ms);
-      if (!found) return unanswered(what, because);
-      return lineOf(
+      if (!found) return unanswered("etcd-endpoint", what, because);
+      return measurement(
+        "etcd-endpoint",
         what,
         `reads: ${found.text}`,
         fitCommit(topology.profile, "etcd", found.p99Ms),
@@ -134,7 +139,7 @@ async function endpointLine(
       await store.close();
     }
   } catch (error) {
-    return unanswered(what, (error as Error).message);
+    return unanswered("etcd-endpoint", what, (error as Error).message);
   }
 }
 
@@ -145,7 +150,7 @@ function isStatus(told: EtcdStatus | "refused" | null): told is EtcdStatus {
 async function membersLines(
   { secretsDir, forMs }: StoreQuestion,
   { endpoints }: ControlStore & { kind: "etcd" },
-): Promise<readonly DoctorLine[]> {
+): Promise<readonly Diagnostic[]> {
   const terms = new Set<number>();
   const until = performance.now() + forMs;
   let last = await askEtcd(endpoints, secretsDir, timeoutMs);
@@ -160,32 +165,39 @@ async function membersLines(
   const refusals = last.filter((one) => one === "refused").length;
   const answered = last.flatMap((one) => (isStatus(one) ? [one] : []));
   const majority = majorityOf(endpoints);
-  const lines: DoctorLine[] = [];
+  const lines: Diagnostic[] = [];
   const alive = answered.length + refusals;
   if (alive < endpoints.length)
-    lines.push({
-      what: "etcd: members",
-      fit: alive < majority ? "problem" : "warning",
-      measured: `${alive} of ${endpoints.length} answer`,
-      fits: `all members answer; at least ${majority} must`,
-      advice: "check the members that do not answer",
-      numbers: { answered: alive, endpoints: endpoints.length },
-    });
+    lines.push(
+      measurement(
+        "etcd-members",
+        "etcd: members",
+        `${alive} of ${endpoints.length} answer`,
+        {
+          fit: alive < majority ? "problem" : "warning",
+          fits: `all members answer; at least ${majority} must`,
+          advice: "check the members that do not answer",
+        },
+        { answered: alive, endpoints: endpoints.length },
+      ),
+    );
   if (refusals > 0)
-    lines.push({
-      what: "etcd: elections",
-      fit: "ok",
-      measured: `not measured: ${refusals} of ${endpoints.length} members show their status only to the role root`,
-      fits: "not needed by agents",
-      advice: "etcdctl --user root endpoint status -w table",
-      numbers: { refusals },
-    });
+    lines.push(
+      measurement(
+        "etcd-elections",
+        "etcd: elections",
+        `not measured: ${refusals} of ${endpoints.length} members show their status only to the role root`,
+        { fit: "ok", fits: "not needed by agents", advice: "etcdctl --user root endpoint status -w table" },
+        { refusals },
+      ),
+    );
   if (answered.length === 0) return lines;
   const elections = terms.size - 1;
   const leader = answered.find((one) => one.member === one.leader);
   const term = Math.max(...answered.map((one) => one.raftTerm));
   lines.push(
-    lineOf(
+    measurement(
+      "etcd-elections",
       "etcd: elections",
       `${elections} in ${shown(forMs)}; term ${term}, ${leader ? `led by ${leader.endpoint}` : "the leader is not among these endpoints"}, ${[...new Set(answered.map((one) => one.version))].join(", ")}`,
       fitElections(elections),
@@ -194,24 +206,26 @@ async function membersLines(
   );
   const bytes = Math.max(...answered.map((one) => one.bytes));
   if (bytes > quotaBytes / 2)
-    lines.push({
-      what: "etcd: size",
-      fit: "warning",
-      measured: describeSize(bytes),
-      fits: "far below its quota (2 GiB by default), at which etcd refuses all writes",
-      advice: "compact and defragment it (--auto-compaction-retention=1h)",
-      numbers: { bytes },
-    });
+    lines.push(
+      measurement(
+        "etcd-size",
+        "etcd: size",
+        describeSize(bytes),
+        {
+          fit: "warning",
+          fits: "far below its quota (2 GiB by default), at which etcd refuses all writes",
+          advice: "compact and defragment it (--auto-compaction-retention=1h)",
+        },
+        { bytes },
+      ),
+    );
   return lines;
 }
 
-function unanswered(what: string, because: string): DoctorLine {
-  return {
-    what,
+function unanswered(code: string, what: string, because: string): Diagnostic {
+  return measurement(code, what, `no answer: ${because}`, {
     fit: "problem",
-    measured: `no answer: ${because}`,
     fits: "the store answers",
     advice: "check that it runs, is reachable from here, and accepts this user",
-    numbers: {},
-  };
+  });
 }

@@ -1,24 +1,25 @@
 /** Servers of others whose names edges change by dynamic updates: whether they have them, and what keeps edges from it. */
 
 import { askMark, askNameServer } from "../../adapters/adapters.ts";
+import type { Diagnostic } from "../../core/model/diagnostic.ts";
 import type { DnsZone } from "../../core/model/topology.ts";
 import { formatAddress } from "../../core/spec/decoding/units.ts";
-import { type DoctorLine, lineOf } from "../output/line.ts";
+import { measurement } from "../output/measurement.ts";
 
 type UpdatedServer = NonNullable<DnsZone["updates"]>[number];
 
-export async function updateLines(zone: DnsZone): Promise<readonly DoctorLine[]> {
+export async function updateLines(zone: DnsZone): Promise<readonly Diagnostic[]> {
   return Promise.all((zone.updates ?? []).map((server) => updateLine(zone, server)));
 }
 
 async function updateLine(
   { domain, names }: DnsZone,
   { address, edges }: UpdatedServer,
-): Promise<DoctorLine> {
+): Promise<Diagnostic> {
   const what = `${domain}: ${formatAddress(address)}`;
   const fits = "names written by our edges";
   const problem = (measured: string, advice: string) =>
-    lineOf(what, measured, { fit: "problem", fits, advice });
+    measurement("dns-updates", what, measured, { fit: "problem", fits, advice });
   const told = await askMark(address, domain);
   if (told.kind === "silent") return problem(told.because, "is it the primary server of the zone?");
   const aliases = await Promise.all(
@@ -38,8 +39,8 @@ async function updateLine(
   if (mark) {
     const { generation, epoch } = mark;
     const measured = `written by table ${generation}, epoch ${epoch}`;
-    return lineOf(what, measured, { fit: "ok", fits, advice: "" }, { epoch, generation });
+    return measurement("dns-updates", what, measured, { fit: "ok", fits, advice: "" }, { epoch, generation });
   }
   const advice = `GET /v1/state of ${edges.join(" or ")} says why`;
-  return lineOf(what, "no edge has written there yet", { fit: "warning", fits, advice });
+  return measurement("dns-updates", what, "no edge has written there yet", { fit: "warning", fits, advice });
 }

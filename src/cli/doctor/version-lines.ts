@@ -1,33 +1,38 @@
 /** Doctor's result for versions, which agents write to the control store for themselves, their edges and their fencers. */
+
 import { existsSync } from "node:fs";
 import { openStore } from "../../adapters/adapters.ts";
 import { decodeRecord } from "../../agent/store/decode.ts";
+import type { Diagnostic } from "../../core/model/diagnostic.ts";
 import type { AgentRecord } from "../../core/model/record.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { firstVersion } from "../../core/model/version.ts";
 import { votersOf } from "../../core/model/voters.ts";
-import type { DoctorLine } from "../output/line.ts";
+import { measurement } from "../output/measurement.ts";
 import { tellHalfDone, whereVersionsRun } from "../upgrade/versions.ts";
 
 const timeoutMs = 4000;
 
 /** Empty if no agent has written yet or the store does not answer: other results report that. */
-export async function versionLines(topology: Topology, secretsDir: string): Promise<readonly DoctorLine[]> {
+export async function versionLines(topology: Topology, secretsDir: string): Promise<readonly Diagnostic[]> {
   if (topology.store.kind === "embedded" && !existsSync(topology.store.path)) return [];
   const regions = await readVersions(topology, secretsDir).catch(() => []);
   const versions = whereVersionsRun(regions).size;
   if (versions === 0) return [];
   const halfDone = tellHalfDone(regions);
   return [
-    {
-      what: "versions",
-      fit: halfDone === "" ? "ok" : "warning",
-      measured: halfDone || `${[...whereVersionsRun(regions).keys()].join()} everywhere`,
-      fits: "the same version everywhere: new features stay off until all processes support them",
-      advice: halfDone && "finish the upgrade, one region at a time",
-      numbers: { versions },
-    },
+    measurement(
+      "versions",
+      "versions",
+      halfDone || `${[...whereVersionsRun(regions).keys()].join()} everywhere`,
+      {
+        fit: halfDone === "" ? "ok" : "warning",
+        fits: "the same version everywhere: new features stay off until all processes support them",
+        advice: halfDone && "finish the upgrade, one region at a time",
+      },
+      { versions },
+    ),
   ];
 }
 

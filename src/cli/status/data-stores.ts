@@ -3,7 +3,7 @@ import { describeArchive } from "../../core/model/archive-text.ts";
 import { howToSettle } from "../../core/model/database/loss.ts";
 import { heardOf } from "../../core/model/life.ts";
 import { describeSize, describeSpan, formatDuration } from "../../core/model/primitives/describe.ts";
-import { remarksOf } from "../../core/model/remark.ts";
+import { memberDiagnostics } from "../../core/model/remark.ts";
 import type { DataStoreView, MemberView, StatusView } from "../../core/model/status.ts";
 import { columns } from "../output/columns.ts";
 import type { Paint } from "../output/paint.ts";
@@ -57,7 +57,9 @@ function memberRow(
     notes: [
       ...replayLag(member),
       ...(behind.length > 0 ? [`has the writes of ${behind.join(", ")}`] : []),
-      ...remarksOf(member).map(({ urgency, text }) => paint(urgency === "page" ? "red" : "yellow", text)),
+      ...memberDiagnostics(member).map(({ severity, text }) =>
+        paint(severity === "error" ? "red" : "yellow", text),
+      ),
     ],
   };
 }

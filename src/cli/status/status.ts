@@ -1,5 +1,5 @@
 /** The text of `holdfast status`: a verdict, the table of members, what to do, and then the details. */
-import type { Todo } from "../../core/model/account.ts";
+import { withAdvice } from "../../core/model/diagnostic.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import { restText } from "../../core/review/account.ts";
@@ -41,7 +41,7 @@ function verdictLine(view: StatusView, paint: Paint): string {
   const conditions = conditionsOf(view);
   // Older agents send no account.
   const { tone, text } = view.account?.customers ?? verdictOf(view, conditions);
-  const problems = conditions.filter(({ urgency }) => urgency !== "note").length;
+  const problems = conditions.filter(({ severity }) => severity !== "notice").length;
   const hasProblem = tone !== "good" || problems > 0;
   const isUnknown = view.storeSeenMsAgo === null || (view.isStoreLost && tone === "bad");
   const level = isUnknown ? "UNKNOWN" : tone === "bad" ? "CRITICAL" : hasProblem ? "WARNING" : "OK";
@@ -57,12 +57,11 @@ function actionLines(view: StatusView, paint: Paint): readonly string[] {
   if (view.account === undefined) return [];
   const { you, now, byItself, byMorning, until } = view.account;
   if (now.length + byItself.length + byMorning.length === 0) return [];
-  const told = ({ text, advice }: Todo) => `${text}${advice && `: ${advice}`}`;
   return [
     paint(you === "act" ? "red" : "yellow", restText(view, you)),
-    ...labelled("do now", now.map(told)),
+    ...labelled("do now", now.map(withAdvice)),
     ...labelled("automatic", byItself),
-    ...labelled("by morning", byMorning.map(told)),
+    ...labelled("by morning", byMorning.map(withAdvice)),
     ...labelled("risk", until ? [until] : []),
   ];
 }

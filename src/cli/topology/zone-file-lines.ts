@@ -1,14 +1,16 @@
 /** The zone file of a domain, if it is on this machine. */
-import { surveyZoneFile, type ZoneFileSurvey } from "../../adapters/client.ts";
-import type { DnsZone } from "../../core/model/topology.ts";
-import { type DoctorLine, lineOf } from "../output/line.ts";
 
-export function zoneFileLines(zone: DnsZone): readonly DoctorLine[] {
+import { surveyZoneFile, type ZoneFileSurvey } from "../../adapters/client.ts";
+import type { Diagnostic } from "../../core/model/diagnostic.ts";
+import type { DnsZone } from "../../core/model/topology.ts";
+import { measurement } from "../output/measurement.ts";
+
+export function zoneFileLines(zone: DnsZone): readonly Diagnostic[] {
   const survey = surveyZoneFile(zone);
   return survey ? [zoneFileLine(zone.domain, survey)] : [];
 }
 
-export function zoneFileLine(domain: string, survey: ZoneFileSurvey): DoctorLine {
+export function zoneFileLine(domain: string, survey: ZoneFileSurvey): Diagnostic {
   const what = `${domain}: zone file`;
   const fits = "records that every name server accepts";
   switch (survey.kind) {
@@ -16,13 +18,13 @@ export function zoneFileLine(domain: string, survey: ZoneFileSurvey): DoctorLine
       if (survey.records === 0) {
         const advice =
           "did an export fail? Edges that run keep the records from before, and a restart ends that";
-        return lineOf(what, "it has no records", { fit: "warning", fits, advice });
+        return measurement("zone-file", what, "it has no records", { fit: "warning", fits, advice });
       }
-      return lineOf(what, `${survey.records} records`, { fit: "ok", fits, advice: "" });
+      return measurement("zone-file", what, `${survey.records} records`, { fit: "ok", fits, advice: "" });
     case "refused": {
       const advice =
         "mend it on the hosts of all edges, then `systemctl reload holdfast-edge`. Until then they go on with the records from before, and an edge that restarts does not answer for the domain";
-      return lineOf(what, survey.because, { fit: "problem", fits, advice });
+      return measurement("zone-file", what, survey.because, { fit: "problem", fits, advice });
     }
     case "dot-missing": {
       const { name, type } = survey;
@@ -31,29 +33,37 @@ export function zoneFileLine(domain: string, survey: ZoneFileSurvey): DoctorLine
           ? `it has records for ${name}`
           : `the ${type} record of ${name} leads to a name that ends with ${domain}.${domain}`;
       const advice = `write a dot at the end of whole names: ${domain}. and not ${domain}`;
-      return lineOf(what, measured, { fit: "warning", fits, advice });
+      return measurement("zone-file", what, measured, { fit: "warning", fits, advice });
     }
     case "not-ascii": {
       const advice = "clients ask for its punycode: write that (xn--...), as idn2 prints it";
-      return lineOf(what, `${survey.name} has letters beyond ASCII`, { fit: "warning", fits, advice });
+      return measurement("zone-file", what, `${survey.name} has letters beyond ASCII`, {
+        fit: "warning",
+        fits,
+        advice,
+      });
     }
     case "alias-to-url": {
       const measured = `the CNAME record of ${survey.name} leads to a URL, which no resolver finds`;
       const advice = "write the name of the host alone, with a dot at its end: a redirect needs a web server";
-      return lineOf(what, measured, { fit: "warning", fits, advice });
+      return measurement("zone-file", what, measured, { fit: "warning", fits, advice });
     }
     case "alias-of-domain": {
       const advice = 'edges ignore it: write `aliases: { "@": HOST }` into the DnsZone';
-      return lineOf(what, `a CNAME for ${domain} itself`, { fit: "warning", fits, advice });
+      return measurement("zone-file", what, `a CNAME for ${domain} itself`, { fit: "warning", fits, advice });
     }
     case "alias-beside-others": {
       const advice = "BIND and Knot refuse such a zone, also as secondaries: keep the CNAME or the others";
-      return lineOf(what, `${survey.name} has a CNAME and other records`, { fit: "warning", fits, advice });
+      return measurement("zone-file", what, `${survey.name} has a CNAME and other records`, {
+        fit: "warning",
+        fits,
+        advice,
+      });
     }
     case "other-server": {
       const advice =
         "resolvers ask it too, and get addresses that do not move: remove the record, or give that server a copy in `secondaries`";
-      return lineOf(what, `it names ${survey.name} as a name server of ${domain}`, {
+      return measurement("zone-file", what, `it names ${survey.name} as a name server of ${domain}`, {
         fit: "warning",
         fits,
         advice,
@@ -61,17 +71,21 @@ export function zoneFileLine(domain: string, survey: ZoneFileSurvey): DoctorLine
     }
     case "several-redirects": {
       const advice = "BIND and Knot refuse such a zone, also as secondaries: keep one of them";
-      return lineOf(what, `${survey.name} has several DNAME records`, { fit: "warning", fits, advice });
+      return measurement("zone-file", what, `${survey.name} has several DNAME records`, {
+        fit: "warning",
+        fits,
+        advice,
+      });
     }
     case "redirect-above-ours": {
       const advice = `edges ignore the DNAME record, or nobody would find ${survey.below}: write a CNAME for each other name below ${survey.name}`;
       const measured = `${survey.name} has a DNAME record, and ${survey.below} is below it`;
-      return lineOf(what, measured, { fit: "warning", fits, advice });
+      return measurement("zone-file", what, measured, { fit: "warning", fits, advice });
     }
     case "below-redirect": {
       const advice = "nobody gets an answer from it: remove it, or the DNAME record";
       const measured = `${survey.name} is below the DNAME record of ${survey.above}`;
-      return lineOf(what, measured, { fit: "warning", fits, advice });
+      return measurement("zone-file", what, measured, { fit: "warning", fits, advice });
     }
     default:
       return survey satisfies never;

@@ -14,10 +14,9 @@ export function zoneFileDoubts(read: {
     const place = read.places.get(path);
     const survey = surveyZoneFile(zone);
     if (!place || survey === null) return [];
-    const { fit, measured, advice } = zoneFileLine(zone.domain, survey);
-    if (fit === "ok") return [];
-    const severity = fit === "problem" ? "error" : "warning";
-    const message = `${zone.file}: ${measured}`;
+    const { severity, text, advice } = zoneFileLine(zone.domain, survey);
+    if (severity !== "error" && severity !== "warning") return [];
+    const message = `${zone.file}: ${text}`;
     return [{ severity, message, hint: advice, file: read.file, path, related: [], ...place }];
   });
 }

@@ -1,14 +1,16 @@
-/** What people should know of a member: one list that the API, `status`, the console, alarms and planned changes read. */
+/** Diagnostics of a member, in the form that agent records and the status JSON have. Read them with `memberDiagnostics`. */
+import { type Diagnostic, diagnostic, worstOf } from "./diagnostic.ts";
+import { severityOf } from "./diagnostic-json.ts";
 import type { Urgency } from "./notice.ts";
 
 export interface Remark {
-  /** Stays the same for as long as the remark stands: `disk`. */
+  /** The code of the diagnostic. */
   readonly key: string;
-  /** Which case of its key it is, where rules treat them differently: `disk-full`, `replay-paused`. */
+  /** Its variant. */
   readonly code?: string | undefined;
-  /** Of its alarm; null: it is only shown beside the member. */
+  /** null: it is shown beside the member, and raises no alert. */
   readonly urgency: Urgency | null;
-  /** A sentence, with what to do. */
+  /** Includes the advice. */
   readonly text: string;
   /** A planned change of primary loses what it is about. */
   readonly isLostByChange?: true | undefined;
@@ -72,12 +74,24 @@ export function fieldsOf(remarks: readonly Remark[]): RemarkFields {
   );
 }
 
-/** Also of a member that an agent of 0.2.0 tells of. */
-export function remarksOf(
-  member: RemarkFields & { readonly remarks?: readonly Remark[] },
-): readonly Remark[] {
-  if (member.remarks) return member.remarks;
-  // Those agents send only these sentences, which can no longer change.
+type Remarked = RemarkFields & { readonly name: string; readonly remarks?: readonly Remark[] };
+
+export function memberDiagnostics(member: Remarked): readonly Diagnostic[] {
+  return (member.remarks ?? legacyRemarks(member)).map(
+    ({ key, code: variant, urgency, text, isLostByChange }) =>
+      diagnostic(key, member.name, urgency ? severityOf[urgency] : "info", text, "", {
+        variant,
+        isLostByChange,
+      }),
+  );
+}
+
+export function hasError(member: Remarked): boolean {
+  return worstOf(memberDiagnostics(member)) === "error";
+}
+
+/** Agents of 0.2.0 send only these sentences, which can no longer change. */
+function legacyRemarks(member: RemarkFields): readonly Remark[] {
   return remarksFrom(Object.fromEntries(known.map((key) => [key, member[withField[key].field]])), {
     disk: member.disk?.startsWith("disk full") ? "disk-full" : undefined,
     "replay-held": member.replayHeldBy?.includes("manual pause") ? "replay-paused" : undefined,

@@ -247,7 +247,7 @@ export interface MemberView extends RemarkFields {
   readonly sealed: boolean;
   /** True: `because` tells of a failure, and not of work that is under way. */
   readonly isFailing?: boolean;
-  /** The most important first. Absent: an agent of 0.2.0 says this (`remarksOf`). */
+  /** The most important first. Absent: an agent of 0.2.0 says this (`memberDiagnostics`). */
   readonly remarks?: readonly Remark[];
   /** Of its disk that it may still use, 0 to 100; null: not known. */
   readonly freePercent: number | null;

@@ -6,11 +6,13 @@
  * - What gets no worse until morning wakes nobody a second time, although its first message did.
  * - Nothing is said to happen by itself once it has failed, has taken too long, or lacks the agents that decide on it.
  */
+
 import type { AccountView, Todo } from "../model/account.ts";
+import { alertJson } from "../model/diagnostic-json.ts";
 import type { Epoch, RegionName } from "../model/id.ts";
 import { heardOf, lifeOf, livingOf } from "../model/life.ts";
 import { describeNames } from "../model/primitives/describe.ts";
-import { lacksGateText, remarksOf } from "../model/remark.ts";
+import { hasError, lacksGateText } from "../model/remark.ts";
 import type { OutlookView, RegionOutlook } from "../model/review/recent.ts";
 import {
   copiesOf,
@@ -43,12 +45,11 @@ export function restText(view: StatusView, you: AccountView["you"]): string {
 }
 
 /** Urgent as news, and no worse in the morning. */
-const canWait = /^(region-silent|unprotected)\//;
+const canWait = ["region-silent", "unprotected"];
 /** The same of a copy, without which others go on. */
-const canWaitOfCopy = /^(?:disk|damaged|gate)\/(.+)$/;
-/** What an agent that has lost the control store cannot know, or not yet. */
-const unknowable = /^(writes-stopped|service-down|region-hurt|link)\//;
-const unknowableYet = /^(writes-stopped|service-down|region-hurt|link|control-store-silent)\//;
+const canWaitOfCopy = ["disk", "damaged", "gate"];
+/** What an agent that has lost the control store cannot know. */
+const unknowable = ["writes-stopped", "service-down", "region-hurt", "link"];
 const stopped = "writes-stopped/";
 const silence = "region-silent/";
 /** From an evening until somebody is awake. */
@@ -63,28 +64,27 @@ export function accountOf(view: StatusView, outlook: () => OutlookView): Account
   const conditions = conditionsOf(view);
   const customers = verdictOf(view, conditions);
   const missed = missedRegions(view).map((region) => silence + region);
-  const soon = new Set(
-    conditions.flatMap(({ key, hurtsInMs = nightMs }) => (hurtsInMs < nightMs ? [key] : [])),
-  );
   const isBlind = view.isStoreLost === true;
   const isLongBlind = isBlind && electionMaxMs < (view.storeSeenMsAgo ?? Number.POSITIVE_INFINITY);
-  const unknown = isLongBlind ? unknowable : unknowableYet;
-  const all = causesOf(conditions).filter(({ key }) => !(isBlind && unknown.test(key)));
-  const isWorth = ({ key, urgency }: Cause) => urgency !== "note" || missed.includes(key);
+  const unknown = isLongBlind ? unknowable : [...unknowable, "control-store-silent"];
+  const all = causesOf(conditions).filter(({ code }) => !(isBlind && unknown.includes(code)));
+  const isWorth = ({ key, severity }: Cause) => severity !== "notice" || missed.includes(key);
   const causes = all.filter(isWorth);
   const copies = view.dataStores.flatMap(({ primary, members }) =>
     members.filter(({ name }) => primary !== null && name !== primary.member).map(({ name }) => name),
   );
   const leaving = handingOver(view);
   const waiting = [...copies, ...leaving.map(({ primary }) => primary?.member)];
-  const isNow = ({ key, urgency }: Cause) =>
+  const isNow = ({ key, code, subject, severity, params }: Cause) =>
     isHurting(key) ||
-    (urgency === "page" && !canWait.test(key) && !waiting.includes(canWaitOfCopy.exec(key)?.[1] ?? "")) ||
-    soon.has(key) ||
+    (severity === "error" &&
+      !canWait.includes(code) &&
+      !(canWaitOfCopy.includes(code) && waiting.includes(subject))) ||
+    (params.hurtsInMs ?? nightMs) < nightMs ||
     missed.includes(key) ||
     isLongBlind;
   const now = causes.filter(isNow).flatMap((cause): Todo[] => {
-    if (cause.key.startsWith("writes-held/") && cause.advice === "") return [];
+    if (cause.code === "writes-held" && cause.advice === "") return [];
     const store = view.dataStores.find(({ name }) => cause.key === stopped + name);
     if (store === undefined) return [todoOf(cause)];
     if (store.asks) return [decision(store, store.asks, view)];
@@ -125,7 +125,7 @@ function handingOver({ dataStores }: StatusView): readonly DataStoreView[] {
       durable.acknowledgements > 0 &&
       members
         .filter(({ name }) => durable.standbys.includes(name))
-        .every((copy) => copy.streaming && remarksOf(copy).every(({ urgency }) => urgency !== "page")),
+        .every((copy) => copy.streaming && !hasError(copy)),
   );
 }
 
@@ -167,9 +167,9 @@ function adviceOnStuck(view: StatusView): string {
     : "ask the other regions first, since this one may be cut off (holdfast status --agent REGION); if none answers, no region can take over until more agents run: start them";
 }
 
-function todoOf({ key, text, advice, urgency, effects }: Cause): Todo {
-  const told = effects.map(({ key, text, within }) => ({ key, text, subject: within?.subject ?? "" }));
-  return { key, text, advice, urgency, ...(told.length > 0 && { effects: told }) };
+function todoOf({ effects, ...cause }: Cause): Todo {
+  const told = effects.map(({ key, text, subject }) => ({ key, text, subject: subject.split("/")[0] ?? "" }));
+  return { ...alertJson(cause), ...(told.length > 0 && { effects: told }) };
 }
 
 function decision(
@@ -248,7 +248,7 @@ function returningOf({ members, primary, epoch }: DataStoreView, view: StatusVie
       (member.state === "rejoining" || isLeftBehind(member, epoch, view)) &&
       heard.includes(member.region) &&
       !member.isFailing &&
-      remarksOf(member).every(({ urgency }) => urgency !== "page"),
+      !hasError(member),
   );
 }
 

@@ -1,5 +1,6 @@
 /** What a message of an alarm says: a title for the phone, and the lines below it. */
 
+import { type Diagnostic, withAdvice } from "../model/diagnostic.ts";
 import type { RegionName } from "../model/id.ts";
 import type { AlarmCondition, AlarmLink, AlarmRecord, Notice, Notifier, Urgency } from "../model/notice.ts";
 import { withoutCommand } from "../model/primitives/describe.ts";
@@ -8,7 +9,6 @@ import type { WallMs } from "../model/time.ts";
 import { accountOf, restText } from "./account.ts";
 import { type Cause, causesOf } from "./causes.ts";
 import { isUnmeasured } from "./changes.ts";
-import type { Condition } from "./conditions/condition.ts";
 import { conditionsOf } from "./conditions.ts";
 import { ledInSilence, verdictOf } from "./verdict.ts";
 
@@ -18,7 +18,7 @@ export interface AlarmFacts {
   readonly now: WallMs;
   readonly self: RegionName;
   /** Those that have stood long enough (`isLasting`) to be told of, with their beginning. */
-  readonly standing: readonly { readonly condition: Condition; readonly since: WallMs }[];
+  readonly standing: readonly { readonly condition: Diagnostic; readonly since: WallMs }[];
   readonly view: StatusView;
   readonly notifiers: readonly Notifier[];
   readonly link: string;
@@ -59,7 +59,7 @@ export function noticeOf(
       : unsure
           .map(({ name, primary }) => `writes to ${name} went to ${primary?.region}, which is silent`)
           .join("; ");
-  const stands = byUrgency.flatMap(([key, { until }]): Condition[] => {
+  const stands = byUrgency.flatMap(([key, { until }]): Diagnostic[] => {
     // The first line says it, with the reason.
     if (key.startsWith("writes-stopped/") && unsure.length === 0 && served !== "") return [];
     const found = standing.find(({ condition }) => condition.key === key);
@@ -67,7 +67,7 @@ export function noticeOf(
   });
   // Nobody should learn only in the morning what a failover has cost.
   const lost = conditionsOf(view).filter(
-    ({ key }) => key.startsWith("writes-lost/") && !stands.some((one) => one.key === key),
+    ({ code, key }) => code === "writes-lost" && !stands.some((one) => one.key === key),
   );
   stands.push(...lost);
   // Writes that may be lost are named again once they are known to be.
@@ -93,7 +93,7 @@ export function noticeOf(
     lines: [
       decisions.length === 0 ? served : withoutLoss(served),
       stands.length === 0 ? "" : restText(view, you),
-      ...shortList(decisions.map(({ text, advice }) => `${text}: ${advice}`)),
+      ...shortList(decisions.map(withAdvice)),
       ...shortList(causesOf(stands).map(lineOf)),
       ...shortList(over),
     ].filter((line) => line !== ""),
@@ -108,10 +108,10 @@ export function noticeOf(
 }
 
 /** A lost region brings dozens of things with it, which nobody reads on a phone. */
-function lineOf({ key, text, advice, effects: [first, ...others] }: Cause): string {
-  const line = advice ? `${text}: ${advice}` : text;
+function lineOf({ effects: [first, ...others], ...cause }: Cause): string {
+  const line = withAdvice(cause);
   if (first === undefined) return line;
-  if (key.startsWith("region-hurt/")) return `${line}: ${first.text}, and ${others.length} more`;
+  if (cause.code === "region-hurt") return `${line}: ${first.text}, and ${others.length} more`;
   const rest = others.length === 0 ? "1 more thing follows" : `${1 + others.length} more things follow`;
   return `${line} (${rest} from it)`;
 }

@@ -16,6 +16,8 @@
  * ALARM-7. Who heard last that customers are not served, or may not be, hears after `againAfterMs` that they are, and what is left. It goes
  *     as `worse`, the one form that all receivers know for an open alarm, and is no new alert.
  */
+import type { Diagnostic } from "../model/diagnostic.ts";
+import { alertJson } from "../model/diagnostic-json.ts";
 import type { RegionName } from "../model/id.ts";
 import type {
   Acknowledgement,
@@ -28,7 +30,6 @@ import type {
 } from "../model/notice.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
 import { type AlarmFacts, type Due, noticeOf, ranks, worthTo } from "./alarm-text.ts";
-import { type Condition, isMoreUrgent } from "./conditions/condition.ts";
 import { isCovered } from "./conditions/services.ts";
 import { conditionsOf } from "./conditions.ts";
 import { isHurting, verdictOf } from "./verdict.ts";
@@ -54,8 +55,8 @@ const tellAfterMs: Readonly<Record<string, SpanMs>> = {
   unprotected: 60_000,
 };
 
-export function isLasting({ key, urgency }: Condition, stoodMs: SpanMs): boolean {
-  return stoodMs >= (tellAfterMs[key.split("/")[0] ?? ""] ?? (urgency === "page" ? 3_000 : 30_000));
+export function isLasting({ code, severity }: Diagnostic, stoodMs: SpanMs): boolean {
+  return stoodMs >= (tellAfterMs[code] ?? (severity === "error" ? 3_000 : 30_000));
 }
 
 export interface AlarmStep {
@@ -67,7 +68,9 @@ export interface AlarmStep {
 
 export function nextAlarm(last: AlarmRecord | null, facts: AlarmFacts): AlarmStep {
   const before = last && notAfter(last, facts.now);
-  const worth = facts.standing.filter(({ condition }) => isWorth(condition.urgency, facts.notifiers));
+  const worth = facts.standing.filter(({ condition }) =>
+    isWorth(alertJson(condition).urgency, facts.notifiers),
+  );
   const isOpen = before !== null && (before.closedAt === null || (worth.length === 0 && !isToldOver(before)));
   const open = isOpen ? before : null;
   if (open === null && worth.length === 0) return { record: null, due: [] };
@@ -150,11 +153,12 @@ function follow(
       conditions[key] = { ...known, until: now };
   for (const { condition, since } of standing) {
     const known = conditions[condition.key];
-    const isRisen = known !== undefined && isMoreUrgent(condition, known);
+    const { urgency } = alertJson(condition);
+    const isRisen = known !== undefined && ranks[known.urgency] < ranks[urgency];
     // The text of a condition may change while it stands, such as how much of a link is lost.
     if (known?.until === null && !isRisen) {
       // The record is not written for that, but for a disk, of which the last percents decide what to do.
-      if (condition.key.startsWith("disk/") && condition.text !== (known.latest ?? known.text))
+      if (condition.code === "disk" && condition.text !== (known.latest ?? known.text))
         conditions[condition.key] = { ...known, latest: condition.text };
       continue;
     }
@@ -163,17 +167,17 @@ function follow(
     // It flaps: the same trouble still.
     const same = known && !isRisen && !isRelapse && now - (known.until ?? now) < calmMs ? known : null;
     // Whoever heard of a lost region knows what that brings with it.
-    const cause = condition.within && conditions[`region-silent/${condition.within.region}`];
+    const cause = conditions[`region-silent/${condition.params.region ?? ""}`];
     const knownAt = cause?.until === null && !isRelapse ? cause.joinedAt : undefined;
     // Its beginning is that of the first text.
-    const isFuller = same !== null && condition.key.startsWith("disk/") && same.text !== condition.text;
+    const isFuller = same !== null && condition.code === "disk" && same.text !== condition.text;
     const returned =
       known?.until != null && isHurting(condition.key)
         ? { at: since, after: timesOf(known, now).slice(-timesMax) }
         : known?.returned;
     conditions[condition.key] = {
       ...(returned && { returned }),
-      urgency: condition.urgency,
+      urgency,
       ...(isFuller ? { text: same.text, latest: condition.text } : { text: condition.text }),
       since: same?.since ?? since,
       until: null,

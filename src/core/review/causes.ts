@@ -1,52 +1,35 @@
 /** All that is wrong in, one line for each cause out: what the loss of a region brings with it stands under that region. */
+import { type Diagnostic, diagnostic } from "../model/diagnostic.ts";
 import type { RegionName } from "../model/id.ts";
 import type { RecentView } from "../model/review/recent.ts";
 import type { SpanMs } from "../model/time.ts";
-import type { Condition } from "./conditions/condition.ts";
 
-export interface Cause {
-  /** Of its condition; `region-hurt/eu-west` where only what is in the region says that something is wrong with it. */
-  readonly key: string;
-  readonly urgency: Condition["urgency"];
-  readonly text: string;
-  readonly advice: string;
+/** Its code is `region-hurt` if only its effects show that something is wrong with a region. */
+export interface Cause extends Diagnostic {
   /** What follows from it. Empty: it stands for itself. */
-  readonly effects: readonly Condition[];
+  readonly effects: readonly Diagnostic[];
 }
 
 /** One service that is down in a region may be its own fault. */
 const sharedMin = 2;
 
 /** In the order of `conditions`, so that the most urgent stay first. */
-export function causesOf(conditions: readonly Condition[]): readonly Cause[] {
-  const inRegion = new Map<RegionName, Condition[]>();
-  for (const one of conditions)
-    if (one.within) inRegion.set(one.within.region, [...(inRegion.get(one.within.region) ?? []), one]);
-  const silent = new Set(
-    conditions.flatMap(({ key }) => (key.startsWith(silence) ? [key.slice(silence.length)] : [])),
-  );
-  const gathered = new Set<RegionName>();
-  return conditions.flatMap((one): readonly Cause[] => {
-    const { key, urgency, text, advice, within } = one;
-    if (within === undefined) {
-      const region = key.startsWith(silence) ? key.slice(silence.length) : null;
-      const effects = region === null ? [] : (inRegion.get(region) ?? []);
-      const isLost = effects.some((effect) => effect.key.startsWith("service-down/"));
-      return [
-        { key, urgency, advice, effects, text: isLost ? `${region} is lost: its agent is silent` : text },
-      ];
+export function causesOf(conditions: readonly Diagnostic[]): readonly Cause[] {
+  const effectsIn = (region: RegionName) => conditions.filter(({ params }) => params.region === region);
+  return conditions.flatMap((one): Cause | readonly Cause[] => {
+    const { region } = one.params;
+    if (one.code === "region-silent") {
+      const effects = effectsIn(one.subject);
+      const isLost = effects.some(({ code }) => code === "service-down");
+      return { ...one, effects, text: isLost ? `${one.subject} is lost: its agent is silent` : one.text };
     }
-    const { region } = within;
-    if (silent.has(region) || gathered.has(region)) return [];
-    const effects = inRegion.get(region) ?? [];
-    if (effects.length < sharedMin) return [{ key, urgency, text, advice, effects: [] }];
-    gathered.add(region);
+    if (conditions.some(({ code, subject }) => code === "region-silent" && subject === region)) return [];
+    const effects = region === undefined ? [] : effectsIn(region);
+    if (region === undefined || effects.length < sharedMin) return { ...one, effects: [] };
     const shared = `${effects.length} things do not work in ${region}, and its agent is alive`;
-    return [{ key: `region-hurt/${region}`, urgency, text: shared, advice: "", effects }];
+    return one === effects[0] ? { ...diagnostic("region-hurt", region, one.severity, shared), effects } : [];
   });
 }
-
-const silence = "region-silent/";
 
 type Change = Pick<RecentView["changes"][number], "at" | "kind" | "key" | "text">;
 

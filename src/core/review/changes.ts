@@ -4,10 +4,11 @@
  * - A condition is announced once it has lasted a while, with the time when it began: a change of primary passes through
  *     states that nobody needs to hear of.
  */
+import { compareSeverity, type Diagnostic } from "../model/diagnostic.ts";
+import { alertJson } from "../model/diagnostic-json.ts";
 import type { Urgency } from "../model/notice.ts";
 import { copiesOf, type StatusView } from "../model/status.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
-import { type Condition, isMoreUrgent } from "./conditions/condition.ts";
 import { isCovered } from "./conditions/services.ts";
 import { conditionsOf } from "./conditions.ts";
 
@@ -26,10 +27,10 @@ export interface Watched {
   readonly view: StatusView;
   readonly standing: ReadonlyMap<
     string,
-    { readonly condition: Condition; readonly since: WallMs; readonly isTold: boolean }
+    { readonly condition: Diagnostic; readonly since: WallMs; readonly isTold: boolean }
   >;
   /** Announced, and neither standing nor over: there is no primary, or no control store, to measure them by. */
-  readonly open?: readonly Condition[];
+  readonly open?: readonly Diagnostic[];
   /** Who was last seen to lead, by key: a primary that was out of sight is no new one. */
   readonly led: ReadonlyMap<string, string>;
 }
@@ -43,7 +44,7 @@ export function watch(
   view: StatusView,
   at: WallMs,
 ): { readonly next: Watched; readonly changes: readonly Change[] } {
-  const standing = new Map<string, { condition: Condition; since: WallMs; isTold: boolean }>();
+  const standing = new Map<string, { condition: Diagnostic; since: WallMs; isTold: boolean }>();
   const leading = leaders(view, at);
   const led = new Map([...(before?.led ?? []), ...leading.map(({ key, text }) => [key, text] as const)]);
   const changes: Change[] =
@@ -57,13 +58,14 @@ export function watch(
     const isTold = before?.open?.some(({ key }) => key === condition.key) === true;
     const known = before?.standing.get(condition.key) ?? { condition, since: at, isTold };
     // A full disk is as urgent as one that is nearly full, but has its own beginning.
-    const isFilled = condition.code === "disk-full" && known.condition.code !== "disk-full";
-    const isRisen = isFilled || isMoreUrgent(condition, known.condition);
+    const isFilled =
+      condition.params.variant === "disk-full" && known.condition.params.variant !== "disk-full";
+    const isRisen = isFilled || compareSeverity(condition.severity, known.condition.severity) < 0;
     // The clock may have been set back.
     const since = isRisen ? at : Math.min(known.since, at);
     const isDue = known.isTold
       ? isFilled
-      : at - since >= (condition.key.startsWith("link/") ? linkToldAfterMs : toldAfterMs);
+      : at - since >= (condition.code === "link" ? linkToldAfterMs : toldAfterMs);
     if (isDue) changes.push(changeOf("began", condition, since));
     standing.set(condition.key, { condition, since, isTold: known.isTold || isDue });
   }
@@ -84,7 +86,8 @@ export function isUnmeasured({ dataStores, isStoreLost }: StatusView, key: strin
   });
 }
 
-function changeOf(kind: Change["kind"], { key, urgency, text }: Condition, at: WallMs): Change {
+function changeOf(kind: Change["kind"], condition: Diagnostic, at: WallMs): Change {
+  const { key, urgency, text } = alertJson(condition);
   return { at, kind, key, urgency, text };
 }
 

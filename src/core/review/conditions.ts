@@ -4,16 +4,16 @@
  * CONDITION-1. The same fault has the same key for as long as it lasts, whichever agent sees it.
  */
 
+import { bySeverity, type Diagnostic } from "../model/diagnostic.ts";
 import type { StatusView } from "../model/status.ts";
-import { type Condition, order } from "./conditions/condition.ts";
 import { ofArchives, ofMember, ofStore, ofWalCopy } from "./conditions/data.ts";
 import { ofPeople, ofTrust } from "./conditions/people.ts";
 import { ofControl, ofRegions } from "./conditions/regions.ts";
 import { ofClientCertificates, ofDependencies, ofJourneys, ofServices } from "./conditions/services.ts";
 import { ofTraffic } from "./conditions/traffic.ts";
 
-export function conditionsOf(view: StatusView): readonly Condition[] {
-  return [
+export function conditionsOf(view: StatusView): readonly Diagnostic[] {
+  return bySeverity([
     ...view.dataStores.flatMap((store) => [
       ...ofStore(store, view),
       ...store.members.flatMap((member) => ofMember(member, store, view)),
@@ -29,5 +29,5 @@ export function conditionsOf(view: StatusView): readonly Condition[] {
     ...ofControl(view),
     ...ofPeople(view),
     ...ofTrust(view),
-  ].sort((a, b) => order[a.urgency] - order[b.urgency]);
+  ]);
 }

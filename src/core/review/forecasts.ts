@@ -1,11 +1,12 @@
 /** What one failure would bring now: how long writes pause, what is lost, what is left to the others, and when that was shown last. */
 
 import type { PeopleRecord } from "../model/access/users.ts";
+import { type Diagnostic, diagnostic, type Severity } from "../model/diagnostic.ts";
 import type { RegionName, StoreName } from "../model/id.ts";
 import { describeNames, describeSize, describeSpan } from "../model/primitives/describe.ts";
 import { percentile } from "../model/primitives/percentile.ts";
 import { fittedTo } from "../model/profile.ts";
-import { type Forecast, lostAlready, type ReadinessFinding } from "../model/review/readiness.ts";
+import { type Forecast, lostAlready } from "../model/review/readiness.ts";
 import type { RegionOutlook } from "../model/review/recent.ts";
 import type { DataStoreView, StatusView } from "../model/status.ts";
 import type { SpanMs } from "../model/time.ts";
@@ -23,7 +24,7 @@ export interface ForecastFacts extends ProofFacts {
   readonly computed: Computed;
 }
 
-export type Judged = Omit<Forecast, "grade"> & { readonly findings: readonly ReadinessFinding[] };
+export type Judged = Omit<Forecast, "grade"> & { readonly findings: readonly Diagnostic[] };
 
 /** As much more than ever before may still be an ordinary day. */
 const loadMax = 1.2;
@@ -57,28 +58,28 @@ export function lossOf(facts: ForecastFacts, key: string, name: string, lost: re
   const caveat = provenAt > 0 && isLoadUntested ? ", but not at this load" : "";
   const rtoMs = objectiveOf(facts.topology, led);
 
-  const found: ReadinessFinding[] = proofs.flatMap(({ lacks }) => lacks);
-  const lacks = (kind: string, grade: ReadinessFinding["grade"], text: string, advice: string) =>
-    found.push({ key: `${kind}/${key}`, grade, text: `without ${name}, ${text}`, advice });
+  const found: Diagnostic[] = proofs.flatMap(({ lacks }) => lacks);
+  const lacks = (code: string, severity: Severity, text: string, advice: string) =>
+    found.push(diagnostic(code, key, severity, `without ${name}, ${text}`, advice));
   const mend = led.some(({ takeover }) => takeover?.needs === "approval")
     ? 'once you trust it, set "mode: auto" in the topology, and run "holdfast apply"'
     : 'bring back what "holdfast status" misses; if nothing, "holdfast check" says what the topology lacks';
   // The mode `approve` is a choice: it lengthens an outage, but the standby is ready.
   if (severity === "down" || severity === "worse")
-    lacks("outlook", severity === "down" && !needsApproval ? "down" : "weak", effects[0] ?? "", mend);
+    lacks("outlook", severity === "down" && !needsApproval ? "error" : "warning", effects[0] ?? "", mend);
   for (const domain of unanswered(facts.topology, lost))
     lacks(
       "names",
-      "down",
+      "error",
       `no name server answers for ${domain}`,
       "add an edge of another region to its servers",
     );
   if (!isStop && rtoMs < pauseMs)
-    lacks("objective", "weak", `writes pause for longer than ${describeSpan(rtoMs)}`, "holdfast check");
+    lacks("objective", "warning", `writes pause for longer than ${describeSpan(rtoMs)}`, "holdfast check");
   if (isLoadUntested)
     lacks(
       "load",
-      "unproven",
+      "notice",
       `the others get ${Math.round(loadRps ?? 0)} requests a second, ${percent}; a drain at the busiest hour shows whether they can`,
       lost.map((region) => `holdfast drain ${region} --for 10m --reason rehearsal`).join("; "),
     );
@@ -168,12 +169,13 @@ function providerLoss({ people: { accounts }, now }: ForecastFacts): Judged {
   );
   const who =
     able.length === 0 ? "nobody has" : `${describeNames(able.map(({ name }) => name))} can act with`;
-  const lack: ReadinessFinding = {
-    key: "identity-provider",
-    grade: "weak",
-    text: "without the identity provider nobody can log in, and only an emergency access is left",
-    advice: "holdfast people add on-call --role operator",
-  };
+  const lack = diagnostic(
+    "identity-provider",
+    "",
+    "warning",
+    "without the identity provider nobody can log in, and only an emergency access is left",
+    "holdfast people add on-call --role operator",
+  );
   return {
     ...{ ...unmeasured, key: "identity-provider", provenAt: null },
     text: `the identity provider lost now: sessions go on until they end, and ${who} a token of their own`,

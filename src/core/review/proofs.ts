@@ -1,9 +1,10 @@
 /** When something was shown last, by a drill or by a real failure, how long that counts, and what shows it again. */
 
+import { type Diagnostic, diagnostic } from "../model/diagnostic.ts";
 import type { RegionName, StoreName } from "../model/id.ts";
 import { describeDaysAgo, describeNames } from "../model/primitives/describe.ts";
 import { type DrillRecord, isSimulated } from "../model/review/drill.ts";
-import type { Forecast, ReadinessFinding } from "../model/review/readiness.ts";
+import type { Forecast } from "../model/review/readiness.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
 import { regionOf, type Topology } from "../model/topology.ts";
 import type { DemandRecord } from "../model/traffic/demand.ts";
@@ -25,7 +26,7 @@ export interface Proof {
   /** 0: never. */
   readonly at: WallMs;
   /** What shows it again, if that is too long ago or went wrong. */
-  readonly lacks: readonly ReadinessFinding[];
+  readonly lacks: readonly Diagnostic[];
   readonly drill?: NonNullable<Forecast["drill"]>;
 }
 
@@ -64,12 +65,13 @@ export function rehearsal(
   const at = Math.max(0, last?.at ?? 0, ...real.map(({ impactAt }) => impactAt));
   const hasMissed = last?.outcome === "missed" && at - last.at <= sameEventMs;
   if (!hasMissed && !isOld(facts, at)) return { at, lacks: [], ...drill };
-  const lack: ReadinessFinding = {
-    key: `rehearse/${kind}`,
-    grade: hasMissed ? "weak" : "unproven",
-    text: `${title}: ${hasMissed ? `the last drill, ${last.failure}, has missed its objectives` : proofText(facts, { at, ...drill })}`,
-    advice: realDrill ?? drillCommand(faults[0] ?? scenarios[0] ?? ""),
-  };
+  const lack = diagnostic(
+    "rehearse",
+    kind,
+    hasMissed ? "warning" : "notice",
+    `${title}: ${hasMissed ? `the last drill, ${last.failure}, has missed its objectives` : proofText(facts, { at, ...drill })}`,
+    realDrill ?? drillCommand(faults[0] ?? scenarios[0] ?? ""),
+  );
   return { at, lacks: [lack], ...drill };
 }
 
@@ -90,12 +92,13 @@ export function departure(facts: ProofFacts, name: StoreName, lost: readonly Reg
   // Left to themselves, agents may choose a region that fails together with this one.
   const far = store?.members.find(({ promotable, region }) => promotable && !lost.includes(region));
   const to = far && lost.length > 1 ? ` --to ${far.region}` : "";
-  const lack: ReadinessFinding = {
-    key: `move/${name}`,
-    grade: "unproven",
-    text: `a move of the primary of ${name} away from ${describeNames(lost)}: ${provenText(facts, at)}`,
-    advice: `holdfast switchover ${name}${to} --reason rehearsal; holdfast failback ${name} --reason rehearsal`,
-  };
+  const lack = diagnostic(
+    "move",
+    name,
+    "notice",
+    `a move of the primary of ${name} away from ${describeNames(lost)}: ${provenText(facts, at)}`,
+    `holdfast switchover ${name}${to} --reason rehearsal; holdfast failback ${name} --reason rehearsal`,
+  );
   return { at, lacks: [lack] };
 }
 

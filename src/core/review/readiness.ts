@@ -6,9 +6,11 @@
  * - What was never measured is not called proven, and a figure that was computed says so.
  */
 
+import { compareSeverity, type Diagnostic, diagnostic, worstOf } from "../model/diagnostic.ts";
+import { readinessJson, severityNames } from "../model/diagnostic-json.ts";
 import { sharedDomains } from "../model/failure-domain.ts";
 import { describeNames, describeSpan } from "../model/primitives/describe.ts";
-import { type Grade, grades, type ReadinessFinding, type ReadinessView } from "../model/review/readiness.ts";
+import type { Grade, ReadinessView } from "../model/review/readiness.ts";
 import type { SpanMs } from "../model/time.ts";
 import { version } from "../model/version.ts";
 import { type AssumedFacts, assumptionsOf } from "./assumptions.ts";
@@ -45,23 +47,23 @@ export function readinessOf(given: ReadinessFacts): ReadinessView {
   const found = [
     ...judged.flatMap(({ findings, load }) =>
       findings.filter(
-        ({ key, grade }) =>
+        ({ code, severity }) =>
           // What is wrong now explains what a loss would bring, but hides nothing that is worse.
-          (rank(lowest(wrong)) < rank(grade) || !key.startsWith("outlook/")) &&
-          (load === heaviest || !key.startsWith("load/")),
+          (compareSeverity(severity, worstOf(wrong)) < 0 || code !== "outlook") &&
+          (load === heaviest || code !== "load"),
       ),
     ),
     ...standbys.flatMap(({ findings }) => findings),
-    ...failing.map(({ what, says, is, advice }): ReadinessFinding => {
+    ...failing.map(({ what, says, is, advice }) => {
       const text = `${what}: ${says} by the topology, and ${is} as measured`;
-      return { key: `assumption/${what}`, grade: "unproven", text, advice };
+      return diagnostic("assumption", what, "notice", text, advice);
     }),
   ];
   return {
     at: now,
     grade: lowest([...wrong, ...found]),
     forecasts: judged.map(({ findings, ...forecast }) => ({ ...forecast, grade: lowest(findings) })),
-    findings: [...ordered(wrong), ...ordered(found)],
+    findings: [...ordered(wrong), ...ordered(found)].map(readinessJson),
     assumptions,
     standbys: standbys.map(({ standby }) => standby),
     basis: {
@@ -71,42 +73,43 @@ export function readinessOf(given: ReadinessFacts): ReadinessView {
   };
 }
 
-const rank = (grade: Grade) => grades.indexOf(grade);
-
-function ordered(findings: readonly ReadinessFinding[]): readonly ReadinessFinding[] {
+function ordered(findings: readonly Diagnostic[]): readonly Diagnostic[] {
   return [...new Map(findings.map((one) => [one.key, one])).values()].sort(
-    (a, b) => rank(b.grade) - rank(a.grade) || effortOf(a) - effortOf(b),
+    (a, b) => compareSeverity(a.severity, b.severity) || effortOf(a) - effortOf(b),
   );
 }
 
-function lowest(findings: readonly ReadinessFinding[]): Grade {
-  return grades.findLast((grade) => findings.some((one) => one.grade === grade)) ?? "proven";
+function lowest(findings: readonly Diagnostic[]): Grade {
+  return severityNames[worstOf(findings)].grade;
 }
 
 /** A drill or a planned change costs a moment, the loss of a host needs preparation, and a drain is worth most at the busiest hour. */
 const efforts = ["rehearse", "move", "rehearse/region", "standby", "load"];
-const effortOf = ({ key }: ReadinessFinding) =>
+const effortOf = ({ key }: Diagnostic) =>
   efforts.findLastIndex((effort) => `${key}/`.startsWith(`${effort}/`));
 
 /** What people do, and what they have ordered, is no fault. */
-const byPeople = /^(emergency-access|second-person|plan-asks|degraded|drill)\//;
+const byPeople = ["emergency-access", "second-person", "plan-asks", "degraded", "drill"];
 
 /** What is wrong now, whichever failure comes next. */
-function standing({ view, certificateLateMs, now }: ReadinessFacts): readonly ReadinessFinding[] {
+function standing({ view, certificateLateMs, now }: ReadinessFacts): readonly Diagnostic[] {
   const conditions = conditionsOf(view).filter(
-    ({ key, urgency }) => urgency !== "note" && !byPeople.test(key),
+    ({ code, severity }) => severity !== "notice" && !byPeople.includes(code),
   );
   const late = (view.certificates ?? []).filter(
     ({ endsAt, hasEnded }) => !hasEnded && endsAt - now < certificateLateMs,
   );
   return [
-    ...conditions.map(({ key, text, advice }) => {
-      const grade = isHurting(key) ? "down" : "weak";
-      return { key, grade, text, advice: advice || "holdfast status" } as const;
-    }),
-    ...late.map(({ process, endsAt }): ReadinessFinding => {
+    ...conditions.map(
+      (one): Diagnostic => ({
+        ...one,
+        severity: isHurting(one.key) ? "error" : "warning",
+        advice: one.advice || "holdfast status",
+      }),
+    ),
+    ...late.map(({ process, endsAt }) => {
       const text = `the certificate of ${process} ends in ${describeSpan(endsAt - now)}, and was not renewed`;
-      return { key: `certificate-late/${process}`, grade: "weak", text, advice: "holdfast trust" };
+      return diagnostic("certificate-late", process, "warning", text, "holdfast trust");
     }),
   ];
 }

@@ -1,7 +1,8 @@
 /** What each region is ready for: how soon it serves after a loss elsewhere, when that was shown, and what it costs. */
+import { type Diagnostic, diagnostic } from "../model/diagnostic.ts";
 import { describeSpan } from "../model/primitives/describe.ts";
 import { percentile } from "../model/primitives/percentile.ts";
-import type { ReadinessFinding, StandbyView } from "../model/review/readiness.ts";
+import type { StandbyView } from "../model/review/readiness.ts";
 import type { Run } from "../model/run.ts";
 import type { StatusView } from "../model/status.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
@@ -17,7 +18,7 @@ export interface StandbyFacts extends ProofFacts {
 
 export interface JudgedStandby {
   readonly standby: StandbyView;
-  readonly findings: readonly ReadinessFinding[];
+  readonly findings: readonly Diagnostic[];
 }
 
 /** What has to happen before a region serves. */
@@ -82,17 +83,17 @@ function findingsOf(
   { mode, withinMs }: NonNullable<Region["standby"]>,
   parts: readonly Part[],
   servesAfterMs: SpanMs | null,
-): readonly ReadinessFinding[] {
+): readonly Diagnostic[] {
   const found = parts
     .filter(({ provenAt }) => isOld(facts, provenAt))
-    .map(({ name, provenAt, advice }): ReadinessFinding => {
+    .map(({ name, provenAt, advice }) => {
       const text = `${region}, ${mode}: ${name}: ${provenText(facts, provenAt)}`;
-      return { key: `standby/${region}/${name}`, grade: "unproven", text, advice };
+      return diagnostic("standby", `${region}/${name}`, "notice", text, advice);
     });
   if (withinMs === undefined || servesAfterMs === null || servesAfterMs <= withinMs) return found;
   const text = `${region}, ${mode}: serves after ${span(servesAfterMs)}, and has to within ${span(withinMs)}`;
   const advice = "shorten its plan, or choose a warmer standby.mode";
-  return [{ key: `standby-late/${region}`, grade: "weak", text, advice }, ...found];
+  return [diagnostic("standby-late", region, "warning", text, advice), ...found];
 }
 
 function modeOf({ topology }: ProofFacts, { name, role, standby }: Region): StandbyView["mode"] {

@@ -1,9 +1,11 @@
 /** The first sentence of the console: whether customers are served, as far as the agent that says so can know. */
+
 import type { Verdict } from "../model/account.ts";
+import { type Diagnostic, worstOf } from "../model/diagnostic.ts";
 import { lifeOf } from "../model/life.ts";
 import { describeNames } from "../model/primitives/describe.ts";
 import type { DataStoreView, StatusView } from "../model/status.ts";
-import { type Condition, hearsMajority } from "./conditions/condition.ts";
+import { hearsMajority } from "./conditions/condition.ts";
 
 /** What customers notice: no writes, a service that answers nobody, a journey that fails. */
 const hurting = /^((writes-stopped|writes-held|commits-blocked|journey|region-worse)\/|service-down\/[^/]+$)/;
@@ -13,7 +15,7 @@ export function isHurting(key: string): boolean {
   return hurting.test(key);
 }
 
-export function verdictOf(view: StatusView, conditions: readonly Condition[]): Verdict {
+export function verdictOf(view: StatusView, conditions: readonly Diagnostic[]): Verdict {
   const verdict = judge(view, conditions);
   if (verdict.served !== "yes") return verdict;
   return {
@@ -22,11 +24,11 @@ export function verdictOf(view: StatusView, conditions: readonly Condition[]): V
   };
 }
 
-function judge(view: StatusView, conditions: readonly Condition[]): Verdict {
+function judge(view: StatusView, conditions: readonly Diagnostic[]): Verdict {
   const { region, dataStores, storeSeenMsAgo } = view;
   const hurt = conditions.filter(({ key }) => isHurting(key));
   if (hurt.length > 0) {
-    const isProbed = ({ key }: Condition) =>
+    const isProbed = ({ key }: Diagnostic) =>
       view.services.some(({ name, isDown }) => isDown && key === `service-down/${name}`);
     const isUnsure = view.isStoreLost || !hearsMajority(view) || hurt.every(isProbed);
     return { tone: "bad", text: headline(hurt), served: isUnsure ? "unknown" : "no" };
@@ -36,7 +38,7 @@ function judge(view: StatusView, conditions: readonly Condition[]): Verdict {
   const silent = ledInSilence(view);
   const slow = dataStores.filter((store) => store.stalled || silent.includes(store));
   if (slow.length > 0) return unsure(`Writes to ${describeNames(slow.map(({ name }) => name))} may wait`);
-  const failing = conditions.find(({ key }) => /^requests-(failing|differ)\//.test(key));
+  const failing = conditions.find(({ code }) => code === "requests-failing" || code === "requests-differ");
   if (failing) return unsure(headline([failing]));
   if (view.unpublished)
     return unsure("Requests may go where they went before: the newest routing table is not published");
@@ -45,21 +47,21 @@ function judge(view: StatusView, conditions: readonly Condition[]): Verdict {
     const why = waiting.map(({ name, holding }) => holding || `${name} has none yet`);
     return unsure(`Not every data store has a primary: ${why.join("; ")}`);
   }
-  if (conditions.some(({ key, urgency }) => key.startsWith("client-certificate/") && urgency === "page"))
+  if (conditions.some(({ code, severity }) => code === "client-certificate" && severity === "error"))
     return unsure(`Clients of ${region} may get a certificate that has ended`);
   // Without requests only the health checks are known.
   const lead =
     view.traffic?.succeededMsAgo === null
       ? `Health checks pass (${region} served no request in the last minute)`
       : "Customers are served";
-  const paused = conditions.flatMap(({ key, hurtsInMs }) =>
-    key.startsWith("replay-held/") && hurtsInMs === 0 ? key.split("/").slice(1) : [],
+  const paused = conditions.flatMap(({ subject, params }) =>
+    params.variant === "replay-paused" ? [subject] : [],
   );
   if (paused.length > 0) {
     const text = `${lead}, but reads from ${describeNames(paused)} get older and older`;
     return { tone: "warn", text, served: "yes" };
   }
-  if (conditions.some(({ urgency }) => urgency === "page"))
+  if (worstOf(conditions) === "error")
     return { tone: "warn", text: `${lead}, with less protection than usual`, served: "yes" };
   return { tone: "good", text: lead, served: "yes" };
 }
@@ -75,7 +77,7 @@ export function ledInSilence({ dataStores, regions }: StatusView): readonly Data
 }
 
 /** Without the reasons, which are longer than what a phone shows at once. */
-function headline(hurt: readonly Condition[]): string {
+function headline(hurt: readonly Diagnostic[]): string {
   const [first = "", ...others] = hurt.map(({ text }) => text.split(": ")[0] ?? text);
   const rest =
     others.length > 1

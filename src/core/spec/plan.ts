@@ -76,9 +76,7 @@ function outlookOf(topology: Topology) {
   const findings = lint(topology, assumptions).filter(({ severity }) => severity !== "info");
   return {
     recoverMs: hasData ? recoveryFrom("silence", topology, assumptions).recoverMs : 0,
-    findings: new Map(
-      findings.map(({ code, subject, sentence }) => [`${code} ${subject}`, `${subject}: ${sentence}`]),
-    ),
+    findings: new Map(findings.map(({ key, subject, text }) => [key, `${subject}: ${text}`])),
   };
 }
 

@@ -1,4 +1,5 @@
 /** A list of revoked certificates that is about to end: status, doctor, metrics and messages say so days before. */
+
 import assert from "node:assert/strict";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -15,6 +16,7 @@ import {
 import { agentMetrics } from "../../../src/agent/telemetry/metrics.ts";
 import { revocationLines } from "../../../src/cli/doctor/certificate-lines.ts";
 import { initialState } from "../../../src/core/machine/state.ts";
+import { alertJson, doctorJson } from "../../../src/core/model/diagnostic-json.ts";
 import { conditionsOf } from "../../../src/core/review/conditions.ts";
 import { connectorTo } from "../../../src/host/trust/connector.ts";
 import { runHere } from "../../cli/run-here.ts";
@@ -98,10 +100,10 @@ test("a list that ends is told of days before, with what to do, and wakes people
     lists = revocationListsIn(text, now);
     const found = conditionsOf({ ...statusView, revocationLists: lists });
     assert.deepEqual(
-      found.map((one) => one.urgency),
+      found.map((one) => alertJson(one).urgency),
       urgency,
     );
-    const [line] = revocationLines(root, now);
+    const [line] = revocationLines(root, now).map(doctorJson);
     assert.equal(line?.fit, fit);
     const { stdout } = await runHere(["status", "--state", stateFile]);
     const metrics = agentMetrics(

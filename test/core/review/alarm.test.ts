@@ -1,14 +1,16 @@
 /** When people get a message: once for one trouble, and again only when it is worse, acknowledged, or over. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { type Diagnostic, diagnostic } from "../../../src/core/model/diagnostic.ts";
 import type { AlarmRecord, Notice, Notifier, Urgency } from "../../../src/core/model/notice.ts";
 import type { DataStoreView, StatusView } from "../../../src/core/model/status.ts";
 import { markedSent, nextAlarm, sendWithinMs, withAcknowledgement } from "../../../src/core/review/alarm.ts";
 import { headlineOf, headOf, headView } from "../../../src/core/review/alarm-text.ts";
-import type { Condition } from "../../../src/core/review/conditions/condition.ts";
 import { reviewOf } from "../../../src/core/review/review.ts";
 import { hurtMsOf } from "../../../src/core/review/trends.ts";
 import { statusView } from "../../agent/api/fake-handlers.ts";
+import { alerting } from "../../diagnostics.ts";
 import { led, lost, regions, shop, whole } from "./worlds.ts";
 
 const pager: Notifier = { name: "pager", urgency: "page", to: { kind: "slack", urlFile: "/a" } };
@@ -40,9 +42,7 @@ class World {
       const conditions = Object.entries(standing).map(([key, urgency]) => {
         const since = this.#since.get(known(key)) ?? this.now - this.stoodMs;
         this.#since.set(known(key), since);
-        const region = this.within[key];
-        const within = region === undefined ? {} : { within: { region, subject: key } };
-        return { condition: { key, urgency, text: `${key} ${this.says}`, advice: "", ...within }, since };
+        return { condition: alerting(key, urgency, `${key} ${this.says}`, this.within[key]), since };
       });
       const { record, due } = nextAlarm(this.record, {
         now: this.now,
@@ -111,7 +111,7 @@ test("who got the message hears who acknowledged it", () => {
 });
 
 test("a message says what customers notice, and does not count a silent region as serving", () => {
-  const noticeWith = (isGone: boolean, ...others: readonly Condition[]) => {
+  const noticeWith = (isGone: boolean, ...others: readonly Diagnostic[]) => {
     const region = {
       name: "east",
       state: "active",
@@ -130,12 +130,7 @@ test("a message says what customers notice, and does not count a silent region a
       ...{ ...statusView, servedBy: "writes to orders are served by east", regions: [region] },
       dataStores: [store as unknown as DataStoreView],
     };
-    const silent = {
-      key: "region-silent/east",
-      urgency: "page",
-      text: "east is silent",
-      advice: "look",
-    } as const;
+    const silent = diagnostic("region-silent", "east", "error", "east is silent", "look");
     const facts = {
       now: 9,
       self: "west",
@@ -159,7 +154,7 @@ test("a message says what customers notice, and does not count a silent region a
     "east is silent: look",
   ]);
   const text = "writes to bills are not served";
-  const stopped = { key: "writes-stopped/bills", urgency: "page", text, advice: "" } as const;
+  const stopped = alerting("writes-stopped/bills", "page", text);
   assert.ok(noticeWith(true, stopped).includes(text));
 });
 
@@ -227,12 +222,7 @@ test("a message names the writes that a failover has lost, whatever its receiver
   const loss = { id: "4-pg-west", epoch: 4, member: "pg-west", region: "west", text: "writes may be lost" };
   const store = { name: "orders", members: [], losses: [loss], phase: "committed", holding: "" };
   const primary = { member: "pg-east", region: "east" };
-  const condition = {
-    key: "region-silent/west",
-    urgency: "page",
-    text: "west is silent",
-    advice: "",
-  } as const;
+  const condition = alerting("region-silent/west", "page", "west is silent");
   const { due } = nextAlarm(null, {
     ...{ now: 9, self: "east", standing: [{ condition, since: 1 }], notifiers: [pager], link: "" },
     view: { ...statusView, dataStores: [{ ...store, primary } as unknown as DataStoreView] },
@@ -270,15 +260,11 @@ test("an alarm that nobody acknowledges is told again, and one that somebody has
 });
 
 test("a lost region with forty services is one line", () => {
-  const down = Array.from({ length: 40 }, (_, at) => ({
-    key: `service-down/s${at}/east`,
-    urgency: "look" as const,
-    text: `s${at} is down in east`,
-    advice: "",
-    within: { region: "east", subject: `s${at}` },
-  }));
-  const silent = { key: "region-silent/east", urgency: "page", text: "silent", advice: "look" } as const;
-  const linesFor = (conditions: readonly Condition[]) =>
+  const down = Array.from({ length: 40 }, (_, at) =>
+    alerting(`service-down/s${at}/east`, "look", `s${at} is down in east`, "east"),
+  );
+  const silent = diagnostic("region-silent", "east", "error", "silent", "look");
+  const linesFor = (conditions: readonly Diagnostic[]) =>
     nextAlarm(null, {
       ...{ now: 9, self: "west", notifiers: [chat], link: "", view: statusView },
       standing: conditions.map((condition) => ({ condition, since: 1 })),
@@ -289,7 +275,7 @@ test("a lost region with forty services is one line", () => {
   assert.deepEqual(linesFor(down), [
     "40 things do not work in east, and its agent is alive: s0 is down in east, and 39 more",
   ]);
-  const apart = down.map((one, at) => ({ ...one, key: `link/${at}`, within: undefined as never }));
+  const apart = down.map((one, at) => alerting(`link/${at}`, "look", one.text));
   assert.equal(linesFor(apart)?.length, 10);
 });
 

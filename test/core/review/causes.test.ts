@@ -1,6 +1,8 @@
 /** What a lost region takes with it is one line, and nothing that is wrong gets lost. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { alertJson } from "../../../src/core/model/diagnostic-json.ts";
 import type { RegionView, ServiceView, StatusView } from "../../../src/core/model/status.ts";
 import { causesOf, gatheredChanges } from "../../../src/core/review/causes.ts";
 import { conditionsOf } from "../../../src/core/review/conditions.ts";
@@ -38,7 +40,7 @@ test("200 services of a lost region are one line with 200 effects", () => {
   const regions = [region("east"), region("west", false)];
   const causes = causesOf(conditionsOf(view({ services, regions })));
   assert.deepEqual(
-    causes.map(({ key, text, urgency }) => [key, text, urgency]),
+    causes.map(alertJson).map(({ key, text, urgency }) => [key, text, urgency]),
     [["region-silent/west", "west is lost: its agent is silent", "page"]],
   );
   assert.equal(causes[0]?.effects.length, 200);
@@ -54,7 +56,7 @@ test("several services that fail in a living region are one line, and a single o
   const services = [service("a", ["west"]), service("b", ["west"]), service("c", ["east"])];
   const causes = causesOf(conditionsOf(view({ services })));
   assert.deepEqual(
-    causes.map(({ text, effects }) => [text, effects.map(({ within }) => within?.subject)]),
+    causes.map(({ text, effects }) => [text, effects.map(({ subject }) => subject.split("/")[0])]),
     [
       ["2 things do not work in west, and its agent is alive", ["a", "b"]],
       ["c is down in east, reported by east", []],
@@ -77,7 +79,7 @@ test("a service that the routing table sends nowhere is down, once there is a ta
   const services = [service("shop", [], { targets: [], mode: "off" })];
   const found = conditionsOf(view({ services }));
   assert.deepEqual(
-    found.map(({ key, urgency }) => [key, urgency]),
+    found.map(alertJson).map(({ key, urgency }) => [key, urgency]),
     [["service-down/shop", "page"]],
   );
   assert.deepEqual(conditionsOf(view({ services, routing: null })), []);

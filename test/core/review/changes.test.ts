@@ -1,6 +1,8 @@
 /** Conditions and the lines of the last hour: what lasts is told once, and what passes is not told at all. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { alertJson } from "../../../src/core/model/diagnostic-json.ts";
 import type { DataStoreView, MemberView, StatusView } from "../../../src/core/model/status.ts";
 import { type Change, isUnmeasured, type Watched, watch } from "../../../src/core/review/changes.ts";
 import { conditionsOf } from "../../../src/core/review/conditions.ts";
@@ -36,7 +38,9 @@ function follow(views: readonly StatusView[]): readonly Change[] {
 test("a service without faults has no conditions, and one whose writes stop has one that wakes people", () => {
   assert.deepEqual(conditionsOf(calm), []);
   assert.deepEqual(
-    conditionsOf(leaderless).map(({ key, urgency, text }) => [key, urgency, text]),
+    conditionsOf(leaderless)
+      .map(alertJson)
+      .map(({ key, urgency, text }) => [key, urgency, text]),
     [["writes-stopped/orders", "page", "writes to orders are not served: the lease has expired"]],
   );
 });
@@ -52,7 +56,9 @@ test("an emergency access is told, and whoever must decide on lost data is woken
     ],
   };
   assert.deepEqual(
-    conditionsOf(view).map(({ key, urgency }) => [key, urgency]),
+    conditionsOf(view)
+      .map(alertJson)
+      .map(({ key, urgency }) => [key, urgency]),
     [
       ["second-person/3f9a1c", "page"],
       ["emergency-access/g1", "look"],
@@ -105,7 +111,10 @@ test("what people have planned wakes nobody", () => {
   const off = { name: "east", state: "drained", agentAlive: false, beatMsAgo: 60_000, sees: {} } as const;
   const order = { number: 1, percent: 100, forMs: 0, by: "lead", why: "new memory", at: 0 };
   const maintenance = { ...order, service: null, staying: [], maintenance: { led: [] } };
-  const urgencyOf = (view: StatusView) => conditionsOf(view).map(({ key, urgency }) => [key, urgency]);
+  const urgencyOf = (view: StatusView) =>
+    conditionsOf(view)
+      .map(alertJson)
+      .map(({ key, urgency }) => [key, urgency]);
   assert.deepEqual(urgencyOf({ ...calm, regions: [off] }), [["region-silent/east", "page"]]);
   assert.deepEqual(urgencyOf({ ...calm, regions: [{ ...off, drains: [maintenance] }] }), [
     ["region-silent/east", "note"],
@@ -127,7 +136,9 @@ test("a maintenance that leaves nobody to take over wakes nobody, unless somethi
   });
   const planned = { ...lost, regions: [worked, ...lost.regions.slice(1)] };
   const urgencyOf = (view: StatusView) =>
-    conditionsOf(view).find(({ key }) => key === "unprotected/orders")?.urgency;
+    conditionsOf(view)
+      .map(alertJson)
+      .find(({ key }) => key === "unprotected/orders")?.urgency;
   const broken = planned.dataStores.map((one) => ({
     ...one,
     members: one.members.map((copy) => ({ ...copy, streaming: false })),

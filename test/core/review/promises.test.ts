@@ -224,6 +224,6 @@ test("a base backup that has failed is not said to be under way, and somebody he
   assert.doesNotMatch(early?.text ?? "", /restorable/, "no span ends before it begins");
   for (const from of [null, 1]) {
     const found = conditionsOf({ ...whole, archives: [{ ...archive, from }] });
-    assert.equal(found.find(({ text }) => text === undone)?.urgency, "look");
+    assert.equal(found.find(({ text }) => text === undone)?.severity, "warning");
   }
 });

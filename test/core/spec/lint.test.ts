@@ -1,10 +1,13 @@
 /** What `holdfast check` finds by arithmetic before anything runs. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
+import type { Severity } from "../../../src/core/model/diagnostic.ts";
+import { checkJson } from "../../../src/core/model/diagnostic-json.ts";
 import type { Topology } from "../../../src/core/model/topology.ts";
 import { type Demand, shortage } from "../../../src/core/model/traffic/capacity.ts";
-import { type Finding, type FindingCode, findingCodes } from "../../../src/core/spec/analysis/finding.ts";
+import { type FindingCode, findingCodes } from "../../../src/core/spec/analysis/finding.ts";
 import { lint } from "../../../src/core/spec/analysis/lint.ts";
 import { assumptionsFor, recoveryFrom } from "../../../src/core/spec/analysis/recovery.ts";
 import { topologyArb } from "./arbitrary.ts";
@@ -12,13 +15,13 @@ import { dropDocument, edit, exampleNames, exampleText, topologyOf } from "./tex
 
 const three = exampleText("three-regions.yaml");
 const two = exampleText("two-regions-and-witness.yaml");
-const provoked = new Set<FindingCode>();
+const provoked = new Set<string>();
 
-function findings(text: string, roundTripMs?: number): readonly Finding[] {
+function findings(text: string, roundTripMs?: number) {
   const topology = topologyOf(text);
   const found = lint(topology, roundTripMs === undefined ? assumptionsFor(topology.store) : { roundTripMs });
   for (const { code } of found) provoked.add(code);
-  return found;
+  return found.map(checkJson);
 }
 
 /** After the edits there is a finding of this code and severity whose sentence reads like this. */
@@ -27,7 +30,7 @@ function check(
   text: string,
   expected: {
     code: FindingCode;
-    severity: Finding["severity"];
+    severity: Severity;
     sentence: RegExp;
     advice?: RegExp;
     roundTripMs?: number;
@@ -482,7 +485,7 @@ test("lint takes any topology, and puts errors first", () => {
   const rank = { error: 0, warning: 1, info: 2 };
   fc.assert(
     fc.property(topologyArb, (topology) => {
-      const found = lint({ ...topology, digest: "" } satisfies Topology, { roundTripMs: 10 });
+      const found = lint({ ...topology, digest: "" } satisfies Topology, { roundTripMs: 10 }).map(checkJson);
       const ranks = found.map(({ severity }) => rank[severity]);
       assert.deepEqual(ranks, [...ranks].sort());
       for (const { numbers } of found)

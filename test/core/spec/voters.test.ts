@@ -30,7 +30,7 @@ test("97 regions that serve without an agent change nothing about votes", () => 
   assert.deepEqual(ofVotes(text), ofVotes(three));
   const withoutEdge = lint(topology, { roundTripMs: 2 }).filter(({ code }) => code === "edge-missing");
   assert.deepEqual(
-    withoutEdge.map(({ sentence }) => sentence),
+    withoutEdge.map(({ text }) => text),
     [
       "it serves requests but has no edge, like 96 other regions without an agent, so requests reach it only through another region",
     ],

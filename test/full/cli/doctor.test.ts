@@ -1,4 +1,5 @@
 /** `holdfast doctor` against a real etcd, a real file and agents' answers: what it measures, and what it leaves behind. */
+
 import assert from "node:assert/strict";
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, type Server } from "node:http";
@@ -7,8 +8,9 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { openEtcdStore } from "../../../src/adapters/etcd/etcd.ts";
 import { openSqliteStore } from "../../../src/adapters/sqlite/sqlite.ts";
-import type { DoctorLine } from "../../../src/cli/output/line.ts";
-import { table } from "../../../src/cli/output/line.ts";
+import { measurementTable } from "../../../src/cli/output/diagnostics.ts";
+import { diagnostic, type Severity } from "../../../src/core/model/diagnostic.ts";
+import type { doctorJson } from "../../../src/core/model/diagnostic-json.ts";
 import { type LabLayout, layOut } from "../../../src/lab/layout.ts";
 import { hasEtcd, leaveOut, startCluster } from "../../adapters/etcd/cluster.ts";
 import { contents } from "../../adapters/migration/places.ts";
@@ -33,6 +35,8 @@ async function newFile(
 
 const doctor = (file: string, ...more: readonly string[]) =>
   holdfast(["doctor", file, "--secrets-dir", root, "--for", "3s", "--json", ...more], { timeoutMs: 60_000 });
+
+type DoctorLine = ReturnType<typeof doctorJson>;
 
 function linesOf(run: Run): (what: string) => DoctorLine {
   const { lines } = JSON.parse(run.stdout) as { lines: readonly DoctorLine[] };
@@ -162,13 +166,11 @@ function listen(port: number, clock: () => number): Promise<Server> {
 }
 
 test("the worst is told first, and a long name moves nothing to the side", () => {
-  const line = (what: string, fit: DoctorLine["fit"]): DoctorLine => {
-    return { what, fit, measured: "10 ms", fits: "", advice: "", numbers: {} };
-  };
+  const line = (subject: string, severity: Severity) => diagnostic("disk-sync", subject, severity, "10 ms");
   const disk = "disk: pg-west, pg-central, pg-north, edge-west";
-  const lines = [line("store", "ok"), line("agent: eu-west", "problem"), line(disk, "warning")];
+  const lines = [line("store", "info"), line("agent: eu-west", "error"), line(disk, "warning")];
   assert.deepEqual(
-    table(lines, (_, text) => text)
+    measurementTable(lines, (_, text) => text)
       .split("\n")
       .filter((each) => !each.includes("wanted:"))
       .slice(0, 4),

@@ -1,4 +1,5 @@
 /** Whether the installation would survive the failures that its topology names, from what was measured. */
+import type { readinessJson } from "../diagnostic-json.ts";
 import type { RegionName } from "../id.ts";
 import type { SpanMs, WallMs } from "../time.ts";
 
@@ -25,7 +26,7 @@ export interface ReadinessView {
   readonly grade: Grade;
   readonly forecasts: readonly Forecast[];
   /** What lowers the grade. What is wrong now first, then the worst, and of each grade what is mended with the least effort. */
-  readonly findings: readonly ReadinessFinding[];
+  readonly findings: readonly ReturnType<typeof readinessJson>[];
   /** What the topology takes for granted, as far as it was measured. */
   readonly assumptions: readonly Assumption[];
   readonly standbys: readonly StandbyView[];
@@ -85,13 +86,4 @@ export interface Forecast {
   readonly provenAt: WallMs | null;
   /** The last drill of this failure; a real one is preferred. Absent: there is none. */
   readonly drill?: { readonly id: string; readonly at: WallMs; readonly isSimulated: boolean };
-}
-
-export interface ReadinessFinding {
-  /** Stays the same for as long as it stands. */
-  readonly key: string;
-  readonly grade: Exclude<Grade, "proven">;
-  readonly text: string;
-  /** The command that mends it, or the drill that would prove it. */
-  readonly advice: string;
 }

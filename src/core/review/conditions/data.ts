@@ -2,12 +2,13 @@
 
 import { noRowsKey } from "../../model/database/active-active.ts";
 import { howToSettle } from "../../model/database/loss.ts";
+import { type Diagnostic, diagnostic } from "../../model/diagnostic.ts";
 import type { RegionName } from "../../model/id.ts";
 import { lifeOf } from "../../model/life.ts";
 import { isInMaintenance, isUnserved } from "../../model/needed.ts";
 import { describeSpan } from "../../model/primitives/describe.ts";
 import { lowFreePercent } from "../../model/record.ts";
-import { type Remark, remarksOf } from "../../model/remark.ts";
+import { hasError, memberDiagnostics } from "../../model/remark.ts";
 import {
   copiesOf,
   type DataStoreView,
@@ -17,7 +18,7 @@ import {
   type StatusView,
 } from "../../model/status.ts";
 import type { SpanMs } from "../../model/time.ts";
-import { type Condition, condition, hearsMajority, isSilent, unlessPlanned, within } from "./condition.ts";
+import { hearsMajority, isSilent, unlessPlanned } from "./condition.ts";
 
 /** A person has confirmed that it goes on without a copy for that time. */
 function isPlannedAlone({ members }: DataStoreView, { regions }: StatusView): boolean {
@@ -39,24 +40,26 @@ function isPlannedLack(store: DataStoreView, view: StatusView): boolean {
   );
 }
 
-export function ofStore(store: DataStoreView, view: StatusView): readonly Condition[] {
+export function ofStore(store: DataStoreView, view: StatusView): readonly Diagnostic[] {
   const { isStoreLost, region } = view;
   const { name, primary, frozen, takeover, losses = [], early, passwords, phase, stalled } = store;
-  const found: Condition[] = [];
+  const found: Diagnostic[] = [];
   // Before the first lease there was never a primary to lose, and after "holdfast release" others run it.
   if (isUnled({ primary, phase }) && !isUnserved(store, view))
     found.push(
-      condition(
-        `writes-elsewhere/${name}`,
-        "look",
+      diagnostic(
+        "writes-elsewhere",
+        name,
+        "warning",
         `${store.members[0]?.region} takes no writes to ${store.partOf}: its clients write in another region`,
       ),
     );
   else if (isUnled({ primary, phase }))
     found.push(
-      condition(
-        `writes-stopped/${name}`,
-        "page",
+      diagnostic(
+        "writes-stopped",
+        name,
+        "error",
         isStoreLost
           ? `the agent of ${region} does not know whether writes to ${name} are served: it has lost the control store`
           : `writes to ${name} are not served${hearsMajority(view) ? "" : `, as far as ${region} can tell`}${store.holding && `: ${store.holding}`}`,
@@ -64,9 +67,10 @@ export function ofStore(store: DataStoreView, view: StatusView): readonly Condit
     );
   if (frozen && primary !== null)
     found.push(
-      condition(
-        `writes-held/${name}`,
-        "page",
+      diagnostic(
+        "writes-held",
+        name,
+        "error",
         `writes to ${name} are held`,
         // Otherwise the lease was not renewed in time: it is in a moment, or another region takes over.
         store.durable.acknowledgements === 0 ? "bring back its standbys: they are too far behind" : "",
@@ -74,9 +78,10 @@ export function ofStore(store: DataStoreView, view: StatusView): readonly Condit
     );
   if (isBlocked(store) && !frozen)
     found.push(
-      condition(
-        `commits-blocked/${name}`,
-        "page",
+      diagnostic(
+        "commits-blocked",
+        name,
+        "error",
         `writes to ${name} are not served: ${stalled}`,
         store.holding,
       ),
@@ -84,29 +89,33 @@ export function ofStore(store: DataStoreView, view: StatusView): readonly Condit
   const isStuck = isMissingCopies(store, view);
   if (isStuck)
     found.push(
-      condition(
-        `writes-stalled/${name}`,
-        "page",
+      diagnostic(
+        "writes-stalled",
+        name,
+        "error",
         `writes to ${name} may wait: ${stalled}`,
         "bring back the agents and standbys that are missing",
       ),
     );
   if (takeover?.needs === "repair" && !isStuck && !isStoreLost) {
-    const unprotected = condition(
-      `unprotected/${name}`,
-      isPlannedAlone(store, view) || isPlannedLack(store, view) ? "note" : "page",
-      `${name} is not protected: ${takeover.text}`,
-      view.regions.some((one) => !["heard", "none"].includes(lifeOf(one)))
-        ? "bring back the agents and standbys that are missing, unless they are on their way"
-        : "after a start or a change of primary, wait until the copies stream again; else bring them back",
+    const region = missingWith(store, view);
+    found.push(
+      diagnostic(
+        "unprotected",
+        name,
+        isPlannedAlone(store, view) || isPlannedLack(store, view) ? "notice" : "error",
+        `${name} is not protected: ${takeover.text}`,
+        view.regions.some((one) => !["heard", "none"].includes(lifeOf(one)))
+          ? "bring back the agents and standbys that are missing, unless they are on their way"
+          : "after a start or a change of primary, wait until the copies stream again; else bring them back",
+        region === undefined ? {} : { region },
+      ),
     );
-    const away = missingWith(store, view);
-    found.push(away === undefined ? unprotected : within(away, name, unprotected));
   }
   for (const loss of losses)
-    found.push(condition(`writes-lost/${loss.id}`, "look", loss.text, howToSettle(loss)));
-  if (early) found.push(condition(`early-commits/${name}`, "look", `${name}: ${early}`));
-  if (passwords) found.push(condition(`passwords/${name}`, "look", passwords));
+    found.push(diagnostic("writes-lost", loss.id, "warning", loss.text, howToSettle(loss)));
+  if (early) found.push(diagnostic("early-commits", name, "warning", `${name}: ${early}`));
+  if (passwords) found.push(diagnostic("passwords", name, "warning", passwords));
   return found;
 }
 
@@ -117,45 +126,42 @@ function missingWith(store: DataStoreView, view: StatusView): RegionName | undef
 }
 
 export function isWhole(copy: MemberView, { primary }: DataStoreView): boolean {
-  return (
-    copy.name === primary?.member ||
-    (copy.streaming && remarksOf(copy).every(({ urgency }) => urgency !== "page"))
-  );
+  return copy.name === primary?.member || (copy.streaming && !hasError(copy));
 }
 
 export function ofMember(
   member: MemberView,
   { primary }: DataStoreView,
   view: StatusView,
-): readonly Condition[] {
+): readonly Diagnostic[] {
   const { name, region } = member;
-  const found: Condition[] = [];
   // A region in maintenance sends no rows, and needs no operator.
-  const urgencyOf = (key: string, urgency: Condition["urgency"]) => {
-    const source = view.regions.find((one) => key === noRowsKey(one.name));
-    return source ? unlessPlanned(view, source.name, urgency) : urgency;
+  const severityOn = ({ code, severity }: Diagnostic) => {
+    const source = view.regions.find((one) => code === noRowsKey(one.name));
+    return source ? unlessPlanned(view, source.name, severity) : severity;
   };
-  for (const { key, code, urgency, text } of remarksOf(member))
-    if (urgency !== null)
-      found.push({
-        ...condition(`${key}/${name}`, urgencyOf(key, urgency), ...apart(name, { key, code, text })),
-        ...(code && { code }),
-        // Unlike a reader or a delay, a pause blocks the replay without limit.
-        ...(((key === "connections" && isFull(member)) || code === "replay-paused") && { hurtsInMs: 0 }),
+  const found = memberDiagnostics(member)
+    .filter(({ severity }) => severity !== "info")
+    .map((one) => {
+      const { code, params } = one;
+      // Unlike a reader or a delay, a pause blocks the replay without limit.
+      const hurtsNow = (code === "connections" && isFull(member)) || params.variant === "replay-paused";
+      return diagnostic(code, name, severityOn(one), ...apart(name, one), {
+        ...params,
+        ...(hurtsNow && { hurtsInMs: 0 }),
       });
+    });
   const isCopy = member.role === "standby" || member.state === "hung";
   // Without a primary there is nothing to stream from, and another condition says so. A new one was a standby when its agent spoke last.
   if (isCopy && !member.streaming && primary !== null && primary.member !== name)
     found.push(
-      within(
-        region,
+      diagnostic(
+        "not-streaming",
         name,
-        condition(
-          `not-streaming/${name}`,
-          unlessPlanned(view, region, "look"),
-          `${name} does not stream from the primary`,
-          member.because,
-        ),
+        unlessPlanned(view, region, "warning"),
+        `${name} does not stream from the primary`,
+        member.because,
+        { region },
       ),
     );
   return found;
@@ -165,18 +171,15 @@ export function ofMember(
 const resumeMayFail = 'a "conflict with recovery" in answer to the next command does no harm';
 
 /** What is wrong, which is the title of an alarm, and what to do about it. */
-function apart(
-  name: string,
-  { key, code, text }: Pick<Remark, "key" | "code" | "text">,
-): readonly [string, string] {
+function apart(name: string, { code, text, params }: Diagnostic): readonly [string, string] {
   const [wrong = text, ...remedy] = text.split(/; (?=to end it, |make room |start its consumer)/);
   // Whether a service reads from a standby on its own is not known here.
-  return key === "replay-held"
+  return code === "replay-held"
     ? [
         `${name}: reads from it return old data: ${wrong}`,
         [
           "do not wait if a service reads from it",
-          ...(code === "replay-paused" ? [resumeMayFail] : []),
+          ...(params.variant === "replay-paused" ? [resumeMayFail] : []),
           ...remedy,
         ].join("; "),
       ]
@@ -184,17 +187,15 @@ function apart(
 }
 
 /** While everything else runs, nothing shows that the next loss would leave one copy. */
-export function ofWalCopy({ name, walCopy, primary }: DataStoreView, view: StatusView): readonly Condition[] {
+export function ofWalCopy(
+  { name, walCopy, primary }: DataStoreView,
+  view: StatusView,
+): readonly Diagnostic[] {
   if (!walCopy || (primary === null && !walCopy.streaming)) return [];
-  const tell = (key: string, text: string, advice?: string) => {
-    const found = condition(
-      `${key}/${walCopy.name}`,
-      unlessPlanned(view, walCopy.region, "look"),
-      text,
-      advice,
-    );
-    return [within(walCopy.region, walCopy.name, found)];
-  };
+  const { region } = walCopy;
+  const tell = (code: string, text: string, advice?: string) => [
+    diagnostic(code, walCopy.name, unlessPlanned(view, region, "warning"), text, advice, { region }),
+  ];
   if (!walCopy.streaming)
     return tell(
       "not-streaming",
@@ -238,43 +239,47 @@ const placeLateMs: SpanMs = 15_000;
 /** The most that users of an archive would accept to lose. */
 const archivePageMs: SpanMs = 900_000;
 
-export function ofArchives(view: StatusView): readonly Condition[] {
+export function ofArchives(view: StatusView): readonly Diagnostic[] {
   return (view.archives ?? []).flatMap((archive) => {
     const { dataStore, place, behindMs, problem, restoreMs, restoreWithinMs, proof, undone } = archive;
     const where = `the archive of ${dataStore} in ${place}`;
-    const key = `archive/${dataStore}/${place}`;
-    const found: Condition[] = [];
+    const subject = `${dataStore}/${place}`;
+    const found: Diagnostic[] = [];
     const lateMs = archive.isPlaceFault ? placeLateMs : archiveLateMs;
     if (problem !== "" && lateMs < (behindMs ?? archivePageMs))
-      found.push({
-        ...condition(
-          key,
-          archivePageMs < (behindMs ?? 0) ? "page" : "look",
+      found.push(
+        diagnostic(
+          "archive",
+          subject,
+          archivePageMs < (behindMs ?? 0) ? "error" : "warning",
           `${where} stands still: ${problem}`,
           archive.by !== "" && isSilent(view, archive.by)
             ? `bring back the agent of ${archive.by}, or give the archive another place in the topology`
             : "remove the cause, or give the archive another place in the topology",
+          { hurtsInMs: archivePageMs },
         ),
-        hurtsInMs: archivePageMs,
-      });
+      );
     // Not for a trial restore, which a key that may only write rules out for good.
     if (undone?.kind === "back-up" && problem === "")
-      found.push(condition(`${key}/backup`, "look", undone.text));
-    if (archive.keyless) found.push(condition(`${key}/key`, "look", `${where}: ${archive.keyless}`));
+      found.push(diagnostic("archive", `${subject}/backup`, "warning", undone.text));
+    if (archive.keyless)
+      found.push(diagnostic("archive", `${subject}/key`, "warning", `${where}: ${archive.keyless}`));
     if (proof && proof.problem !== "")
       found.push(
-        condition(
-          `${key}/proof`,
-          "look",
+        diagnostic(
+          "archive",
+          `${subject}/proof`,
+          "warning",
           `${where} could not be restored on trial: ${proof.problem}`,
           `holdfast restore ${dataStore} --verify --from ${place}`,
         ),
       );
     if (restoreMs !== null && restoreWithinMs !== null && restoreWithinMs < restoreMs)
       found.push(
-        condition(
-          `${key}/time`,
-          "look",
+        diagnostic(
+          "archive",
+          `${subject}/time`,
+          "warning",
           `a restore from ${where} would take ${describeSpan(restoreMs)}, longer than the objective of ${describeSpan(restoreWithinMs)}`,
           "use a faster disk or place, or a longer restoreWithin",
         ),

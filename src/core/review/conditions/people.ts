@@ -1,20 +1,21 @@
 /** What waits for a person, and whom processes no longer trust. */
 
+import { type Diagnostic, diagnostic } from "../../model/diagnostic.ts";
 import type { RegionName } from "../../model/id.ts";
 import { describeSpan } from "../../model/primitives/describe.ts";
 import { faultText } from "../../model/review/fault.ts";
 import type { StatusView } from "../../model/status.ts";
 import type { SpanMs } from "../../model/time.ts";
-import { type Condition, condition } from "./condition.ts";
 
 /** What one person does, and the others should know. */
-export function ofPeople(view: StatusView): readonly Condition[] {
+export function ofPeople(view: StatusView): readonly Diagnostic[] {
   const { breakGlass = [], proposals = [], runs = [], planTroubles = [] } = view;
   return [
     ...planTroubles.map(({ plan, step, because }) =>
-      condition(
-        `plan-would-fail/${plan}/${step}`,
-        "look",
+      diagnostic(
+        "plan-would-fail",
+        `${plan}/${step}`,
+        "warning",
         `the step ${step} of the plan ${plan} would fail: ${because}`,
         `holdfast plan check ${plan}`,
       ),
@@ -23,31 +24,34 @@ export function ofPeople(view: StatusView): readonly Condition[] {
       first === undefined
         ? []
         : [
-            condition(
-              `plan-asks/${id}`,
+            diagnostic(
+              "plan-asks",
+              id,
               // Who leaves a region that answers sits before it.
-              now === "unplanned" ? "page" : "look",
+              now === "unplanned" ? "error" : "warning",
               `the plan ${plan} waits for a person: ${first}`,
               `holdfast plan runs ${id}`,
             ),
           ],
     ),
     ...(view.drill ? [view.drill] : []).map((drill) =>
-      condition(
-        `drill/${drill.id}`,
-        "look",
+      diagnostic(
+        "drill",
+        drill.id,
+        "warning",
         `${drill.by} is running a drill (${drill.why}): ${faultText(drill)}`,
         "it stops by itself; to stop it now: holdfast drill stop",
       ),
     ),
     ...breakGlass.map(({ id, by, why }) =>
-      condition(`emergency-access/${id}`, "look", `${by} may do everything, alone: ${why}`),
+      diagnostic("emergency-access", id, "warning", `${by} may do everything, alone: ${why}`),
     ),
     ...proposals.map(({ id, act, by, why }) =>
-      condition(
-        `second-person/${id}`,
+      diagnostic(
+        "second-person",
+        id,
         // A service stands still until somebody decides.
-        act === "allow-data-loss" ? "page" : "look",
+        act === "allow-data-loss" ? "error" : "warning",
         `${by} waits for a second person: ${act}${why && `: ${why}`}`,
         `holdfast confirm ${id}`,
       ),
@@ -55,33 +59,33 @@ export function ofPeople(view: StatusView): readonly Condition[] {
   ];
 }
 
-export function ofTrust({ certificates = [], revocationLists = [] }: StatusView): readonly Condition[] {
+export function ofTrust({ certificates = [], revocationLists = [] }: StatusView): readonly Diagnostic[] {
   return [
     ...certificates
       .filter(({ hasEnded }) => hasEnded)
-      .map(({ process }) => ({
-        ...condition(
-          `certificate-ended/${process}`,
-          "look",
+      .map(({ process }) =>
+        diagnostic(
+          "certificate-ended",
+          process,
+          "warning",
           `the certificate of ${process} has ended: the process lives, and is refused`,
           'see its log for what keeps it from the next one, and "holdfast trust"',
+          // An edge gets no new routing table, and would send clients to a primary that has gone.
+          { hurtsInMs: 0 },
         ),
-        // An edge gets no new routing table, and would send clients to a primary that has gone.
-        hurtsInMs: 0,
-      })),
+      ),
     ...revocationLists.flatMap(({ authority, region, lateMs }) =>
       lateMs === undefined
         ? []
         : [
-            {
-              ...condition(
-                `revocation-list/${authority}${region === undefined ? "" : `/${region}`}`,
-                lateMs <= 0 ? "page" : "look",
-                tellRevocationList(authority, lateMs, region),
-                revocationListAdvice,
-              ),
-              hurtsInMs: lateMs,
-            },
+            diagnostic(
+              "revocation-list",
+              `${authority}${region === undefined ? "" : `/${region}`}`,
+              lateMs <= 0 ? "error" : "warning",
+              tellRevocationList(authority, lateMs, region),
+              revocationListAdvice,
+              { hurtsInMs: lateMs },
+            ),
           ],
     ),
   ];

@@ -1,36 +1,40 @@
 /** What is wrong with regions, the links between them, the control store and the way to people. */
+
 import { hostIn } from "../../model/address.ts";
+import { type Diagnostic, diagnostic } from "../../model/diagnostic.ts";
 import type { RegionName } from "../../model/id.ts";
 import { lifeOf } from "../../model/life.ts";
 import { describeNames } from "../../model/primitives/describe.ts";
 import { lacksGate } from "../../model/remark.ts";
 import type { RegionView, StatusView } from "../../model/status.ts";
-import { type Condition, condition, unlessPlanned } from "./condition.ts";
+import { unlessPlanned } from "./condition.ts";
 
-export function ofRegions(view: StatusView): readonly Condition[] {
+export function ofRegions(view: StatusView): readonly Diagnostic[] {
   const { regions, links = [], region: self } = view;
   const silent = regions.filter((one) => one.name !== self && lifeOf(one) === "silent");
   return [
     ...silent.map(({ name, agent }) =>
-      condition(
-        `region-silent/${name}`,
-        unlessPlanned(view, name, "page"),
+      diagnostic(
+        "region-silent",
+        name,
+        unlessPlanned(view, name, "error"),
         `the agent of ${name} is silent`,
         adviceOnSilent(agent),
       ),
     ),
     ...regions.flatMap(({ name, awaits = {} }) =>
       Object.entries(awaits).map(([process, fields]) =>
-        condition(`awaits-restart/${process}`, "note", tellAwaits(name, process, fields)),
+        diagnostic("awaits-restart", process, "notice", tellAwaits(name, process, fields)),
       ),
     ),
     ...regions.flatMap((region) => ofPlanes(region, view)),
     ...links
       .filter(({ isBad }) => isBad)
       .map(({ from, to, lostPercent }) =>
-        condition(
-          `link/${from}/${to}`,
-          "look",
+        diagnostic(
+          "link",
+          `${from}/${to}`,
+          "warning",
           `the link from ${from} to ${to} loses ${lostPercent} %`,
           adviceOnLink,
         ),
@@ -42,9 +46,10 @@ export function ofRegions(view: StatusView): readonly Condition[] {
         return !isWell && !between.some(({ isBad }) => isBad);
       })
       .map(([a, b]) =>
-        condition(
-          `link/${a}/${b}`,
-          "look",
+        diagnostic(
+          "link",
+          `${a}/${b}`,
+          "warning",
           `${a} and ${b} have not reached each other lately, and both are heard elsewhere`,
           adviceOnLink,
         ),
@@ -53,12 +58,13 @@ export function ofRegions(view: StatusView): readonly Condition[] {
 }
 
 /** An edge with a gate is missed sooner, as a remark on its member. */
-function ofPlanes({ name: region, silentPlanes = [] }: RegionView, view: StatusView): readonly Condition[] {
+function ofPlanes({ name: region, silentPlanes = [] }: RegionView, view: StatusView): readonly Diagnostic[] {
   const members = view.dataStores.flatMap((store) => store.members.filter((one) => one.region === region));
   return (members.some(lacksGate) ? [] : silentPlanes).map((name) =>
-    condition(
-      `plane-silent/${name}`,
-      unlessPlanned(view, region, "look"),
+    diagnostic(
+      "plane-silent",
+      name,
+      unlessPlanned(view, region, "warning"),
       `${name} does not answer the agent of ${region}, so clients that connect to it may fail`,
       'restart it; "holdfast routers" says why it is not reached',
     ),
@@ -91,21 +97,20 @@ export function tellAwaits(region: RegionName, process: string, fields: readonly
   return `${process} takes its changed ${fields.join(", ")} at a restart: on the host of ${region} run "systemctl restart holdfast-edge"`;
 }
 
-export function ofControl(view: StatusView): readonly Condition[] {
+export function ofControl(view: StatusView): readonly Diagnostic[] {
   const { isStoreLost, storeRefusal, unpublished, unsent = [], isMute, region } = view;
-  const found: Condition[] = isMute
+  const found: Diagnostic[] = isMute
     ? [
-        {
-          ...condition(
-            "messages-lost",
-            "look",
-            `the next fault wakes nobody: ${unsent.join("; ")}`,
-            'repair one of them, and try it: "holdfast notify NAME"',
-          ),
-          hurtsInMs: 0,
-        },
+        diagnostic(
+          "messages-lost",
+          "",
+          "warning",
+          `the next fault wakes nobody: ${unsent.join("; ")}`,
+          'repair one of them, and try it: "holdfast notify NAME"',
+          { hurtsInMs: 0 },
+        ),
       ]
-    : unsent.map((text, at) => condition(`unsent/${view.unsentTo?.[at] ?? text}`, "look", text));
+    : unsent.map((text, at) => diagnostic("unsent", view.unsentTo?.[at] ?? text, "warning", text));
   const others = view.regions.flatMap(({ name, hasAgent }) =>
     name === region || hasAgent === false ? [] : [name],
   );
@@ -113,17 +118,19 @@ export function ofControl(view: StatusView): readonly Condition[] {
     others.length === 0 ? "" : `; if none answers, bring back the hosts of ${describeNames(others)}`;
   if (storeRefusal)
     found.push(
-      condition(
-        `control-store-silent/${region}`,
-        "look",
+      diagnostic(
+        "control-store-silent",
+        region,
+        "warning",
         `the control store refuses the agent of ${region}: ${storeRefusal}`,
       ),
     );
   else if (isStoreLost)
     found.push(
-      condition(
-        `control-store-silent/${region}`,
-        "look",
+      diagnostic(
+        "control-store-silent",
+        region,
+        "warning",
         `the control store does not answer the agent of ${region}`,
         `ask the agent of another region whether it is cut off too; if all are, start the members of the store${hosts}`,
       ),
@@ -135,17 +142,24 @@ export function ofControl(view: StatusView): readonly Condition[] {
   for (const url of isStoreLost ? [] : (view.silentStoreMembers ?? []))
     if (!lostHosts.includes(hostIn(url)))
       found.push(
-        condition(
-          `store-member-silent/${hostIn(url)}`,
-          "look",
+        diagnostic(
+          "store-member-silent",
+          hostIn(url),
+          "warning",
           `the member of the control store at ${url} does not answer`,
           'start it; if it has lost its data, and "holdfast init" or "join" has made it, stop the agent of its host, and run "holdfast invite REGION" on another',
         ),
       );
   if (unpublished)
-    found.push({
-      ...condition("table-unpublished", "look", `the newest routing table is not published: ${unpublished}`),
-      hurtsInMs: 0,
-    });
+    found.push(
+      diagnostic(
+        "table-unpublished",
+        "",
+        "warning",
+        `the newest routing table is not published: ${unpublished}`,
+        "",
+        { hurtsInMs: 0 },
+      ),
+    );
   return found;
 }

@@ -1,21 +1,23 @@
 /** What is wrong with services, their journeys and what they depend on. */
 
+import { type Diagnostic, diagnostic } from "../../model/diagnostic.ts";
 import type { RegionName } from "../../model/id.ts";
 import { describeSpan } from "../../model/primitives/describe.ts";
 import { healthProblemOf, type StatusView } from "../../model/status.ts";
-import { type Condition, condition, isSilent, unlessPlanned, within } from "./condition.ts";
+import { isSilent, unlessPlanned } from "./condition.ts";
 
 /** More regions are counted. */
 const namedMax = 3;
 
-export function ofServices(view: StatusView): readonly Condition[] {
+export function ofServices(view: StatusView): readonly Diagnostic[] {
   return view.services.flatMap((service) => {
     const { name, isDown, down = [], level, levelName, order: ordered } = service;
     if (isDown)
       return [
-        condition(
-          `service-down/${name}`,
-          "page",
+        diagnostic(
+          "service-down",
+          name,
+          "error",
           `${name} ${failsEverywhere(1)}`,
           down.length > 0 && down.every(({ region }) => isSilent(view, region))
             ? "bring back its regions: their agents are silent too"
@@ -25,9 +27,10 @@ export function ofServices(view: StatusView): readonly Condition[] {
     // Before the first table an agent does not know where requests go.
     if (view.routing !== null && (service.mode === "off" || service.targets.length === 0))
       return [
-        condition(
-          `service-down/${name}`,
-          "page",
+        diagnostic(
+          "service-down",
+          name,
+          "error",
           `${name} is served nowhere: the routing table has no region for it`,
           "end a drain, or allow another region in the topology",
         ),
@@ -35,22 +38,21 @@ export function ofServices(view: StatusView): readonly Condition[] {
     const found = down
       .filter(({ region }) => !isOutOfSight(view, region))
       .map(({ region, seenBy, problem }) =>
-        within(
-          region,
-          name,
-          condition(
-            `service-down/${name}/${region}`,
-            unlessPlanned(view, region, "look"),
-            `${name} is down in ${region}, reported by ${seenBy.length > namedMax ? `${seenBy.length} regions` : seenBy.join(", ")}`,
-            problem === undefined ? "" : `look at the service there: ${problem}`,
-          ),
+        diagnostic(
+          "service-down",
+          `${name}/${region}`,
+          unlessPlanned(view, region, "warning"),
+          `${name} is down in ${region}, reported by ${seenBy.length > namedMax ? `${seenBy.length} regions` : seenBy.join(", ")}`,
+          problem === undefined ? "" : `look at the service there: ${problem}`,
+          { region },
         ),
       );
     if (level > 0)
       found.push(
-        condition(
-          `degraded/${name}`,
-          "look",
+        diagnostic(
+          "degraded",
+          name,
+          "warning",
           `${name} runs at level ${level} (${levelName})${ordered ? `, ordered by ${ordered.by}` : ""}`,
         ),
       );
@@ -78,13 +80,14 @@ export function failsEverywhere(count: number): string {
 /** One failure may be a change of primary that is under way. */
 const failuresMin = 2;
 
-export function ofJourneys({ journeys = [], region }: StatusView): readonly Condition[] {
+export function ofJourneys({ journeys = [], region }: StatusView): readonly Diagnostic[] {
   return journeys
     .filter(({ failed }) => failed >= failuresMin)
     .map(({ service, name, problem }) =>
-      condition(
-        `journey/${service}/${name}/${region}`,
-        "look",
+      diagnostic(
+        "journey",
+        `${service}/${name}/${region}`,
+        "warning",
         `the journey ${name} of ${service} fails in ${region}: ${problem}`,
       ),
     );
@@ -101,43 +104,45 @@ export function ofClientCertificates({
   clientCertificates = [],
   saidAt = 0,
   region,
-}: StatusView): readonly Condition[] {
+}: StatusView): readonly Diagnostic[] {
   return clientCertificates.flatMap(({ edge, file, endsAt }) => {
     const leftMs = endsAt - saidAt;
     if (renewedBeforeMs < leftMs) return [];
-    const found = condition(
-      `client-certificate/${edge}/${file}`,
-      leftMs <= 0 ? "page" : "look",
+    return diagnostic(
+      "client-certificate",
+      `${edge}/${file}`,
+      leftMs <= 0 ? "error" : "warning",
       leftMs <= 0
         ? `the certificate ${file} of ${edge} has ended: clients that get it refuse it`
         : `the certificate ${file} of ${edge} ends in ${describeSpan(leftMs)}`,
       `renew it on the host of ${region}, and look at those of the other regions; for one that the edge orders, its log says what fails`,
+      { hurtsInMs: leftMs },
     );
-    return [{ ...found, hurtsInMs: leftMs }];
   });
 }
 
-export function ofDependencies({ dependencies = [], region }: StatusView): readonly Condition[] {
+export function ofDependencies({ dependencies = [], region }: StatusView): readonly Diagnostic[] {
   return dependencies.flatMap(({ service, name, failed, problem, at, certificateEndsAt }) => {
     if (failed >= failuresMin)
       return [
-        condition(
-          `dependency/${service}/${name}/${region}`,
-          "look",
+        diagnostic(
+          "dependency",
+          `${service}/${name}/${region}`,
+          "warning",
           `${service} depends on ${name}, which does not answer ${region}: ${problem}`,
         ),
       ];
     const days = certificateEndsAt === null ? certificateDays : Math.floor((certificateEndsAt - at) / dayMs);
     if (days >= certificateDays) return [];
     return [
-      {
-        ...condition(
-          `certificate-ends/${service}/${name}`,
-          "look",
-          `${service} depends on ${name}, whose certificate ends in ${days === 1 ? "1 day" : `${days} days`}`,
-        ),
-        hurtsInMs: (certificateEndsAt ?? at) - at,
-      },
+      diagnostic(
+        "certificate-ends",
+        `${service}/${name}`,
+        "warning",
+        `${service} depends on ${name}, whose certificate ends in ${days === 1 ? "1 day" : `${days} days`}`,
+        "",
+        { hurtsInMs: (certificateEndsAt ?? at) - at },
+      ),
     ];
   });
 }

@@ -1,4 +1,5 @@
 /** What the requests of users show: errors, regions that are worse than others, and evacuations. */
+import { type Diagnostic, diagnostic } from "../../model/diagnostic.ts";
 import { describeSpan } from "../../model/primitives/describe.ts";
 import type { StatusView } from "../../model/status.ts";
 import {
@@ -6,9 +7,8 @@ import {
   type HeldEvacuation,
   totalsOverMs,
 } from "../../model/traffic/traffic-failover.ts";
-import { type Condition, condition } from "./condition.ts";
 
-export function ofTraffic(view: StatusView): readonly Condition[] {
+export function ofTraffic(view: StatusView): readonly Diagnostic[] {
   const { held = [], failing = [] } = view.traffic ?? {};
   const unexplained = failing.filter(
     (one) =>
@@ -28,7 +28,7 @@ export function tellResults({ responses, failed, meanMs }: ClientResults): strin
 /** These wake nobody: the other users are served well, or the change of primary has its own alert. */
 const quiet: readonly string[] = ["one-client", "one-route", "database"];
 
-function ofHeld({ service, region, brake, evidence, because }: HeldEvacuation): Condition {
+function ofHeld({ service, region, brake, evidence, because }: HeldEvacuation): Diagnostic {
   const isQuiet = quiet.includes(brake);
   const drain = `holdfast drain ${region} --service ${service} --reason TEXT`;
   const advice: Readonly<Record<string, string>> = {
@@ -37,26 +37,28 @@ function ofHeld({ service, region, brake, evidence, because }: HeldEvacuation): 
     capacity: `repair ${service} in ${region}, or add capacity`,
     database: "",
   };
-  return condition(
-    `${isQuiet ? "requests-differ" : "region-worse"}/${service}/${region}`,
-    isQuiet ? "look" : "page",
+  return diagnostic(
+    isQuiet ? "requests-differ" : "region-worse",
+    `${service}/${region}`,
+    isQuiet ? "warning" : "error",
     `${service} serves users worse in ${region}: ${evidence}. Traffic stays, because ${because}`,
     advice[brake] ?? `look at ${service} in ${region}; to move its traffic anyway: ${drain}`,
   );
 }
 
 /** One client can cause any number of errors, so they page only through the alerts on the objectives. */
-function ofFailing(results: ClientResults): Condition {
+function ofFailing(results: ClientResults): Diagnostic {
   const { service, region } = results;
-  return condition(
-    `requests-failing/${service}/${region}`,
-    "look",
+  return diagnostic(
+    "requests-failing",
+    `${service}/${region}`,
+    "warning",
     `requests for ${service} fail at the edges of ${region}: ${tellResults(results)}. No other region is known to serve them better`,
     "look for a bad release, a shared dependency, or one failing route or client in the access log",
   );
 }
 
-function ofEvacuations({ regions }: StatusView): readonly Condition[] {
+function ofEvacuations({ regions }: StatusView): readonly Diagnostic[] {
   return regions.flatMap(({ name, drains = [] }) =>
     drains.flatMap(({ service, automatic, percent, why }) => {
       if (!automatic) return [];
@@ -65,7 +67,7 @@ function ofEvacuations({ regions }: StatusView): readonly Condition[] {
           ? `traffic of ${service} has left ${name}`
           : `traffic of ${service} is returning to ${name}, which gets ${100 - percent} %`;
       const advice = `it returns by itself once ${service} is healthy there; to return it now: holdfast undrain ${name} --service ${service}`;
-      return [condition(`evacuated/${service}/${name}`, "look", `${action}: ${why}`, advice)];
+      return [diagnostic("evacuated", `${service}/${name}`, "warning", `${action}: ${why}`, advice)];
     }),
   );
 }

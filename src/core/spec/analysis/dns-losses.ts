@@ -1,9 +1,10 @@
 /** Finds domains that one region alone answers for, or keeps up to date. */
+import type { Diagnostic } from "../../model/diagnostic.ts";
 import type { RegionName } from "../../model/id.ts";
 import type { DnsZone, Topology } from "../../model/topology.ts";
-import type { Finding } from "./finding.ts";
+import { finding } from "./finding.ts";
 
-export function nameFindings({ dnsZones = [], edges }: Topology): readonly Finding[] {
+export function nameFindings({ dnsZones = [], edges }: Topology): readonly Diagnostic[] {
   const regionsOf = (names: readonly string[]) => [
     ...new Set(edges.filter(({ name }) => names.includes(name)).map(({ region }) => region)),
   ];
@@ -20,24 +21,24 @@ export function nameFindings({ dnsZones = [], edges }: Topology): readonly Findi
   });
 }
 
-function unanswered({ name, domain, servers }: DnsZone, lost: RegionName): Finding {
-  return {
-    code: "names-one-region",
-    severity: "warning",
-    subject: `DnsZone/${name}`,
-    sentence: `without ${lost} no name server answers for ${domain}, so nobody finds the other regions`,
-    numbers: { servers: servers.length },
-    advice: "add an edge of another region to servers, or a copy with a name to secondaries",
-  };
+function unanswered({ name, domain, servers }: DnsZone, lost: RegionName): Diagnostic {
+  return finding(
+    "names-one-region",
+    `DnsZone/${name}`,
+    "warning",
+    `without ${lost} no name server answers for ${domain}, so nobody finds the other regions`,
+    "add an edge of another region to servers, or a copy with a name to secondaries",
+    { servers: servers.length },
+  );
 }
 
-function unwritten({ name, domain }: DnsZone, lost: RegionName): Finding {
-  return {
-    code: "names-one-region",
-    severity: "warning",
-    subject: `DnsZone/${name}`,
-    sentence: `without ${lost} no edge changes the names of ${domain}, so they keep leading there`,
-    numbers: { regions: 1 },
-    advice: "add an edge of another region to edges",
-  };
+function unwritten({ name, domain }: DnsZone, lost: RegionName): Diagnostic {
+  return finding(
+    "names-one-region",
+    `DnsZone/${name}`,
+    "warning",
+    `without ${lost} no edge changes the names of ${domain}, so they keep leading there`,
+    "add an edge of another region to edges",
+    { regions: 1 },
+  );
 }

@@ -1,17 +1,5 @@
-/** Findings of `holdfast check`, and the register of their codes. */
-
-export interface Finding {
-  readonly code: FindingCode;
-  /** `error`: a promise of the file cannot be kept. `warning`: it can, at a price. `info`: a number to know. */
-  readonly severity: "error" | "warning" | "info";
-  /** The object that it concerns, such as `Service/orders`. */
-  readonly subject: string;
-  readonly sentence: string;
-  /** The values that it was computed from; names end in their unit. */
-  readonly numbers: Readonly<Record<string, number>>;
-  /** What to do; empty: nothing. */
-  readonly advice: string;
-}
+/** The codes of the diagnostics of `holdfast check`. */
+import { diagnostic } from "../../model/diagnostic.ts";
 
 /** Code -> what it means, for `docs/reference/topology.md`. */
 export const findingCodes = {
@@ -57,11 +45,5 @@ export const findingCodes = {
 
 export type FindingCode = keyof typeof findingCodes;
 
-const order = { error: 0, warning: 1, info: 2 } as const;
-
-export function sortFindings(findings: readonly Finding[]): readonly Finding[] {
-  return findings
-    .map((finding, index) => ({ finding, index }))
-    .sort((a, b) => order[a.finding.severity] - order[b.finding.severity] || a.index - b.index)
-    .map(({ finding }) => finding);
-}
+/** Severity `error`: the file cannot meet an objective. `warning`: it can, at a cost. `info`: a figure to know. */
+export const finding = diagnostic<FindingCode>;

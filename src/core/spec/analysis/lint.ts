@@ -1,19 +1,20 @@
 /** Computes whether a topology can keep its promises, before anything runs. */
 
 import { writersOf } from "../../model/database/active-active.ts";
+import { bySeverity, type Diagnostic, type Severity } from "../../model/diagnostic.ts";
 import { describeSpan } from "../../model/primitives/describe.ts";
 import { leaseProfiles, lookEveryMs, type ProfileName } from "../../model/profile.ts";
 import { copiesIn, type DataStore, type Service, type Topology } from "../../model/topology.ts";
 import { hasAgent, majorityOf, votersOf, votingRegions } from "../../model/voters.ts";
 import { hostKey, parseOrigin } from "../decoding/units.ts";
 import { nameFindings } from "./dns-losses.ts";
-import { type Finding, sortFindings } from "./finding.ts";
+import { type FindingCode, finding } from "./finding.ts";
 import { lossFindings } from "./losses.ts";
 import { type Assumptions, recoveryFrom } from "./recovery.ts";
 
 /** Errors first, then warnings, then numbers to know. */
-export function lint(topology: Topology, assumptions: Assumptions): readonly Finding[] {
-  return sortFindings([
+export function lint(topology: Topology, assumptions: Assumptions): readonly Diagnostic[] {
+  return bySeverity([
     ...topology.services.flatMap((service) => objectives(topology, service, assumptions)),
     // Of data that every region writes, the other regions are the copies.
     ...topology.dataStores.filter(({ shared }) => !shared).flatMap(redundancy),
@@ -32,7 +33,7 @@ export function lint(topology: Topology, assumptions: Assumptions): readonly Fin
 /** 30 days, as usual for SLOs. */
 const monthMs = 30 * 86_400_000;
 
-function objectives(topology: Topology, service: Service, assumptions: Assumptions): readonly Finding[] {
+function objectives(topology: Topology, service: Service, assumptions: Assumptions): readonly Diagnostic[] {
   const subject = `Service/${service.name}`;
   const stateful = service.dataStores.length > 0;
   const silence = recoveryFrom("silence", topology, assumptions);
@@ -43,32 +44,36 @@ function objectives(topology: Topology, service: Service, assumptions: Assumptio
   const numbers = { worstMs, rtoMs, detectMs: stateful ? silence.detectMs : service.rules.tryTimeoutMs };
   const crashMs = stateful ? crash.recoverMs : statelessMs;
   const budgetMs = (1 - availability) * monthMs;
-  const found: Finding[] = [];
+  const found: Diagnostic[] = [];
 
   const told = stateful
     ? `in the worst case the loss of a region is detected after ${describeSpan(silence.detectMs)} and recovered after ${describeSpan(worstMs)} (a crash of PostgreSQL: ${describeSpan(crashMs)})`
     : `an edge waits ${describeSpan(service.rules.tryTimeoutMs)} for a silent region, then tries another one`;
   if (worstMs > rtoMs) {
     const crashFits = crashMs <= rtoMs ? "; only a crash would be recovered in time" : "";
-    found.push({
-      code: "recovery-exceeds-rto",
-      severity: "error",
-      subject,
-      sentence: `${told}, which exceeds the RTO of ${describeSpan(rtoMs)}${crashFits}`,
-      numbers: { ...numbers, crashMs },
-      advice: stateful
-        ? shorter(topology, rtoMs, assumptions)
-        : `set rules.tryTimeout below ${describeSpan(rtoMs)}`,
-    });
+    found.push(
+      finding(
+        "recovery-exceeds-rto",
+        subject,
+        "error",
+        `${told}, which exceeds the RTO of ${describeSpan(rtoMs)}${crashFits}`,
+        stateful
+          ? shorter(topology, rtoMs, assumptions)
+          : `set rules.tryTimeout below ${describeSpan(rtoMs)}`,
+        { ...numbers, crashMs },
+      ),
+    );
   } else {
-    found.push({
-      code: stateful ? "recovery-within-rto" : "recovery-stateless",
-      severity: "info",
-      subject,
-      sentence: `${told}; the RTO of ${describeSpan(rtoMs)} leaves a margin of ${describeSpan(rtoMs - worstMs)}`,
-      numbers: { ...numbers, crashMs },
-      advice: "",
-    });
+    found.push(
+      finding(
+        stateful ? "recovery-within-rto" : "recovery-stateless",
+        subject,
+        "info",
+        `${told}; the RTO of ${describeSpan(rtoMs)} leaves a margin of ${describeSpan(rtoMs - worstMs)}`,
+        "",
+        { ...numbers, crashMs },
+      ),
+    );
   }
   const holdMaxMs = Math.min(
     service.rules.holdMaxMs,
@@ -76,26 +81,29 @@ function objectives(topology: Topology, service: Service, assumptions: Assumptio
   );
   if (stateful && holdMaxMs < worstMs) {
     const knob = holdMaxMs < service.rules.holdMaxMs ? "deadline" : "rules.holdMax";
-    found.push({
-      code: "hold-too-short",
-      severity: "warning",
-      subject,
-      sentence: `edges hold a write for at most ${describeSpan(holdMaxMs)}, but a failover can take ${describeSpan(worstMs)}: some writes would get 503`,
-      numbers: { holdMaxMs, worstMs },
-      advice: `set ${knob} to ${Math.ceil(worstMs / 1000)}s if your clients wait that long`,
-    });
+    found.push(
+      finding(
+        "hold-too-short",
+        subject,
+        "warning",
+        `edges hold a write for at most ${describeSpan(holdMaxMs)}, but a failover can take ${describeSpan(worstMs)}: some writes would get 503`,
+        `set ${knob} to ${Math.ceil(worstMs / 1000)}s if your clients wait that long`,
+        { holdMaxMs, worstMs },
+      ),
+    );
   }
-  found.push({
-    code: budgetMs < worstMs ? "availability-below-one-failover" : "availability-budget",
-    severity: budgetMs < worstMs ? "warning" : "info",
-    subject,
-    sentence:
+  found.push(
+    finding(
+      budgetMs < worstMs ? "availability-below-one-failover" : "availability-budget",
+      subject,
+      budgetMs < worstMs ? "warning" : "info",
       budgetMs < worstMs
         ? `${percent(availability)} allows ${describeSpan(budgetMs)} of downtime per month, but one failover can take ${describeSpan(worstMs)}`
         : `${percent(availability)} allows ${minutes(budgetMs)} minutes of downtime per month, enough for ${Math.floor(budgetMs / worstMs)} failovers in the worst case`,
-    numbers: { availability, budgetMs: Math.round(budgetMs), worstMs },
-    advice: budgetMs < worstMs ? "lower the availability objective, or choose a shorter lease profile" : "",
-  });
+      budgetMs < worstMs ? "lower the availability objective, or choose a shorter lease profile" : "",
+      { availability, budgetMs: Math.round(budgetMs), worstMs },
+    ),
+  );
   return [...found, ...dataObjectives(topology, service)];
 }
 
@@ -107,23 +115,22 @@ function shorter(topology: Topology, rtoMs: number, assumptions: Assumptions): s
   return `set the RTO to ${describeSpan(worst("fast"))} or more, the worst case of the fastest profile`;
 }
 
-function dataObjectives(topology: Topology, service: Service): readonly Finding[] {
+function dataObjectives(topology: Topology, service: Service): readonly Diagnostic[] {
   const { rpoMs } = service.objectives;
-  return service.dataStores.flatMap((name): readonly Finding[] => {
+  return service.dataStores.flatMap((name): readonly Diagnostic[] => {
     const store = topology.dataStores.find((candidate) => candidate.name === name);
     if (store?.replication !== "asynchronous" || store.rpoMs <= rpoMs) return [];
     return [
-      {
-        code: rpoMs === 0 ? "rpo-zero-asynchronous" : "rpo-exceeded",
-        severity: "error",
-        subject: `Service/${service.name}`,
-        sentence: `its RPO is ${rpoMs === 0 ? "0" : describeSpan(rpoMs)}, but ${name} replicates asynchronously and may lose ${describeSpan(store.rpoMs)} of writes`,
-        numbers: { rpoMs, storeRpoMs: store.rpoMs },
-        advice:
-          rpoMs === 0
-            ? `make ${name} synchronous`
-            : `set replication.asynchronous.rpo of ${name} to ${rpoMs}ms or less`,
-      },
+      finding(
+        rpoMs === 0 ? "rpo-zero-asynchronous" : "rpo-exceeded",
+        `Service/${service.name}`,
+        "error",
+        `its RPO is ${rpoMs === 0 ? "0" : describeSpan(rpoMs)}, but ${name} replicates asynchronously and may lose ${describeSpan(store.rpoMs)} of writes`,
+        rpoMs === 0
+          ? `make ${name} synchronous`
+          : `set replication.asynchronous.rpo of ${name} to ${rpoMs}ms or less`,
+        { rpoMs, storeRpoMs: store.rpoMs },
+      ),
     ];
   });
 }
@@ -132,30 +139,30 @@ function dataObjectives(topology: Topology, service: Service): readonly Finding[
  * Writes acknowledged after one inspection are on the copies by the next one. They count as safe only after their position is published.
  * Writes wait if that takes longer than half of the RPO (P3).
  */
-function publishing(store: DataStore, { roundTripMs }: Assumptions): readonly Finding[] {
+function publishing(store: DataStore, { roundTripMs }: Assumptions): readonly Diagnostic[] {
   const publishedMs = 2 * lookEveryMs + roundTripMs;
   const { name, replication, rpoMs } = store;
   if (replication !== "asynchronous" || rpoMs >= 2 * publishedMs) return [];
   return [
-    {
-      code: "rpo-too-short",
-      severity: "warning",
-      subject: `DataStore/${name}`,
-      sentence: `the RPO of ${describeSpan(rpoMs)} is too short: writes would often wait, because it takes ${describeSpan(publishedMs)} to record which writes a copy has, more than half of the RPO`,
-      numbers: { rpoMs, publishedMs },
-      advice: `set replication.asynchronous.rpo of ${name} to ${2 * publishedMs}ms or more, or make it synchronous`,
-    },
+    finding(
+      "rpo-too-short",
+      `DataStore/${name}`,
+      "warning",
+      `the RPO of ${describeSpan(rpoMs)} is too short: writes would often wait, because it takes ${describeSpan(publishedMs)} to record which writes a copy has, more than half of the RPO`,
+      `set replication.asynchronous.rpo of ${name} to ${2 * publishedMs}ms or more, or make it synchronous`,
+      { rpoMs, publishedMs },
+    ),
   ];
 }
 
-function redundancy(store: DataStore): readonly Finding[] {
+function redundancy(store: DataStore): readonly Diagnostic[] {
   const subject = `DataStore/${store.name}`;
   const others = copiesIn(store).length - 1;
   const { acknowledgements, replication, strict } = store;
   const numbers = { members: store.members.length, acknowledgements };
-  const found: Finding[] = [];
-  const add = (code: Finding["code"], severity: Finding["severity"], sentence: string, advice: string) =>
-    found.push({ code, severity, subject, sentence, numbers, advice });
+  const found: Diagnostic[] = [];
+  const add = (code: FindingCode, severity: Severity, sentence: string, advice: string) =>
+    found.push(finding(code, subject, severity, sentence, advice, numbers));
 
   const regions = new Set(store.members.map(({ region }) => region));
   if (store.members.length === 1) {
@@ -206,22 +213,22 @@ function redundancy(store: DataStore): readonly Finding[] {
 }
 
 /** Once for all parts of a data store that every region writes. */
-function additions({ shared, members }: DataStore): readonly Finding[] {
+function additions({ shared, members }: DataStore): readonly Diagnostic[] {
   if (!shared || writersOf(shared.members)[0]?.name !== members[0]?.name) return [];
   const tables = Object.keys(shared.tables);
   return [
-    {
-      code: "tables-get-column",
-      severity: "info",
-      subject: `DataStore/${shared.of}`,
-      sentence: `Holdfast adds triggers and a column "holdfast", which "select *" shows, to ${tables.join(", ")}`,
-      numbers: { tables: tables.length },
-      advice: "name the columns in insert and select, and tell your ORM to leave this one",
-    },
+    finding(
+      "tables-get-column",
+      `DataStore/${shared.of}`,
+      "info",
+      `Holdfast adds triggers and a column "holdfast", which "select *" shows, to ${tables.join(", ")}`,
+      "name the columns in insert and select, and tell your ORM to leave this one",
+      { tables: tables.length },
+    ),
   ];
 }
 
-function voters(topology: Topology): readonly Finding[] {
+function voters(topology: Topology): readonly Diagnostic[] {
   const { name, mode } = topology;
   const voting = votersOf(topology);
   const count = voting.length;
@@ -232,20 +239,20 @@ function voters(topology: Topology): readonly Finding[] {
   const advice = "add a region with role: witness, which needs only an agent";
   if (count === 1) {
     const sentence = "there is only one vote: without it no failover is possible";
-    return [{ code: "voters-one", severity, subject, sentence, numbers, advice }];
+    return [finding("voters-one", subject, severity, sentence, advice, numbers)];
   }
   if (count === 2) {
     const sentence =
       "there are only two votes, and both are needed: the loss of either region stops automatic failover, because the other one cannot distinguish a dead region from a broken link";
-    return [{ code: "voters-two", severity, subject, sentence, numbers, advice }];
+    return [finding("voters-two", subject, severity, sentence, advice, numbers)];
   }
   if (count % 2 === 1) return [];
   const sentence = `${count} votes survive the loss of ${count - quorum}, no more than ${count - 1} votes would`;
-  return [{ code: "voters-even", severity: "info", subject, sentence, numbers, advice }];
+  return [finding("voters-even", subject, "info", sentence, advice, numbers)];
 }
 
 /** GitHub, October 2018: the database moved where the application could not follow, and 43 s became 24 h. */
-function stack({ services }: Topology, store: DataStore): readonly Finding[] {
+function stack({ services }: Topology, store: DataStore): readonly Diagnostic[] {
   const users = services.filter(({ dataStores }) => dataStores.includes(store.name));
   if (users.length === 0) return [];
   const alone = store.members
@@ -253,30 +260,33 @@ function stack({ services }: Topology, store: DataStore): readonly Finding[] {
     .filter(
       ({ region }) => !users.some((user) => user.endpoints.some((endpoint) => endpoint.region === region)),
     );
-  return alone.map(({ name, region }) => ({
-    code: "stack-apart" as const,
-    severity: "warning" as const,
-    subject: `DataStore/${store.name}`,
-    sentence: `${name} may become primary in ${region}, but none of its services runs there: every write would cross regions`,
-    numbers: { services: users.length },
-    advice: `add an endpoint in ${region}, or set promotable: false`,
-  }));
+  return alone.map(({ name, region }) =>
+    finding(
+      "stack-apart",
+      `DataStore/${store.name}`,
+      "warning",
+      `${name} may become primary in ${region}, but none of its services runs there: every write would cross regions`,
+      `add an endpoint in ${region}, or set promotable: false`,
+      { services: users.length },
+    ),
+  );
 }
 
-function edges({ regions, edges, routers = [], services }: Topology): readonly Finding[] {
+function edges({ regions, edges, routers = [], services }: Topology): readonly Diagnostic[] {
   const bare = regions.filter(
     ({ name }) =>
       services.some(({ endpoints }) => endpoints.some(({ region }) => region === name)) &&
       ![...edges, ...routers].some(({ region }) => region === name),
   );
-  const finding = (name: string, severity: "info" | "warning", sentence: string): Finding => ({
-    code: "edge-missing",
-    severity,
-    subject: `Region/${name}`,
-    sentence: `${sentence}, so requests reach it only through another region`,
-    numbers: { edges: edges.length },
-    advice: "add an Edge there, unless another data plane sends requests to it",
-  });
+  const missing = (name: string, severity: "info" | "warning", sentence: string): Diagnostic =>
+    finding(
+      "edge-missing",
+      `Region/${name}`,
+      severity,
+      `${sentence}, so requests reach it only through another region`,
+      "add an Edge there, unless another data plane sends requests to it",
+      { edges: edges.length },
+    );
   // There may be dozens of regions without an agent, so one finding lists them all.
   const [first, ...others] = bare.filter((region) => !hasAgent(region));
   const alike = others.length > 0 ? `, like ${others.length} other regions without an agent` : "";
@@ -284,34 +294,34 @@ function edges({ regions, edges, routers = [], services }: Topology): readonly F
     ...bare
       .filter((region) => hasAgent(region))
       .map(({ name }) =>
-        finding(
+        missing(
           name,
           edges.length + routers.length === 0 ? "info" : "warning",
           "it serves requests but has no edge",
         ),
       ),
-    ...(first ? [finding(first.name, "info", `it serves requests but has no edge${alike}`)] : []),
+    ...(first ? [missing(first.name, "info", `it serves requests but has no edge${alike}`)] : []),
   ];
 }
 
-function controlStore(topology: Topology, { roundTripMs }: Assumptions): readonly Finding[] {
+function controlStore(topology: Topology, { roundTripMs }: Assumptions): readonly Diagnostic[] {
   const { store, profile } = topology;
   const subject = `Topology/${topology.name}`;
   if (store.kind === "embedded") {
     const hosts = new Set(votingRegions(topology).map(({ agent }) => agent.host.toLowerCase()));
     if (hosts.size <= 1) return [];
     return [
-      {
-        code: "store-one-machine",
-        severity: "error",
+      finding(
+        "store-one-machine",
         subject,
-        sentence: `the embedded control store is a file on one machine, but the agents run on ${hosts.size} hosts`,
-        numbers: { hosts: hosts.size },
-        advice: "use store: { etcd: ... } with members on three sites",
-      },
+        "error",
+        `the embedded control store is a file on one machine, but the agents run on ${hosts.size} hosts`,
+        "use store: { etcd: ... } with members on three sites",
+        { hosts: hosts.size },
+      ),
     ];
   }
-  const found: Finding[] = [];
+  const found: Diagnostic[] = [];
   const endpoints = new Set(store.endpoints).size;
   // Several members on one host fail together.
   const sites = new Set(store.endpoints.map((url) => hostKey(parseOrigin(url)?.host ?? url))).size;
@@ -319,22 +329,24 @@ function controlStore(topology: Topology, { roundTripMs }: Assumptions): readonl
     const on = sites < endpoints ? ` on ${sites} host${sites === 1 ? "" : "s"}` : "";
     const sentence = `etcd has ${endpoints} endpoint${endpoints === 1 ? "" : "s"}${on} here: use an odd number of hosts, at least three, to survive a failure`;
     const advice = "list all members; run three or five, each on its own site";
-    found.push({ code: "store-sites", severity: "warning", subject, sentence, numbers: { sites }, advice });
+    found.push(finding("store-sites", subject, "warning", sentence, advice, { sites }));
   }
   if (profile.name === "fast" && roundTripMs > 100) {
-    found.push({
-      code: "store-fast-but-far",
-      severity: "warning",
-      subject,
-      sentence: `the profile fast pauses writes after ${profile.freezeMs} ms without a renewal, but one write to the store takes ${describeSpan(roundTripMs)}: a single slow election would pause writes`,
-      numbers: { roundTripMs, freezeMs: profile.freezeMs, renewMs: profile.renewMs },
-      advice: "use leaseProfile: fitted, or a control store within 100 ms",
-    });
+    found.push(
+      finding(
+        "store-fast-but-far",
+        subject,
+        "warning",
+        `the profile fast pauses writes after ${profile.freezeMs} ms without a renewal, but one write to the store takes ${describeSpan(roundTripMs)}: a single slow election would pause writes`,
+        "use leaseProfile: fitted, or a control store within 100 ms",
+        { roundTripMs, freezeMs: profile.freezeMs, renewMs: profile.renewMs },
+      ),
+    );
   }
   return found;
 }
 
-function mode({ name, mode }: Topology): readonly Finding[] {
+function mode({ name, mode }: Topology): readonly Diagnostic[] {
   if (mode === "auto") return [];
   const sentence = {
     observe: "mode observe never fails over",
@@ -342,7 +354,7 @@ function mode({ name, mode }: Topology): readonly Finding[] {
     approve: "mode approve waits for a person: add the reaction time to every figure here",
   }[mode];
   const subject = `Topology/${name}`;
-  return [{ code: "mode-waits", severity: "info", subject, sentence, numbers: {}, advice: "" }];
+  return [finding("mode-waits", subject, "info", sentence)];
 }
 
 function percent(share: number): string {

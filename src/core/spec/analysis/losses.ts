@@ -1,13 +1,14 @@
 /** Computes what remains after the loss of a region, or of a whole failure domain: regions, capacity, votes, copies. */
 
+import type { Diagnostic } from "../../model/diagnostic.ts";
 import { sharedDomains } from "../../model/failure-domain.ts";
 import type { RegionName } from "../../model/id.ts";
 import type { DataStore, Service, Topology } from "../../model/topology.ts";
 import { type Shortage, shortage } from "../../model/traffic/capacity.ts";
 import { majorityOf, votersOf } from "../../model/voters.ts";
-import type { Finding } from "./finding.ts";
+import { finding } from "./finding.ts";
 
-export function lossFindings(topology: Topology): readonly Finding[] {
+export function lossFindings(topology: Topology): readonly Diagnostic[] {
   const losses = topology.regions.map(({ name }) => name);
   return [
     ...losses.flatMap((lost) => [
@@ -21,28 +22,27 @@ export function lossFindings(topology: Topology): readonly Finding[] {
 }
 
 /** Only regions with an endpoint count: the permission to run elsewhere does not help after a loss. */
-function unserved(service: Service, lost: RegionName): readonly Finding[] {
+function unserved(service: Service, lost: RegionName): readonly Diagnostic[] {
   const places = service.endpoints.map(({ region }) => region);
   const left = places.filter((region) => region !== lost);
   if (left.length > 0 || places.length === 0) return [];
   const others = service.allow.filter((region) => region !== lost);
   return [
-    {
-      code: "sovereignty-unreachable",
-      severity: "error",
-      subject: `Service/${service.name}`,
-      sentence: `it runs only in ${lost}, so the loss of this region stops it`,
-      numbers: { endpoints: places.length, allowedElsewhere: others.length },
-      advice:
-        others.length > 0
-          ? `add an endpoint in ${others.join(" or ")}`
-          : "its sovereignty rules allow only this region: allow another one, or add a region in the same jurisdiction",
-    },
+    finding(
+      "sovereignty-unreachable",
+      `Service/${service.name}`,
+      "error",
+      `it runs only in ${lost}, so the loss of this region stops it`,
+      others.length > 0
+        ? `add an endpoint in ${others.join(" or ")}`
+        : "its sovereignty rules allow only this region: allow another one, or add a region in the same jurisdiction",
+      { endpoints: places.length, allowedElsewhere: others.length },
+    ),
   ];
 }
 
 /** Finds requests that lose all their allowed regions in one loss, although their service survives it. */
-function limited({ name, endpoints, traffic }: Service, lost: RegionName): readonly Finding[] {
+function limited({ name, endpoints, traffic }: Service, lost: RegionName): readonly Diagnostic[] {
   const places = endpoints.map(({ region }) => region);
   if (places.every((region) => region === lost)) return [];
   const stranded = (traffic?.sovereignty?.limits ?? []).filter(({ regions }) => {
@@ -51,49 +51,50 @@ function limited({ name, endpoints, traffic }: Service, lost: RegionName): reado
   });
   if (stranded.length === 0) return [];
   return [
-    {
-      code: "limit-unreachable",
-      severity: "warning",
-      subject: `Service/${name}`,
-      sentence: `without ${lost} no region may serve the requests of ${stranded.length} of its limits`,
-      numbers: { limits: stranded.length },
-      advice:
-        "add an endpoint in another region that these limits allow, or accept that these requests get 503",
-    },
+    finding(
+      "limit-unreachable",
+      `Service/${name}`,
+      "warning",
+      `without ${lost} no region may serve the requests of ${stranded.length} of its limits`,
+      "add an endpoint in another region that these limits allow, or accept that these requests get 503",
+      { limits: stranded.length },
+    ),
   ];
 }
 
-function unled(store: DataStore, lost: RegionName): readonly Finding[] {
+function unled(store: DataStore, lost: RegionName): readonly Diagnostic[] {
   const left = store.members.filter(({ promotable, region }) => promotable && region !== lost);
   // A single member has its own finding.
   if (left.length > 0 || store.members.length === 1) return [];
   const within = store.jurisdictions.length > 0 ? ` in ${store.jurisdictions.join(", ")}` : "";
   return [
-    {
-      code: "data-unreachable",
-      severity: "error",
-      subject: `DataStore/${store.name}`,
-      sentence: `without ${lost} no remaining member may become primary`,
-      numbers: { members: store.members.length },
-      advice: `add a promotable member in another region${within}`,
-    },
+    finding(
+      "data-unreachable",
+      `DataStore/${store.name}`,
+      "error",
+      `without ${lost} no remaining member may become primary`,
+      `add a promotable member in another region${within}`,
+      { members: store.members.length },
+    ),
   ];
 }
 
-function capacityFindings(topology: Topology): readonly Finding[] {
+function capacityFindings(topology: Topology): readonly Diagnostic[] {
   const declared = topology.services.filter(({ demandRps }) => demandRps > 0);
   const carriers = topology.regions.filter(({ name }) =>
     declared.some(({ endpoints }) => endpoints.some(({ region }) => region === name)),
   );
   const undeclared = carriers.filter(({ capacityRps }) => capacityRps === 0);
-  const found: Finding[] = undeclared.map(({ name }) => ({
-    code: "capacity-undeclared",
-    severity: "info",
-    subject: `Region/${name}`,
-    sentence: "services declare demand, but this region declares no capacity, so it counts as sufficient",
-    numbers: { capacityRps: 0 },
-    advice: "set capacity.requestsPerSecond from a load test",
-  }));
+  const found: Diagnostic[] = undeclared.map(({ name }) =>
+    finding(
+      "capacity-undeclared",
+      `Region/${name}`,
+      "info",
+      "services declare demand, but this region declares no capacity, so it counts as sufficient",
+      "set capacity.requestsPerSecond from a load test",
+      { capacityRps: 0 },
+    ),
+  );
   const whole = shortfall(topology, null);
   if (whole) return [...found, short(whole, null)];
   return [
@@ -132,40 +133,40 @@ function shortfall(
   return shortage(demands, capacity);
 }
 
-function short(missing: Shortage, lost: RegionName | null): Finding {
+function short(missing: Shortage, lost: RegionName | null): Diagnostic {
   const { services, regions, demandRps, capacityRps } = missing;
   const when = lost === null ? "with all regions running" : `without ${lost}`;
   const lackRps = demandRps - capacityRps;
-  return {
-    code: "capacity-short",
-    severity: "error",
-    subject: lost === null ? `Service/${services[0]}` : `Region/${lost}`,
-    sentence: `${when}, ${services.join(" and ")} ${services.length === 1 ? "needs" : "need"} ${demandRps} requests/s but ${regions.join(" and ")} can serve only ${capacityRps}: ${lackRps} are missing`,
-    numbers: { demandRps, capacityRps, lackRps },
-    advice: `add capacity for ${lackRps} requests/s there, or another region; otherwise edges reject requests of the lowest tier`,
-  };
+  return finding(
+    "capacity-short",
+    lost === null ? `Service/${services[0]}` : `Region/${lost}`,
+    "error",
+    `${when}, ${services.join(" and ")} ${services.length === 1 ? "needs" : "need"} ${demandRps} requests/s but ${regions.join(" and ")} can serve only ${capacityRps}: ${lackRps} are missing`,
+    `add capacity for ${lackRps} requests/s there, or another region; otherwise edges reject requests of the lowest tier`,
+    { demandRps, capacityRps, lackRps },
+  );
 }
 
-function degraded({ services }: Topology, missing: Shortage, lost: RegionName): Finding {
+function degraded({ services }: Topology, missing: Shortage, lost: RegionName): Diagnostic {
   const { demandRps, capacityRps } = missing;
   const levels = services
     .filter((service) => missing.services.includes(service.name) && automaticSaving(service) > 0)
     .map(({ name, levels }) => `${name} at level ${levels?.automatic}`);
-  return {
-    code: "capacity-degraded",
-    severity: "warning",
-    subject: `Region/${lost}`,
-    sentence: `without ${lost}, ${missing.services.join(" and ")} ${missing.services.length === 1 ? "needs" : "need"} ${demandRps} requests/s but ${missing.regions.join(" and ")} can serve only ${capacityRps}: edges would switch to ${levels.join(" and ")}, which fits`,
-    numbers: { demandRps, capacityRps, lackRps: demandRps - capacityRps },
-    advice: "run a drill to prove how much load the levels save",
-  };
+  return finding(
+    "capacity-degraded",
+    `Region/${lost}`,
+    "warning",
+    `without ${lost}, ${missing.services.join(" and ")} ${missing.services.length === 1 ? "needs" : "need"} ${demandRps} requests/s but ${missing.regions.join(" and ")} can serve only ${capacityRps}: edges would switch to ${levels.join(" and ")}, which fits`,
+    "run a drill to prove how much load the levels save",
+    { demandRps, capacityRps, lackRps: demandRps - capacityRps },
+  );
 }
 
-function domains(topology: Topology): readonly Finding[] {
+function domains(topology: Topology): readonly Diagnostic[] {
   const voters = votersOf(topology);
   const votes = voters.length;
   const quorum = majorityOf(voters);
-  return sharedDomains(topology).flatMap(({ kind, name: domain, regions }): readonly Finding[] => {
+  return sharedDomains(topology).flatMap(({ kind, name: domain, regions }): readonly Diagnostic[] => {
     const left = voters.filter((region) => !regions.includes(region)).length;
     const subject = `Region/${regions[1]}`;
     const together = `${regions.join(" and ")} share ${kind}: ${domain}`;
@@ -176,20 +177,22 @@ function domains(topology: Topology): readonly Finding[] {
         new Set(members.map(({ region }) => region)).size > 1 &&
         members.every(({ region, promotable }) => !promotable || regions.includes(region)),
     );
-    const found: Finding[] = orphans.map(({ name }) => ({
-      code: "shared-domain-data",
-      severity: "error",
-      subject: `DataStore/${name}`,
-      sentence: `${together}, and every member that may become primary is there: one failure stops them all`,
-      numbers,
-      advice,
-    }));
+    const found: Diagnostic[] = orphans.map(({ name }) =>
+      finding(
+        "shared-domain-data",
+        `DataStore/${name}`,
+        "error",
+        `${together}, and every member that may become primary is there: one failure stops them all`,
+        advice,
+        numbers,
+      ),
+    );
     if (left < quorum) {
       const sentence = `${together}: when it fails, ${left} of ${votes} votes remain, but ${quorum} are needed, so no failover is possible`;
-      found.push({ code: "shared-domain-majority", severity: "error", subject, sentence, numbers, advice });
+      found.push(finding("shared-domain-majority", subject, "error", sentence, advice, numbers));
     } else if (found.length === 0) {
       const sentence = `${together} and may fail together; a majority and a copy of all data remain`;
-      found.push({ code: "shared-domain", severity: "warning", subject, sentence, numbers, advice });
+      found.push(finding("shared-domain", subject, "warning", sentence, advice, numbers));
     }
     return found;
   });
