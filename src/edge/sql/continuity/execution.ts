@@ -154,6 +154,7 @@ export class Execution {
       if (response.startsWith("COMMIT", 5)) transaction.hasCommitted = true;
       else transaction.hasUndone = true;
     } else if (kind === "deallocate") state.deallocate(name);
+    else if (kind === "unlisten") state.unlisten();
     else if (kind === "discard-all") {
       state.discardAll();
       transaction.hasEnded = true;

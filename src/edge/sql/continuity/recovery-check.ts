@@ -29,7 +29,7 @@ const writes = String.raw`\m(?:insert|update|delete|merge|truncate|copy|create|a
 const harmless =
   "pg_sleep pg_sleep_for pg_sleep_until random random_normal clock_timestamp timeofday gen_random_uuid uuidv4 uuidv7 uuid_generate_v4 " +
   "gen_random_bytes gen_salt nextval currval lastval set_config pg_is_in_recovery pg_current_wal_lsn pg_current_wal_insert_lsn " +
-  "pg_relation_size pg_total_relation_size pg_database_size current_query";
+  "pg_relation_size pg_total_relation_size pg_database_size current_query pg_advisory_unlock_all";
 
 const source = `lower(case c.kind
   when 'function' then (select coalesce(pg_get_function_sqlbody(oid), prosrc) from pg_proc where oid = c.id and prolang not in (12, 13))

@@ -65,6 +65,11 @@ export class SessionState {
     for (const one of name === "" ? [...this.#prepared.keys()] : [name]) if (one !== "") this.prepare(one);
   }
 
+  /** Only a report can have channels, as LISTEN statements that are known only by their text. */
+  unlisten(): void {
+    if (this.#report.statements.length > 0) this.isKnown = false;
+  }
+
   discardAll(): void {
     const unnamed = this.#prepared.get("");
     this.#reset({ settings: [], defaults: this.#report.defaults ?? [], statements: [], unnamed: null });

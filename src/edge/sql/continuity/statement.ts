@@ -18,13 +18,14 @@ export type StatementKind =
   | "commit"
   | "rollback"
   | "rollback-to"
-  /** Its effect ends with the transaction: SET LOCAL, SAVEPOINT, LOCK. */
+  /** Changes nothing that a new session is given: SET LOCAL, SAVEPOINT, LOCK, DISCARD TEMP. */
   | "local"
   /** Sets `name` for the session, to a value that does not depend on data. */
   | "setting"
   /** Removes the prepared statement `name`, or all if that is empty. */
   | "deallocate"
   | "discard-all"
+  | "unlisten"
   /** Anything else. It may commit, and it may change the session in any way. */
   | "opaque";
 
@@ -41,7 +42,7 @@ export const opaque: Statement = { kind: "opaque", name: "", sql: "", words: [] 
 
 /** Words that change the session in a way that the edge cannot repeat, or that run a text as SQL. */
 const opaqueWord =
-  /^(?:pg_(?:try_)?advisory_(?:un)?lock(?:_shared|_all)?|setseed|pg_temp\w*|query_to_xml\w*|ts_stat|ts_rewrite)$/;
+  /^(?:pg_(?:try_)?advisory_(?:un)?lock(?:_shared)?|setseed|pg_temp\w*|query_to_xml\w*|ts_stat|ts_rewrite)$/;
 /** Common words before a parenthesis. A word that is missing here costs a round trip before COMMIT, and no correctness. */
 const notOwnFunctions = new Set(
   `select from where and or not in on as any all exists values join using over filter by when then else lateral array row cast
@@ -81,7 +82,8 @@ function classifyOne(tokens: readonly string[]): Statement {
   if (first === "commit" || first === "end") return rest.length === 0 ? simple("commit") : opaque;
   if (first === "rollback" || first === "abort")
     return rest.length === 0 ? simple("rollback") : next === "to" ? simple("rollback-to") : opaque;
-  if (first === "discard" && next === "all") return simple("discard-all");
+  if (first === "discard") return simple(next === "all" ? "discard-all" : "local");
+  if (first === "unlisten") return simple("unlisten");
   if (first !== "deallocate" || rest.length !== 1) return opaque;
   // Tokens are in lower case, unless they were quoted.
   return simple("deallocate", next === "all" ? "" : next.replace(/^"/, "").slice(0, nameMaxBytes));
@@ -92,6 +94,8 @@ function simple(kind: StatementKind, name = ""): Statement {
 }
 
 function classifySet(tokens: readonly string[]): Statement {
+  if (/^(?:set session authorization default|reset session authorization)$/.test(tokens.join(" ")))
+    return simple("setting", "session_authorization");
   const isLocal = tokens[0] === "set" && tokens[1] === "local" && tokens[2] !== ".";
   const hasScope = isLocal || (tokens[1] === "session" && tokens[2] !== ".");
   const rest = tokens.slice(hasScope ? 2 : 1).map((word) => word.replace(/^"/, "").toLowerCase());

@@ -174,6 +174,15 @@ test("after a statement with unknown effects the edge asks for a report, and can
   });
 });
 
+test("UNLISTEN leaves a session recoverable, unless its last report would make the next session listen", () => {
+  for (const statements of [[], [{ name: "", text: "listen news", types: [] }]]) {
+    const { session, exchange } = start();
+    session.report({ settings: [], statements, unnamed: null });
+    exchange(query("unlisten *"), complete("UNLISTEN") + ready("I"));
+    assert.equal("because" in session.interrupt(), statements.length > 0);
+  }
+});
+
 test("open transactions never take more than the budget, and return what they took", () => {
   const { session, exchange, budget } = start({ freeBytes: 5000 });
   exchange(query("begin"), complete("BEGIN") + ready("T"));

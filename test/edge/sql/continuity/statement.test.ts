@@ -23,6 +23,9 @@ const kindsOf: Readonly<Record<string, string>> = {
   "select pg_catalog.set_config('app.a', $1::text, false)": "setting",
   "set session characteristics as transaction read only; reset all": "setting setting",
   "deallocate prepare all; discard all": "deallocate discard-all",
+  "SELECT pg_advisory_unlock_all(); CLOSE ALL; UNLISTEN *; RESET ALL;": "call call unlisten setting",
+  "set session authorization default; reset session authorization": "setting setting",
+  "discard sequences; discard temp; discard plans": "local local local",
 };
 for (const [sql, kinds] of Object.entries(kindsOf))
   test(`statements: ${sql}`, () => {
@@ -49,6 +52,7 @@ for (const sql of [
   "select set_config('synchronous_commit', 'off', true)",
   "set local synchronous_commit = off",
   "set session authorization other",
+  'set session authorization "default"',
   "update pg_settings set setting = 'x'",
   "declare c cursor with hold for select 1",
   "listen news",

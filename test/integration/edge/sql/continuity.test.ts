@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { after, before, describe, test } from "node:test";
 import type { Client, QueryResult } from "pg";
-import { bind, execute, parse } from "../../../../src/edge/sql/continuity/wire.ts";
+import { bind, execute, flush, parse, sync, wire } from "../../../../src/edge/sql/continuity/wire.ts";
 import { until } from "../../../edge/parts/edges.ts";
 import { FailoverWorld } from "../../../edge/parts/failover-world.ts";
 import { isThorough } from "../../../thorough.ts";
@@ -24,6 +24,18 @@ function outcomeOf(client: Client, text: string, values?: unknown[], name?: stri
 type Sql = string | readonly [text: string, values: unknown[], name?: string];
 const send = (client: Client, sql: Sql) =>
   typeof sql === "string" ? outcomeOf(client, sql) : outcomeOf(client, ...sql);
+
+/** Sends messages past the driver, and waits for ReadyForQuery. */
+async function sendRaw({ connection }: Client, messages: string): Promise<void> {
+  const types = ["parseComplete", "commandComplete"];
+  const listeners = types.map((type) => connection.listeners(type));
+  for (const type of types) connection.removeAllListeners(type);
+  const ready = once(connection, "readyForQuery", { signal: AbortSignal.timeout(60_000) });
+  connection.stream.write(messages, "latin1");
+  await ready;
+  for (const [at, type] of types.entries())
+    for (const listener of listeners[at] ?? []) connection.on(type, listener as () => void);
+}
 
 interface Case {
   /** Completed before the failover. */
@@ -63,6 +75,45 @@ const cases: Readonly<Record<string, Case>> = {
       "set app.a = 'failed'; select 1 / 0",
     ],
     after: [["show app.a", "kept"]],
+  },
+  "a session continues right after its pool has reset it": {
+    before: [
+      "set app.pool = 'used'",
+      "set session authorization default; reset all; close all; unlisten *; select pg_advisory_unlock_all(); discard sequences; discard temp",
+      "begin",
+    ],
+    after: [["select current_setting('app.pool', true) is not distinct from 'used'", "false"]],
+  },
+  "a pool's reset in flight runs again": {
+    inFlight: ["blocked", "table locked; select pg_advisory_unlock_all(); unlisten *; reset all", "RESET"],
+  },
+  "DEALLOCATE removes a statement of the extended protocol, before and after the failover": {
+    before: [
+      prepared,
+      "deallocate all",
+      ["select 1", [], "first"],
+      ["select 2", [], "second"],
+      "deallocate first",
+    ],
+    after: [
+      ["select string_agg(name, ' ') from pg_prepared_statements", "second"],
+      ["deallocate second", "DEALLOCATE"],
+    ],
+  },
+  "DISCARD ALL in the extended protocol removes settings and statements": {
+    before: ["set work_mem = '7MB'", prepared, ["discard all", [], "discard"]],
+    after: [["select current_setting('work_mem') || count(*) from pg_prepared_statements", "4MB0"]],
+  },
+  "a session stays read-only, and keeps both parts of its DateStyle": {
+    before: ["set default_transaction_read_only = on", "set datestyle = ymd", "set datestyle = sql"],
+    after: [
+      [note("read-only"), "25006"],
+      ["show datestyle", "SQL, YMD"],
+    ],
+  },
+  "a session with a session-level advisory lock is closed": {
+    before: ["select pg_advisory_unlock_all()", "select pg_advisory_lock(8)"],
+    after: [isClosed],
   },
   "a session that a function has changed is closed": {
     before: ["begin", "select enter(8)"],
@@ -233,6 +284,7 @@ before(async () => {
     create function claim(text) returns boolean language sql as $$ insert into notes (tag) values ($1) returning true $$;
     create view claiming as select claim('view');
     create procedure in_parts() language plpgsql as $$ begin ${note("part")}; commit; ${note("part")}; end $$;
+    create procedure commits() language plpgsql as $$ begin commit; end $$;
     reset role`);
 });
 after(() => world[Symbol.asyncDispose]());
@@ -249,6 +301,8 @@ describe("without a failover", () => {
       ["discard all", "DISCARD"],
       ["lock table late", "25P01"],
       ["do $$ begin commit; end $$", "DO"],
+      ["create index concurrently on late (n)", "CREATE"],
+      ["call commits()", "CALL"],
     ],
     "a simple query receives the rows of a rule": [["insert into ruled values (1)", "7"]],
     "trap 10: SET TRANSACTION follows BEGIN, and the COMMIT of a failed transaction ends it": [
@@ -265,6 +319,34 @@ describe("without a failover", () => {
       for (const [sql, outcome] of steps) assert.equal(await send(client, sql), outcome, String(sql));
       await client.end();
     });
+
+  test("trap 4: a transaction that has not written gets no ID and writes nothing to the WAL", async () => {
+    const client = await world.connect();
+    const nextId = "select pg_snapshot_xmax(pg_current_snapshot())::text";
+    const first = await send(client, nextId);
+    for (const sql of ["select abs(-1)", "begin", "select abs(-1)", "commit"]) await send(client, sql);
+    assert.equal(await send(client, ["delete from late where n = $1", [0]]), "DELETE");
+    assert.equal(await send(client, nextId), first);
+    await client.end();
+  });
+
+  test("trap 7: the client's unnamed statement outlasts the ticket query", async () => {
+    const client = await world.connect();
+    const run = bind("", "") + execute("") + sync;
+    await sendRaw(client, parse("", note("unnamed")) + run);
+    await sendRaw(client, run);
+    assert.equal(await send(client, "select count(*) from notes where tag = 'unnamed'"), "2");
+    await client.end();
+  });
+
+  test("a COPY in the extended protocol may contain a Flush", async () => {
+    const client = await world.connect();
+    client.connection.removeAllListeners("copyInResponse");
+    const copy = parse("", "copy notes (tag) from stdin") + bind("", "") + execute("");
+    await sendRaw(client, copy + flush + wire("d", "copied\n") + flush + wire("c") + sync);
+    assert.equal(await send(client, "select count(*) from notes where tag = 'copied'"), "1");
+    await client.end();
+  });
 
   test("a client that sends neither Sync nor Flush gets the error of its statement", async () => {
     const client = await world.connect();
