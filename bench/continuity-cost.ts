@@ -34,6 +34,7 @@ const workloads = {
   "TPC-B, prepared": ["-b", "tpcb-like", "-M", "prepared"],
   "point read, simple": ["-S"],
   "point read, prepared": ["-S", "-M", "prepared"],
+  "autocommit insert, simple": ["-f", insert],
   "autocommit insert, prepared": ["-f", insert, "-M", "prepared"],
 };
 
