@@ -7,6 +7,7 @@ import type { RoutingTable, SignedTable } from "../core/model/routing.ts";
 import type { CertificateView, LinkView, RevocationListView } from "../core/model/status.ts";
 import type { SpanMs } from "../core/model/time.ts";
 import type { ArchivePlace } from "../core/model/topology.ts";
+import type { AlarmLinks } from "../features/alerts/links.ts";
 import type { PlansOptions } from "../features/plans/catalog.ts";
 import type { EffectParts } from "../features/plans/effects.ts";
 import type { RecordParts } from "../features/plans/record.ts";
@@ -22,7 +23,6 @@ import type { Prober } from "../ports/prober.ts";
 import type { Gate } from "../ports/router.ts";
 import type { Secrets } from "../ports/secrets.ts";
 import type { Ports } from "../runtime/runtime.ts";
-import type { AlarmLinks } from "./alarm-links.ts";
 import type { ToldOfAccess } from "./people/handlers.ts";
 import type { Planes } from "./planes.ts";
 

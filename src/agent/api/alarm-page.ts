@@ -8,9 +8,9 @@ import type { AlarmRecord } from "../../core/model/notice.ts";
 import { withoutCommand } from "../../core/model/primitives/describe.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import { overIn } from "../../core/review/alarm-text.ts";
+import type { Notifying } from "../../features/alerts/controller.ts";
+import type { AlarmLinks } from "../../features/alerts/links.ts";
 import type { OpenChannel } from "../../ports/messenger.ts";
-import type { AlarmLinks } from "../alarm-links.ts";
-import type { Notifying } from "../notifying.ts";
 import type { Access } from "../people/handlers.ts";
 
 interface Options {

@@ -366,13 +366,13 @@ export const recordKeys = {
   /** What a person led requests out of: `REGION`, or `REGION/SERVICE`. See `drain.ts`. */
   drain: (name: string) => `drain/${name}`,
   topology: "topology",
-  /** How the secrets of all regions were changed last: see `secrets.ts`. Read by `agent/secrets.ts` alone. */
+  /** How the secrets of all regions were changed last: see `secrets.ts`. Read by `features/secrets/controller.ts` alone. */
   secrets: "secrets",
   /** Who may do what: see `people.ts`. Read by `agent/people/` alone. */
   people: "people",
   /** An entry of the audit trail, by its number: see `audit.ts`. Read by `agent/people/` alone. */
   audit: (n: number) => `audit/${String(n).padStart(12, "0")}`,
-  /** The trouble that people were told of last: see `notice.ts`. Read by `agent/notifying.ts` alone. */
+  /** The trouble that people were told of last: see `notice.ts`. Read by `features/alerts/controller.ts` alone. */
   alarm: "alarm",
   /** What a region saw of an alarm, and what people add to it: see `review.ts`. Read by `agent/history/reviews.ts` alone. */
   evidence: (alarm: string, region: RegionName) => `evidence/${alarm}/${region}`,

@@ -6,8 +6,8 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { SecretsFolder } from "../../../src/adapters/adapters.ts";
 import { readAuthority, readTrust, trustFolderOf } from "../../../src/adapters/system/trust-folder.ts";
-import { changeSecrets } from "../../../src/agent/rotation.ts";
 import type { SecretsRecord } from "../../../src/core/model/secrets.ts";
+import { changeSecrets } from "../../../src/features/secrets/decisions.ts";
 import { certificatesIn } from "../../../src/host/trust/credentials.ts";
 
 const root = mkdtempSync(join(tmpdir(), "holdfast-secrets-"));

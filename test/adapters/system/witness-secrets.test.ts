@@ -7,10 +7,10 @@ import { after, test } from "node:test";
 import { readOwnPasswords, readReplicatorPassword, SecretsFolder } from "../../../src/adapters/adapters.ts";
 import { unseal } from "../../../src/adapters/system/sealed-files.ts";
 import { readBaggage, readBaggageFor, writeBaggage } from "../../../src/agent/process/guests/baggage.ts";
-import { changeSecrets } from "../../../src/agent/rotation.ts";
 import type { SecretName, SecretsRecord } from "../../../src/core/model/secrets.ts";
 import { compileTopology } from "../../../src/core/spec/spec.ts";
 import { starterText } from "../../../src/core/spec/starter.ts";
+import { changeSecrets } from "../../../src/features/secrets/decisions.ts";
 import { digest } from "../../../src/host/digest.ts";
 import { makeToken } from "../../../src/host/token.ts";
 

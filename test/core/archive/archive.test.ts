@@ -21,10 +21,10 @@ import {
   restoreMsOf,
   withMark,
 } from "../../../src/core/archive/schedule.ts";
-import { completeUntil, givesAway, isOurTurn, sourceOf } from "../../../src/core/archive/turn.ts";
 import type { ArchiveRecord } from "../../../src/core/model/archive.ts";
 import type { MemberInspection } from "../../../src/core/model/inspection.ts";
 import type { LeaseRecord, MemberReport } from "../../../src/core/model/record.ts";
+import { completeUntil, givesAway, isOurTurn, sourceOf } from "../../../src/features/archive/decisions.ts";
 
 const mib = 2 ** 20;
 

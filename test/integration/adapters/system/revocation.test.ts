@@ -14,8 +14,8 @@ import {
   readAuthority,
   readTrust,
 } from "../../../../src/adapters/system/trust-folder.ts";
-import { changeSecrets } from "../../../../src/agent/rotation.ts";
 import type { SecretsBody } from "../../../../src/core/model/secrets.ts";
+import { changeSecrets } from "../../../../src/features/secrets/decisions.ts";
 import { agentOf } from "../../../../src/host/trust/identity.ts";
 
 const root = mkdtempSync(join(tmpdir(), "hf-revocation-"));

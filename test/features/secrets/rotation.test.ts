@@ -1,8 +1,8 @@
 /** New secrets on top of those in use: what is in use stays accepted until a person retires it. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { changeSecrets } from "../../src/agent/rotation.ts";
-import { firstRotation, type SecretsBody, type SecretsContents } from "../../src/core/model/secrets.ts";
+import { firstRotation, type SecretsBody, type SecretsContents } from "../../../src/core/model/secrets.ts";
+import { changeSecrets } from "../../../src/features/secrets/decisions.ts";
 
 const first: SecretsContents = {
   postgres: { admin: "admin 0", replicator: "replicator 0", app: "app 0" },

@@ -3,10 +3,14 @@
  * saves it in the folder of its host, also after an absence.
  */
 import { z } from "zod";
-import { defaultRole } from "../core/model/database/postgres.ts";
-import type { RegionName } from "../core/model/id.ts";
-import { recordKeys } from "../core/model/record.ts";
-import type { SignedTable } from "../core/model/routing.ts";
+import type { SecretsOutcome } from "../../agent/api/handlers.ts";
+import type { AgentParts } from "../../agent/parts.ts";
+import { decodeRecord } from "../../agent/store/decode.ts";
+import { encodeTable } from "../../agent/store/table-text.ts";
+import { defaultRole } from "../../core/model/database/postgres.ts";
+import type { RegionName } from "../../core/model/id.ts";
+import { recordKeys } from "../../core/model/record.ts";
+import type { SignedTable } from "../../core/model/routing.ts";
 import {
   type MemberLogins,
   type RevokedCertificate,
@@ -15,17 +19,13 @@ import {
   type SecretsRecord,
   type SecretsView,
   secondOf,
-} from "../core/model/secrets.ts";
-import type { Topology } from "../core/model/topology.ts";
-import { readAs } from "../host/files/read-as.ts";
-import type { StoredRecord } from "../ports/store.ts";
-import { problem } from "../runtime/problem.ts";
-import { writeUntilKnown } from "../runtime/writes.ts";
-import type { SecretsOutcome } from "./api/handlers.ts";
-import type { AgentParts } from "./parts.ts";
-import { changeSecrets, revokedAlready } from "./rotation.ts";
-import { decodeRecord } from "./store/decode.ts";
-import { encodeTable } from "./store/table-text.ts";
+} from "../../core/model/secrets.ts";
+import type { Topology } from "../../core/model/topology.ts";
+import { readAs } from "../../host/files/read-as.ts";
+import type { StoredRecord } from "../../ports/store.ts";
+import { problem } from "../../runtime/problem.ts";
+import { writeUntilKnown } from "../../runtime/writes.ts";
+import { changeSecrets, revokedAlready } from "./decisions.ts";
 
 export interface SecretsKeeper {
   /** Saves secrets that another region has changed. */

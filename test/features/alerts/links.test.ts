@@ -5,12 +5,12 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { openChannel } from "../../src/adapters/adapters.ts";
-import { createAlarmLinks } from "../../src/agent/alarm-links.ts";
-import { createAlarmPage } from "../../src/agent/api/alarm-page.ts";
-import type { AlarmRecord } from "../../src/core/model/notice.ts";
-import type { StatusView } from "../../src/core/model/status.ts";
-import { statusView } from "./api/fake-handlers.ts";
+import { openChannel } from "../../../src/adapters/adapters.ts";
+import { createAlarmPage } from "../../../src/agent/api/alarm-page.ts";
+import type { AlarmRecord } from "../../../src/core/model/notice.ts";
+import type { StatusView } from "../../../src/core/model/status.ts";
+import { createAlarmLinks } from "../../../src/features/alerts/links.ts";
+import { statusView } from "../../agent/api/fake-handlers.ts";
 
 const open: AlarmRecord = {
   schema: 1,

@@ -7,14 +7,16 @@
  * SPEAKER-3. A region that has failed to deliver a message for a while, such as one without a way out, leaves it to the next.
  */
 
-import { alertJson } from "../core/model/diagnostic-json.ts";
-import type { RegionName, Revision } from "../core/model/id.ts";
-import type { AlarmRecord, Notice, Notifier, Urgency } from "../core/model/notice.ts";
-import { recordKeys } from "../core/model/record.ts";
-import type { StatusView } from "../core/model/status.ts";
-import type { InstantMs } from "../core/model/time.ts";
-import type { Topology } from "../core/model/topology.ts";
-import { majorityOf, votersOf } from "../core/model/voters.ts";
+import type { Trail } from "../../agent/history/trail.ts";
+import type { AgentParts } from "../../agent/parts.ts";
+import { alertJson } from "../../core/model/diagnostic-json.ts";
+import type { RegionName, Revision } from "../../core/model/id.ts";
+import type { AlarmRecord, Notice, Notifier, Urgency } from "../../core/model/notice.ts";
+import { recordKeys } from "../../core/model/record.ts";
+import type { StatusView } from "../../core/model/status.ts";
+import type { InstantMs } from "../../core/model/time.ts";
+import type { Topology } from "../../core/model/topology.ts";
+import { majorityOf, votersOf } from "../../core/model/voters.ts";
 import {
   type AlarmStep,
   isLasting,
@@ -23,15 +25,13 @@ import {
   nextAlarm,
   sendWithinMs,
   withAcknowledgement,
-} from "../core/review/alarm.ts";
-import type { AlarmFacts } from "../core/review/alarm-text.ts";
-import type { Alert, OpenChannel } from "../ports/messenger.ts";
-import type { StoredRecord } from "../ports/store.ts";
-import { sleep } from "../runtime/waiting.ts";
-import { writeUntilKnown } from "../runtime/writes.ts";
-import { readAlarm } from "./alarm-record.ts";
-import type { Trail } from "./history/trail.ts";
-import type { AgentParts } from "./parts.ts";
+} from "../../core/review/alarm.ts";
+import type { AlarmFacts } from "../../core/review/alarm-text.ts";
+import type { Alert, OpenChannel } from "../../ports/messenger.ts";
+import type { StoredRecord } from "../../ports/store.ts";
+import { sleep } from "../../runtime/waiting.ts";
+import { writeUntilKnown } from "../../runtime/writes.ts";
+import { readAlarm } from "./record.ts";
 
 export interface Notifying {
   readonly hear: (record: StoredRecord) => void;

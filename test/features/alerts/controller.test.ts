@@ -2,16 +2,16 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { systemClock } from "../../src/adapters/system/clock.ts";
-import { createNotifying, type Notifying } from "../../src/agent/notifying.ts";
-import type { Notice } from "../../src/core/model/notice.ts";
-import type { StatusView } from "../../src/core/model/status.ts";
-import type { Topology } from "../../src/core/model/topology.ts";
-import type { OpenChannel, SendOutcome } from "../../src/ports/messenger.ts";
-import type { CasOutcome, Store, StoredRecord } from "../../src/ports/store.ts";
-import { alerting } from "../diagnostics.ts";
-import { statusView } from "./api/fake-handlers.ts";
-import { threeRegions } from "./three-regions.ts";
+import { systemClock } from "../../../src/adapters/system/clock.ts";
+import type { Notice } from "../../../src/core/model/notice.ts";
+import type { StatusView } from "../../../src/core/model/status.ts";
+import type { Topology } from "../../../src/core/model/topology.ts";
+import { createNotifying, type Notifying } from "../../../src/features/alerts/controller.ts";
+import type { OpenChannel, SendOutcome } from "../../../src/ports/messenger.ts";
+import type { CasOutcome, Store, StoredRecord } from "../../../src/ports/store.ts";
+import { statusView } from "../../agent/api/fake-handlers.ts";
+import { threeRegions } from "../../agent/three-regions.ts";
+import { alerting } from "../../diagnostics.ts";
 
 const plan = ["west", "central", "north"];
 const topology: Topology = {

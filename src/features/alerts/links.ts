@@ -5,9 +5,9 @@
  * A link names the alarm and the receiver, and is sealed with the token that all agents share. It can do nothing else.
  */
 import { createHmac, timingSafeEqual } from "node:crypto";
-import type { NotifierName } from "../core/model/id.ts";
-import type { AlarmLink } from "../core/model/notice.ts";
-import type { StatusView } from "../core/model/status.ts";
+import type { NotifierName } from "../../core/model/id.ts";
+import type { AlarmLink } from "../../core/model/notice.ts";
+import type { StatusView } from "../../core/model/status.ts";
 
 export interface Linked {
   readonly alarm: string;

@@ -14,14 +14,14 @@ import {
   SecretsFolder,
   signerOf,
   trustFolderOf,
-} from "../../src/adapters/adapters.ts";
-import { systemClock } from "../../src/adapters/system/clock.ts";
-import type { AgentParts } from "../../src/agent/parts.ts";
-import { createSecretsKeeper } from "../../src/agent/secrets.ts";
-import type { RoutingTable, SignedTable } from "../../src/core/model/routing.ts";
-import type { SecretsBody } from "../../src/core/model/secrets.ts";
-import type { Store } from "../../src/ports/store.ts";
-import { threeRegions } from "./three-regions.ts";
+} from "../../../src/adapters/adapters.ts";
+import { systemClock } from "../../../src/adapters/system/clock.ts";
+import type { AgentParts } from "../../../src/agent/parts.ts";
+import type { RoutingTable, SignedTable } from "../../../src/core/model/routing.ts";
+import type { SecretsBody } from "../../../src/core/model/secrets.ts";
+import { createSecretsKeeper } from "../../../src/features/secrets/controller.ts";
+import type { Store } from "../../../src/ports/store.ts";
+import { threeRegions } from "../../agent/three-regions.ts";
 
 const root = mkdtempSync(join(tmpdir(), "holdfast-keepers-"));
 const soon = () => AbortSignal.timeout(5000);

@@ -3,6 +3,8 @@
  * Nothing is decided by it, and nobody waits for it.
  */
 
+import type { AgentParts } from "../../agent/parts.ts";
+import { wasHeard } from "../../agent/status/served-by.ts";
 import { keylessUntil, missingKeys, withKeys } from "../../core/archive/keys.ts";
 import { timelineOf } from "../../core/archive/layout.ts";
 import {
@@ -13,7 +15,6 @@ import {
   restoreMsOf,
   withMark,
 } from "../../core/archive/schedule.ts";
-import { completeUntil, givesAway, isOurTurn, type Source, sourceOf } from "../../core/archive/turn.ts";
 import type { AgentState } from "../../core/machine/state.ts";
 import type { ArchiveRecord, ArchiveView } from "../../core/model/archive.ts";
 import type { Seen } from "../../core/model/decision.ts";
@@ -28,8 +29,7 @@ import type { MemberWal } from "../../ports/member-wal.ts";
 import type { Objects } from "../../ports/objects.ts";
 import { watchRecords } from "../../runtime/records.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
-import type { AgentParts } from "../parts.ts";
-import { wasHeard } from "../status/served-by.ts";
+import { completeUntil, givesAway, isOurTurn, type Source, sourceOf } from "./decisions.ts";
 import { findUnopened } from "./key-check.ts";
 import { parseArchiveRecord } from "./record.ts";
 

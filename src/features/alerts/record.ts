@@ -1,7 +1,7 @@
 /** Reads the record of who was told of a fault. Fields that a newer version adds are kept. */
 import { z } from "zod";
-import type { AlarmRecord } from "../core/model/notice.ts";
-import { readAs } from "../host/files/read-as.ts";
+import type { AlarmRecord } from "../../core/model/notice.ts";
+import { readAs } from "../../host/files/read-as.ts";
 
 const urgency = z.enum(["page", "look", "note"]).catch("note");
 const acknowledgement = z.looseObject({ by: z.string(), at: z.number() });

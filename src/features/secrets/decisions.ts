@@ -21,8 +21,8 @@ import {
   type StagedName,
   secondOf,
   stagedNames,
-} from "../core/model/secrets.ts";
-import type { WallMs } from "../core/model/time.ts";
+} from "../../core/model/secrets.ts";
+import type { WallMs } from "../../core/model/time.ts";
 
 type Change = Pick<SecretsBody, "act" | "name" | "certificates"> & {
   /** The role has no password in the database, and so no service to wait for. */
