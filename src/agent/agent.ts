@@ -13,10 +13,10 @@ import type { CheckView } from "../core/model/review/checks.ts";
 import type { StatusView } from "../core/model/status.ts";
 import type { Topology } from "../core/model/topology.ts";
 import { headView } from "../core/review/alarm-text.ts";
-import { createNotifying, type Notifying } from "../features/alerts/controller.ts";
+import { type Notifying, startAlerts } from "../features/alerts/controller.ts";
 import { startArchiving } from "../features/archive/controller.ts";
 import { startRestoring } from "../features/restore/controller.ts";
-import { createSecretsKeeper, type SecretsKeeper } from "../features/secrets/controller.ts";
+import { type SecretsKeeper, startSecrets } from "../features/secrets/controller.ts";
 import type { PeerAnswer, PeerQuestion, SealNotice } from "../ports/peers.ts";
 import type { StoredRecord } from "../ports/store.ts";
 import { createRuntime, type Loop } from "../runtime/runtime.ts";
@@ -33,12 +33,14 @@ import { type RunningTrail, startTrail, type TrailMemory } from "./history/trail
 import { createLiveDrills, drillsEveryMs, type LiveDrills } from "./live-drills.ts";
 import { createController } from "./loop/controller.ts";
 import { createPerformer } from "./loop/perform.ts";
-import { type OrderTimes, ordersOf, watchOrders } from "./orders/orders.ts";
+import { expireOrders, type OrderTimes, ordersOf } from "./orders/orders.ts";
 import type { AgentParts, MemberParts } from "./parts.ts";
 import { type Planning, startPlanning } from "./planning.ts";
 import { createReaders } from "./readers.ts";
+import { wasHeard } from "./status/served-by.ts";
 import { withProblems } from "./status/service-view.ts";
 import { shownStatus } from "./status/view.ts";
+import { signTableAgain } from "./store/sign-table.ts";
 import { watchStore } from "./store/watching.ts";
 import { logOfEpochs } from "./telemetry/epoch-log.ts";
 import { createFailoverSpans } from "./telemetry/failover-spans.ts";
@@ -105,8 +107,6 @@ const peersEveryMs = 20_000;
 /** The agent corrects manual changes of a data plane, or the loss of its disk, within this time. */
 const planesEveryMs = 5000;
 
-/** Changes in the secrets folder take effect within this time. */
-const secretsEveryMs = 3000;
 /** A new password, or a new edge, is known within this time. Until then the edge cannot restore its sessions after a change of primary. */
 const rolesEveryMs = 5000;
 
@@ -114,9 +114,6 @@ const rolesEveryMs = 5000;
 const readersEveryMs = 500;
 
 const evidenceEveryMs = 5000;
-
-/** A new fault is announced within this time. */
-const noticesEveryMs = 500;
 
 /**
  * Commands that were aborted end within milliseconds. One that hangs longer must not cost the lease: it is an order to a guard, which refuses
@@ -200,11 +197,14 @@ export function startAgent(options: AgentOptions): Agent {
     if (!stirs(event)) return;
     for (const loop of loops.values()) loop.wake();
   };
-  const secrets = createSecretsKeeper(topology, region, parts);
+  const secrets = startSecrets(runtime, topology, region, {
+    ...parts,
+    signTableAgain: (signal) => signTableAgain(parts, signal),
+  });
   const journeys = startJourneys({ topology, region, parts, signal: stopping.signal });
   const dependencies = startDependencies({ topology, parts, signal: stopping.signal });
   const losses = createLosses(runtime);
-  const archiving = startArchiving(runtime, { region, parts, state: controller.state });
+  const archiving = startArchiving(runtime, { region, parts, state: controller.state, wasHeard });
   if (parts.runArchiveTask) startRestoring(runtime, controller.state, archiving.view, parts.runArchiveTask);
   const healthProblems = new Map<string, string>();
   const view = (): StatusView => {
@@ -249,17 +249,8 @@ export function startAgent(options: AgentOptions): Agent {
     whyNoEvacuation: (service, from) => whyNoEvacuation(controller.state(), service, from, parts.clock),
   });
   const trail = startTrail(view, runtime, options.seenBefore);
-  const notifying: Notifying = createNotifying({
-    topology,
-    region,
-    parts,
-    trail,
-    view,
-    signal: stopping.signal,
-  });
+  const notifying: Notifying = startAlerts(runtime, { topology, region, parts, trail, view });
   const watching = watchStore(parts.store, heard, parts.log, stopping.signal, (record) => {
-    secrets.hear(record);
-    notifying.hear(record);
     trafficFailover.hear(record);
     for (const listener of runtime.listeners) listener(record);
     options.onOther?.(record);
@@ -299,16 +290,16 @@ export function startAgent(options: AgentOptions): Agent {
       every("routing readers", readersEveryMs, () => readers.look(controller.state())),
     );
   every("connecting to other agents", peersEveryMs, () => parts.peers.keepNear(stopping.signal));
-  const orders = watchOrders(parts, parts.log, options.seenOrders);
-  every("expiring orders", ordersEveryMs, () => orders.look(ordersOf(controller.state())));
+  const seenOrders = options.seenOrders ?? new Map();
+  every("expiring orders", ordersEveryMs, () =>
+    expireOrders(parts, seenOrders, ordersOf(controller.state())),
+  );
   const reviews = createReviews({ topology, region, parts, trail, alarm: notifying.last });
   every("recording the evidence of an alert", evidenceEveryMs, reviews.look);
-  every("notifying", noticesEveryMs, notifying.look);
   const demand = createDemand(topology, region, parts, view);
   every("recording the demand", countEveryMs, demand.look);
   if (topology.services.length > 0) every("traffic failover", trafficEveryMs, trafficFailover.look);
   every("the live drill", drillsEveryMs, liveDrills.look);
-  every("reading the secrets", secretsEveryMs, secrets.look);
   const planning = startPlanning(runtime, { ...options, view, state: controller.state });
 
   return {

@@ -1,4 +1,5 @@
 /** Answers the requests of the API from the state of the agent and the control store. */
+
 import type { AgentState } from "../core/machine/state.ts";
 import { nobody } from "../core/model/access/users.ts";
 import type { ReadinessView } from "../core/model/review/readiness.ts";
@@ -12,7 +13,7 @@ import { trendsOf } from "../core/review/trends.ts";
 import { planNames } from "../features/plans/decisions/expand.ts";
 import { viewRun } from "../features/plans/decisions/run-view.ts";
 import { lateMs } from "../host/trust/credentials.ts";
-import { problem } from "../runtime/problem.ts";
+import { refuse } from "../runtime/problem.ts";
 import type { Agent } from "./agent.ts";
 import type { ApiEvent, ApiHandlers, ReplayLags } from "./api/handlers.ts";
 import type { AgentParts } from "./parts.ts";
@@ -26,7 +27,7 @@ const peerAnswerMs = 1000;
 const judgedForMs = 60_000;
 
 /** The agent without `addMember`: the API cannot add members, only their own host can. */
-export type AskedAgent = Omit<Agent, "addMember" | "rest" | "healthProblems">;
+type AskedAgent = Omit<Agent, "addMember" | "rest" | "healthProblems">;
 
 /** Replay lag of the members beside this agent. */
 function replayLags(state: AgentState): { readonly replay?: ReplayLags } {
@@ -38,10 +39,7 @@ function replayLags(state: AgentState): { readonly replay?: ReplayLags } {
   return late.length === 0 ? {} : { replay: Object.fromEntries(late) };
 }
 
-const noRuns = {
-  kind: "refused",
-  problem: problem("HOLDFAST_REQUEST_UNAVAILABLE", "this agent carries no plans out"),
-} as const;
+const noRuns = refuse("HOLDFAST_REQUEST_UNAVAILABLE", "this agent carries no plans out");
 
 export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandlers {
   const { clock } = parts;

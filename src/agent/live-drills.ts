@@ -198,11 +198,8 @@ export function createLiveDrills(runtime: Runtime, options: Options): LiveDrills
     signal: AbortSignal,
     attempt: (over: Known) => Promise<FaultOutcome | Awaited<ReturnType<typeof write>>>,
   ): Promise<FaultOutcome> => {
-    const isRead = await records.refresh(signal).then(
-      () => true,
-      () => false,
-    );
-    for (let tries = 0; isRead && tries < 3; tries++) {
+    const error = await records.refresh(signal).catch((error: Error) => error);
+    for (let tries = 0; !error && tries < 3; tries++) {
       const outcome = await attempt(known());
       if (typeof outcome !== "string") return outcome;
       if (outcome === "unknown")

@@ -1,23 +1,19 @@
 /** The ports of an agent to the outside world. The caller that starts the agent provides their implementations. */
 
 import type { PeopleRecord } from "../core/model/access/users.ts";
-import type { EdgeName, MemberName, NotifierName, RegionName, StoreName } from "../core/model/id.ts";
+import type { EdgeName, MemberName } from "../core/model/id.ts";
 import type { InForceView } from "../core/model/rollout.ts";
 import type { RoutingTable, SignedTable } from "../core/model/routing.ts";
 import type { CertificateView, LinkView, RevocationListView } from "../core/model/status.ts";
-import type { SpanMs } from "../core/model/time.ts";
-import type { ArchivePlace } from "../core/model/topology.ts";
-import type { AlarmLinks } from "../features/alerts/links.ts";
+import type { AlertParts } from "../features/alerts/controller.ts";
+import type { ArchiveParts } from "../features/archive/controller.ts";
 import type { PlansOptions } from "../features/plans/catalog.ts";
 import type { EffectParts } from "../features/plans/effects.ts";
 import type { RecordParts } from "../features/plans/record.ts";
 import type { Span } from "../host/telemetry/span-exporter.ts";
-import type { RunArchiveTask } from "../ports/archive-tasks.ts";
 import type { Database } from "../ports/database.ts";
 import type { Fencer } from "../ports/fencer.ts";
 import type { Journal } from "../ports/journal.ts";
-import type { OpenChannel } from "../ports/messenger.ts";
-import type { Objects } from "../ports/objects.ts";
 import type { Peers } from "../ports/peers.ts";
 import type { Prober } from "../ports/prober.ts";
 import type { Gate } from "../ports/router.ts";
@@ -26,7 +22,7 @@ import type { Ports } from "../runtime/runtime.ts";
 import type { ToldOfAccess } from "./people/handlers.ts";
 import type { Planes } from "./planes.ts";
 
-export interface AgentParts extends Ports {
+export interface AgentParts extends Ports, ArchiveParts, AlertParts {
   /** The members in this region. */
   readonly members: ReadonlyMap<MemberName, MemberParts>;
   /** The data planes of this region, which all receive each table. */
@@ -35,16 +31,10 @@ export interface AgentParts extends Ports {
   readonly prober: Prober;
   /** State of the links between regions. Absent: not measured. */
   readonly links?: () => readonly LinkView[];
-  /** Since the last beacon of a region; null: nothing can be said. Absent: not measured. */
-  readonly silence?: (region: RegionName) => SpanMs | null;
   /** What the status tells of people. Absent: nothing. */
   readonly toldOfAccess?: () => ToldOfAccess;
   /** Who may do what. Absent: this agent knows nobody. */
   readonly people?: () => PeopleRecord;
-  /** Notifier of the topology -> where its messages go. Absent: people get no messages. */
-  readonly channels?: ReadonlyMap<NotifierName, OpenChannel>;
-  /** With which receivers of messages acknowledge an alarm. Absent: they do it in the console. */
-  readonly alarmLinks?: AlarmLinks;
   /** Takes spans for a collector. Absent: nobody wants them. */
   readonly spans?: (span: Span) => void;
   /** Which topology this region runs, and whether others do. Absent: not known. */
@@ -61,9 +51,6 @@ export interface AgentParts extends Ports {
   readonly isSigned: (signed: SignedTable) => boolean;
   /** Of this agent and what is beside it. Absent: there are none. */
   readonly certificates?: Certificates;
-  /** Opens a place of an archive. Absent: this agent archives nothing. */
-  readonly openPlace?: (place: ArchivePlace, store: StoreName, keyFile?: string) => Objects;
-  readonly runArchiveTask?: RunArchiveTask;
 }
 
 export type PlanParts = RecordParts & Pick<EffectParts, "commands" | "note"> & Pick<PlansOptions, "keep">;

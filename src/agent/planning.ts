@@ -47,7 +47,7 @@ export interface Planning {
 
 export function startPlanning(runtime: Runtime, options: Options): Planning {
   const { topology, region, boot, parts, state, view } = options;
-  const ordering = createOrdering({ state }, parts);
+  const ordering = createOrdering(state, parts);
   const measurements = createMeasurements({ topology, region, parts, view });
   const all = () => runs?.all() ?? [];
   const plans = startCatalog(runtime, {

@@ -32,8 +32,6 @@ export function createRuntime(ports: Ports, signal: AbortSignal): Runtime {
   const { clock, log } = ports;
   const running = new Set<Promise<void>>();
   const errors = new Map<string, string>();
-  const timers = new Set<{ cancel(): void }>();
-  signal.addEventListener("abort", () => timers.forEach((timer) => void timer.cancel()), { once: true });
 
   const spawn: Runtime["spawn"] = (name, work) => {
     const run = async () => {
@@ -62,15 +60,15 @@ export function createRuntime(ports: Ports, signal: AbortSignal): Runtime {
       isRunning = false;
       if (signal.aborted) return;
       const ms = typeof pauseMs === "number" ? pauseMs : pauseMs();
-      timer.cancel = clock.after(aligned(ms, clock.now()), () => void run());
+      cancel = clock.after(aligned(ms, clock.now()), () => void run());
     };
-    const timer = { cancel: clock.after(0, () => signal.aborted || void run()) };
-    timers.add(timer);
+    let cancel = clock.after(0, () => signal.aborted || void run());
+    signal.addEventListener("abort", () => cancel(), { once: true });
     return {
       wake() {
         isWoken = true;
         if (isRunning || signal.aborted) return;
-        timer.cancel();
+        cancel();
         isRunning = true;
         // Not inside the caller, which may be in the middle of an event.
         queueMicrotask(() => void run());

@@ -42,14 +42,15 @@ export type Update<R> =
 export async function untilNoConflict<R extends object | null>(
   change: () => R | string,
   write: (record: R) => Promise<CasOutcome>,
+  attemptsMax = conflictsMax,
 ): Promise<Update<R>> {
-  for (let attempts = 0; attempts < conflictsMax; attempts++) {
+  for (let attempts = 0; attempts < attemptsMax; attempts++) {
     const record = change();
     if (typeof record === "string") return { kind: "skipped", because: record };
     const outcome = await write(record);
     if (outcome.kind !== "conflict") return outcome.kind === "unknown" ? outcome : { ...outcome, record };
   }
-  return { kind: "failed", because: `others changed it ${conflictsMax} times meanwhile` };
+  return { kind: "failed", because: `others changed it ${attemptsMax} times meanwhile` };
 }
 
 /** Read-modify-write of a record that the agent does not cache. */
@@ -58,6 +59,7 @@ export async function updateRecord<R extends object>(
   key: string,
   change: (found: StoredRecord | null) => R | string,
   signal = ports.clock.timeout(2 * storeTimeoutMs),
+  attemptsMax = conflictsMax,
 ): Promise<Update<R>> {
   const first = await ports.store.get(key, signal).catch((error: Error) => error);
   if (first instanceof Error)
@@ -68,7 +70,7 @@ export async function updateRecord<R extends object>(
     if (outcome.kind === "conflict") found = outcome.current;
     return outcome;
   };
-  return await untilNoConflict(() => change(found), write);
+  return await untilNoConflict(() => change(found), write, attemptsMax);
 }
 
 /** Why a write or an update did not succeed, for an operator; empty: it did, or the record existed. */

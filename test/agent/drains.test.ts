@@ -8,11 +8,13 @@ import { test } from "node:test";
 import { openStore } from "../../src/adapters/adapters.ts";
 import { systemClock } from "../../src/adapters/system/clock.ts";
 import { orderDrain, whyNoDrain } from "../../src/agent/orders/drains.ts";
-import { ordersOf, watchOrders } from "../../src/agent/orders/orders.ts";
+import { expireOrders, type OrderTimes, ordersOf, type StoredOrders } from "../../src/agent/orders/orders.ts";
 import { type AgentState, initialState } from "../../src/core/machine/state.ts";
 import { formats } from "../../src/core/model/formats.ts";
 import type { DrainBody } from "../../src/core/model/status.ts";
 import type { DrainRecord } from "../../src/core/model/traffic/drain.ts";
+import type { Log } from "../../src/runtime/log.ts";
+import type { StorePorts } from "../../src/runtime/writes.ts";
 import { agentRecord } from "../core/parts/member.ts";
 import { threeRegions } from "./three-regions.ts";
 
@@ -153,3 +155,8 @@ test("maintenance is ended as such only, and remembers what was led there when i
     rmSync(folder, { recursive: true, force: true });
   }
 });
+
+/** One agent, which remembers since when it has seen each order. */
+function watchOrders({ clock, store }: StorePorts, log: Log, seen: OrderTimes = new Map()) {
+  return { look: (orders: StoredOrders) => expireOrders({ clock, store, log }, seen, orders) };
+}

@@ -8,10 +8,12 @@ import { test } from "node:test";
 import { openStore } from "../../src/adapters/adapters.ts";
 import { systemClock } from "../../src/adapters/system/clock.ts";
 import { orderLevel } from "../../src/agent/orders/levels.ts";
-import { type SeenOrders, watchOrders } from "../../src/agent/orders/orders.ts";
+import { expireOrders, type OrderTimes, type StoredOrders } from "../../src/agent/orders/orders.ts";
 import { ordersKept } from "../../src/core/model/order.ts";
 import { degradationsOf, type LevelRecord, orderedLevel } from "../../src/core/model/traffic/degradation.ts";
 import type { CasOutcome, Store } from "../../src/ports/store.ts";
+import type { Log } from "../../src/runtime/log.ts";
+import type { StorePorts } from "../../src/runtime/writes.ts";
 import { threeRegions } from "./three-regions.ts";
 
 async function open() {
@@ -41,7 +43,7 @@ async function stands(store: Store): Promise<{ readonly record: LevelRecord; rea
 }
 
 /** As the agent's machine tells it: what the store holds now. */
-async function look(orders: SeenOrders, store: Store): Promise<number> {
+async function look(orders: ReturnType<typeof watchOrders>, store: Store): Promise<number> {
   await orders.look({ "level/orders": await stands(store) });
   return orderedLevel((await stands(store)).record);
 }
@@ -183,3 +185,8 @@ test("an order without an end stands, and one that is not to be read is replaced
   const orders = watchOrders(place, () => {});
   assert.equal(await look(orders, place.store), 1);
 });
+
+/** One agent, which remembers since when it has seen each order. */
+function watchOrders({ clock, store }: StorePorts, log: Log, seen: OrderTimes = new Map()) {
+  return { look: (orders: StoredOrders) => expireOrders({ clock, store, log }, seen, orders) };
+}

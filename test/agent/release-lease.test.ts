@@ -1,8 +1,11 @@
 /** `holdfast release` gives back only a cluster that has what was written last. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { systemClock } from "../../src/adapters/system/clock.ts";
 import { releaseLease } from "../../src/agent/store/release-lease.ts";
 import { type LeaseRecord, recordKeys } from "../../src/core/model/record.ts";
+import type { Store } from "../../src/ports/store.ts";
 import { plainShape, storeName, topologyOf } from "../../src/sim/shapes.ts";
 import { StoreModel } from "../contract/store-model.ts";
 import { committedLease } from "../core/parts/lease.ts";
@@ -21,7 +24,13 @@ async function release(lease: Partial<LeaseRecord>): Promise<string> {
   };
   const [dataStore] = topology.dataStores;
   assert.ok(dataStore);
-  const refusal = await releaseLease(store, topology, dataStore, "pg-west", "ann");
+  const refusal = await releaseLease(
+    { store: store as Partial<Store> as Store, clock: systemClock },
+    topology,
+    dataStore,
+    "pg-west",
+    "ann",
+  );
   const { phase } = JSON.parse(model.get(key)?.value ?? "") as LeaseRecord;
   assert.equal(phase === "released", refusal === "");
   return refusal || phase;

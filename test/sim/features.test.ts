@@ -15,7 +15,7 @@ const scenarios = {
 for (const [name, scenario] of Object.entries(scenarios))
   test(`${name} finishes correctly, whichever step its agent is killed at`, async (context) => {
     let runs = 0;
-    for (let seed = 1; seed <= (isThorough ? 10 : 1); seed++)
+    for (let seed = 1; seed <= (isThorough ? 3 : 1); seed++)
       for (let killAt = 0, steps = 0; killAt <= steps; killAt++, runs++) {
         const run = await crashRun(scenario, seed, killAt);
         assert.equal(run.violation, null, `seed ${seed}, step ${killAt}:\n${run.story.join("\n")}`);

@@ -39,6 +39,7 @@ const mayKnow: Readonly<Record<string, readonly string[]>> = {
   decisions: ["core/model", "core/people", "core/machine"],
   features: [
     "core/model",
+    "core/archive",
     "core/spec",
     "core/review",
     "core/machine",
@@ -70,7 +71,6 @@ const mayKnow: Readonly<Record<string, readonly string[]>> = {
     "decisions",
     "features",
     "runtime",
-    "core/archive",
     "core/machine",
     "ports",
     "host",

@@ -18,6 +18,7 @@ import type { LevelRecord } from "../../core/model/traffic/degradation.ts";
 import type { DrainRecord } from "../../core/model/traffic/drain.ts";
 import type { RoutersView } from "../../core/model/traffic/plane.ts";
 import type { RunOutcome } from "../../features/plans/requests.ts";
+import type { SecretsOutcome } from "../../features/secrets/controller.ts";
 import type { PeerAnswer, PeerQuestion, SealNotice, WalQuestion } from "../../ports/peers.ts";
 import type { WalPiece } from "../../ports/wal-tail.ts";
 import type { Refused } from "../../runtime/problem.ts";
@@ -121,10 +122,6 @@ export type DegradeOutcome = { readonly kind: "ordered"; readonly record: LevelR
 export type FaultOutcome = { readonly kind: "ordered"; readonly order: FaultOrder } | Refused;
 
 export type DrainOutcome = { readonly kind: "ordered"; readonly record: DrainRecord } | Refused;
-
-export type SecretsOutcome =
-  /** `number`: of the last change; `because`: why it is not a new one, empty: it is. */
-  { readonly kind: "answered"; readonly number: number; readonly because: string } | Refused;
 
 export interface IncidentSummary {
   readonly id: string;

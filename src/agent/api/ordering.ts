@@ -16,21 +16,20 @@ import type { ApiHandlers, DegradeOutcome, DrainOutcome, SubmitOutcome } from ".
 
 export type Ordering = Pick<ApiHandlers, "submit" | "degrade" | "drain">;
 
-interface Stateful {
-  state(): AgentState;
-}
-
-export function createOrdering(agent: Stateful, parts: Pick<AgentParts, "clock" | "store">): Ordering {
+export function createOrdering(
+  state: () => AgentState,
+  parts: Pick<AgentParts, "clock" | "store">,
+): Ordering {
   const { clock } = parts;
 
   const submit = async (id: string, body: RequestBody, signal: AbortSignal): Promise<SubmitOutcome> => {
     // The client repeats its request. Its own success may have raised the epoch, which is no reason to refuse it.
-    const known = agent.state().requests[id]?.record;
+    const known = state().requests[id]?.record;
     if (known) return { kind: "accepted", record: known, repeated: true };
-    const refused = whyRefused(agent, body);
+    const refused = whyRefused(state(), body);
     if (refused) return { kind: "refused", problem: refused };
     // An approval is for the loss of this primary. It stays open until the change is declared, and the next one may be lost before.
-    const { epoch = 0 } = agent.state().dataStores[body.dataStore ?? ""]?.lease?.record ?? {};
+    const { epoch = 0 } = state().dataStores[body.dataStore ?? ""]?.lease?.record ?? {};
     const ifEpoch = body.kind === "approve" && body.ifEpoch === 0 ? epoch : body.ifEpoch;
     const record: RequestRecord = {
       ...{ schema: 1, id, ...body, ifEpoch },
@@ -51,17 +50,16 @@ export function createOrdering(agent: Stateful, parts: Pick<AgentParts, "clock" 
   };
 
   const degrade = async (service: string, body: LevelBody, signal: AbortSignal): Promise<DegradeOutcome> => {
-    const refused = whyNoLevel(agent, service, body.level);
+    const refused = whyNoLevel(state(), service, body.level);
     if (refused) return { kind: "refused", problem: refused };
     const outcome = await orderLevel(parts, service, body, signal);
     return answered(outcome, `level ${body.level} of ${service}`);
   };
 
   const drain = async (region: string, body: DrainBody, signal: AbortSignal): Promise<DrainOutcome> => {
-    const state = agent.state();
-    const refused = whyNoDrain(state, region, body);
+    const refused = whyNoDrain(state(), region, body);
     if (refused) return { kind: "refused", problem: refused };
-    const outcome = await orderDrain(parts, state, region, body, signal);
+    const outcome = await orderDrain(parts, state(), region, body, signal);
     return answered(outcome, `the drain of ${region}`);
   };
 
@@ -82,8 +80,7 @@ function inDoubt(what: string, { because }: { readonly because: string }) {
   );
 }
 
-function whyNoLevel(agent: Stateful, name: string, level: number) {
-  const { topology } = agent.state();
+function whyNoLevel({ topology }: AgentState, name: string, level: number) {
   const service = topology.services.find((candidate) => candidate.name === name);
   if (!service) {
     const names = topology.services.map((one) => one.name).join(", ");
@@ -102,8 +99,8 @@ function whyNoLevel(agent: Stateful, name: string, level: number) {
 }
 
 /** Checks a request before it is stored: names that are not in the topology, an old epoch, an unknown kind. */
-function whyRefused(agent: Stateful, body: RequestBody) {
-  const { topology, dataStores } = agent.state();
+function whyRefused(state: AgentState, body: RequestBody) {
+  const { topology, dataStores } = state;
   const names = (list: readonly { readonly name: string }[]) => list.map((one) => one.name).join(", ");
   const store = topology.dataStores.find((candidate) => candidate.name === body.dataStore);
   if (!store)
@@ -117,10 +114,10 @@ function whyRefused(agent: Stateful, body: RequestBody) {
       `no region ${body.toRegion} in topology ${topology.name}; known regions: ${names(topology.regions)}`,
     );
   if (body.kind === "restore") {
-    const because = whyNoRestore(agent.state(), store);
+    const because = whyNoRestore(state, store);
     if (because !== "") return problem("HOLDFAST_REQUEST_CONFLICT", because);
   }
-  const outdated = body.kind === "restart" && !everyAgentReads(agent.state(), "restarts");
+  const outdated = body.kind === "restart" && !everyAgentReads(state, "restarts");
   if (outdated)
     return problem(
       "HOLDFAST_REQUEST_CONFLICT",

@@ -29,7 +29,7 @@ export interface Demand {
   all(): Promise<readonly DemandRecord[]>;
   /** What copies in a region have to receive and to hold; null: not measured yet. */
   ofCopies(region: RegionName): Promise<ReturnType<typeof loadOfCopies>>;
-  /** Counts once more. Never rejects. */
+  /** Counts once more. */
   look(): Promise<void>;
 }
 

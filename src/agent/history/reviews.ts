@@ -39,7 +39,7 @@ export interface Reviews {
   ): Promise<ReviewView | null>;
   /** Resolves with why not; empty: it is written down. */
   change(id: string, body: ReviewBody, by: string, signal: AbortSignal): Promise<string>;
-  /** Writes down what this region saw of an alarm once that is over. Never rejects. */
+  /** Writes down what this region saw of an alarm once that is over. */
   look(): Promise<void>;
 }
 

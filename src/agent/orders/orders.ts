@@ -11,7 +11,7 @@ import type { AgentState } from "../../core/machine/state.ts";
 import type { OrderRecord, TimedOrder } from "../../core/model/order.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { InstantMs } from "../../core/model/time.ts";
-import type { Log } from "../../runtime/log.ts";
+import type { Ports } from "../../runtime/runtime.ts";
 import { type StorePorts, type Update, updateRecord, writeUntilKnown } from "../../runtime/writes.ts";
 import { decodeRecord } from "../store/decode.ts";
 
@@ -48,35 +48,26 @@ export function ordersOf({ levels, drains = {} }: Pick<AgentState, "levels" | "d
   ]);
 }
 
-export interface SeenOrders {
-  /** Ends expired orders. Never rejects. */
-  look(orders: StoredOrders): Promise<void>;
-}
-
 /** Key -> the current order, and when this process first saw it. */
 export type OrderTimes = Map<string, { readonly order: string; readonly at: InstantMs }>;
 
-export function watchOrders(ports: StorePorts, log: Log, seen: OrderTimes = new Map()): SeenOrders {
-  const { clock } = ports;
-  return {
-    async look(orders) {
-      const now = clock.now();
-      for (const [key, { record, revision }] of Object.entries(orders)) {
-        const { order } = record;
-        // A control store that was restored gives the same numbers again.
-        const name = `${order.number} of ${order.at}`;
-        if (seen.get(key)?.order !== name) seen.set(key, { order: name, at: now });
-        const since = seen.get(key)?.at ?? now;
-        if (order.ended !== null || order.forMs === 0 || now < since + order.forMs) continue;
-        const ended = { at: clock.wall(), because: "its time was over" };
-        // ORDER-1. A conflict means that the order has already ended, or that there is another one.
-        const value = JSON.stringify({ ...record, order: { ...order, ended } });
-        if ((await writeUntilKnown(ports, key, revision, value)).kind === "succeeded")
-          log("info", `the time of order ${order.number} for ${key} is over`, {
-            by: order.by,
-            why: order.why,
-          });
-      }
-    },
-  };
+export async function expireOrders(ports: Ports, seen: OrderTimes, orders: StoredOrders): Promise<void> {
+  const { clock, log } = ports;
+  const now = clock.now();
+  for (const [key, { record, revision }] of Object.entries(orders)) {
+    const { order } = record;
+    // A control store that was restored gives the same numbers again.
+    const name = `${order.number} of ${order.at}`;
+    if (seen.get(key)?.order !== name) seen.set(key, { order: name, at: now });
+    const since = seen.get(key)?.at ?? now;
+    if (order.ended !== null || order.forMs === 0 || now < since + order.forMs) continue;
+    const ended = { at: clock.wall(), because: "its time was over" };
+    // ORDER-1. A conflict means that the order has already ended, or that there is another one.
+    const value = JSON.stringify({ ...record, order: { ...order, ended } });
+    if ((await writeUntilKnown(ports, key, revision, value)).kind === "succeeded")
+      log("info", `the time of order ${order.number} for ${key} is over`, {
+        by: order.by,
+        why: order.why,
+      });
+  }
 }

@@ -16,6 +16,7 @@ import type { AuditCopy, AuditNote } from "../../ports/audit.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Store, StoredRecord } from "../../ports/store.ts";
 import type { Log } from "../../runtime/log.ts";
+import { createRuntime, type Runtime } from "../../runtime/runtime.ts";
 import { writeUntilKnown } from "../../runtime/writes.ts";
 
 /** With the store away for days: of acts, not of bytes. Later ones are in the log alone. */
@@ -59,7 +60,7 @@ export class Audit {
   /** The acts that wait are not on disk as they are now (TRAIL-1). */
   #isUnsaved = false;
   /** Why the trail waits; empty: it does not. */
-  #problem = "";
+  readonly #runtime: Runtime;
   #isLoaded = false;
   #missedFor = 0;
   #isDiffering = false;
@@ -68,6 +69,7 @@ export class Audit {
 
   constructor(parts: AuditParts) {
     this.#parts = parts;
+    this.#runtime = createRuntime(parts, this.#stopping.signal);
     this.#storedMax = parts.storedMax ?? 500;
     const { last } = parts.copy;
     this.#kept = last === null ? firstLink : linkOf(last.n, last.line);
@@ -164,19 +166,10 @@ export class Audit {
   }
 
   #work(job: () => Promise<void>): void {
-    this.#working = this.#working
-      .then(() => (this.#stopping.signal.aborted ? undefined : job()))
-      .then(
-        () => this.#tell(""),
-        (error: Error) => this.#tell(error.message),
-      );
-  }
-
-  /** Once, although it is tried again and again. */
-  #tell(problem: string): void {
-    if (problem !== "" && problem !== this.#problem)
-      this.#parts.log("warning", `the audit trail waits: ${problem}`);
-    this.#problem = problem;
+    const { signal, spawn } = this.#runtime;
+    this.#working = this.#working.then(() =>
+      signal.aborted ? undefined : spawn("writing the audit log", job),
+    );
   }
 
   #soon(): AbortSignal {

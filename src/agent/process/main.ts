@@ -222,7 +222,8 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
       return load && { ...load, cores: availableParallelism() };
     },
   });
-  trust.keep(() => life.agent.state(), stopping.signal);
+  // A runtime of its own: the process does not wait for this loop when it stops.
+  trust.keep(() => life.agent.state(), createRuntime(ports, stopping.signal));
   await askedToEnd;
   stopping.abort();
   endWelcome();

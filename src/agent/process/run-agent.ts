@@ -42,7 +42,6 @@ import type { AgentParts } from "../parts.ts";
 import { awaitedByEdges, membersIn } from "../units.ts";
 import { archiveTasks } from "./archive-task.ts";
 import { openPlanes, prepareRouters } from "./data-planes.ts";
-import { agentOnceStarted } from "./early-agent.ts";
 import type { KeptMembers } from "./kept-members.ts";
 import { keepPlans, openRunMarks } from "./kept-plans.ts";
 import { livePasswords, withToken } from "./live-secrets.ts";
@@ -181,7 +180,8 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
     if (agent) return agent;
     throw new HoldfastError("HOLDFAST_REQUEST_UNAVAILABLE", `the agent of ${region} is still starting`);
   };
-  const handlers = createHandlers(agentOnceStarted(running), parts);
+  const onceStarted = new Proxy({} as Agent, { get: (_, key: keyof Agent) => running()[key] });
+  const handlers = createHandlers(onceStarted, parts);
   const alarmPage = createAlarmPage({
     links: alarmLinks,
     topology: topology.name,

@@ -2,6 +2,7 @@
  * The certificates of an agent's process: its own, those of the members beside it, and those that it brings its edges. They stay when the
  * agent goes over to another topology.
  */
+
 import {
   checkCertificates,
   EdgeCertifier,
@@ -24,6 +25,7 @@ import type { ClientTrust } from "../../host/trust/known-servers.ts";
 import type { LiveTrust } from "../../host/trust/live-trust.ts";
 import { overlapOf } from "../../host/trust/overlap.ts";
 import type { Log } from "../../runtime/log.ts";
+import type { Runtime } from "../../runtime/runtime.ts";
 import type { Certificates } from "../parts.ts";
 import { askForLists, type ListsElsewhere, lateElsewhere, revocationListsIn } from "./revocation-lists.ts";
 
@@ -71,7 +73,6 @@ export class AgentTrust implements Certificates {
   #othersAt = Number.NEGATIVE_INFINITY;
   readonly #lists: ListsElsewhere = new Map();
   #listsAt = Number.NEGATIVE_INFINITY;
-  #isBusy = false;
 
   private constructor(host: HostTrust, topology: Topology, region: string, secrets: SecretsFolder, log: Log) {
     this.#host = host;
@@ -181,39 +182,29 @@ export class AgentTrust implements Certificates {
     );
   }
 
-  /** Follows the trust folder, and what agents say of themselves, until the signal aborts. */
-  keep(state: () => Readers, signal: AbortSignal): void {
-    const timer = setInterval(() => void this.#look(state), lookEveryMs);
-    const end = () => {
-      clearInterval(timer);
+  /** Follows the trust folder, and what agents say of themselves, until the runtime stops. */
+  keep(state: () => Readers, runtime: Runtime): void {
+    runtime.every("renewing the certificates of this host", lookEveryMs, () => this.#look(state));
+    const close = () => {
       for (const { certifier } of this.#edges) void certifier.close();
     };
-    signal.addEventListener("abort", end, { once: true });
-    void this.#look(state);
+    runtime.signal.addEventListener("abort", close, { once: true });
   }
 
   async #look(state: () => Readers): Promise<void> {
-    if (this.#isBusy) return;
-    this.#isBusy = true;
-    try {
-      await this.#host.look();
-      const isEverybody = everyAgentReads(state(), "encrypted");
-      if (isEverybody) this.#saidByAllAt = performance.now();
-      const isStill = this.live.isRequired && performance.now() < this.#saidByAllAt + staysForMs;
-      this.#host.require(isEverybody || isStill);
-      for (const member of this.#members.values()) {
-        await member.look();
-        member.require(this.live.isRequired);
-      }
-      await Promise.all([
-        ...this.#edges.map((tended) => this.#certify(tended)),
-        ...(this.#othersAt + lookAtOthersEveryMs < performance.now() ? [this.#lookAtOthers()] : []),
-      ]);
-    } catch (error) {
-      this.#log("warning", "the certificates of this host were not looked after", { error: String(error) });
-    } finally {
-      this.#isBusy = false;
+    await this.#host.look();
+    const isEverybody = everyAgentReads(state(), "encrypted");
+    if (isEverybody) this.#saidByAllAt = performance.now();
+    const isStill = this.live.isRequired && performance.now() < this.#saidByAllAt + staysForMs;
+    this.#host.require(isEverybody || isStill);
+    for (const member of this.#members.values()) {
+      await member.look();
+      member.require(this.live.isRequired);
     }
+    await Promise.all([
+      ...this.#edges.map((tended) => this.#certify(tended)),
+      ...(this.#othersAt + lookAtOthersEveryMs < performance.now() ? [this.#lookAtOthers()] : []),
+    ]);
   }
 
   /** An agent whose certificate has ended is refused, and cannot report it itself. */

@@ -3,7 +3,8 @@
 import type { MemberName } from "../../core/model/id.ts";
 import { type AgentRecord, type LeaseRecord, recordKeys } from "../../core/model/record.ts";
 import type { DataStore, Topology } from "../../core/model/topology.ts";
-import type { Store } from "../../ports/store.ts";
+import type { StoredRecord } from "../../ports/store.ts";
+import { failureOf, type StorePorts, updateRecord } from "../../runtime/writes.ts";
 import { decodeRecord } from "./decode.ts";
 
 /** Conflicts are normal, since the holder renews several times a second. */
@@ -12,31 +13,27 @@ const withinMs = 4000;
 
 /** Returns an empty text if the lease has ended, now or before, else the reason why not. */
 export async function releaseLease(
-  store: Pick<Store, "get" | "compareAndSwap">,
+  ports: StorePorts,
   { regions }: Topology,
   { name }: DataStore,
   member: MemberName,
   by: string,
 ): Promise<string> {
-  const key = recordKeys.lease(name);
-  const read = async <T>(at: string) => {
-    const found = await store.get(at, AbortSignal.timeout(withinMs));
-    const decoded = found && decodeRecord(at, found.value);
-    return found && decoded?.kind === "decoded"
-      ? { revision: found.revision, record: decoded.record as unknown as T }
-      : null;
+  const decode = <T>(found: StoredRecord | null) => {
+    const decoded = found && decodeRecord(found.key, found.value);
+    return decoded?.kind === "decoded" ? (decoded.record as unknown as T) : null;
   };
   for (const region of regions) {
-    const agent = await read<AgentRecord>(recordKeys.agent(region.name));
+    const agent = decode<AgentRecord>(
+      await ports.store.get(recordKeys.agent(region.name), ports.clock.timeout(withinMs)),
+    );
     // FORMAT-3
-    if (agent && !agent.record.reads?.includes("open-records"))
+    if (agent && !agent.reads?.includes("open-records"))
       return `the agent of ${region.name} is too old to understand it: upgrade it first`;
   }
-  for (let tries = 0; tries < triesMax; tries++) {
-    const lease = await read<LeaseRecord>(key);
-    if (lease === null) return "";
-    const { record, revision } = lease;
-    if (record.phase === "released") return "";
+  const release = (found: StoredRecord | null): LeaseRecord | string => {
+    const record = decode<LeaseRecord>(found);
+    if (record === null || record.phase === "released") return "";
     // FORMAT-2
     if (record.phase === "unknown")
       return `a newer version wrote the lease of ${name}: use "holdfast release" of that version`;
@@ -45,19 +42,17 @@ export async function releaseLease(
     // A claim that has not led to a primary yet may still fail, and the copy of this member be put aside for another one.
     if (record.primary !== null && record.primary.member !== member)
       return `${member} is taking ${name} over from ${record.primary.member}, and does not lead yet: try again when "holdfast status" shows it as the primary`;
-    const next: LeaseRecord = {
-      ...record,
-      phase: "released",
-      renewal: record.renewal + 1,
-      because: `its cluster was given back by ${by}`,
-    };
-    const outcome = await store.compareAndSwap(
-      key,
-      revision,
-      JSON.stringify(next),
-      AbortSignal.timeout(withinMs),
-    );
-    if (outcome.kind === "succeeded") return "";
-  }
-  return `the lease of ${name} changes all the time, or its store does not answer: try again`;
+    const because = `its cluster was given back by ${by}`;
+    return { ...record, phase: "released", renewal: record.renewal + 1, because };
+  };
+  const outcome = await updateRecord(
+    ports,
+    recordKeys.lease(name),
+    release,
+    ports.clock.timeout(5 * withinMs),
+    triesMax,
+  );
+  return outcome.kind === "failed" || outcome.kind === "unknown"
+    ? `the lease of ${name} changes all the time, or its store does not answer: try again`
+    : failureOf(outcome);
 }

@@ -1,4 +1,5 @@
 /** `holdfast release`: return an adopted cluster to the service that ran it before. */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Command, Option } from "commander";
 import {
@@ -7,6 +8,7 @@ import {
   openMarkedStore,
   readyRelease,
   releaseCluster,
+  systemClock,
   unmark,
 } from "../../adapters/adapters.ts";
 import { releaseLease } from "../../agent/store/release-lease.ts";
@@ -71,7 +73,13 @@ async function release(topology: Topology, store: DataStore, options: Options): 
     await readyRelease(member, options.pgUser);
     const records = await openMarkedStore(topology, options.secretsDir, callTimeoutMs);
     try {
-      const refusal = await releaseLease(records, topology, store, member.name, userName());
+      const refusal = await releaseLease(
+        { store: records, clock: systemClock },
+        topology,
+        store,
+        member.name,
+        userName(),
+      );
       if (refusal !== "") return complain(refusal, exit.refused);
     } finally {
       await records.close();

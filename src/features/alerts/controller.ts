@@ -7,14 +7,12 @@
  * SPEAKER-3. A region that has failed to deliver a message for a while, such as one without a way out, leaves it to the next.
  */
 
-import type { Trail } from "../../agent/history/trail.ts";
-import type { AgentParts } from "../../agent/parts.ts";
 import { alertJson } from "../../core/model/diagnostic-json.ts";
-import type { RegionName, Revision } from "../../core/model/id.ts";
+import type { NotifierName, RegionName, Revision } from "../../core/model/id.ts";
 import type { AlarmRecord, Notice, Notifier, Urgency } from "../../core/model/notice.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { StatusView } from "../../core/model/status.ts";
-import type { InstantMs } from "../../core/model/time.ts";
+import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { majorityOf, votersOf } from "../../core/model/voters.ts";
 import {
@@ -29,12 +27,13 @@ import {
 import type { AlarmFacts } from "../../core/review/alarm-text.ts";
 import type { Alert, OpenChannel } from "../../ports/messenger.ts";
 import type { StoredRecord } from "../../ports/store.ts";
+import type { Runtime } from "../../runtime/runtime.ts";
 import { sleep } from "../../runtime/waiting.ts";
 import { writeUntilKnown } from "../../runtime/writes.ts";
+import type { AlarmLinks } from "./links.ts";
 import { readAlarm } from "./record.ts";
 
 export interface Notifying {
-  readonly hear: (record: StoredRecord) => void;
   /** The open alarm; null: there is none. */
   alarm(): AlarmRecord | null;
   /** Open or over. */
@@ -45,16 +44,23 @@ export interface Notifying {
   acknowledge(by: string, signal: AbortSignal): Promise<string>;
   /** Sends a message to see that it arrives. Resolves with why not; null: no notifier has this name. */
   try(name: string, by: string, signal: AbortSignal): Promise<string | null>;
-  look(): Promise<void>;
+}
+
+export interface AlertParts {
+  /** Notifier of the topology -> where its messages go. Absent: people get no messages. */
+  readonly channels?: ReadonlyMap<NotifierName, OpenChannel>;
+  /** With which receivers of messages acknowledge an alarm. Absent: they do it in the console. */
+  readonly alarmLinks?: AlarmLinks;
+  /** Since the last beacon of a region; null: nothing can be said. Absent: not measured. */
+  readonly silence?: (region: RegionName) => SpanMs | null;
 }
 
 interface Options {
   readonly topology: Topology;
   readonly region: RegionName;
-  readonly parts: Pick<AgentParts, "store" | "clock" | "log" | "channels" | "alarmLinks" | "silence">;
-  readonly trail: Trail;
+  readonly parts: AlertParts;
+  readonly trail: { standing(): AlarmFacts["standing"] };
   readonly view: () => StatusView;
-  readonly signal: AbortSignal;
 }
 
 const writeTimeoutMs = 1_500;
@@ -70,8 +76,9 @@ const [restWithinMs, restEveryMs] = [3_600_000, 60_000];
 /** A control store that answers and takes no write, such as a full one, counts as away after this time. */
 const refusedForMs = 5_000;
 
-export function createNotifying({ topology, region, parts, trail, view, signal }: Options): Notifying {
-  const { clock, log, alarmLinks: links } = parts;
+export function startAlerts(runtime: Runtime, { topology, region, parts, trail, view }: Options): Notifying {
+  const { clock, log, signal } = runtime;
+  const links = parts.alarmLinks;
   const channels = parts.channels ?? new Map<string, OpenChannel>();
   const notifiers = topology.notifiers ?? [];
   const messaged = notifiers.filter(({ name }) => channels.get(name)?.kind === "messenger");
@@ -93,7 +100,7 @@ export function createNotifying({ topology, region, parts, trail, view, signal }
 
   const write = async (record: AlarmRecord, within: AbortSignal): Promise<boolean> => {
     const text = JSON.stringify(record);
-    const outcome = await writeUntilKnown(parts, recordKeys.alarm, revision, text, within);
+    const outcome = await writeUntilKnown(runtime, recordKeys.alarm, revision, text, within);
     refusedSince = outcome.kind === "unknown" ? (refusedSince ?? clock.now()) : null;
     if (outcome.kind === "succeeded") {
       last = { record, isWritten: true };
@@ -255,8 +262,32 @@ export function createNotifying({ topology, region, parts, trail, view, signal }
     sendAll(nextAlarm({ ...alarm, conditions: Object.fromEntries(ended) }, factsOf(now, [])));
   };
 
+  runtime.listeners.add(hear);
+  runtime.every("sending notifications", 500, async () => {
+    const now = view();
+    if (replaced !== null && !isAway(now)) {
+      end(replaced, now);
+      replaced = null;
+    }
+    if (!speaks(now)) return;
+    const wall = clock.wall();
+    const standing = trail.standing().filter(({ condition, since }) => isLasting(condition, wall - since));
+    // Alertmanager may be in the region that has died, and must not hold up the others.
+    if (alerted.length > 0) void post(now, standing);
+    const step = nextAlarm(last?.record ?? null, factsOf(now, standing));
+    const record = step.record ?? (last?.isWritten === false ? last.record : null);
+    if (record === null) return;
+    const before = last;
+    const within = clock.timeout(writeTimeoutMs, signal);
+    if (now.isStoreLost || !(await write(record, within))) {
+      // If a message was marked as sent meanwhile, the next look goes on from there.
+      if (!isAway(now) || last !== before) return;
+      last = { record, isWritten: false };
+    }
+    sendAll(step);
+  });
+
   return {
-    hear,
     alarm: () => (last && last.record.closedAt === null ? last.record : null),
     last: () => last?.record ?? null,
     unsent: () => broken,
@@ -316,29 +347,6 @@ export function createNotifying({ topology, region, parts, trail, view, signal }
       }
       broken.delete(name);
       return "";
-    },
-    async look() {
-      const now = view();
-      if (replaced !== null && !isAway(now)) {
-        end(replaced, now);
-        replaced = null;
-      }
-      if (!speaks(now)) return;
-      const wall = clock.wall();
-      const standing = trail.standing().filter(({ condition, since }) => isLasting(condition, wall - since));
-      // Alertmanager may be in the region that has died, and must not hold up the others.
-      if (alerted.length > 0) void post(now, standing);
-      const step = nextAlarm(last?.record ?? null, factsOf(now, standing));
-      const record = step.record ?? (last?.isWritten === false ? last.record : null);
-      if (record === null) return;
-      const before = last;
-      const within = clock.timeout(writeTimeoutMs, signal);
-      if (now.isStoreLost || !(await write(record, within))) {
-        // If a message was marked as sent meanwhile, the next look goes on from there.
-        if (!isAway(now) || last !== before) return;
-        last = { record, isWritten: false };
-      }
-      sendAll(step);
     },
   };
 }

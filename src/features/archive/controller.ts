@@ -3,8 +3,6 @@
  * Nothing is decided by it, and nobody waits for it.
  */
 
-import type { AgentParts } from "../../agent/parts.ts";
-import { wasHeard } from "../../agent/status/served-by.ts";
 import { keylessUntil, missingKeys, withKeys } from "../../core/archive/keys.ts";
 import { timelineOf } from "../../core/archive/layout.ts";
 import {
@@ -25,6 +23,7 @@ import { describeSize, describeSpan } from "../../core/model/primitives/describe
 import { recordKeys } from "../../core/model/record.ts";
 import type { InstantMs, SpanMs, WallMs } from "../../core/model/time.ts";
 import { type ArchivePlace, type DataStore, type Member, regionOf } from "../../core/model/topology.ts";
+import type { RunArchiveTask } from "../../ports/archive-tasks.ts";
 import type { MemberWal } from "../../ports/member-wal.ts";
 import type { Objects } from "../../ports/objects.ts";
 import { watchRecords } from "../../runtime/records.ts";
@@ -50,9 +49,18 @@ const backupWaitMs: SpanMs = 12 * 3_600_000;
 
 const placeCodes: readonly string[] = ["HOLDFAST_ARCHIVE_PLACE", "HOLDFAST_ARCHIVE_DAMAGED"];
 
+export interface ArchiveParts {
+  readonly members: ReadonlyMap<string, { readonly database: { readonly wal?: MemberWal } }>;
+  /** Opens an archive destination. Absent: this agent archives nothing. */
+  readonly openPlace?: (place: ArchivePlace, store: string, keyFile?: string) => Objects;
+  readonly runArchiveTask?: RunArchiveTask;
+}
+
 interface Options {
   readonly region: RegionName;
-  readonly parts: Pick<AgentParts, "members" | "openPlace" | "runArchiveTask">;
+  readonly parts: ArchiveParts;
+  /** Whether the agent of that region is alive. */
+  readonly wasHeard: (state: AgentState, region: RegionName) => boolean;
   readonly state: () => AgentState;
 }
 
@@ -60,7 +68,7 @@ export interface Archiving {
   view(): readonly ArchiveView[];
 }
 
-export function startArchiving(runtime: Runtime, { region, parts, state }: Options): Archiving {
+export function startArchiving(runtime: Runtime, { region, parts, state, wasHeard }: Options): Archiving {
   const { members, openPlace, runArchiveTask } = parts;
   const { clock, log, signal } = runtime;
   const { dataStores } = state().topology;

@@ -21,14 +21,8 @@ interface Options {
 
 const answerWithinMs = 2000;
 
-export async function checkPlans({
-  topology,
-  region,
-  prober,
-  commands,
-  plans,
-  measurements,
-}: Options): Promise<readonly PlanCheck[]> {
+export async function checkPlans(options: Options): Promise<readonly PlanCheck[]> {
+  const { topology, region, prober, commands, plans, measurements } = options;
   const facts = plans.facts();
   const all = planNames(topology).flatMap((name) => {
     const plan = plans.expand(name);

@@ -6,13 +6,13 @@ import type { StatusView } from "../../core/model/status.ts";
 import type { CasOutcome } from "../../ports/store.ts";
 import { type Refused, refuse } from "../../runtime/problem.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
-import { failureOf } from "../../runtime/writes.ts";
+import { retry } from "../../runtime/waiting.ts";
+import { failureOf, type StorePorts, writeUntilKnown } from "../../runtime/writes.ts";
 import { answered, answersTo } from "./decisions/answers.ts";
 import { type ExpandedPlan, inCase } from "./decisions/expand.ts";
 import { viewRun } from "./decisions/run-view.ts";
 import { caseOf } from "./decisions/view.ts";
 import { keptMax, type RunRecords } from "./record.ts";
-import { withStartLock } from "./start-lock.ts";
 
 export type RunOutcome = { readonly kind: "taken"; readonly view: RunView } | Refused;
 
@@ -139,4 +139,35 @@ export function createRunRequests(runtime: Runtime, { digest, records, view, exp
 function outcomeOf(outcome: CasOutcome, run: Run): RunOutcome | null {
   if (outcome.kind === "succeeded") return { kind: "taken", view: viewRun(run) };
   return outcome.kind === "conflict" ? null : refuse("HOLDFAST_REQUEST_OUTCOME_UNKNOWN", failureOf(outcome));
+}
+
+const lockKey = "plan-start";
+const pollMs = 50;
+/** A start takes two calls of the control store. A lock that has not changed for this many looks is of an agent that has died. */
+const staleAfterLooks = 100;
+
+/** Lets one start at a time check and write its run, for plans that share an included plan (RUN-6). null: the lock was not free before the signal aborted. */
+async function withStartLock<T>(
+  ports: StorePorts,
+  request: string,
+  signal: AbortSignal,
+  start: () => Promise<T>,
+): Promise<T | null> {
+  let [held, looks] = [0, 0];
+  const lock = await retry(ports.clock, pollMs, signal, async () => {
+    const expect = staleAfterLooks <= looks ? held : 0;
+    const outcome = await writeUntilKnown(
+      ports,
+      lockKey,
+      expect,
+      JSON.stringify({ schema: 1, request }),
+      signal,
+    );
+    if (outcome.kind !== "conflict") return outcome;
+    const revision = outcome.current?.revision ?? 0;
+    [held, looks] = [revision, revision === held ? looks + 1 : 0];
+    return undefined;
+  });
+  if (lock?.kind !== "succeeded") return null;
+  return await start().finally(() => writeUntilKnown(ports, lockKey, lock.revision, null));
 }

@@ -2,15 +2,11 @@
  * Keeps the secrets of all regions the same. The agent that changes one writes it to the control store, encrypted; every other agent
  * saves it in the folder of its host, also after an absence.
  */
+
 import { z } from "zod";
-import type { SecretsOutcome } from "../../agent/api/handlers.ts";
-import type { AgentParts } from "../../agent/parts.ts";
-import { decodeRecord } from "../../agent/store/decode.ts";
-import { encodeTable } from "../../agent/store/table-text.ts";
 import { defaultRole } from "../../core/model/database/postgres.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import { recordKeys } from "../../core/model/record.ts";
-import type { SignedTable } from "../../core/model/routing.ts";
 import {
   type MemberLogins,
   type RevokedCertificate,
@@ -18,28 +14,36 @@ import {
   type SecretsBody,
   type SecretsRecord,
   type SecretsView,
+  type SignedTrust,
   secondOf,
 } from "../../core/model/secrets.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { readAs } from "../../host/files/read-as.ts";
+import type { Database } from "../../ports/database.ts";
+import type { Secrets } from "../../ports/secrets.ts";
 import type { StoredRecord } from "../../ports/store.ts";
-import { problem } from "../../runtime/problem.ts";
-import { writeUntilKnown } from "../../runtime/writes.ts";
+import { type Refused, refuse } from "../../runtime/problem.ts";
+import type { Runtime } from "../../runtime/runtime.ts";
+import { failureOf, writeUntilKnown } from "../../runtime/writes.ts";
 import { changeSecrets, revokedAlready } from "./decisions.ts";
 
 export interface SecretsKeeper {
-  /** Saves secrets that another region has changed. */
-  readonly hear: (record: StoredRecord) => void;
-  /** Reads manual changes of the folder, and retries what failed before. Never rejects. */
-  readonly look: () => Promise<void>;
   view(): Promise<SecretsView>;
   change(body: SecretsBody, signal: AbortSignal): Promise<SecretsOutcome>;
 }
 
-type Parts = Pick<
-  AgentParts,
-  "clock" | "store" | "secrets" | "members" | "planes" | "sign" | "isSigned" | "log" | "certificates"
->;
+export type SecretsOutcome =
+  /** `number`: of the last change; `because`: why it is not a new one, empty: it is. */
+  { readonly kind: "answered"; readonly number: number; readonly because: string } | Refused;
+
+interface SecretsParts {
+  readonly secrets: Secrets;
+  readonly members: ReadonlyMap<string, { readonly database: Pick<Database, "logins"> }>;
+  readonly planes: { trust(notice: SignedTrust, signal: AbortSignal): Promise<readonly string[]> };
+  readonly certificates?: { lag(): readonly string[] };
+  /** Signs the current routing table with the new key, so that the old one can be retired. true: it has that signature. */
+  readonly signTableAgain: (signal: AbortSignal) => Promise<boolean>;
+}
 
 const lookTimeoutMs = 1500;
 
@@ -52,8 +56,14 @@ const secretsRecord = z.looseObject({
   sealed: z.string(),
 });
 
-export function createSecretsKeeper(topology: Topology, region: RegionName, parts: Parts): SecretsKeeper {
-  const { clock, store, secrets, members, log } = parts;
+export function startSecrets(
+  runtime: Runtime,
+  topology: Topology,
+  region: RegionName,
+  parts: SecretsParts,
+): SecretsKeeper {
+  const { clock, store, log } = runtime;
+  const { secrets, members } = parts;
   let last: SecretsRecord | null = null;
   let trouble = "";
   /** Planes that did not accept the secrets of change `number` the last time. */
@@ -86,7 +96,6 @@ export function createSecretsKeeper(topology: Topology, region: RegionName, part
   };
 
   const hear = ({ key, value }: Pick<StoredRecord, "key" | "value">): Promise<void> => {
-    if (key !== recordKeys.secrets) return taking;
     const read = readAs<SecretsRecord>(secretsRecord, value);
     if (read === null) log("alarm", `a record was refused and changes nothing: ${key} does not fit`);
     else last = read;
@@ -120,7 +129,7 @@ export function createSecretsKeeper(topology: Topology, region: RegionName, part
     const signal = clock.timeout(lookTimeoutMs);
     const { number } = secrets;
     const edges = await parts.planes.trust(secrets.trust(), signal);
-    const isSigned = !secrets.alsoBefore.includes("signing-key") || (await signTableAgain(parts, signal));
+    const isSigned = !secrets.alsoBefore.includes("signing-key") || (await parts.signTableAgain(signal));
     const table = isSigned ? [] : ["the routing table still has a signature of the old key"];
     settled = { number, waitsFor: [...edges, ...table] };
   };
@@ -147,23 +156,21 @@ export function createSecretsKeeper(topology: Topology, region: RegionName, part
     if (outcome.kind === "answered" && ["", revokedAlready].includes(outcome.because)) revoked.clear();
   };
 
+  runtime.listeners.add((record) => {
+    if (record.key === recordKeys.secrets)
+      void runtime.spawn("distributing secrets", () => hear(record).then(settle));
+  });
+  // Reads manual changes of the directory, and retries what failed before.
+  runtime.every("reading the secrets", 3000, () =>
+    secrets
+      .look()
+      .then(take)
+      .then(bringRevoked)
+      .then(settle)
+      .catch((error: Error) => tell(error.message)),
+  );
+
   const keeper: SecretsKeeper = {
-    hear(record) {
-      if (record.key !== recordKeys.secrets) return;
-      void hear(record)
-        .then(settle)
-        .catch(() => undefined);
-    },
-    async look() {
-      try {
-        await secrets.look();
-        await take();
-        await bringRevoked();
-        await settle();
-      } catch (error) {
-        tell((error as Error).message);
-      }
-    },
     async view() {
       return {
         region,
@@ -215,12 +222,8 @@ export function createSecretsKeeper(topology: Topology, region: RegionName, part
       }
       if (next.kind === "unchanged") return { kind: "answered", number, because: next.because };
       const text = JSON.stringify(next.record);
-      const outcome = await writeUntilKnown(parts, recordKeys.secrets, found?.revision ?? 0, text, signal);
-      if (outcome.kind === "unknown")
-        return refuse(
-          "HOLDFAST_REQUEST_OUTCOME_UNKNOWN",
-          `it is not known whether the control store took it: ${outcome.because}`,
-        );
+      const outcome = await writeUntilKnown(runtime, recordKeys.secrets, found?.revision ?? 0, text, signal);
+      if (outcome.kind === "unknown") return refuse("HOLDFAST_REQUEST_OUTCOME_UNKNOWN", failureOf(outcome));
       if (outcome.kind === "conflict")
         return refuse("HOLDFAST_REQUEST_CONFLICT", "somebody else has changed them at the same moment");
       await hear({ key: recordKeys.secrets, value: text });
@@ -231,25 +234,6 @@ export function createSecretsKeeper(topology: Topology, region: RegionName, part
   return keeper;
 }
 
-/**
- * Signs the current routing table with the new key, so that the old one can be retired. The old signature must be valid: write access to
- * the store must not be enough to get a table signed. True: the table has a new signature.
- */
-async function signTableAgain(
-  { store, secrets, sign, isSigned }: Parts,
-  signal: AbortSignal,
-): Promise<boolean> {
-  const found = await store.get(recordKeys.routing, signal);
-  const decoded = found && decodeRecord(found.key, found.value);
-  if (!found || decoded?.kind !== "decoded") return true;
-  const signed = decoded.record as SignedTable;
-  if (signed.keyId === secrets.keyId) return true;
-  if (!isSigned(signed)) return false;
-  const text = encodeTable(sign(signed.table));
-  const outcome = await store.compareAndSwap(found.key, found.revision, text, signal);
-  return outcome.kind === "succeeded";
-}
-
 /** Roles of the topology that can get a second login: its name must not be taken by another role. */
 function rolesIn({ dataStores }: Topology): readonly string[] {
   const all = dataStores.flatMap(({ roles = [] }) => roles);
@@ -258,8 +242,4 @@ function rolesIn({ dataStores }: Topology): readonly string[] {
     ({ name, login }) => login && name !== defaultRole && !names.has(secondOf(name)) && name.length <= 61,
   );
   return [...new Set(able.map(({ name }) => name))];
-}
-
-function refuse(code: Parameters<typeof problem>[0], detail: string): SecretsOutcome {
-  return { kind: "refused", problem: problem(code, detail) };
 }

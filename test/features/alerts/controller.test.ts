@@ -6,12 +6,13 @@ import { systemClock } from "../../../src/adapters/system/clock.ts";
 import type { Notice } from "../../../src/core/model/notice.ts";
 import type { StatusView } from "../../../src/core/model/status.ts";
 import type { Topology } from "../../../src/core/model/topology.ts";
-import { createNotifying, type Notifying } from "../../../src/features/alerts/controller.ts";
+import { type Notifying, startAlerts } from "../../../src/features/alerts/controller.ts";
 import type { OpenChannel, SendOutcome } from "../../../src/ports/messenger.ts";
 import type { CasOutcome, Store, StoredRecord } from "../../../src/ports/store.ts";
 import { statusView } from "../../agent/api/fake-handlers.ts";
 import { threeRegions } from "../../agent/three-regions.ts";
 import { alerting } from "../../diagnostics.ts";
+import { manualRuntime } from "../../runtime/runtimes.ts";
 
 const plan = ["west", "central", "north"];
 const topology: Topology = {
@@ -39,16 +40,22 @@ class Agents {
   /** The store answers, and is full. */
   isFull = false;
   #record: StoredRecord | null = null;
-  readonly #agents = new Map<string, Notifying>();
+  readonly #agents = new Map<string, Notifying & Pick<ReturnType<typeof manualRuntime>, "hear" | "look">>();
 
   constructor() {
     for (const region of plan) {
-      const notifying = createNotifying({
+      const runtime = manualRuntime({
+        store: {
+          compareAndSwap: async (key: string, expect: number, value: string) =>
+            this.#swap(key, expect, value),
+        } as unknown as Store,
+        clock: { ...systemClock, now: () => this.now, wall: () => this.now },
+      });
+      const notifying = startAlerts(runtime, {
         topology,
         region,
         view: () => this.#view(region),
         trail: {
-          recent: () => ({ since: 0, changes: [], samples: [] }),
           standing: () =>
             [
               ...[...this.silent].map(([name, since]) => [`region-silent/${name}`, since] as const),
@@ -59,13 +66,7 @@ class Agents {
             })),
         },
         parts: {
-          store: {
-            compareAndSwap: async (key: string, expect: number, value: string) =>
-              this.#swap(key, expect, value),
-          } as unknown as Store,
-          clock: { ...systemClock, now: () => this.now, wall: () => this.now },
           silence: (name) => (this.cutOff.has(region) || this.silent.has(name) ? 60_000 : 100),
-          log: () => undefined,
           channels: new Map<string, OpenChannel>([
             [
               "on-call",
@@ -83,9 +84,8 @@ class Agents {
             ["alerts", { kind: "alerts", sink: { post: () => new Promise(() => undefined) } }],
           ]),
         },
-        signal: new AbortController().signal,
       });
-      this.#agents.set(region, notifying);
+      this.#agents.set(region, { ...notifying, hear: runtime.hear, look: runtime.look });
     }
   }
 
@@ -105,7 +105,7 @@ class Agents {
     }
   }
 
-  agent(region: string): Notifying {
+  agent(region: string) {
     const found = this.#agents.get(region);
     assert.ok(found);
     return found;

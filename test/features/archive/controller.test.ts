@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
+import { wasHeard } from "../../../src/agent/status/served-by.ts";
 import type { ArchiveRecord } from "../../../src/core/model/archive.ts";
 import { HoldfastError } from "../../../src/core/model/error-code.ts";
 import { speaks } from "../../../src/core/model/formats.ts";
@@ -69,7 +70,7 @@ function agentAt(
   };
   const ending = new AbortController();
   const runtime = timedRuntime(parts as unknown as Ports, ending.signal);
-  const options = { region: "west", parts, state: () => state };
+  const options = { region: "west", parts, state: () => state, wasHeard };
   const archiving = startArchiving(runtime, options as unknown as Parameters<typeof startArchiving>[1]);
   return {
     archiving: { ...archiving, hear: runtime.hear },

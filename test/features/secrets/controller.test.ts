@@ -17,11 +17,13 @@ import {
 } from "../../../src/adapters/adapters.ts";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
 import type { AgentParts } from "../../../src/agent/parts.ts";
+import { signTableAgain } from "../../../src/agent/store/sign-table.ts";
 import type { RoutingTable, SignedTable } from "../../../src/core/model/routing.ts";
 import type { SecretsBody } from "../../../src/core/model/secrets.ts";
-import { createSecretsKeeper } from "../../../src/features/secrets/controller.ts";
+import { startSecrets } from "../../../src/features/secrets/controller.ts";
 import type { Store } from "../../../src/ports/store.ts";
 import { threeRegions } from "../../agent/three-regions.ts";
+import { manualRuntime } from "../../runtime/runtimes.ts";
 
 const root = mkdtempSync(join(tmpdir(), "holdfast-keepers-"));
 const soon = () => AbortSignal.timeout(5000);
@@ -34,6 +36,15 @@ after(async () => {
   await store.close();
   rmSync(root, { recursive: true, force: true });
 });
+
+function keeperOf(name: string, parts: AgentParts) {
+  const runtime = manualRuntime(parts);
+  const keeper = startSecrets(runtime, threeRegions(), name, {
+    ...parts,
+    signTableAgain: (signal) => signTableAgain(parts, signal),
+  });
+  return { ...keeper, hear: runtime.hear, look: runtime.look };
+}
 
 /** `refuses`: what its edge says to every notice. */
 function region(name: string, from?: SecretsFolder) {
@@ -57,7 +68,7 @@ function region(name: string, from?: SecretsFolder) {
     parts,
     edge,
     log,
-    keeper: createSecretsKeeper(threeRegions(), name, parts as unknown as AgentParts),
+    keeper: keeperOf(name, parts as unknown as AgentParts),
   };
 }
 
@@ -134,7 +145,7 @@ test("what was revoked on one host while the store was away comes to all regions
     compareAndSwap: store.compareAndSwap.bind(store),
   };
   const parts = { ...west.parts, store: its } as unknown as AgentParts;
-  const alone = createSecretsKeeper(threeRegions(), "west", parts);
+  const alone = keeperOf("west", parts);
   const certificates = [{ serial: "4ABC", process: "edge edge-west" }];
   assert.equal(await revokeHere(west.secrets.folder, certificates, 1), "");
   await alone.look();

@@ -30,6 +30,13 @@ export interface Scenario extends Pick<Hooks, "topology" | "effects" | "onSwitch
 const shape = { ...plainShape, edges: 3 };
 export const baseTopology: Topology = topologyOf(shape);
 
+/** Kind -> duration in milliseconds. The first is shorter than a lease. Three seeds in a row give each step each of them. */
+const deaths: readonly (readonly [FaultKind, number])[] = [
+  ["crash-agent", 600],
+  ["kill-region", 9000],
+  ["crash-agent", 9000],
+];
+
 /** Kind -> size. */
 const background: readonly (readonly [FaultKind, number])[] = [
   ["store-loses-replies", 0.5],
@@ -55,8 +62,8 @@ export async function crashRun(create: (stage: Stage) => Scenario, seed: number,
     step({ region }) {
       if (++steps !== killAt) return;
       const a = agents.findIndex((agent) => agent.region === region);
-      const kind = chance.pick(["crash-agent", "crash-agent", "kill-region"] as const);
-      inflictor.inflict(fault(kind, kernel.now, { a, lasts: millis(chance.pick([600, 2000, 9000])) }));
+      const [kind, lastsMs] = deaths[(seed + killAt) % deaths.length] ?? ["crash-agent", 0];
+      inflictor.inflict(fault(kind, kernel.now, { a, lasts: millis(lastsMs) }));
     },
     read: <R>(key: string) => (world.store.records.get(key)?.record ?? undefined) as R | undefined,
     violate: (rule, text) => kernel.violate(rule, text),
