@@ -117,10 +117,12 @@ try {
   const client = await connect(world.databaseUrl(ports.edgeTcp, host));
   const lost = await writers.lost(client);
   await client.end();
-  const { fromOldPrimary, acknowledged } = writers;
-  console.log(`${acknowledged.length} rows acknowledged, ${lost} lost, ${fromOldPrimary} by an old primary`);
+  const { fromOldPrimary, late, acknowledged } = writers;
+  console.log(
+    `${acknowledged.length} rows acknowledged, ${lost} lost, ${fromOldPrimary} by an old primary, ${late} arrived late`,
+  );
   for (const { because } of observer.seen.incidents.values()) console.log(`incident: ${because}`);
-  writeResults(values.json, { results, acknowledged: acknowledged.length, lost, fromOldPrimary });
+  writeResults(values.json, { results, acknowledged: acknowledged.length, lost, fromOldPrimary, late });
   const hasMoved = results.some(({ primaryMoves, evacuated }) => 0 < primaryMoves + evacuated.length);
   process.exitCode = lost + fromOldPrimary === 0 && !(all === calm && hasMoved) ? 0 : 1;
 } finally {

@@ -77,12 +77,12 @@ try {
   const client = await connect(edgeUrl(primaryRegionOf(lab)));
   const lost = await writers.lost(client);
   await client.end();
-  const { fromOldPrimary, acknowledged } = writers;
+  const { fromOldPrimary, late, acknowledged } = writers;
   console.log(
-    `${acknowledged.length} rows acknowledged, ${lost} lost, ${fromOldPrimary} by an old primary; all standbys stream`,
+    `${acknowledged.length} rows acknowledged, ${lost} lost, ${fromOldPrimary} by an old primary, ${late} arrived late; all standbys stream`,
   );
   for (const { because } of observer.seen.incidents.values()) console.log(`incident: ${because}`);
-  writeResults(values.json, { results, acknowledged: acknowledged.length, lost, fromOldPrimary });
+  writeResults(values.json, { results, acknowledged: acknowledged.length, lost, fromOldPrimary, late });
   process.exitCode = lost + fromOldPrimary === 0 && results.every(({ isMet }) => isMet) ? 0 : 1;
 } finally {
   await lab.close();

@@ -1,12 +1,14 @@
 /** Clients that insert rows through several addresses, and what their acknowledgements show: pauses, lost rows and two writers. */
 import { setTimeout as pause } from "node:timers/promises";
 import { Client } from "pg";
+import { groupBy } from "../../src/core/model/primitives/group-by.ts";
 
 export interface Acknowledged {
   readonly id: number;
   /** Epoch of the primary that committed the row. */
   readonly epoch: number;
   readonly writer: string;
+  readonly sentAt: number;
   readonly at: number;
 }
 
@@ -35,13 +37,26 @@ export class Writers {
     return Math.round(Math.max(...times.slice(1).map((at, index) => at - (times[index] as number))));
   }
 
-  /** Acknowledgements of an epoch that arrived after one of a later epoch. */
+  /** Acknowledgements of an epoch for statements that were sent after a later epoch had acknowledged one. */
   get fromOldPrimary(): number {
-    let highest = 0;
-    return this.acknowledged.filter(({ epoch }) => {
-      highest = Math.max(highest, epoch);
-      return epoch < highest;
-    }).length;
+    return this.#afterSuccessor("sentAt");
+  }
+
+  /**
+   * Acknowledgements of an epoch that arrived after one of a later epoch, as after a retransmission. If the row is not `lost`, the
+   * successor had it when it was promoted, so the commit came first (ORACLE-3).
+   */
+  get late(): number {
+    return this.#afterSuccessor("at");
+  }
+
+  #afterSuccessor(time: "sentAt" | "at"): number {
+    const firsts = [...groupBy(this.acknowledged, ({ epoch }) => epoch).values()].flatMap((all) =>
+      all.slice(0, 1),
+    );
+    return this.acknowledged.filter((one) =>
+      firsts.some(({ epoch, at }) => one.epoch < epoch && at < one[time]),
+    ).length;
   }
 
   /** Acknowledged rows that the database lacks. */
@@ -62,12 +77,12 @@ export class Writers {
     while (!this.#isStopped) {
       try {
         client ??= await connect(url);
-        const id = this.#nextId++;
+        const [id, sentAt] = [this.#nextId++, performance.now()];
         const { rows } = await client.query<{ epoch: string }>(
           "insert into ticks values ($1) returning (select epoch from holdfast.epoch)",
           [id],
         );
-        this.acknowledged.push({ id, epoch: Number(rows[0]?.epoch), writer, at: performance.now() });
+        this.acknowledged.push({ id, epoch: Number(rows[0]?.epoch), writer, sentAt, at: performance.now() });
       } catch {
         void client?.end().catch(() => undefined);
         client = null;

@@ -35,12 +35,21 @@ const soon = () => AbortSignal.timeout(20_000);
 
 function topologyWith(fields: string, mode = "auto") {
   const endpoints = names.map((region, at) => `{ region: ${region}, url: "http://127.0.0.1:${1300 + at}" }`);
+  const members = names.map(
+    (region, at) =>
+      `{ name: pg-${region}, region: ${region}, dataDir: /nowhere/pg-${region}, address: "127.0.0.1:${1100 + at}", gate: "127.0.0.1:${1200 + at}" }`,
+  );
   const documents = [
     `Topology\nmetadata: { name: shop }\nspec: { mode: ${mode}, store: { embedded: { path: /nowhere/store.db } } }`,
     ...names.flatMap((name, at) => [
       `Region\nmetadata: { name: ${name} }\nspec: { jurisdiction: eu, agent: "127.0.0.1:${1000 + at}", capacity: { requestsPerSecond: 100 } }`,
       `Edge\nmetadata: { name: edge-${name} }\nspec: { region: ${name}, http: "127.0.0.1:${1400 + at}", admin: "127.0.0.1:${1500 + at}", stateDir: /nowhere/${name} }`,
     ]),
+    ...(fields.includes("dataStores")
+      ? [
+          `DataStore\nmetadata: { name: db }\nspec:\n  engine: postgresql\n  replication: { synchronous: {} }\n  members: [${members.join(", ")}]`,
+        ]
+      : []),
     `Service\nmetadata: { name: web }\nspec:\n  objectives: { availability: 99%, rto: 1m, rpo: 0s }\n  endpoints: [${endpoints.join(", ")}]\n  ${fields}`,
   ];
   const text = documents.map((one) => `apiVersion: holdfast/v1\nkind: ${one}\n`).join("---\n");
@@ -137,7 +146,8 @@ async function deployment(fields = "", mode = "auto") {
         drains[stored.key.slice(6)] = { record: decoded.record as DrainRecord, revision: stored.revision };
       else for (const one of all) one.hear(stored);
     }
-    const facts = { stores: {}, regions: {}, health: {}, modes: {}, drains: drainsOf({ drains }) };
+    const stores = { db: { epoch: 1, writer: "pg-west", changing: false } };
+    const facts = { stores, regions: {}, health: {}, modes: {}, drains: drainsOf({ drains }) };
     const table = compileTable({
       topology,
       facts,
@@ -282,6 +292,24 @@ test("a dependency that fails from one region evacuates it, and one that only th
   assert.deepEqual(world.drains(), ["west 100"]);
   await world.run(3, 600_000);
   assert.deepEqual(world.drains(), ["west 100"]);
+});
+
+test("a region that is cut off from the primary is evacuated until it reaches it, but not if no region reaches it", async () => {
+  await using world = await deployment("dataStores: [db]");
+  await world.run(1);
+  world.faults.traffic.set("central", { ...failingIn("central", "north"), samples: [], unreached: ["db"] });
+  world.faults.dependency = ["central", "north"];
+  await world.run(20);
+  assert.deepEqual(world.drains(), []);
+  world.faults.dependency = ["central"];
+  await world.run(6);
+  assert.deepEqual(world.drains(), ["central 100"]);
+  world.faults.traffic.clear();
+  await world.run(3, 600_000);
+  assert.deepEqual(world.drains(), ["central 100"]);
+  world.faults.dependency = [];
+  await world.run(3);
+  assert.deepEqual(world.drains(), ["central 95"]);
 });
 
 test("an automatic evacuation takes the region out of DNS and HAProxy, and the return puts it back", async () => {

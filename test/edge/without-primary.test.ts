@@ -98,3 +98,14 @@ test("servez names why an edge cannot serve, and recovers without any request of
   await world.lead(2, { regions: { west: "draining", central: "active", east: "standby" } });
   assert.equal(await world.ask("/.holdfast/servez/orders"), "503 region-drained");
 });
+
+test("writes stop waiting for a primary that only this edge cannot reach once its region is evacuated", async () => {
+  await using world = await startWorld({ holdMaxMs: 200 });
+  await world.lead(1);
+  await until(async () => (await world.ask("/.holdfast/servez")) === "503 no-primary", "it is out", 30_000);
+  world.fault.status = 200;
+  assert.match(await world.ask("/", "POST"), /^503/);
+  await world.lead(1, { drains: { "west/orders": 1 } });
+  await until(async () => (await world.ask("/.holdfast/servez")) === "503 no-primary", "it is out", 30_000);
+  assert.deepEqual([await world.ask("/", "POST"), world.fault.requests], ["200", 1]);
+});

@@ -74,6 +74,13 @@ export class Measurements {
     return this.#byEdges.get(region)?.get(service) ?? this.#all.get(service) ?? null;
   }
 
+  /** Data stores whose primary does not respond to the edges of this region. */
+  get unreached(): ReadonlySet<StoreName> {
+    return new Set(
+      [...(this.#byEdges.get(this.#region)?.values() ?? [])].flatMap((one) => one.unreached ?? []),
+    );
+  }
+
   isSurge(service: ServiceName): boolean {
     return isSurge(this.#rates.get(service) ?? unknownRate, this.#rateOf(service));
   }

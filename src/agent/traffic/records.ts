@@ -16,7 +16,7 @@ const reportShape = z.object({
     z.object({ ...about, cause: z.string(), brake: z.string(), evidence: z.string(), because: z.string() }),
   ),
   failing: z.array(z.object({ ...about, responses: z.number(), failed: z.number(), meanMs: z.number() })),
-  /** `service/dependency` -> `failing`, or `passing` while another region reports it as failing. */
+  /** `service/dependency`, or `/store` for a primary -> `failing`, or `passing` while another region reports it as failing. */
   dependencies: z.record(z.string(), z.string()),
 });
 

@@ -21,6 +21,12 @@ export interface CheckResult {
 
 export const passing: CheckResult = { finding: null, doPass: true };
 
+/** The first finding, and whether all pass. */
+export function together(results: readonly CheckResult[]): CheckResult {
+  const finding = results.find((result) => result.finding !== null)?.finding ?? null;
+  return { finding, doPass: results.every(({ doPass }) => doPass) };
+}
+
 export interface SyntheticFacts {
   readonly rules: TrafficFailoverRules;
   /** The endpoint that would get this region's requests; undefined: there is none. */

@@ -1,6 +1,6 @@
 /** Traffic failover in an agent: once a second it reads the measurements, applies the rules of the core, and writes drains (ADR 0054). */
 
-import type { RegionName } from "../../core/model/id.ts";
+import type { RegionName, StoreName } from "../../core/model/id.ts";
 import { entranceOf } from "../../core/model/journey.ts";
 import { livingOf } from "../../core/model/life.ts";
 import type { DependencyView } from "../../core/model/review/checks.ts";
@@ -23,7 +23,7 @@ import { brakeFactsOf, type DrainState, writeDrain } from "./automatic-drains.ts
 import { createDependencyChecks } from "./dependency-checks.ts";
 import { Measurements } from "./measurements.ts";
 import { createTrafficRecords } from "./records.ts";
-import { type CheckResult, createSyntheticChecks, passing } from "./synthetic-checks.ts";
+import { type CheckResult, createSyntheticChecks, passing, together } from "./synthetic-checks.ts";
 
 interface Options {
   readonly topology: Topology;
@@ -56,6 +56,7 @@ export function createTrafficFailover(options: Options): TrafficFailover {
   const hasEntrance = entranceOf(topology, self) !== null;
   /** Drain -> its order, and when this process first saw it (ORDER-2). */
   const seen = new Map<string, { readonly revision: number; readonly at: InstantMs }>();
+  const regionsUsing = regionsUsingStores(topology);
   let held: readonly HeldEvacuation[] = [];
 
   const automaticOrder = (service: Service, region: RegionName) => {
@@ -72,7 +73,8 @@ export function createTrafficFailover(options: Options): TrafficFailover {
   };
 
   const probe = (service: Service, probed: Probed): CheckResult => {
-    if (service.journeys.length === 0 && !service.dependencies) return passing;
+    const primaries = service.dataStores.flatMap((store) => probed.primaries.get(store) ?? []);
+    if (service.journeys.length === 0 && !service.dependencies && primaries.length === 0) return passing;
     if (!service.endpoints.some(({ region }) => region === self)) return passing;
     const others = targetsOf(service).filter(({ region }) => region !== self);
     const journeys = checkJourneys(service, {
@@ -87,7 +89,23 @@ export function createTrafficFailover(options: Options): TrafficFailover {
     const living = others.filter(({ region }) => probed.living.includes(region));
     const reports = new Map(living.map(({ region }) => [region, records.reportOf(region)]));
     const needed = dependencies.check(service, probed.dependencies, reports);
-    return { finding: journeys.finding ?? needed.finding, doPass: journeys.doPass && needed.doPass };
+    // The link to the primary's region may be the only one that this region has left.
+    const hasWayOut = living.some(
+      ({ region }) => (probed.sees[`${service.name}/${region}`] ?? "up") === "up",
+    );
+    return together([journeys, needed, ...(hasWayOut ? primaries : [])]);
+  };
+
+  /** The data stores whose primary this region does not reach. */
+  const checkPrimaries = (living: readonly RegionName[]): Probed["primaries"] => {
+    const { unreached } = measurements;
+    const results = [...regionsUsing].map(([store, regions]) => {
+      const others = living.filter((name) => name !== self && regions.has(name));
+      const gate = state().routing.signed?.table.stores[store]?.writer?.gate ?? null;
+      const reports = new Map(others.map((name) => [name, records.reportOf(name)]));
+      return [store, dependencies.checkPrimary(store, gate, unreached.has(store), reports)] as const;
+    });
+    return new Map(results.filter(([, result]) => result !== passing));
   };
 
   const considerLeaving = async (service: Service, facts: RegionFacts): Promise<HeldEvacuation | null> => {
@@ -158,7 +176,8 @@ export function createTrafficFailover(options: Options): TrafficFailover {
     }
     const { journeys = [], dependencies: last = [], regions } = view;
     const sees = regions.find(({ name }) => name === self)?.sees ?? {};
-    const probed = { journeys, dependencies: last, living: livingOf(regions), sees };
+    const living = livingOf(regions);
+    const probed = { journeys, dependencies: last, living, sees, primaries: checkPrimaries(living) };
     const found: HeldEvacuation[] = [];
     for (const service of topology.services) found.push(...(await consider(service, probed)));
     held = found.slice(0, reportedMax);
@@ -185,10 +204,20 @@ export function createTrafficFailover(options: Options): TrafficFailover {
   };
 }
 
+/** Data store -> the regions with an endpoint of a service that uses it. */
+function regionsUsingStores({ services }: Topology): ReadonlyMap<StoreName, ReadonlySet<RegionName>> {
+  const regions = new Map<StoreName, Set<RegionName>>();
+  for (const { dataStores, endpoints } of services)
+    for (const store of dataStores)
+      regions.set(store, new Set([...(regions.get(store) ?? []), ...endpoints.map(({ region }) => region)]));
+  return regions;
+}
+
 /** What the regular checks of this agent have shown. */
 interface Probed {
   readonly journeys: readonly JourneyView[];
   readonly dependencies: readonly DependencyView[];
   readonly living: readonly RegionName[];
   readonly sees: Readonly<Record<string, string>>;
+  readonly primaries: ReadonlyMap<StoreName, CheckResult>;
 }

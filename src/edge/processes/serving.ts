@@ -187,7 +187,12 @@ export class Serving implements Front {
 
   traffic(): readonly ServiceTraffic[] {
     const now = monotonicNow();
-    return [...this.#plans.all].flatMap((plan) => plan.trafficAt(now) ?? []);
+    const { failing } = this.#writers;
+    return [...this.#plans.all].flatMap((plan) => {
+      const traffic = plan.trafficAt(now);
+      const unreached = traffic ? failing.filter((store) => plan.route.dataStores.includes(store)) : [];
+      return traffic && 0 < unreached.length ? { ...traffic, unreached } : (traffic ?? []);
+    });
   }
 
   state(): ServingState {

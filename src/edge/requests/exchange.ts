@@ -41,7 +41,7 @@ import type { ExchangeRequest, ExchangeScope, ExchangeWorld } from "./exchange-w
 import { HeldRequest, type Pause } from "./held-request.ts";
 import { Measurement } from "./measurement.ts";
 import { OutgoingRequest } from "./outgoing-request.ts";
-import { mayRetryForPrimary, takeRetryForPrimary } from "./primary-retry.ts";
+import { mayRetryForPrimary, takeRetryForPrimary, waitsForPrimary } from "./primary-retry.ts";
 import { type Problem, problemBody } from "./problem.ts";
 import { refresh } from "./refresh.ts";
 import {
@@ -137,7 +137,7 @@ export class Exchange implements AttemptListener {
     if (treatment === "stale" && this.#serveStale(`level ${stand.level}`)) return false;
     if (this.#reuse()) return false;
     const needsPrimary = !safe || 0 < this.#primaryRetries;
-    const writerFailing = needsPrimary && this.#world.writers.isFailing(route.dataStores);
+    const writerFailing = needsPrimary && waitsForPrimary(this.#scope);
     const write = holdForWriter(table, route, { safe: !needsPrimary, idempotent, writerFailing });
     if (write.kind === "hold") {
       this.#hold(write.because, { isTold: true });

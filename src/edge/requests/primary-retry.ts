@@ -6,6 +6,7 @@
  * the service's response.
  */
 import type { InstantMs } from "../../core/model/time.ts";
+import { drainName } from "../../core/model/traffic/drain.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import { holdLeftMs, mayResendNow } from "./allowance.ts";
 import { type ExchangeScope, isStream } from "./exchange-world.ts";
@@ -21,6 +22,19 @@ export function mayRetryForPrimary(
 ): boolean {
   if (!request.safe || isStream(request) || plan.route.dataStores.length === 0) return false;
   return retries < retriesMax && 0 < holdLeftMs(plan, arrivedAt) && mayResendNow(plan);
+}
+
+/**
+ * Whether requests that need the primary wait for it. They do not if the service has been evacuated from this region and the outage has
+ * outlasted an ordinary failover, since the other regions may reach a primary that this edge does not.
+ */
+export function waitsForPrimary({ world, plan }: ExchangeScope): boolean {
+  const { dataStores, rules } = plan.route;
+  if (!world.writers.isFailing(dataStores)) return false;
+  const outForMs = world.outages.outForMs(dataStores);
+  const isEvacuated =
+    plan.table.drains?.[drainName({ region: plan.sampler.ownRegion, service: plan.name })] !== undefined;
+  return !isEvacuated || outForMs <= rules.holdMaxMs / 2;
 }
 
 /** Takes the retry from the budget if there was an outage during the try that began at `since`. */

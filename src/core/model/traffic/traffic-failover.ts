@@ -1,6 +1,6 @@
 /** The types of traffic failover: its thresholds, what edges measure, and what agents conclude (ADR 0054). */
 
-import type { RegionName, ServiceName } from "../id.ts";
+import type { RegionName, ServiceName, StoreName } from "../id.ts";
 import { groupBy } from "../primitives/group-by.ts";
 import type { SpanMs } from "../time.ts";
 
@@ -73,6 +73,8 @@ export interface ServiceTraffic {
   /** The edge's own region, while it is much slower than usual. */
   readonly slowed: readonly RegionName[];
   readonly samples: readonly RequestSample[];
+  /** Data stores of the service whose primary does not respond to the edge. Absent: none. */
+  readonly unreached?: readonly StoreName[];
 }
 
 export type EvacuationCause = "errors" | "latency" | "journey" | "dependency";
@@ -150,6 +152,7 @@ export function sumTotals(all: readonly ResponseTotals[]): ResponseTotals {
 export function mergeTraffic(all: readonly ServiceTraffic[]): readonly ServiceTraffic[] {
   return [...groupBy(all, ({ service }) => service)].map(([service, reports]) => {
     const successes = reports.flatMap(({ succeededMsAgo }) => succeededMsAgo ?? []);
+    const unreached = [...new Set(reports.flatMap((report) => report.unreached ?? []))];
     const regions = groupBy(
       reports.flatMap((report) => report.regions),
       ({ region }) => region,
@@ -161,6 +164,7 @@ export function mergeTraffic(all: readonly ServiceTraffic[]): readonly ServiceTr
       regions: [...regions].map(([region, totals]) => ({ region, ...sumTotals(totals) })),
       slowed: [...new Set(reports.flatMap(({ slowed }) => slowed))],
       samples: reports.flatMap(({ samples }) => samples),
+      ...(0 < unreached.length && { unreached }),
     };
   });
 }

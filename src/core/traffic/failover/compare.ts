@@ -4,7 +4,7 @@
  *
  * - COMPARE-1. A region is worse only by more than chance, and by more than the service's threshold. Equally bad regions do not differ.
  * - COMPARE-2. The difference must have lasted for `lastsMs`, and must still be there.
- * - COMPARE-3. A region that rejects or fails the requests instead is not better.
+ * - COMPARE-3. A region that rejects or fails the requests instead, or lets them hang, is not better.
  * - COMPARE-4. If the other clients, or the other routes, are served well, one client or one route is the cause and not the region.
  * - COMPARE-5. Requests that fail in every region do not hide a difference among the others.
  */
@@ -47,6 +47,9 @@ const windowsMs: readonly SpanMs[] = [10_000, samplesKeptMs];
 const slowExcess = 0.25;
 /** Of the latency elsewhere. The upper quartile needs fewer requests, and the median is not moved by a long tail. */
 const quantiles = [0.75, 0.5];
+/** A request hangs if it takes this long, and `slowdown` times as long as nearly all requests elsewhere. */
+export const hangsAfterMs: SpanMs = 1000;
+const nearlyAll = 0.99;
 /** COMPARE-2: one of this many newest requests must be bad. */
 const newestCount = 30;
 /** COMPARE-4: fewer other requests do not show that the region serves them well. */
@@ -78,9 +81,8 @@ export function compareRegion(request: ComparisonArguments): RegionComparison {
     const here = randomized.filter((sample) => sample.region === region);
     const elsewhere = randomized.filter((sample) => sample.region !== region);
     const all = recent.filter((sample) => sample.region === region);
-    const latencies = comparesLatency
-      ? quantiles.map((quantile) => latencyOf(elsewhere, quantile, rules))
-      : [];
+    const slowness = (quantile: number) => latencyOf(elsewhere, quantile, rules);
+    const latencies = comparesLatency ? [...quantiles.map(slowness), hangsOf(elsewhere, rules)] : [];
     const measures = [errorsOf(rules), ...latencies];
     return measures.map((measure) => compareBy(measure, { here, elsewhere, all }, request));
   });
@@ -120,6 +122,12 @@ function latencyOf(
   };
 }
 
+/** A request that hangs is as bad for its client as one that fails, so the threshold for errors applies. */
+function hangsOf(elsewhere: readonly RequestSample[], rules: TrafficFailoverRules): Measure {
+  const slowAboveMs = Math.max(rules.slowAboveMs, hangsAfterMs);
+  return { ...latencyOf(elsewhere, nearlyAll, { ...rules, slowAboveMs }), excess: rules.errorRate };
+}
+
 type Sides = Readonly<Record<"here" | "elsewhere" | "all", readonly RequestSample[]>>;
 
 function compareBy(
@@ -141,6 +149,9 @@ function compareBy(
   const gain = shareOf(count(here, isUnserved)) - shareOf(count(elsewhere, isUnserved));
   if (gain < (measure.cause === "errors" ? measure.excess / 2 : -slowExcess / 2))
     return { kind: "same", compared: ours.total };
+  const [lostHere, lostElsewhere] = [count(here, isLost), count(elsewhere, isLost)];
+  if (measure.cause === "errors" && evidenceOfWorse(lostHere, lostElsewhere) < strictness.evidence)
+    return { kind: "unclear" };
   const others = [...new Set(elsewhere.map((sample) => sample.region))].sort().join(" and ");
   const evidence = `${ours.bad} of ${ours.total} compared requests ${measure.what} in ${region}, ${count(elsewhere, measure.isBadHere).bad} of ${theirs.total} in ${others}`;
   const source = isOnlySource(all, "client", measure)
@@ -149,6 +160,11 @@ function compareBy(
       ? "one-route"
       : "region";
   return { kind: "worse", cause: measure.cause, evidence, source };
+}
+
+function isLost({ outcome, tookMs }: RequestSample): boolean | null {
+  if (outcome !== "open") return outcome === "failed";
+  return hangsAfterMs < tookMs ? true : null;
 }
 
 function count(samples: readonly RequestSample[], isBad: Measure["isBadHere"]): Share {

@@ -2,13 +2,14 @@
 import { invariant } from "../../model/primitives/invariant.ts";
 import type { InstantMs, SpanMs } from "../../model/time.ts";
 import { type ResponseTotals, totalsOverMs } from "../../model/traffic/traffic-failover.ts";
+import { hangsAfterMs } from "./compare.ts";
 
 const seconds = totalsOverMs / 1000;
 
 export class RecentResponses {
   readonly #slots = Array.from({ length: seconds }, () => ({
     ...{ second: Number.NEGATIVE_INFINITY },
-    ...{ responses: 0, failed: 0, slow: 0, sumMs: 0 },
+    ...{ responses: 0, failed: 0, slow: 0, overdue: 0, sumMs: 0 },
   }));
 
   add(now: InstantMs, tookMs: SpanMs, isFailed: boolean, isSlow: boolean): void {
@@ -21,21 +22,24 @@ export class RecentResponses {
 
   /** Counts a request as slow whose response has not come yet. */
   addOverdue(now: InstantMs): void {
-    this.#slotAt(now).slow++;
+    const slot = this.#slotAt(now);
+    slot.slow++;
+    slot.overdue++;
   }
 
   forgetSlow(): void {
-    for (const slot of this.#slots) slot.slow = 0;
+    for (const slot of this.#slots) slot.slow = slot.overdue = 0;
   }
 
   /** Of the current second and those before it. */
-  over(spanMs: SpanMs, now: InstantMs): ResponseTotals & { readonly slow: number } {
-    const sum = { responses: 0, failed: 0, slow: 0, sumMs: 0 };
+  over(spanMs: SpanMs, now: InstantMs): ResponseTotals & Readonly<Record<"slow" | "overdue", number>> {
+    const sum = { responses: 0, failed: 0, slow: 0, overdue: 0, sumMs: 0 };
     for (const slot of this.#slots) {
       if (slot.second <= Math.floor((now - spanMs) / 1000)) continue;
       sum.responses += slot.responses;
       sum.failed += slot.failed;
       sum.slow += slot.slow;
+      sum.overdue += slot.overdue;
       sum.sumMs += slot.sumMs;
     }
     return sum;
@@ -45,7 +49,8 @@ export class RecentResponses {
     const second = Math.floor(now / 1000);
     const slot = this.#slots[second % seconds];
     invariant(slot !== undefined, `no slot for the instant ${now}`);
-    if (slot.second !== second) Object.assign(slot, { second, responses: 0, failed: 0, slow: 0, sumMs: 0 });
+    if (slot.second !== second)
+      Object.assign(slot, { second, responses: 0, failed: 0, slow: 0, overdue: 0, sumMs: 0 });
     return slot;
   }
 }
@@ -89,11 +94,13 @@ export class UsualLatency {
     });
     // The lower bound of the median's bucket, so that a slowdown by `factor` is not missed.
     const ms = Math.max(leastMs, factor * 2 ** ((median - 1) / 2));
-    return { ms, usualShare: above(ms) / total };
+    return { ms, usualShare: above(ms) / total, overdueShare: above(Math.max(ms, hangsAfterMs)) / total };
   }
 }
 
 export interface SlowLimit {
   readonly ms: SpanMs;
   readonly usualShare: number;
+  /** The share of the responses that usually are slow and take so long that they seem to hang. */
+  readonly overdueShare: number;
 }

@@ -2,13 +2,13 @@
  * Decides from the responses of one region whether it is worth comparing with another, and for which requests. A suspicion moves no
  * traffic by itself.
  *
- * - SUSPECT-1. A region is suspected while too many of its requests fail, or take much longer than usual.
+ * - SUSPECT-1. A region is suspected while too many of its requests fail, hang, or take much longer than usual.
  * - SUSPECT-2. Only routes and clients that had a bad response are compared, so that a crawler sends no other user elsewhere.
  * - SUSPECT-3. What is no better elsewhere becomes the usual state. Errors are then compared again after a pause, or when they increase.
  */
 
 import type { InstantMs, SpanMs } from "../../model/time.ts";
-import { evidenceOfWorse } from "../../model/traffic/significance.ts";
+import { evidenceOfWorse, type Share, shareOf } from "../../model/traffic/significance.ts";
 import { type TrafficFailoverRules, totalsOverMs } from "../../model/traffic/traffic-failover.ts";
 import { RecentResponses, type SlowLimit, UsualLatency } from "./recent.ts";
 
@@ -19,7 +19,7 @@ const badMin = 3;
 const slowExcess = 0.25;
 const slowEvidence = 8;
 /** The limit for slow requests until the usual latency is known. */
-const slowAtFirstMs: SpanMs = 1000;
+const slowAtFirst: SlowLimit = { ms: 1000, usualShare: 0, overdueShare: 0 };
 const lastsMs: SpanMs = 10_000;
 const pauseMs: SpanMs = 60_000;
 /** With bad responses for this many routes, or clients, all are compared: some services have a route for each page. */
@@ -36,7 +36,7 @@ export class Suspicion {
   readonly #usual = new UsualLatency();
   readonly #routes = new Map<number, InstantMs>();
   readonly #clients = new Map<number, InstantMs>();
-  #slow: SlowLimit = { ms: slowAtFirstMs, usualShare: 0 };
+  #slow = slowAtFirst;
   #learntAt: InstantMs = Number.NEGATIVE_INFINITY;
   #accepted = { failedShare: 0, until: Number.NEGATIVE_INFINITY };
   /** When the current suspicion began, and when it ends unless more responses are bad. */
@@ -48,7 +48,7 @@ export class Suspicion {
   isSlow(tookMs: SpanMs, rules: TrafficFailoverRules, now: InstantMs): boolean {
     if (this.#learntAt + 1000 <= now) {
       this.#learntAt = now;
-      const atFirst = { ms: Math.max(rules.slowAboveMs, slowAtFirstMs), usualShare: 0 };
+      const atFirst = { ...slowAtFirst, ms: Math.max(rules.slowAboveMs, slowAtFirst.ms) };
       this.#slow = this.#usual.limitAt(rules.slowdown, rules.slowAboveMs, now) ?? atFirst;
     }
     return this.#slow.ms < tookMs;
@@ -68,21 +68,18 @@ export class Suspicion {
     const fails = windows.some(
       ({ responses, failed }) => badMin <= failed && (usualShare + rules.errorRate) * responses <= failed,
     );
-    const isSlow = windows.some(
-      ({ responses, slow }) => badMin <= slow && this.#isUnusual(slow, Math.max(responses, slow)),
+    const hangs = windows.some(({ responses, overdue }) =>
+      isUnusual({ total: responses + overdue, bad: overdue }, this.#slow.overdueShare, rules.errorRate),
     );
+    const isSlow =
+      hangs ||
+      windows.some(({ responses, slow }) =>
+        isUnusual({ total: Math.max(responses, slow), bad: slow }, this.#slow.usualShare, slowExcess),
+      );
     if (isSlow) this.slowUntil = now + lastsMs;
     if (!fails && !isSlow) return;
     if (this.until <= now) this.since = now;
     this.until = now + lastsMs;
-  }
-
-  #isUnusual(slow: number, total: number): boolean {
-    const { usualShare } = this.#slow;
-    const usual = { total: 1000, bad: 1000 * usualShare };
-    return (
-      usualShare + slowExcess <= slow / total && slowEvidence <= evidenceOfWorse({ total, bad: slow }, usual)
-    );
   }
 
   /** SUSPECT-2. The number of routes that share the comparison with this request; 0: it is not compared. */
@@ -109,9 +106,14 @@ export class Suspicion {
     this.#usual.forget();
     this.recent.forgetSlow();
     // Nothing is slow until the new latency is known, or there were too few requests to learn it.
-    this.#slow = { ms: Number.POSITIVE_INFINITY, usualShare: 0 };
+    this.#slow = { ...slowAtFirst, ms: Number.POSITIVE_INFINITY };
     this.#learntAt = now + lastsMs;
   }
+}
+
+function isUnusual(slow: Share, usualShare: number, excess: number): boolean {
+  if (slow.bad < badMin || shareOf(slow) < usualShare + excess) return false;
+  return slowEvidence <= evidenceOfWorse(slow, { total: 1000, bad: 1000 * usualShare });
 }
 
 /** Keeps the newest `most` keys. */

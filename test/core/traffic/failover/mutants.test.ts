@@ -12,12 +12,15 @@ const core = fileURLToPath(new URL("../../../../src/core", import.meta.url));
 
 /** File, text, its replacement, and the beginning of the name of the scenario that notices. */
 const mutants: readonly (readonly [string, string, string, string])[] = [
-  ["compare", "evidenceOfWorse(ours, theirs) < strictness.evidence", "false", "a bad release"],
+  ["compare", "evidence: 10", "evidence: 0", "a bad release"],
   ["compare", "lastsMs: 4000", "lastsMs: 0", "a freeze"],
   ["compare", "if (gain < ", "if (gain + 9 < ", "a region that rejects"],
   ["compare", 'isOnlySource(all, "client", measure)', "false", "one client"],
   ["compare", 'isOnlySource(all, "route", measure)', "false", "one route"],
   ["compare", "rules.slowdown * usualMs", "99 * usualMs", "a region that is ten times"],
+  ["compare", ", hangsOf(elsewhere, rules)]", "]", "a region in which four"],
+  ["compare", "evidenceOfWorse(lostHere, lostElsewhere) < strictness.evidence", "false", "a lock"],
+  ["suspicion", "hangs ||", "", "a region in which one request"],
   ["suspicion", "return isAffected ?", "return true ?", "a crawler on a URL"],
   ["suspicion", "if (!fails && !isSlow) return;", "", "healthy regions"],
   ["sampler", "suspicion.accept(now)", "void 0", "a slow release"],

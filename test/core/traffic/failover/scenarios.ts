@@ -13,6 +13,10 @@ const fails = (share: number, when: (request: Request) => boolean) => (request: 
   when(request) && random.chance(share) ? 500 : 200;
 const slows = (factor: number, when: (request: Request) => boolean) => (request: Request, usualMs: number) =>
   when(request) ? usualMs * factor : usualMs;
+const hangs =
+  (share: number, when: (request: Request) => boolean) =>
+  (request: Request, usualMs: number, random: Random) =>
+    when(request) && random.chance(share) ? 30_000 : usualMs;
 
 const leavesWithin = (seconds: number) => (outcome: Outcome) => {
   assert.equal(outcome.orders[0]?.percent, 100);
@@ -56,6 +60,29 @@ export const scenarios: Readonly<Record<string, Expectation>> = {
   "a region that takes 30 s is left before it responds": {
     ...{ seconds: 20, latency: slows(1500, isSick) },
     check: leavesWithin(10),
+  },
+  "a region in which four requests of ten hang is left": {
+    ...{ seconds: 20, latency: hangs(0.4, isSick) },
+    check: leavesWithin(10),
+  },
+  "a region in which one request of ten hangs is left": {
+    ...{ seconds: 30, rate: () => 100, latency: hangs(0.1, isSick) },
+    check: leavesWithin(20),
+  },
+  "a service whose long polls wait in every region sends no request elsewhere": {
+    ...{ seconds: 200, latency: hangs(0.1, () => true) },
+    check: (outcome) =>
+      assert.deepEqual([outcome.orders, elsewhere(outcome).filter(({ t }) => t > 30)], [[], []]),
+  },
+  "requests that begin to hang in all regions move nothing": {
+    ...{ seconds: 120, latency: hangs(0.4, ({ t }) => t >= 0) },
+    check: stays(),
+  },
+  "a lock moves nothing, although one region fails the requests that wait in the others": {
+    seconds: 70,
+    status: (one) => (isSick(one) && one.client % 4 === 0 ? 500 : 200),
+    latency: (one, usualMs) => (one.t < 0 || one.client % 4 !== 0 ? usualMs : isSick(one) ? 900 : 1e6),
+    check: stays(),
   },
   "a quiet region that stops responding is left, and stays away for the hold-down": {
     ...{ seconds: 100, rate: () => 1.5, latency: (one, usualMs) => (isSick(one) ? 1e6 : 8 * usualMs) },
