@@ -137,14 +137,18 @@ export const postMortems: readonly Round[] = [
       },
     ],
   },
-  alone("cloudflare-2020", 25, async ({ lab, forMs }) => {
-    const region = primaryRegionOf(lab).name;
-    cut(lab.network, { kind: "link", region, to: regionNames.find((name) => name !== region) ?? "" }, forMs);
-    await pause(forMs);
-  }),
   alone("ebs-2011", 25, freeze),
   alone("google-2019", 40, async ({ lab, forMs }) => {
     cut(lab.network, { kind: "loss", region: primaryRegionOf(lab).name, percent: 30 }, forMs);
+    await pause(forMs);
+  }),
+];
+
+/** The tenth post-mortem. It needs a deployment of its own, because only one region is evacuated at a time. */
+export const cutLink: readonly Round[] = [
+  alone("cloudflare-2020", 25, async ({ lab, forMs }) => {
+    const region = primaryRegionOf(lab).name;
+    cut(lab.network, { kind: "link", region, to: regionNames.find((name) => name !== region) ?? "" }, forMs);
     await pause(forMs);
   }),
 ];
