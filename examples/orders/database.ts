@@ -112,7 +112,7 @@ async function ask(
   const query = !isWanted() ? null : typeof asked === "function" ? asked() : asked;
   if (query === null) {
     sessions.giveBack(session, false);
-    return { kind: "unavailable", applied: "no", because: "nobody waits for it any more" };
+    return { kind: "unavailable", applied: "no", because: "the caller no longer waits for it" };
   }
   let doubt = "";
   const hear = (notice: Notice) => {

@@ -67,7 +67,7 @@ export class Desk {
     const left: Waiting[] = [];
     for (const one of this.#waiting) {
       if (!one.isWanted())
-        one.resolve({ kind: "unavailable", applied: "no", because: "nobody waits for it any more" });
+        one.resolve({ kind: "unavailable", applied: "no", because: "the caller no longer waits for it" });
       else if (together.length === togetherMax || (one.key !== null && keys.has(one.key))) left.push(one);
       else {
         together.push(one);

@@ -90,7 +90,7 @@ export function createReaders(
         if (!(await order(member, epoch, { until: 0, leave: chosen.has(member) }))) {
           log(
             "warning",
-            "the gate does not say that nobody reads from the member any more: waiting until that is certain",
+            "the gate has not confirmed that no session reads from the member: waiting until that is certain",
             {
               member,
             },

@@ -51,7 +51,7 @@ export function createRehearsing({ topology, parts, view, runs, guard }: Options
     if (guarded) return guarded.because;
     return sight.account
       ? whyNoRehearsal(sight, sight.account, outlookOf(topology, sight))
-      : "nobody knows whether all is well";
+      : "the health of the deployment is unknown";
   };
 
   const begin = async () => {

@@ -53,7 +53,7 @@ export function tellDrain(drain: DrainView): string {
   const what = maintenance
     ? "in maintenance"
     : version !== undefined
-      ? `${percent} % of ${service} led to version ${version}${drain.isPaused ? " (paused until all regions serve)" : ""}`
+      ? `${percent} % of ${service} routed to version ${version}${drain.isPaused ? " (paused until all regions serve)" : ""}`
       : `drained${percent === 100 ? "" : ` by ${percent} %`}${service === null ? "" : ` of ${service}`}`;
   const until =
     forMs === 0

@@ -71,7 +71,7 @@ export async function beginMaintenance(asked: Maintenance): Promise<MaintenanceO
     if (refused !== "")
       return {
         kind: "refused",
-        because: `${refused}; ${region} stays drained: mend it, and run the same command again`,
+        because: `${refused}; ${region} stays drained: fix it, and run the same command again`,
       };
   }
   const left = await untilUnneeded(asked);

@@ -131,7 +131,7 @@ export function describePlan(
   return [
     ...changeLines(changes, paint, text),
     ...part("what it costs", costs),
-    ...part("stays although the topology is taken back", lasting),
+    ...part("not undone by a rollback", lasting),
     ...part("what hosts lack", missing),
     ...part(
       "to do by hand afterwards",

@@ -75,7 +75,7 @@ function whatChanged({ name, epoch, primary }: DataStoreView, view: StatusView |
   const now = view?.dataStores.find((store) => store.name === name);
   if (!now || (now.epoch === epoch && now.primary?.member === primary?.member)) return "";
   return now.primary
-    ? `${now.primary.region} leads ${name} by now (${now.primary.member}, epoch ${now.epoch})`
+    ? `${now.primary.region} now has the primary of ${name} (${now.primary.member}, epoch ${now.epoch})`
     : `${name} has no primary by now`;
 }
 

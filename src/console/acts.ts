@@ -101,7 +101,7 @@ export function degrade(service: ServiceView, level: number, forMs: number): Act
     title: isBack ? `Turn everything of ${name} on again` : `Run ${name} at level ${level}`,
     effect: isBack
       ? html`<p>All features of ${name} are turned on. What edges leave out while they are at capacity stays out.</p>`
-      : html`<p>Features that the topology gives up at level ${level} are turned off everywhere${forMs > 0 ? `, for ${forMs / 60_000} minutes` : ", until somebody turns them on"}.</p>`,
+      : html`<p>Features that the topology gives up at level ${level} are turned off everywhere${forMs > 0 ? `, for ${forMs / 60_000} minutes` : ", until an operator turns them on"}.</p>`,
     verb: isBack ? "Turn on" : "Degrade",
     command: (why) =>
       `holdfast degrade ${name} --level ${level}${forMs > 0 ? ` --for ${forMs / 60_000}m` : ""} --reason ${quoted(why)}`,
@@ -126,7 +126,7 @@ export function drain({ services }: StatusView, region: string): Act {
     ),
   ];
   return {
-    title: `Lead requests out of ${region}`,
+    title: `Route requests out of ${region}`,
     effect: html`<p>For two hours ${region} gets no more requests; those under way end. Its databases stay as they are.</p>
       ${effects.length > 0 && html`<ul class="effects">${effects.map((effect) => html`<li>${effect}</li>`)}</ul>`}`,
     verb: "Drain",
@@ -161,7 +161,7 @@ function ordered(region: string, percent: number, forMs: number): Act["run"] {
 /** What may lose data, or changes who is trusted, takes two people. */
 export function confirmation({ id, act, by, why }: ProposalView): Act {
   return {
-    title: `Be the second person: ${act}`,
+    title: `Confirm as the second user: ${act}`,
     effect: html`<p>${by} asks for it${why && `: ${why}`}. It is done as soon as you confirm.</p>`,
     verb: "Confirm",
     isReasonNeeded: false,
@@ -190,8 +190,8 @@ export function settlement(id: string, text: string): Act {
 
 export function acknowledgement(): Act {
   return {
-    title: "Acknowledge the open alarm",
-    effect: html`<p>The others see your name here, and get it by the same ways as the alarm.</p>`,
+    title: "Acknowledge the open alert",
+    effect: html`<p>Other operators see your name here, and all receivers of the alert are notified.</p>`,
     verb: "Acknowledge",
     isAcknowledging: true,
     isReasonNeeded: false,

@@ -79,7 +79,7 @@ export const LeaderChart = memo(function LeaderChart(props: Props): VNode {
   const lanes = [...new Set(terms.map(({ member }) => member))];
   const height = lanes.length * 26 + 24;
   const text = terms.map(({ member, epoch }) => `${member} in epoch ${epoch}`).join(", then ");
-  return html`<figure><figcaption>Who led</figcaption>
+  return html`<figure><figcaption>Primary over time</figcaption>
     <svg viewBox="0 0 ${width} ${height}" role="img" aria-label=${text}>
       ${lanes.map((member, lane) => html`<text x=${left - 8} y=${lane * 26 + 16} text-anchor="end">${shortened(member, nameMax)}</text>`)}
       ${terms.map(({ member, epoch, from, to }) => {
@@ -135,7 +135,7 @@ export const LagChart = memo(function LagChart(props: Props & { readonly lag: La
     ...recent.samples.flatMap((sample) => members.map((member) => lagOf(sample, member) ?? 0)),
   );
   if (most === lag.little)
-    return html`<figure><figcaption>${lag.title}: at most ${lag.describe(most)} at each copy, whenever this agent looked.</figcaption></figure>`;
+    return html`<figure><figcaption>${lag.title}: at most ${lag.describe(most)} at each standby, in every sample.</figcaption></figure>`;
   const y = (value: number) => Math.round(8 + (1 - value / most) * (plotHeight - 8));
   // The line is broken where nothing is known.
   const path = (member: string) => {

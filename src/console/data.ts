@@ -78,7 +78,7 @@ function whyNobody(phase: DataStoreView["phase"], isStoreLost: boolean): string 
   if (phase === "none") return "It has had no primary yet.";
   return phase === "released"
     ? "It was released: Holdfast does not run it any more."
-    : "Nobody accepts writes.";
+    : "No member accepts writes.";
 }
 
 function Member(props: {
@@ -92,7 +92,7 @@ function Member(props: {
   const behind = role === "primary" ? "" : behindBy(lagBytes);
   return html`<tr>
     <th><${Mark} tone=${isHeard ? toneOf(member, store) : "quiet"} /> ${name}<br /><span class="quiet">${region}</span></th>
-    <td>${!isHeard && member.state !== "unknown" ? `was ${member.state}` : role === "primary" ? html`<b>primary</b>` : member === store.walCopy ? `gets ${streaming ? "" : "no "}WAL` : streaming ? "standby, streams" : member.state}
+    <td>${!isHeard && member.state !== "unknown" ? `was ${member.state}` : role === "primary" ? html`<b>primary</b>` : member === store.walCopy ? `gets ${streaming ? "" : "no "}WAL` : streaming ? "standby, streaming" : member.state}
       ${remarks.map(({ text }) => html`<br /><span class="warn-text">${text}</span>`)}</td>
     <td class="n" data-name=${behind && "behind"}>${behind}${replayLagMs > 1_000 && html`<br /><span class="quiet">replay ${describeSpan(replayLagMs)}</span>`}</td>
     <td class="n" data-name=${freePercent === null ? null : "disk free"}>${freePercent === null ? "" : `${freePercent} %`}</td>
@@ -108,7 +108,7 @@ function Member(props: {
 
 function behindBy(bytes: number | null): string {
   if (bytes === null) return "not known";
-  return bytes === 0 ? "nothing" : bytes < 2 ** 20 ? "under 1 MiB" : describeSize(bytes);
+  return bytes === 0 ? "0 bytes" : bytes < 2 ** 20 ? "under 1 MiB" : describeSize(bytes);
 }
 
 function toneOf(member: MemberView, { primary }: DataStoreView): Tone {

@@ -35,7 +35,7 @@ export function Decisions(props: { readonly view: StatusView; readonly account: 
     )}
     ${proposals.map(
       (proposal) => html`<div class="decision" key=${proposal.id}>
-        <p><b>${proposal.act}</b>, requested by ${proposal.by}, waits for a second person${proposal.why && `: ${proposal.why}`}</p>
+        <p><b>${proposal.act}</b>, requested by ${proposal.by}, waits for a second user${proposal.why && `: ${proposal.why}`}</p>
         <p class="buttons"><${ActButton} class="main" act=${() => confirmation(proposal)}>Confirm\u2026<//></p>
       </div>`,
     )}
@@ -70,7 +70,7 @@ function Away({
     ({ name, agent, beatMsAgo, isAgeUnknown }) =>
       html`<li key=${name}>${name}: ${
         livingOf(regions).includes(name)
-          ? `its agent is heard, and ${isEmpty(name) ? "finds no data: see whether its disk is mounted" : "its copy does not run: look at the log of its agent"}`
+          ? `its agent is heard, and ${isEmpty(name) ? "finds no data: see whether its disk is mounted" : "its standby does not run: look at the log of its agent"}`
           : html`${beatMsAgo !== null && html`last heard ${isAgeUnknown && "at least "}<${Ago} at=${now - beatMsAgo} />; `}${adviceOnSilent(agent)}`
       }</li>`,
   )}</ul>`;

@@ -76,7 +76,7 @@ function Order({ order }: { readonly order: Degradation }): VNode {
 }
 
 const marks: readonly (readonly [keyof Chronicle, string])[] = [
-  ["t0Impact", "it began"],
+  ["t0Impact", "impact began"],
   ["t1Detected", "detected"],
   ["t3Decided", "decided"],
   ["t4Fenced", "old primary fenced"],
@@ -99,13 +99,13 @@ function Change(props: { readonly incident: IncidentRecord; readonly review: Rev
     <p class="lead">${timeOf(impactAt)}. ${writable === null ? "Writes have not come back yet." : `Writes were accepted again after ${describeSpan(Math.round(writable))}.`}
       ${review?.summary?.slice(1).map((text) => ` ${text}`)}</p>
     <dl class="figures">
-      <div><dt>Without a primary that took writes</dt><dd>${writable === null ? "not yet over" : describeSpan(Math.round(writable))}</dd></div>
+      <div><dt>Time without writes</dt><dd>${writable === null ? "not yet over" : describeSpan(Math.round(writable))}</dd></div>
       <div><dt>Primary</dt><dd>${from ? `${from} \u2192 ${to}` : to}</dd></div>
       <div><dt>Epoch</dt><dd>${epochBefore} \u2192 ${epoch}</dd></div>
-      <div><dt>Standbys that commits then waited for</dt><dd>${redundancy}</dd></div>
+      <div><dt>Synchronous standbys after</dt><dd>${redundancy}</dd></div>
     </dl>
     <h3>Why ${to}</h3><p>${because}</p>
-    <h3>When</h3>
+    <h3>Timeline</h3>
     <ol class="timeline">${reached.map(
       ({ at, name }) =>
         html`<li key=${name}><span class="n">${at === 0 ? "0" : `+${describeSpan(Math.round(at))}`}</span> ${name}</li>`,

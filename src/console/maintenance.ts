@@ -18,8 +18,8 @@ export function beginMaintenance(view: StatusView, region: string): Act {
   const led = ledIn(view, region);
   return {
     title: `Free ${region} for maintenance`,
-    effect: html`<p>Until you end the maintenance, ${region} gets no requests, and its silence wakes nobody.
-        ${led.length > 0 && html` ${describeNames(led.map(({ name }) => name))} will be led from another region: writes wait for a moment. ${keptBy(...led)}`}</p>
+    effect: html`<p>Until you end the maintenance, ${region} gets no requests, and its silence pages no operator.
+        ${led.length > 0 && html` ${describeNames(led.map(({ name }) => name))} will switch over to another region: writes wait for a moment. ${keptBy(...led)}`}</p>
       <p>Before you switch the hosts off, run the command below as well: it waits for requests that are under way, and asks etcd.</p>`,
     verb: "Begin",
     command: (why) => `holdfast maintenance ${region} --begin --reason ${quoted(why)}`,
@@ -31,7 +31,7 @@ export function beginMaintenance(view: StatusView, region: string): Act {
       await order(region, 100, by, why);
       for (const { name: dataStore } of ledIn(now, region))
         await move({ kind: "switchover", dataStore, toRegion: null }, by, why);
-      return `${region} gets no new requests, and leads nothing.`;
+      return `${region} gets no new requests, and has no primary.`;
     },
   };
 }
@@ -46,7 +46,7 @@ export function goOnAlone(view: StatusView, region: string, drain: DrainView): A
   return {
     title: `Let writes go on without the copy in ${region}`,
     effect: html`<p>Without the hosts of ${region}, ${needs.map(({ because }) => because).join("; ")}.</p>
-      <p>Writes then do not pause when you switch them off. <b>Until ${region} is back, nobody takes over, and a lost primary loses writes.</b></p>`,
+      <p>Writes then do not pause when you switch them off. <b>Until ${region} is back, no member can take over, and a lost primary loses writes.</b></p>`,
     verb: "Go on without it",
     command: (why) => `holdfast maintenance ${region} --begin --alone --reason ${quoted(why)}`,
     run: async ({ by, why }) => {
@@ -67,7 +67,7 @@ export function endMaintenance({ dataStores }: StatusView, region: string, drain
   return {
     title: `End the maintenance of ${region}`,
     effect: html`<p>${region} gets requests again.
-      ${moving.length > 0 && html` It leads ${describeNames(moving.map(({ name }) => name))} again: writes wait for a moment. ${keptBy(...moving)}`}</p>`,
+      ${moving.length > 0 && html` name))} again => name))} again: writes wait for a moment. ${keptBy(...moving)}`}</p>`,
     verb: "End",
     isReasonNeeded: false,
     command: () => `holdfast maintenance ${region} --end`,

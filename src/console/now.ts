@@ -75,7 +75,7 @@ function Alarm(props: { readonly view: StatusView; readonly isFirst: boolean }):
     ? `Resolved: the alert "${withoutCommand(text)}" cleared`
     : `Alert: ${withoutCommand(text)}, first sign seen`;
   return html`<section class="card alarm" aria-label="Alert">
-    <p><${Mark} tone=${isPast ? "good" : acknowledgedBy === null ? "bad" : "warn"} /> ${headline} <${Ago} at=${since} />. ${state}. <a href=${`#/incidents/${encodeURIComponent(id)}`}>Who does what</a></p>
+    <p><${Mark} tone=${isPast ? "good" : acknowledgedBy === null ? "bad" : "warn"} /> ${headline} <${Ago} at=${since} />. ${state}. <a href=${`#/incidents/${encodeURIComponent(id)}`}>Open the incident</a></p>
     ${acknowledgedBy === null && !isPast && html`<${ActButton} class=${props.isFirst ? "main" : ""} act=${acknowledgement}>Acknowledge\u2026<//>`}
   </section>`;
 }
@@ -104,8 +104,8 @@ function Conditions(props: {
     ${list("Now", now)}
     ${list("By morning", shown)}
     ${more}
-    ${list("When you like", whenYouLike)}
-    ${byItself.length > 0 && html`<h3>By itself</h3><ul class="conditions">${byItself.map((text) => html`<li key=${text}><${Mark} tone="quiet" /><div class="cause">${text}</div></li>`)}</ul>`}
+    ${list("Not urgent", whenYouLike)}
+    ${byItself.length > 0 && html`<h3>Automatic</h3><ul class="conditions">${byItself.map((text) => html`<li key=${text}><${Mark} tone="quiet" /><div class="cause">${text}</div></li>`)}</ul>`}
   <//>`;
 }
 

@@ -36,7 +36,7 @@ export function Plans({ focus }: { readonly focus: string }): VNode {
   }
   return html`${problem && html`<p class="bad" role="alert">${problem}</p>`}
     <${Card} title="Plans">
-      <p class="quiet">What to do, step by step, as it stands now. Each region keeps them on its disk: <code>holdfast plan</code> prints them there also when nobody can log in.</p>
+      <p class="quiet">What to do, step by step, as it stands now. Each region keeps them on its disk: <code>holdfast plan</code> prints them there even when login is unavailable.</p>
       <table class="rows">
         <thead><tr><th>Plan</th><th>Steps</th><th>Took</th></tr></thead>
         <tbody>${answer.plans.map((plan) => {

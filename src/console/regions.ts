@@ -16,7 +16,7 @@ export function Regions({ feed, view }: { readonly feed: Feed; readonly view: St
   // What a silent agent heard now is long ago.
   const oldMs = isLate(feed) ? performance.now() - feed.at : 0;
   return html`<table class="rows regions">
-    <thead><tr><th>Region</th><th>Now</th><th>If it died now</th><th><span class="hidden">Act</span></th></tr></thead>
+    <thead><tr><th>Region</th><th>Now</th><th>If it fails now</th><th><span class="hidden">Act</span></th></tr></thead>
     <tbody>${view.regions.map((region) => {
       const next = outlook?.regions.find((one) => one.region === region.name);
       const { tone, text } = agentText(region, oldMs);
@@ -71,7 +71,7 @@ function Orders(props: { readonly view: StatusView; readonly region: RegionView 
 }
 
 const severities: Readonly<Record<string, string>> = {
-  fine: "nobody would notice",
+  fine: "customers would not notice",
   pause: "writes pause",
   worse: "less protection",
   down: "customers would notice",
@@ -87,7 +87,7 @@ function partOf({ dataStores }: StatusView, region: RegionView): string {
   if (isWitness) return "only votes";
   const copies = dataStores.flatMap(({ members }) => members.filter((member) => member.region === name));
   if (!isHeard || copies.length === 0) return "";
-  return copies.some(({ streaming }) => streaming) ? "standby" : "its copy does not stream";
+  return copies.some(({ streaming }) => streaming) ? "standby" : "its standby is not streaming";
 }
 
 function isAiling({ dataStores }: StatusView, { name }: RegionView): boolean {

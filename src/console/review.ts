@@ -37,8 +37,8 @@ function Figures({ review }: { readonly review: ReviewView }): VNode {
       ${summary.length > 0 && html`<p>${summary.join(" ")}</p>`}
       <dl class="figures">
         <div><dt>Longest time without writes</dt><dd>${span(withoutWritesMs, "none")}</dd></div>
-        <div><dt>Errors among HTTP answers, after the alarm opened</dt><dd>${requests ? `${requests.failed} of ${requests.answered}` : "not counted"}</dd></div>
-        <div><dt>HTTP requests held, after the alarm opened</dt><dd>${requests ? requests.held : "not counted"}</dd></div>
+        <div><dt>Errors among HTTP responses, after the alert opened</dt><dd>${requests ? `${requests.failed} of ${requests.answered}` : "not counted"}</dd></div>
+        <div><dt>HTTP requests held, after the alert opened</dt><dd>${requests ? requests.held : "not counted"}</dd></div>
         <div><dt>Acknowledged</dt><dd>${review.acknowledgedBy ? `after ${span(review.acknowledgedAfterMs, "")}, by ${review.acknowledgedBy}` : unacknowledgedText(review)}</dd></div>
       </dl>`;
 }
@@ -72,7 +72,7 @@ function textOf(given: FormData, name: string): string {
 function Roles({ review: { id, roles = [] } }: { readonly review: ReviewView }): VNode {
   const { submit, problem } = useForms(id);
   const name = useMe()?.name ?? localStorage.getItem(nameKey) ?? "";
-  return html`<h3>Who does what</h3>
+  return html`<h3>Roles</h3>
     ${problem}
     ${roles.length > 0 && html`<dl class="figures">${roles.map(({ role, person }) => html`<div key=${role}><dt>${role}</dt><dd>${person}</dd></div>`)}</dl>`}
     <form class="tools" onSubmit=${submit((given) => {
@@ -87,7 +87,7 @@ function Roles({ review: { id, roles = [] } }: { readonly review: ReviewView }):
 
 function Notes({ review: { id, notes, actions } }: { readonly review: ReviewView }): VNode {
   const { submit, problem } = useForms(id);
-  return html`<${Card} title="What we learn">
+  return html`<${Card} title="Lessons and follow-up">
     ${problem}
     ${notes.map(({ at, by: who, text }) => html`<p><b>${who}</b> <span class="quiet">${timeOf(at)}</span><br />${text}</p>`)}
     <form class="tools" onSubmit=${submit((given) => ({ add: "note", text: textOf(given, "text") }))}>

@@ -36,7 +36,7 @@ const verbs: Readonly<Record<RunAnswer, string>> = {
   approve: "Approve",
   again: "Try again",
   skip: "Skip",
-  undo: "Take all steps back",
+  undo: "Roll back all steps",
   stop: "Stop here",
 };
 
@@ -45,8 +45,8 @@ const effects: Readonly<Record<RunAnswer, string>> = {
   approve: "The plan goes on.",
   again: "The step is done again, and then the plan goes on.",
   skip: "The plan goes on without this step, and says so at its end.",
-  undo: "What has begun is taken back, the last step first.",
-  stop: "Everything stays as it is now. Nobody goes on with the plan.",
+  undo: "What has begun is rolled back, the last step first.",
+  stop: "Everything stays as it is now. The plan does not continue.",
 };
 
 export function answering(
@@ -90,7 +90,7 @@ const tones: Readonly<Record<string, Tone>> = {
 export function OpenRuns({ runs }: { readonly runs: readonly RunBrief[] }): VNode {
   return html`${runs.map(
     ({ id, plan, by, asks }) => html`<div class="decision" key=${id}>
-      <p><b>Plan ${plan}</b>, begun by ${by}, ${asks.length > 0 ? `waits for a person: ${asks[0]}` : "is under way"}</p>
+      <p><b>Plan ${plan}</b>, begun by ${by}, ${asks.length > 0 ? `waits for an operator: ${asks[0]}` : "is under way"}</p>
       <p class="buttons"><a href=${runLink(id)}>Open the plan</a></p>
     </div>`,
   )}`;
@@ -115,7 +115,7 @@ function stateOf({ ended, steps }: RunView): { readonly tone: Tone; readonly tex
   if (ended) return { tone: tones[ended.how] ?? "quiet", text: ended.because };
   const asking = steps.find(({ answers }) => answers.length > 0);
   return asking
-    ? { tone: "bad", text: `waits for a person: ${askedText(asking)}` }
+    ? { tone: "bad", text: `waits for an operator: ${askedText(asking)}` }
     : { tone: "quiet", text: "under way" };
 }
 
@@ -133,7 +133,7 @@ export function Run({ run }: { readonly run: RunView }): VNode {
     <//>
     ${
       answers.length > 0 &&
-      html`<${Card} title="What people said"><ul>${answers.map(
+      html`<${Card} title="Operators' decisions"><ul>${answers.map(
         (one) =>
           html`<li>${timeOf(one.at)} <b>${one.by}</b>: ${one.answer} ${one.step} <span class="quiet">${one.why}</span></li>`,
       )}</ul><//>`

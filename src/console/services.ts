@@ -44,7 +44,7 @@ export function Services({ view, focus }: { readonly view: StatusView; readonly 
   return html`<${Card} title="Services">
     <p class="tools">
       <input type="search" aria-label="Name or region" placeholder="Name or region" value=${word} onInput=${typing(setWord)} />
-      <label class="check"><input type="checkbox" checked=${isOnlyBad} onChange=${() => setOnlyBad(!isOnlyBad)} /> only what is not well (${bad.size})</label>
+      <label class="check"><input type="checkbox" checked=${isOnlyBad} onChange=${() => setOnlyBad(!isOnlyBad)} /> only unhealthy (${bad.size})</label>
       <span class="quiet">${found.length} of ${view.services.length}</span>
     </p>
     <table class="rows">

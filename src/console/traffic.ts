@@ -33,7 +33,7 @@ export function Traffic({ view }: { readonly view: StatusView }): VNode {
   const { routing, unpublished } = view;
   return html`<${Card} title=${`Requests that arrive in ${view.region}`}>
       ${holding > 0 && html`<p class="warn-text">${holding} requests are held until writes are accepted again.</p>`}
-      ${before ? html`<${Shares} answered=${ratesOf(requests("answered"))} failed=${ratesOf(requests("failed"))} />` : html`<p class="quiet">Counting\u2026</p>`}
+      ${before ? html`<${Shares} answered=${ratesOf(requests("answered"))} failed=${ratesOf(requests("failed"))} />` : html`<p class="quiet">Measuring request rates\u2026</p>`}
       ${reasons.length > 0 && html`<p>Why requests fail: ${reasons.map(([code, rate], index) => html`${index > 0 && ", "}<code>${code}</code> ${figure(rate)} a second`)}</p>`}
     <//>
     <${Card} title=${`Edges and routers of ${view.region}`}>
@@ -43,7 +43,7 @@ export function Traffic({ view }: { readonly view: StatusView }): VNode {
     <//>
     <${Card} title="Routing table">
       <p class="lead">${routing ? `Table ${routing.generation} (epoch ${routing.epoch}): ${routing.because}.` : "There is no routing table yet."}</p>
-      <p class="quiet">It says which region answers which requests. Edges and routers follow the newest one that they have.</p>
+      <p class="quiet">It says which region serves which requests. Edges and routers follow the newest one that they have.</p>
       ${unpublished && html`<p class="bad">${unpublished}</p>`}
     <//>`;
 }

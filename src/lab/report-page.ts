@@ -111,7 +111,7 @@ function chronicle(report: DrillReport): Markup {
   const saidOf: Readonly<Record<Mark, string>> = {
     t0: "the fault begins",
     t1: "the first agent sees it",
-    t2: "Holdfast or a person starts to act",
+    t2: "Holdfast or an operator starts to act",
     t3: "a quorum agrees on what to do",
     t4: "the old primary can no longer write",
     t5: "the new primary takes writes",

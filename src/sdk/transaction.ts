@@ -79,7 +79,7 @@ export async function runOnce<Session extends SqlSession>(
   }
   if (!isWanted()) {
     session.release();
-    return { kind: "unavailable", applied: "no", because: "nobody waits for it any more" };
+    return { kind: "unavailable", applied: "no", because: "the caller no longer waits for it" };
   }
   take(session);
   const doubt = new CommitDoubt(session);

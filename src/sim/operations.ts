@@ -107,7 +107,7 @@ export class Operations {
       case "set-quorum":
         return takes(7, 25, () => {
           if (!this.#member.isPrimary || this.#member.disk.ledEpoch !== op.epoch)
-            return fail(`it does not lead epoch ${op.epoch}`);
+            return fail(`it is not primary in epoch ${op.epoch}`);
           this.#member.waitFor(op);
           succeed();
         });
@@ -199,7 +199,7 @@ export class Operations {
       done();
     };
     if (isPromoted())
-      return takes(7, 25, () => (isPromoted() ? again() : fail(`it does not lead epoch ${op.epoch}`)));
+      return takes(7, 25, () => (isPromoted() ? again() : fail(`it is not primary in epoch ${op.epoch}`)));
     if (!this.#member.isStandby) return fail("it is not a running standby");
     if (op.epoch <= disk.floor && op.epoch !== disk.floor)
       return fail(`epoch ${op.epoch} is below the floor ${disk.floor}`);

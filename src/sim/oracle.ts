@@ -143,7 +143,7 @@ export class Oracle {
           `${this.#givenBack.size} failbacks in a minute, at most ${perDayMax} a day`,
         );
     }
-    const epoch = Number(/leads epoch (\d+)/.exec(record?.detail ?? "")?.[1]);
+    const epoch = Number(/is primary in epoch (\d+)/.exec(record?.detail ?? "")?.[1]);
     if (record?.status !== "succeeded" || Number.isNaN(epoch)) return;
     const members = this.#world.topology.dataStores.flatMap((dataStore) => dataStore.members);
     const first = members.find((member) => member.promotable)?.region;

@@ -52,7 +52,7 @@ test("a drain is refused while an agent cannot read it, and where there is nothi
   assert.match(String(refusal("nowhere")), /no region nowhere in topology .*; known regions: /);
   assert.match(String(refusal(first, { service: "nothing" })), /no service nothing in /);
   assert.match(String(refusal(first, { percent: 0 })), /^west is not drained$/);
-  assert.match(String(refusal("north")), /^north only votes and serves nobody/);
+  assert.match(String(refusal("north")), /^north only votes and serves no requests/);
   assert.equal(refusal("north", { maintenance: true }), undefined, "its hosts are worked on too");
 });
 

@@ -132,13 +132,15 @@ test("a service that answers in one region only ends with it", () => {
     targets: ["east"],
   } as const;
   const found = outlook({ services: [service] });
-  assert.deepEqual(found.get("east")?.effects, ["orders would answer nowhere"]);
+  assert.deepEqual(found.get("east")?.effects, ["orders would be down in all regions"]);
   assert.equal(found.get("east")?.severity, "down");
   const spread = { ...service, targets: ["east", "west"] };
   assert.equal(outlook({ services: [spread] }).get("east")?.severity, "fine");
   // Somebody has stopped it in the other region.
   const stopped = { ...spread, down: [{ region: "west", seenBy: ["east"] }] };
-  assert.deepEqual(outlook({ services: [stopped] }).get("east")?.effects, ["orders would answer nowhere"]);
+  assert.deepEqual(outlook({ services: [stopped] }).get("east")?.effects, [
+    "orders would be down in all regions",
+  ]);
 });
 
 test("a region that has died is gone, and one with a copy that may take over is not without worth", () => {
@@ -191,6 +193,6 @@ test("a drained region serves again when the last other one is lost", () => {
     { name, mode: "rw" as const, level: 0, levelName: "", levels: 0, order: null, targets: ["east"] },
   ];
   const regions = alive.map((one) => (one.name === "central" ? { ...one, state: "drained" as const } : one));
-  assert.match(outlook({ services }).get("east")?.effects.join() ?? "", /would answer nowhere/);
+  assert.match(outlook({ services }).get("east")?.effects.join() ?? "", /would be down in all regions/);
   assert.match(outlook({ services, regions }).get("east")?.effects.join() ?? "", /go to other regions/);
 });

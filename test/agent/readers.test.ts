@@ -93,7 +93,7 @@ test("a promotion waits for the gate to say that nobody reads, and if it is sile
   const since = silent.now();
   await silent.readers.end("pg-east", 5);
   assert.ok(since + 990 <= silent.now(), "it waits for as long as anybody may read");
-  assert.match(silent.notes.join(), /the gate does not say/);
+  assert.match(silent.notes.join(), /the gate has not confirmed/);
   const again = silent.now();
   await silent.readers.end("pg-east", 6);
   assert.ok(silent.now() < again + 500, "and once");

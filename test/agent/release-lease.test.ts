@@ -44,7 +44,7 @@ test("the lease of a cluster that led last is released, also when it has just st
 
 test("a cluster that does not lead, or only claims to lead, is not given back: another one has been written to since", async () => {
   const primary = { member: "pg-east", incarnation: "e#1", epoch: 2 };
-  assert.match(await release({ holder: "pg-east", primary }), /^pg-east leads/);
+  assert.match(await release({ holder: "pg-east", primary }), /^pg-east is the primary/);
   assert.match(await release({ phase: "claimed", primary }), /^pg-west is taking .* over from pg-east/);
   assert.match(await release({ phase: "vacant", primary }), /^pg-west is taking .* over from pg-east/);
 });

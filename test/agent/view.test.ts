@@ -189,7 +189,7 @@ test("who takes over is told as the mode and the replication have it", () => {
   const advised = viewStatus(stateWith({}, committedLease, { mode: "advise" }), 1010).servedBy;
   assert.match(
     advised,
-    /; if it fails now, central takes over once a person approves it \(mode advise; east instead, if it is ahead\): holdfast approve/,
+    /; if it fails now, central takes over once an operator approves it \(mode advise; east instead, if it is ahead\): holdfast approve/,
   );
   const durable = { ...committedLease.durable, acknowledgements: 0 };
   const shape = { replication: "asynchronous", rpoMs: 2000 } as const;
@@ -258,7 +258,7 @@ test("a standby's damage is told with what to do, and it is not said to take ove
 
 test("where every published copy is damaged, nobody takes over without a person", () => {
   const seen = view({ central: { damaged }, east: { damaged } });
-  assert.match(seen.servedBy, /no member can take over without a person: .* are damaged/);
+  assert.match(seen.servedBy, /no member can take over without an operator: .* are damaged/);
 });
 
 test("a primary's damage is told with the way out", () => {
@@ -438,7 +438,7 @@ test("a new primary is neither called a copy that does not stream nor one that n
   assert.ok(!conditionsOf(seen).some(({ key }) => key === "not-streaming/pg-central"));
   assert.match(
     seen.servedBy,
-    /no member can take over without a person: no standby of the new primary streams yet$/,
+    /no member can take over without an operator: no standby of the new primary streams yet$/,
   );
   const claimed = viewStatus(stateWith({}, { ...lease, phase: "claimed" }), 1010).dataStores[0];
   assert.equal(claimed?.holding, "pg-central is taking over with epoch 4");
@@ -555,7 +555,7 @@ const acts: readonly (readonly [
     "a standby's PostgreSQL is stopped",
     { central: { state: "stopped", streaming: false } },
     committedLease,
-    /no member can take over without a person: 1 of 2 standbys .* are streaming, and it takes 2 to show that no write is lost$/,
+    /no member can take over without an operator: 1 of 2 standbys .* are streaming, and it takes 2 to show that no write is lost$/,
   ],
   [
     "a standby's agent is stopped, and its PostgreSQL streams on",
@@ -572,7 +572,7 @@ const acts: readonly (readonly [
       const dataStore = { ...known.dataStore, members };
       return { ...state, dataStores: { [storeName]: { ...known, dataStore } } };
     },
-    /no member can take over without a person: pg-central is not promotable$/,
+    /no member can take over without an operator: pg-central is not promotable$/,
   ],
   [
     "replay is paused on both standbys, and much has come since",
@@ -587,7 +587,7 @@ const acts: readonly (readonly [
     "a person has given the copies up for a maintenance",
     {},
     { ...committedLease, durable: { ...committedLease.durable, acknowledgements: 0, standbys: [] } },
-    /no member can take over without a person: no standby provably holds every acknowledged write$/,
+    /no member can take over without an operator: no standby provably holds every acknowledged write$/,
   ],
   [
     "only the copy of the WAL is left beside the primary",

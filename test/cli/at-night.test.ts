@@ -43,7 +43,7 @@ test("who acknowledges an alarm second hears who was first", async () => {
     ...whole,
     alarm: { id: "a", openedAt: 1, acknowledgedBy },
   });
-  assert.match(await said("acknowledge", withAlarm(null)), /everybody who got the message hears it/);
+  assert.match(await said("acknowledge", withAlarm(null)), /all receivers of the alert are notified/);
   assert.equal(
     await said("acknowledge", withAlarm("ana")),
     "ana has acknowledged it before you: their name stays, and no message is sent\n",

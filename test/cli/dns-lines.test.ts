@@ -104,7 +104,7 @@ const cases: readonly (readonly [what: string, line: Diagnostic, fit: string, te
     /no answer\n.* other names/,
   ],
   ["a name with an umlaut", file("k\\195\\182ln A 192.0.2.1\n"), "warning", /beyond ASCII/],
-  ["a CNAME to a URL", file("blog CNAME https://example.net\n"), "warning", /blog.* leads to a URL/],
+  ["a CNAME to a URL", file("blog CNAME https://example.net\n"), "warning", /blog.* points to a URL/],
   ["a good zone file", file("www CNAME old\nmail A 192.0.2.1\n"), "ok", /2 records/],
   [
     "an export with the provider's name server",
@@ -132,7 +132,7 @@ const cases: readonly (readonly [what: string, line: Diagnostic, fit: string, te
     "a target without its dot",
     file(`@ MX 10 mail.${domain}\n`),
     "warning",
-    /the MX record of shop\S+ leads to .*\n.* dot/,
+    /the MX record of shop\S+ points to .*\n.* dot/,
   ],
   ["a DNAME record", file("old DNAME example.net.\n"), "ok", /1 record/],
   [

@@ -23,8 +23,8 @@ function textIn(part: unknown): string {
 
 test("a plan that is under way can be stopped and taken back at any moment, and one that is over cannot", () => {
   const ends = (more: Partial<RunView>) =>
-    textIn(Run({ run: { ...run, ...more } })).match(/Take all steps back|Stop here/g) ?? [];
-  assert.deepEqual(ends({}), ["Take all steps back", "Stop here"]);
+    textIn(Run({ run: { ...run, ...more } })).match(/Roll back all steps|Stop here/g) ?? [];
+  assert.deepEqual(ends({}), ["Roll back all steps", "Stop here"]);
   assert.deepEqual(ends({ isBack: true }), ["Stop here"]);
   assert.deepEqual(ends({ ended: { how: "done", at: 2, because: "" } }), []);
 });

@@ -172,7 +172,7 @@ const bad: readonly {
       }),
   },
   {
-    name: "an order that nobody asked for",
+    name: "an order that was not requested",
     kind: "fabricated",
     spoil: (requests, stored) =>
       judge(requests, {

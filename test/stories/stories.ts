@@ -229,7 +229,7 @@ export const stories: readonly Story[] = [
     moral:
       "Nobody takes over unasked, and the host of the primary is back after 40 seconds. Its agent has seen none of them, and records the whole outage all the same.",
     plan: plan([{ kind: "kill-region", lasts: seconds(40) }], { shape: { mode: "advise" }, untilS: 70 }),
-    says: [/restart declared: pg-west leads epoch 2, writable after 4\d{4} ms/],
+    says: [/restart declared: pg-west is primary in epoch 2, writable after 4\d{4} ms/],
     never: [/epoch 3/],
     gapMaxMs: 50_000,
   },

@@ -142,7 +142,7 @@ function whyNotBetween(facts: MoveFacts, leaving: Mark | null, arriving: Mark | 
     );
   if (arriving?.state === "leaving")
     return refuse(
-      `a move from ${to.place} to ${arriving.other} is not finished: finish it first, or take it back with --undo`,
+      `a move from ${to.place} to ${arriving.other} is not finished: finish it first, or roll it back with --undo`,
     );
   // Whether an earlier move was undone while this store was unreachable. No lease of it can have arrived here.
   const wasUndone =
@@ -154,7 +154,7 @@ function whyNotBetween(facts: MoveFacts, leaving: Mark | null, arriving: Mark | 
   if (!leaving || arriving?.id === leaving.id) return null;
   if (leaving.other !== to.place)
     return refuse(
-      `${from.place} ${leaving.state === "left" ? "was moved to" : "is on its way to"} ${leaving.other}, not to ${to.place}${leaving.state === "left" ? "" : "; finish that, or take it back with --undo"}`,
+      `${from.place} ${leaving.state === "left" ? "was moved to" : "is on its way to"} ${leaving.other}, not to ${to.place}${leaving.state === "left" ? "" : "; finish that, or roll it back with --undo"}`,
     );
   if (leaving.state === "leaving") return null;
   const arrived = epochsOf(to);
@@ -249,7 +249,7 @@ function whyNotOver(
   const own = to.records.map(({ key }) => key).filter((key) => !/^(agent\/|routing$)/.test(key));
   if (own.length > 0)
     because.push(
-      `${to.place} holds records of a topology of this name that were never moved away (${own.slice(0, 3).join(", ")}${own.length > 3 ? ", ..." : ""}): make sure that nobody needs them and remove them, or give the topology an empty store`,
+      `${to.place} holds records of a topology of this name that were never moved away (${own.slice(0, 3).join(", ")}${own.length > 3 ? ", ..." : ""}): make sure that they are not needed and remove them, or give the topology an empty store`,
     );
   return because;
 }

@@ -66,7 +66,7 @@ export async function refuseIfMoved(store: Store, place: string, signal: AbortSi
     mark.state === "left"
       ? `its records were moved to ${mark.other} on ${when}: name that store in the topology`
       : mark.state === "leaving"
-        ? `its records have been on their way to ${mark.other} since ${when}: repeat "holdfast store migrate", or take it back with --undo`
+        ? `its records have been on their way to ${mark.other} since ${when}: repeat "holdfast store migrate", or roll it back with --undo`
         : `the records of ${mark.other} have been on their way here since ${when}, and are not whole: repeat "holdfast store migrate"`;
   throw new HoldfastError("HOLDFAST_STORE_MOVED", `cannot act on ${place}: ${because}`);
 }

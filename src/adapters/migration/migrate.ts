@@ -223,7 +223,7 @@ async function takeLeases(from: Store, plan: MovePlan, say: (text: string) => vo
     if (!standing) continue;
     const taken = await swap(from, recordKeys.lease(dataStore), revision, null);
     if (taken === null)
-      return `the lease of ${dataStore} was written meanwhile: an agent acts on it, or the move was taken back`;
+      return `the lease of ${dataStore} was written meanwhile: an agent acts on it, or the migration was rolled back`;
     say(`taken out: ${dataStore}, epoch ${epoch}, ${holder}`);
   }
   return null;

@@ -80,7 +80,7 @@ export class Upkeep {
       await this.#server.files.restore(changed.isInMain);
       const each = changed.names.map((name) => `${name} (${whyOwned(name) || "Holdfast sets it"})`);
       this.#server.note(
-        `somebody has changed settings of ${this.#file.memory.member} that Holdfast owns, and it has set them back: ${each.join(", ")}`,
+        `settings of ${this.#file.memory.member} that Holdfast owns were changed outside it, and are reset: ${each.join(", ")}`,
       );
       return {};
     });

@@ -58,7 +58,7 @@ function find(file: string, name: string): Allowed | string {
     const { uid, mode } = statSync(file);
     const own = process.getuid?.() ?? -1;
     if ((uid !== 0 && uid !== own) || (mode & 0o022) !== 0)
-      return `${file} counts only if it belongs to root and nobody else can write to it`;
+      return `${file} counts only if it belongs to root and no other user can write to it`;
     const command = commandsFile.parse(parse(text))[name];
     if (command === undefined) return `${file} has no command ${name}`;
     const [program = "", ...args] = command.run;

@@ -28,7 +28,7 @@ export const openAccess: Access = {
   services: [],
   epochOf: () => 0,
   note: async () => undefined,
-  propose: async () => "there is no record of people",
+  propose: async () => "there is no record of users",
 };
 
 /** Agents speak all the time. What was confirmed is written as what it is. */
@@ -231,9 +231,9 @@ export function createDoor(
       if (guarded && !isLifted(guarded, actor)) {
         const lifters = liftersOf(guarded.guardrail);
         const { because } = guarded;
-        if (lifters.length === 0) return await refuse(actor, asked, body, `${because}. Nobody may lift it`);
+        if (lifters.length === 0) return await refuse(actor, asked, body, `${because}. No role may lift it`);
         if (actor.how !== "shared-token") return await propose(c, actor, asked, body, because, lifters);
-        const how = `${lifters.join(" or ")} may lift it for a person with an account; else "holdfast break-glass" does`;
+        const how = `${lifters.join(" or ")} may lift it for a user with an account; else "holdfast break-glass" does`;
         return await refuse(actor, asked, body, `${because}. ${how}`);
       }
       const response = await answer(askingOf(body, actor));

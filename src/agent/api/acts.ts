@@ -132,7 +132,7 @@ function sayChange(change: PeopleChange): string {
     case "no-provider":
       return "no identity provider";
     case "shared-token":
-      return change.for === "admin" ? "shared token for people again" : "shared token for processes alone";
+      return change.for === "admin" ? "shared token for users again" : "shared token for processes alone";
     case "sign-out":
       return "end all sessions";
     default:

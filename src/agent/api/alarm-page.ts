@@ -75,11 +75,11 @@ export function createAlarmPage({ links, notifying, topology, channels, view, no
     const alarm = notifying().last();
     // While the control store is away, only the region knows of an alarm that has sent the message.
     if (alarm?.id !== linked.alarm)
-      return page(410, "No such alarm is open here", [
+      return page(410, "No such alert is open here", [
         "It is over, or this region has not heard of it: open the link of another region.",
       ]);
     if (alarm.closedAt !== null)
-      return page(410, "This alarm is over", ["There is nothing left to acknowledge."]);
+      return page(410, "This alert is closed", ["There is nothing left to acknowledge."]);
     if (request.method === "POST" && alarm.acknowledged === null) {
       const form = new URLSearchParams(await request.text());
       const name = (form.get("name") ?? "").trim().slice(0, nameMax);

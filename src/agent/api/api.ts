@@ -343,7 +343,7 @@ function bind(server: Server, address: Address): Promise<void> {
   const { host, port } = address;
   return new Promise((resolve, reject) => {
     server.once("error", (error: NodeJS.ErrnoException) => {
-      const why = error.code === "EADDRINUSE" ? "somebody else listens there" : error.message;
+      const why = error.code === "EADDRINUSE" ? "another process listens there" : error.message;
       reject(
         new HoldfastError("HOLDFAST_ADDRESS_UNUSABLE", `cannot listen on ${host}:${port}: ${why}`, error),
       );

@@ -43,7 +43,7 @@ export const peopleBodySchema = z.discriminatedUnion("act", [
     issuer: z.url({ protocol: /^https?$/ }).max(500),
     clientId: text.min(1).max(200),
     claim: text.min(1).max(100).default("email"),
-    groups: z.record(text, role).default({}).describe("group -> role, for people without an account"),
+    groups: z.record(text, role).default({}).describe("group -> role, for users without an account"),
     by,
   }),
   z.strictObject({ act: z.literal("no-provider"), by }),
@@ -106,7 +106,7 @@ export const accessAnswer = {
     .array(z.looseObject({ id: text, by: text, why: text, until: wall }))
     .optional()
     .describe("emergency accesses that are open"),
-  proposals: z.array(proposal).optional().describe("acts that wait for a second person"),
+  proposals: z.array(proposal).optional().describe("acts that wait for a second user"),
 };
 
 const sessionAnswer = z.looseObject({ token: text, id: text, name: text, ...grant, until: wall });
@@ -145,22 +145,22 @@ export const peopleRoutes = {
   changePeople: {
     ...acts,
     path: "/v1/people",
-    summary: "Add and remove people, tokens and the identity provider",
+    summary: "Add and remove users, tokens and the identity provider",
     needs: ["manage-people", "change-trust"],
     takes: peopleBodySchema,
     gives: z.looseObject({ number: z.int(), token: text.nullable().describe("shown once") }),
     answers: {
       200: "done",
-      409: "no such account or token, or an agent of a version that knows no people",
+      409: "no such account or token, or an agent of a version that has no user accounts",
       422: "not a change",
-      503: "the control store did not take it",
+      503: "the acknowledgement could not be saved to the control store",
       504: "the control store has not said whether it took it",
     },
   },
   provider: {
     method: "get",
     path: "/v1/login",
-    summary: "Where people log in",
+    summary: "Where users log in",
     needs: [],
     takes: null,
     gives: z.looseObject({
@@ -219,11 +219,15 @@ export const peopleRoutes = {
   confirm: {
     ...acts,
     path: "/v1/proposals/:id",
-    summary: "Be the second person for an act, which is performed now",
+    summary: "Confirm another user's action, which then runs",
     needs: ["confirm"],
     takes: null,
     gives: null,
-    answers: { 200: "what the act answers", 403: "another person has to", 404: "nothing with this id waits" },
+    answers: {
+      200: "the response of the action",
+      403: "another user has to",
+      404: "nothing with this id waits",
+    },
   },
   breakGlass: {
     ...acts,

@@ -169,7 +169,7 @@ export const readinessAnswer = z.looseObject({
         key: text.describe("region/eu-west, power/grid-north, crash/orders-db, control-store"),
         grade,
         text,
-        pauseMs: span.describe("how long writes would pause; null: until a person acts, or not known"),
+        pauseMs: span.describe("how long writes would pause; null: until an operator acts, or not known"),
         measured: whole.describe("changes of primary that this is the median of; 0: computed"),
         loadRps: z.number().nullable().describe("requests a second that the other regions would get"),
         load: z.number().nullable().describe("that, as a share of what they have carried"),
@@ -183,7 +183,7 @@ export const readinessAnswer = z.looseObject({
     .describe("what each failure would bring now"),
   findings: z
     .array(z.looseObject({ key: text, grade, text, advice: text }))
-    .describe("what lowers the grade, with what mends it; what is wrong now first, then the worst"),
+    .describe("what lowers the grade, with its fix; what is wrong now first, then the worst"),
   assumptions: z
     .array(z.looseObject({ what: text, says: text, is: text, holds: z.boolean(), advice: text }))
     .describe("what the topology takes for granted, and what was measured of it"),
@@ -193,7 +193,7 @@ export const readinessAnswer = z.looseObject({
         region: text,
         mode: word("active", "hot", "warm", "pilot-light", "archive", "witness"),
         pricePerMonth: z.number().nullable(),
-        servesAfterMs: span.describe("after the loss of the region that leads; null: not measured"),
+        servesAfterMs: span.describe("after the loss of the primary's region; null: not measured"),
         provenAt: span,
         text,
       }),
@@ -232,14 +232,14 @@ export const reviewRoutes = {
     ...looks,
     path: "/v1/reviews/:id",
     gives: reviewAnswer,
-    summary: "An alarm or a change of primary with the evidence of all regions, notes and actions",
+    summary: "An alert or a change of primary with the evidence of all regions, notes and actions",
     answers: { 200: "a ReviewView", 404: "nothing is known under this id" },
   },
   changeReview: {
     ...acts,
     path: "/v1/reviews/:id",
     gives: null,
-    summary: "Add a note or an action to a review, say that an action is done, or give somebody a role",
+    summary: "Add a note or an action to a review, say that an action is done, or assign a role",
     needs: ["review"],
     takes: reviewBodySchema,
     answers: { 204: "taken", 409: "not taken, and why", 422: "none of them" },

@@ -153,7 +153,7 @@ export const routes = {
     answers: {
       200: "a LevelRecord: the order, and those before it",
       422: "no such service, no such level, or not an order",
-      503: "the control store did not take it",
+      503: "the acknowledgement could not be saved to the control store",
       504: "the control store has not said whether it took it",
     },
   },
@@ -161,7 +161,7 @@ export const routes = {
     method: "put",
     path: "/v1/drains/:id",
     gives: drainAnswer,
-    summary: "Lead requests out of a region, or let them in again",
+    summary: "Route requests out of a region, or let them in again",
     needs: ["drain"],
     takes: drainBodySchema,
     contentType: json,
@@ -169,7 +169,7 @@ export const routes = {
       200: "a DrainRecord: the order, and those before it",
       409: "refused: the other regions cannot carry it, or the region is in maintenance",
       422: "no such region or service, or not an order",
-      503: "the control store did not take it",
+      503: "the acknowledgement could not be saved to the control store",
       504: "the control store has not said whether it took it",
     },
   },
@@ -177,10 +177,13 @@ export const routes = {
     ...acts,
     path: "/v1/alarm/acknowledge",
     gives: null,
-    summary: "Acknowledge the open alarm, so that the others know that you take care of it",
+    summary: "Acknowledge the open alert, so that other operators know that you are handling it",
     needs: ["acknowledge"],
     takes: actorBodySchema,
-    answers: { 204: "taken", 409: "there is no open alarm, or the control store did not take it" },
+    answers: {
+      204: "taken",
+      409: "there is no open alert, or the acknowledgement could not be saved to the control store",
+    },
   },
   tryNotifier: {
     ...acts,
@@ -213,9 +216,9 @@ export const routes = {
     takes: secretsBodySchema,
     answers: {
       200: "done, or there was nothing to do",
-      409: "somebody else has changed them meanwhile, or an agent cannot take part",
+      409: "another request has changed them meanwhile, or an agent cannot take part",
       422: "no such secret, or not an order",
-      503: "the control store did not take it, or the folder cannot be written",
+      503: "the acknowledgement could not be saved to the control store, or the folder cannot be written",
       504: "the control store has not said whether it took it",
     },
   },
@@ -317,7 +320,7 @@ export function openApi(): object {
     }));
     const isOpen = route.needs.length === 0;
     const problems = {
-      ...(!isOpen && { 401: "no token, or a wrong one", 403: "a rule forbids it, or wants a second person" }),
+      ...(!isOpen && { 401: "no token, or a wrong one", 403: "a rule forbids it, or wants a second user" }),
       ...(route.takes !== null && { 413: "the body is too large", 422: "the body is not as described" }),
       default: "it could not be answered, and why",
     };

@@ -101,7 +101,7 @@ export const drainBodySchema = z
       .boolean()
       .default(false)
       .describe(
-        "the hosts of the region are worked on: its primaries are remembered, and handed back by people",
+        "the hosts of the region are worked on: its primaries are remembered, and handed back by operators",
       ),
     alone: z
       .boolean()
@@ -118,7 +118,7 @@ export const drainBodySchema = z
     if (maintenance && service !== null) wrong("service", "maintenance is of the whole region");
     if (maintenance && percent !== 0 && percent !== 100)
       wrong("percent", "maintenance drains the whole region");
-    if (maintenance && forMs !== 0) wrong("forMs", "maintenance ends when a person says so");
+    if (maintenance && forMs !== 0) wrong("forMs", "maintenance ends when an operator ends it");
   })
   .meta({
     anyOf: [

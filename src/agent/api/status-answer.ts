@@ -32,9 +32,7 @@ const member = z.looseObject({
       }),
     )
     .optional()
-    .describe(
-      "all that people should know of it, the most important first; some have a field of their own too",
-    ),
+    .describe("all remarks about it, the most important first; some have a field of their own too"),
   slots: text.optional().describe("logical replication slots that no other member has, and what that means"),
   replayLagBytes: whole.optional().describe("received and not replayed yet; absent: nothing"),
   replayLagMs: millis.optional().describe("how long its replay has been behind what it received"),
@@ -50,7 +48,7 @@ const member = z.looseObject({
     .describe("what was wanted of its PostgreSQL and is not so, such as a setting, and why"),
   because: text
     .optional()
-    .describe("why it neither leads nor streams: what is done to it now, or how that failed"),
+    .describe("why it is neither primary nor streaming: what is done to it now, or how that failed"),
   isFailing: z.boolean().optional().describe("true: because tells of a failure"),
   pending: text
     .optional()
@@ -79,7 +77,9 @@ const dataStore = z.looseObject({
   frozen: z.boolean(),
   durable: z.looseObject({ acknowledgements: whole, standbys: z.array(text) }),
   members: z.array(member),
-  walCopy: member.optional().describe("keeps the newest WAL in a region without a member, and never leads"),
+  walCopy: member
+    .optional()
+    .describe("keeps the newest WAL in a region without a member, and never becomes primary"),
   takeover: z
     .looseObject({
       region: text.nullable(),
@@ -109,7 +109,7 @@ const dataStore = z.looseObject({
       }),
     )
     .optional()
-    .describe("writes that a failover has lost, and that nobody has settled yet"),
+    .describe("writes that a failover has lost, and that are not settled yet"),
   early: text
     .optional()
     .describe("whose commits wait for no standby although all should, and what lets them wait"),
@@ -121,7 +121,7 @@ const dataStore = z.looseObject({
       awaits: z.array(text).describe("regions that hold all writes too: once they are back, nothing is lost"),
     })
     .optional()
-    .describe("what a person could decide while nobody leads"),
+    .describe("operator actions available while there is no primary"),
 });
 
 const region = z.looseObject({
@@ -165,7 +165,7 @@ const region = z.looseObject({
       }),
     )
     .optional()
-    .describe("what a person has drained there; absent: nothing"),
+    .describe("what an operator has drained there; absent: nothing"),
   needed: z
     .array(text)
     .optional()
@@ -263,7 +263,7 @@ export const statusAnswer = z.looseObject({
       isPast: z.boolean().optional().describe("nothing of it stands"),
     })
     .optional()
-    .describe("trouble that people were told of, and that is not over"),
+    .describe("the open alert"),
   journeys: z
     .array(
       z.looseObject({ service: text, name: text, at: millis, tookMs: millis, failed: whole, problem: text }),
@@ -288,7 +288,7 @@ export const statusAnswer = z.looseObject({
     .describe("the last look of this region at what services need of others"),
   unsent: z.array(text).optional().describe("notifiers that messages do not reach"),
   unsentTo: z.array(text).optional().describe("their names, in the same order"),
-  isMute: z.boolean().optional().describe("these are all notifiers: the next fault wakes nobody"),
+  isMute: z.boolean().optional().describe("these are all notifiers: the next failure will page no operator"),
   archives: z
     .array(
       z.looseObject({
@@ -305,7 +305,7 @@ export const statusAnswer = z.looseObject({
           .describe("why the last base backup or trial restore could not be made"),
         isPlaceFault: z.literal(true).optional().describe("the folder or bucket is the cause of `problem`"),
         keyless: text.optional().describe("which part of the archive no listed key opens, and the fix"),
-        note: text.optional().describe("what people should know of the place itself"),
+        note: text.optional().describe("a remark about the destination itself"),
         restoreMs: millis.nullable().describe("what a restore of everything would take now"),
         rates: z
           .looseObject({ copy: z.number(), replay: z.number() })
@@ -394,7 +394,9 @@ export const statusAnswer = z.looseObject({
           .describe("with yes: whether a request succeeded in this region in the last minute"),
       }),
       writes: z.array(text).optional().describe("who takes the writes, and who would"),
-      you: word("act", "wait", "rest").describe("whether a person has to act now; rest: not before morning"),
+      you: word("act", "wait", "rest").describe(
+        "whether an operator has to act now; rest: not before morning",
+      ),
       now: todos,
       byItself: z.array(text),
       byMorning: todos,
@@ -402,6 +404,6 @@ export const statusAnswer = z.looseObject({
       until: text.describe("what the loss of one more region would mean; empty: no more than a pause"),
     })
     .optional()
-    .describe("what all of this means for a person who was woken"),
+    .describe("what all of this means for the on-call operator"),
   requests: z.array(requestAnswer).describe("those that are not finished"),
 });

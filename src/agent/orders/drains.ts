@@ -45,7 +45,7 @@ export function whyNoDrain(state: AgentState, region: RegionName, body: DrainBod
   const refusal = (detail: string) => problem("HOLDFAST_DRAIN_REFUSED", detail);
   // In maintenance it counts as absent, although it has no requests to lose.
   if (place?.role === "witness" && !body.maintenance)
-    return invalid(`${region} only votes and serves nobody; regions that serve: ${serving.join(", ")}`);
+    return invalid(`${region} only votes and serves no requests; regions that serve: ${serving.join(", ")}`);
   // What was drained before a region or service left the topology can still be ended.
   const known = drains[drainName({ region, service })]?.record;
   const isKnown = known !== undefined && isStanding(known.order);

@@ -55,7 +55,7 @@ export function createAccess(parts: AccessParts): Access & PeopleHandlers {
       if (isClosing && (now === null || !everyAgentReads(now, "people")))
         return problem(
           "HOLDFAST_REQUEST_CONFLICT",
-          'an agent was never heard of, or is of a version that knows no people: "holdfast status" shows which',
+          'an agent was never heard of, or is of a version that has no user accounts: "holdfast status" shows which',
         );
       const outcome = await people.change(change, by, AbortSignal.timeout(writeMs));
       if (outcome.kind === "changed") return { number: outcome.record.number, token: outcome.token };

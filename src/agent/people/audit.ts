@@ -98,7 +98,7 @@ export class Audit {
     // Also a damaged entry has its place: the chain goes on after it, and "audit verify" finds it.
     const line = value.replaceAll("\n", " ");
     if (!isWhole(line, sha256))
-      this.#parts.log("alarm", `somebody changed audit entry ${n} in the control store`);
+      this.#parts.log("alarm", `audit entry ${n} was modified in the control store`);
     this.#heard.set(n, line);
     this.#remember(n, line);
     if (this.#head.n < n) this.#head = linkOf(n, line);

@@ -99,7 +99,7 @@ export async function endLogin(
 }
 
 async function saying<T>({ issuer }: LoginClient, act: () => Promise<T>): Promise<T> {
-  if (askingMax <= asking) throw new Error("too many people log in at this moment: try again");
+  if (askingMax <= asking) throw new Error("too many logins are in progress: try again");
   asking++;
   try {
     return await act();

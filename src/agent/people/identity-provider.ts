@@ -33,7 +33,7 @@ export async function claimsOf(provider: IdentityProvider, given: IdentityTokens
   const { issuer, clientId, claim } = provider;
   if (isSignedWithSecret(given.idToken))
     throw new Error(
-      `${issuer} signs identity tokens with the client's secret (HS256), which proves nothing here: give the client a signing key there (RS256 or ES256)`,
+      `${issuer} signs identity tokens with the client's secret (HS256), which Holdfast cannot verify: give the client a signing key there (RS256 or ES256)`,
     );
   const { jwks_uri, userinfo_endpoint } = await describe(issuer);
   const keys = createRemoteJWKSet(new URL(jwks_uri), {
@@ -104,7 +104,7 @@ async function userInfo(
 ): Promise<JWTPayload> {
   const answer = await getText(endpoint, { authorization: `Bearer ${accessToken}` });
   const told = answer.startsWith("{") ? (JSON.parse(answer) as JWTPayload) : await verify(answer);
-  if (told?.sub !== sub) throw new Error(`${endpoint} speaks of another person than the identity token`);
+  if (told?.sub !== sub) throw new Error(`${endpoint} describes a different user than the identity token`);
   return told;
 }
 

@@ -124,7 +124,7 @@ export class People {
     this.#stored = { revision: outcome.revision, number };
     this.#parts.log(
       "warning",
-      "the control store had an older record of people, or none: it has this region's now",
+      "the control store had an older record of users, or none: it has this region's now",
       {
         number,
       },
@@ -176,7 +176,7 @@ export class People {
     const { provider } = this.#record;
     if (provider === null)
       throw new Error('there is no identity provider: an admin names one with "holdfast people provider"');
-    if (loginsMax <= this.#logins) throw new Error("too many people log in at this moment: try again");
+    if (loginsMax <= this.#logins) throw new Error("too many logins are in progress: try again");
     this.#logins++;
     try {
       return await this.#login(provider, tokens);
@@ -267,7 +267,7 @@ export class People {
     let taken: Proposal | undefined;
     const outcome = await this.#swap((record) => {
       taken = record.proposals.find((one) => one.id === id && at < one.until);
-      const because = taken ? judge(taken) : `nothing with the id ${id} waits for a second person`;
+      const because = taken ? judge(taken) : `nothing with the id ${id} waits for a second user`;
       return because === ""
         ? { kind: "changed", record: withoutProposal(record, id, at), madeToken: false }
         : { kind: "refused", because };
@@ -300,13 +300,9 @@ export class People {
   #take(record: PeopleRecord, text: string): void {
     this.#record = record;
     this.#parts.disk.save(text).catch((error: Error) =>
-      this.#parts.log(
-        "warning",
-        "the record of people is not on this host's disk, and is lost at a restart",
-        {
-          because: error.message,
-        },
-      ),
+      this.#parts.log("warning", "the record of users is not on this host's disk, and is lost at a restart", {
+        because: error.message,
+      }),
     );
   }
 
@@ -315,7 +311,7 @@ export class People {
     try {
       return peopleRecord.parse(JSON.parse(text)) as unknown as PeopleRecord;
     } catch (error) {
-      this.#parts.log("alarm", `${what} of people cannot be read, and changes nothing`, {
+      this.#parts.log("alarm", `${what} of users cannot be read, and changes nothing`, {
         because: (error as Error).message.slice(0, 300),
       });
       return null;

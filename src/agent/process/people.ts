@@ -128,7 +128,7 @@ function loadCopy(file: string, log: Log): string | null {
   try {
     return readFileIfAny(file);
   } catch (error) {
-    log("alarm", `the copy of people on this host cannot be read: ${(error as Error).message}`);
+    log("alarm", `this host's cache of users cannot be read: ${(error as Error).message}`);
     return null;
   }
 }

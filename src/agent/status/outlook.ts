@@ -187,7 +187,7 @@ function ofServices(
   if (ending.length > 0)
     effects.push({
       severity: "down",
-      text: `${describeNames(ending)} would answer nowhere`,
+      text: `${describeNames(ending)} would be down in all regions`,
     });
   if (moving.length > 0)
     effects.push({ severity: "fine", text: `requests to ${describeNames(moving)} go to other regions` });

@@ -70,7 +70,8 @@ function damageText({ dataStore, member: { name, region }, report, lease }: Memb
 function diskText({ member: { name, dataDir, region }, report, lease }: MemberFacts): string {
   const left = report?.freePercent ?? 100;
   const place = `on the disk of ${report?.leastFree ?? dataDir}, on the host of ${region}`;
-  const effect = lease?.holder === name ? "writes fail as soon as they need room" : "it cannot take over";
+  const effect =
+    lease?.holder === name ? "writes fail as soon as they need disk space" : "it cannot take over";
   if (report?.full) return `disk full: ${effect}; make room ${place}`;
   return left < lowFreePercent ? `disk nearly full: ${left} % free; make room ${place}` : "";
 }

@@ -149,7 +149,7 @@ function standbyTakeoverOf(
         name === store.primary?.member || !isHeard(region) || its === "stopped",
     );
   const nobody =
-    votes < quorum || isAlone ? "no member can take over" : "no member can take over without a person";
+    votes < quorum || isAlone ? "no member can take over" : "no member can take over without an operator";
   if (standbys.length === 0 && isAsynchronous)
     return none(`${nobody}: no standby of the new primary streams yet`);
   if (acknowledgements === 0 && !isAsynchronous)
@@ -203,7 +203,7 @@ function standbyTakeoverOf(
   const rival = alternatives.length === 1 ? alternatives[0] : "another region";
   const other = alternatives.length === 0 ? "" : `; ${rival} instead, if it is ahead`;
   if (mode !== "auto") {
-    const text = `${region} takes over once a person approves it (mode ${mode}${other}): holdfast approve ${store.name}`;
+    const text = `${region} takes over once an operator approves it (mode ${mode}${other}): holdfast approve ${store.name}`;
     return { region, alternatives, needs: "approval", text };
   }
   const { early = [], remarks = [] } =

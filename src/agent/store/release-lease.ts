@@ -38,10 +38,10 @@ export async function releaseLease(
     if (record.phase === "unknown")
       return `a newer version wrote the lease of ${name}: use "holdfast release" of that version`;
     if (record.holder !== member)
-      return `${record.holder} leads ${name}, and has what was written last: "holdfast switchover ${name}" to the region of ${member} first`;
+      return `${record.holder} is the primary of ${name}, and has what was written last: "holdfast switchover ${name}" to the region of ${member} first`;
     // A claim that has not led to a primary yet may still fail, and the copy of this member be put aside for another one.
     if (record.primary !== null && record.primary.member !== member)
-      return `${member} is taking ${name} over from ${record.primary.member}, and does not lead yet: try again when "holdfast status" shows it as the primary`;
+      return `${member} is taking ${name} over from ${record.primary.member}, and is not primary yet: try again when "holdfast status" shows it as the primary`;
     const because = `its cluster was given back by ${by}`;
     return { ...record, phase: "released", renewal: record.renewal + 1, because };
   };

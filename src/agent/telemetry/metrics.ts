@@ -97,13 +97,13 @@ export function agentMetrics(
     },
     {
       name: "holdfast_service_down_regions",
-      help: "In how many of its regions somebody's agent sees the service down.",
+      help: "In how many of its regions at least one agent sees the service down.",
       type: "gauge",
       rows: view.services.map((service) => [{ service: service.name }, service.down?.length ?? 0]),
     },
     {
       name: "holdfast_drained_ratio",
-      help: "Share of a region's requests that a person leads elsewhere; without a service: of all.",
+      help: "Share of a region's requests that an operator has drained; without a service: of all.",
       type: "gauge",
       rows: view.regions.flatMap(({ name, drains = [] }) =>
         drains.map(

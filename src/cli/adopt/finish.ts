@@ -113,7 +113,7 @@ async function awaitWrites(
       return complain(handover.problem, exit.failed);
     if (handover === null || handover.phase === "following" || handover.phase === "cancelled")
       return complain(
-        `the order was taken back by another command, and ${where} leads as before`,
+        `the order was cancelled by another command, and ${where} is still the primary`,
         exit.refused,
       );
     if (handover.phase === "fenced" && options.stopCommand !== undefined && !hasStopped) {
@@ -125,7 +125,7 @@ async function awaitWrites(
     if (until < performance.now()) {
       const isBack = await takeOrderBack(member);
       const because = isBack
-        ? `no agent has begun with the handover, and ${where} leads as before`
+        ? `no agent has begun with the handover, and ${where} is still the primary`
         : `the handover has begun, and the agent of ${member.name} goes on with it`;
       return complain(`${because}: see "holdfast status"`, exit.unreachable);
     }
@@ -151,7 +151,7 @@ async function awaitWrites(
 function keepEnded({ from, manager }: Handover, { oldIsGone }: FromOptions): readonly string[] {
   if (manager !== "")
     return [
-      `${manager} would let a server lead there again: disable it on all its hosts, and do not end its maintenance mode before`,
+      `${manager} would promote a server there again: disable it on all its hosts, and do not end its maintenance mode before`,
     ];
   if (!oldIsGone) return [];
   return [

@@ -65,7 +65,7 @@ async function begin(place: Place, options: FromOptions, others: readonly Obstac
       `after the handover, "holdfast status" could not tell whether ${where} accepts writes again: let the role ${watchRoleOf(member.name)} log in to the database postgres there (${unwatched})\n`,
     );
   if (!options.wait)
-    return say(options, `the agent of ${member.name} copies ${where}, which leads as before`, {
+    return say(options, `the agent of ${member.name} copies ${where}, which is still the primary`, {
       phase: "following",
     });
   await awaitCopy(place, where, options);
@@ -83,7 +83,7 @@ async function awaitCopy({ topology, store, member }: Place, where: string, opti
     if (seen?.streaming && seen.lagBytes !== null)
       return say(
         options,
-        `${member.name} follows ${where}, which leads as before; "holdfast adopt ${store.name} --finish" hands its writes over`,
+        `${member.name} follows ${where}, which is still the primary; "holdfast adopt ${store.name} --finish" hands its writes over`,
         { phase: "following", lagBytes: seen.lagBytes },
       );
     if (until < performance.now())
@@ -121,7 +121,7 @@ async function cancel({ store, member }: Place, options: FromOptions): Promise<v
   if (left !== "" && !options.json) process.stderr.write(`on ${where}, ${left}\n`);
   say(
     options,
-    `${member.name} no longer follows ${where}, which leads as before; remove ${store.name} from holdfast.yaml, and ${member.dataDir} when you no longer need the copy`,
+    `${member.name} no longer follows ${where}, which is still the primary; remove ${store.name} from holdfast.yaml, and ${member.dataDir} when you no longer need the copy`,
     { phase: "cancelled" },
   );
 }

@@ -8,7 +8,7 @@ export function register(program: Command): void {
   withConnection(
     program
       .command("acknowledge")
-      .description("acknowledge the open alarm, so that the others know that you take care of it"),
+      .description("acknowledge the open alert, so that other operators know that you are handling it"),
   ).action((options: ConnectOptions) =>
     askAgents(options, async (connection) => {
       const by = userName();
@@ -23,7 +23,7 @@ export function register(program: Command): void {
       process.stdout.write(
         first
           ? `${first} has acknowledged it before you: their name stays, and no message is sent\n`
-          : `acknowledged by ${by}: everybody who got the message hears it\n`,
+          : `acknowledged by ${by}: all receivers of the alert are notified\n`,
       );
     }),
   );

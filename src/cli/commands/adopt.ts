@@ -43,7 +43,7 @@ export function register(program: Command): void {
     .addOption(
       new Option(
         "--from <url>",
-        "copy a primary on another host, such as postgres://postgres@10.1.0.7:5432, which leads as before. The user must be a superuser. A password can be in PGPASSWORD. Of several hosts (postgres://postgres@10.9.0.1,10.9.0.2/) it is the one that accepts writes. Parameters: sslmode, sslrootcert, sslcert, sslkey, as in libpq",
+        "copy a primary on another host, such as postgres://postgres@10.1.0.7:5432, which is still the primary. The user must be a superuser. A password can be in PGPASSWORD. Of several hosts (postgres://postgres@10.9.0.1,10.9.0.2/) it is the one that accepts writes. Parameters: sslmode, sslrootcert, sslcert, sslkey, as in libpq",
       )
         .argParser(readFrom)
         .conflicts(["dataDir", "superuser", "finish"]),
@@ -62,7 +62,7 @@ export function register(program: Command): void {
     )
     .option(
       "--old-is-gone",
-      "with --finish: it has ended for good, and no other server leads in its place. Writes that the copy has not received are lost",
+      "with --finish: it is gone for good, and no other server has replaced it as primary. Writes that the copy has not received are lost",
     )
     .addOption(
       new Option(
@@ -205,7 +205,7 @@ async function follow(topology: Topology, store: DataStore, member: Member, opti
     if (adoption.phase === "adopted") {
       const unit = await maskUnit(adoption.former, true);
       const service = unit === null ? "" : `; ${unit} is stopped and masked`;
-      const text = `${member.name} is the primary of ${store.name}${service}. Connect clients to ${entranceOf({ topology, store, member })}, with the same databases, roles and passwords. "holdfast status" shows the progress of the copies in other regions`;
+      const text = `${member.name} is the primary of ${store.name}${service}. Connect clients to ${entranceOf({ topology, store, member })}, with the same databases, roles and passwords. "holdfast status" shows the progress of the standbys in other regions`;
       return say(options, text, { phase: "adopted", masked: unit });
     }
     if (until < performance.now())

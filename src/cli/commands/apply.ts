@@ -55,7 +55,7 @@ export function register(program: Command): void {
     )
     .option(
       "--confirm-within <duration>",
-      "take it back unless somebody confirms it this soon after the last region has it (default: 10m on a terminal, else nobody needs to)",
+      "roll back unless confirmed within this time after the last region has it (default: 10m on a terminal, else no confirmation)",
       parseSpan,
     )
     .option("--confirm", "confirm the topology that is on its way")
@@ -212,12 +212,12 @@ async function follow(
       if (options.json) return tellAsJson(rollout);
       if (!isAsked)
         return say(
-          `Every region that answers has topology ${number}. Confirm it within ${left}, or it is taken back: holdfast apply --confirm`,
+          `Every region that answers has topology ${number}. Confirm it within ${left}, or it is rolled back: holdfast apply --confirm`,
         );
       const keeps = await asksToKeep(left);
       if (keeps === null)
         return complain(
-          `Topology ${number} is taken back within ${left}, unless you run: holdfast apply --confirm`,
+          `Topology ${number} is rolled back within ${left}, unless you run: holdfast apply --confirm`,
           exit.interrupted,
         );
       const body = { act: keeps ? "confirm" : "take-back", number, by: userName(), why: "" } as const;
@@ -244,7 +244,7 @@ function awaitsPerson({ reached, regions, confirmWithinMs, confirmedBy, isWell }
 
 function lastSentence({ number, ended }: RolloutView): string {
   const how =
-    ended?.how === "kept" ? "is in force" : ended?.how === "taken-back" ? "was taken back" : "has ended";
+    ended?.how === "kept" ? "is in force" : ended?.how === "taken-back" ? "was rolled back" : "has ended";
   const region = /^(\S+) gets no answer from /.exec(ended?.because ?? "")?.[1];
   const more =
     region === undefined ? "" : `; the log of the agent of ${region} says what its health check got`;
@@ -257,7 +257,7 @@ const isYes = (answer: string | null) => /^y(es)?$/i.test(answer ?? "");
 async function asksToKeep(left: string): Promise<boolean | null> {
   for (;;) {
     const answer = await askPerson(
-      `Agents, members and endpoints work as before. Keep it? Without an answer it is taken back in ${left}. [y/n] `,
+      `Agents, members and endpoints work as before. Keep it? Without an answer it is rolled back in ${left}. [y/n] `,
     );
     if (answer === null) return null;
     if (isYes(answer)) return true;

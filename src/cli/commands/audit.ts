@@ -24,13 +24,11 @@ interface ListOptions extends Options {
 }
 
 export function register(program: Command): void {
-  const audit = program
-    .command("audit")
-    .description("what people and agents did, and whether the record is whole");
+  const audit = program.command("audit").description("the audit log of users and agents, and its integrity");
   withConnection(
     audit
       .command("list")
-      .description("list what people did, and what agents did by themselves; the newest last"),
+      .description("list what users did, and what agents did by themselves; the newest last"),
   )
     .option("--last <n>", "how many entries at most", parseEpoch, 50)
     .option("--since <span>", "only the last hours or days, such as 24h", parseSpan)

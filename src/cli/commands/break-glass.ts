@@ -20,9 +20,9 @@ export function register(program: Command): void {
   withConnection(
     program
       .command("break-glass")
-      .description("in an emergency: act as an admin, alone and for a short time; everybody sees it"),
+      .description("in an emergency: act as an admin, alone and for a short time; visible to all users"),
   )
-    .addOption(reasonOption("reason, recorded in the audit and shown to everybody"))
+    .addOption(reasonOption("reason, recorded in the audit and shown to all users"))
     .addOption(
       new Option("--for <span>", "how long, 4h at most")
         .argParser(parseSpanWithin(1000, 4 * hourMs))
@@ -46,7 +46,7 @@ export function register(program: Command): void {
           // It is saved in the folder of root then.
           const how = process.env.SUDO_USER ? " Run them with sudo too." : "";
           process.stdout.write(
-            `for ${formatDuration(options.for)} (until ${new Date(until).toISOString()}) your commands may do everything, without a second person.${how} Everybody sees that in "holdfast status". When you are done: holdfast break-glass --end\n`,
+            `for ${formatDuration(options.for)} (until ${new Date(until).toISOString()}) your commands may do everything, without a second user.${how} All users see that in "holdfast status". When you are done: holdfast break-glass --end\n`,
           );
         },
         "host",

@@ -11,8 +11,8 @@ export function register(program: Command): void {
   withConnection(
     program
       .command("confirm")
-      .description("confirm what another person asked for, so that it is done now")
-      .argument("<id>", 'id of what waits for a second person, from "holdfast status"'),
+      .description("confirm what another user asked for, so that it is done now")
+      .argument("<id>", 'id of what waits for a second user, from "holdfast status"'),
   )
     .option("--json", "print the agent's answer as JSON")
     .action((id: string, options: Options) =>

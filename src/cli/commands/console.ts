@@ -5,7 +5,7 @@ import { exit } from "../exit.ts";
 
 const withoutAccount = `The shared token opens nothing in a browser. Unless you log in there with an identity provider, make an account, and run this command again:
   holdfast people add NAME --role admin | holdfast login --with-token
-Your commands then act as NAME, for whom a restore in place needs a second person, until "holdfast logout".`;
+Your commands then act as NAME, for whom a restore in place needs a second user, until "holdfast logout".`;
 
 export function register(program: Command): void {
   withConnection(

@@ -242,7 +242,7 @@ function describe({ survived, headline, findings }: Verdict): string {
     "",
     paint("bold", paint(survived ? "green" : "red", headline)),
     ...findings.map(({ kind, text }) => `  ${marks[kind]} ${inLines(text).join("\n    ")}`),
-    ...(findings.every(({ kind }) => kind === "good") ? [] : [`  how to mend it: ${page}`]),
+    ...(findings.every(({ kind }) => kind === "good") ? [] : [`  how to fix it: ${page}`]),
     "",
     "",
   ].join("\n");

@@ -21,13 +21,13 @@ export function register(program: Command): void {
   withConnection(
     program
       .command("drain")
-      .description("lead requests out of a region; its databases stay as they are")
+      .description("route requests out of a region; its databases stay as they are")
       .argument("<region>", "region that gets no more requests; it does not have to answer"),
   )
     .requiredOption("--reason <text>", "reason, shown in the status")
     .option("--service <name>", "drain only this service")
     .option("--percent <n>", "share of the region's requests that leaves, 1 to 100", parsePercent, 100)
-    .option("--to-version <name>", "lead them to this version of the service in the same region")
+    .option("--to-version <name>", "route them to this version of the service in the same region")
     .option(
       "--for <duration>",
       "end the drain after this time, such as 2h (default: until undrain)",

@@ -30,7 +30,7 @@ export function register(program: Command): void {
   )
     .option("--from <day>", "first day, such as 2026-01-01; default: 13 months ago")
     .option("--to <day>", "last day, such as 2026-12-31; default: today")
-    .option("--check", "find out whether somebody changed the folder; asks no agent")
+    .option("--check", "check whether the directory was modified; asks no agent")
     .action(run);
 }
 

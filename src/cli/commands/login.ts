@@ -82,7 +82,7 @@ async function atProvider(options: Options): Promise<string | null> {
     const { whyLoginFailed } = await import("../../agent/people/browser-login.ts");
     const why = whyLoginFailed(error);
     complain(
-      `the login at ${provider.issuer} failed: ${why}. If it cannot be reached and somebody has to act now: "holdfast break-glass --reason REASON" on an agent's host`,
+      `the login at ${provider.issuer} failed: ${why}. If it cannot be reached and an operator must act now: "holdfast break-glass --reason REASON" on an agent's host`,
       exit.failed,
     );
     return null;

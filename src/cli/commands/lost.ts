@@ -31,7 +31,7 @@ export function register(program: Command): void {
   )
     .option("--bring-back <id>", "write this version again, over the row as it is now")
     .option("--leave <id>", "leave the row as it is: the version is settled, and kept for 30 days")
-    .option("--open", "show only those that nobody has decided about")
+    .option("--open", "show only those that are not settled")
     .option("--json", "print them as JSON")
     .action(async (options: Options) => {
       const connection = connect(options);

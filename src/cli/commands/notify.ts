@@ -12,7 +12,7 @@ export function register(program: Command): void {
   ).action((name: string, options: ConnectOptions) =>
     askAgents(options, async (connection) => {
       await connection.ask((client) => client.tryNotifier(name, userName()));
-      process.stdout.write(`${name} has taken the message\n`);
+      process.stdout.write(`${name} accepted the test notification\n`);
     }),
   );
 }

@@ -34,7 +34,7 @@ const validFor = (text: string) =>
 const collect = (value: string, before: readonly string[] = []) => [...before, value];
 
 export function register(program: Command): void {
-  const people = program.command("people").description("who may do what: people, service accounts, tokens");
+  const people = program.command("people").description("manage users, service accounts, tokens");
   const add = (name: string, description: string) =>
     withConnection(people.command(name).description(description)).option("--json", "print as JSON");
 
@@ -45,7 +45,7 @@ export function register(program: Command): void {
     }),
   );
 
-  add("add", "add somebody, or change their role; prints a token for those who do not log in elsewhere")
+  add("add", "add a user, or change a user's role; prints a token unless the user logs in with SSO")
     .argument(
       "<name>",
       "name in all records; with an identity provider, what its claim says, such as an email address",
@@ -83,14 +83,18 @@ export function register(program: Command): void {
     .argument("<id>", 'id of the token, from "holdfast people list"')
     .action((id: string, options: Options) => send(options, { act: "revoke-token", id }));
 
-  add("provider", "let people log in at your identity provider (OpenID Connect)")
+  add("provider", "let users log in at your identity provider (OpenID Connect)")
     .option("--issuer <url>", "its issuer, such as https://login.example.com/realms/ops")
     .option(
       "--client-id <id>",
       "client id of Holdfast there: a public client, with device codes or loopback redirects",
     )
-    .option("--claim <name>", "claim that names a person, which has to be verified at the provider", "email")
-    .option("--group <name=role>", "role of everybody in a group; may be repeated", collectGroup)
+    .option(
+      "--claim <name>",
+      "claim that identifies a user, which has to be verified at the provider",
+      "email",
+    )
+    .option("--group <name=role>", "role of all members of a group; may be repeated", collectGroup)
     .option("--none", "go on without one; open sessions stay until their end")
     .action(async (options: Options & ProviderOptions) => {
       const { issuer, clientId, claim, group } = options;
@@ -216,7 +220,7 @@ function render(view: PeopleView): string {
     "",
     provider === null
       ? "no identity provider"
-      : `people log in at ${provider.issuer} by ${provider.claim}${groups.length > 0 ? `; ${groups.join(", ")}` : ""}`,
+      : `users log in at ${provider.issuer} by ${provider.claim}${groups.length > 0 ? `; ${groups.join(", ")}` : ""}`,
     shared,
   ].join("\n")}\n`;
 }

@@ -11,7 +11,7 @@ export function register(program: Command): void {
   const plan = program
     .command("plan")
     .description("what to do to leave a region, to return to it, and in your own plans, step by step");
-  registerPage(plan, "leave", "print how to lead requests and primaries out of a region");
+  registerPage(plan, "leave", "print how to move requests and primaries out of a region");
   registerPage(plan, "return", "print how to bring requests and primaries back to a region");
   withPage(
     plan
@@ -56,7 +56,7 @@ export function register(program: Command): void {
   withConnection(
     plan
       .command("answer")
-      .description("answer a step that waits for a person, take all steps back, or stop")
+      .description("answer a step that waits for an operator, roll back all steps, or stop")
       .argument("<id>", 'id of the run, from "holdfast plan runs"')
       .addArgument(new Argument("<answer>", "what you say").choices([...runAnswers])),
   )
@@ -84,7 +84,7 @@ function withPage(command: Command): Command {
     .option("--markdown", "print a page with all cases, to have on paper")
     .option(
       "--from <folder>",
-      `ask nobody: read the plans that an agent has kept there (default, if no agent answers: ${folderHere})`,
+      `ask no agent: read the plans that an agent has kept there (default, if no agent answers: ${folderHere})`,
     )
     .option("--json", "print as JSON");
 }

@@ -92,7 +92,7 @@ async function release(topology: Topology, store: DataStore, options: Options): 
   );
   const service = unit || (name === "" ? "PostgreSQL" : `cluster ${major} ${name}`);
   tell(
-    `${service} runs again on port ${port}, as before its adoption: connect clients there. "holdfast adopt ${store.name}" adopts it again. If you do not want that, remove ${store.name} from holdfast.yaml, and its copies in other regions`,
+    `${service} runs again on port ${port}, as before its adoption: connect clients there. "holdfast adopt ${store.name}" adopts it again. If you do not want that, remove ${store.name} from holdfast.yaml, and its standbys in other regions`,
     { member: member.name, phase: "released", port, service },
   );
 }

@@ -31,7 +31,7 @@ export function register(program: Command): void {
         await askAndFollow({ kind: "restart", dataStore, toRegion: null }, options);
         if (before !== undefined && options.wait && before !== ((await leader()) ?? before))
           process.stderr.write(
-            `note: ${before} led before; "holdfast switchover ${dataStore} --to ${before}" returns its role\n`,
+            `note: ${before} was primary before; "holdfast switchover ${dataStore} --to ${before}" returns its role\n`,
           );
       }),
     );

@@ -61,7 +61,7 @@ export function register(program: Command): void {
     )
     .option(
       "--in-place",
-      "the data store itself begins again as it was at that moment, in all regions; asked with an account, it takes a second person",
+      "the data store itself begins again as it was at that moment, in all regions; asked with an account, it takes a second user",
     )
     .option("--back", "undo the last restore in place: begin again with what it has set aside")
     .addOption(reasonOption("needed with --in-place and --back: reason, recorded with the request"))

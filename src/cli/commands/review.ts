@@ -38,7 +38,7 @@ export function register(program: Command): void {
     .option("--how <text>", "with --done: how, such as the drill that shows it")
     .option(
       "--role <name>",
-      "take a role, such as lead, communication or scribe; 50 characters at most. A role has one person: the last one who got it",
+      "take a role, such as lead, communication or scribe; 50 characters at most. A role has one holder: the user who got it last",
     )
     .option("--person <name>", "with --role: who gets it; default: you")
     .option("--html <file>", "write the review as one HTML page")

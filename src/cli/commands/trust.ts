@@ -65,7 +65,7 @@ export function register(program: Command): void {
   withConnection(
     trust
       .command("revoke")
-      .description("refuse a certificate everywhere before its end, because somebody else may have its key")
+      .description("refuse a certificate everywhere before it expires, because its key may have leaked")
       .argument(
         "[process...]",
         'as "holdfast trust" names it, such as "edge edge-west": the certificate that it shows now',

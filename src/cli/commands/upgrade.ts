@@ -81,7 +81,7 @@ function tellRow({ agent, beside, state, leads, isSilent }: UpgradeRow, to: stri
     agent === null
       ? "version unknown, its agent was never heard"
       : [agent, ...others.map(([name, of]) => `${name} ${of}`)].join(", ");
-  const role = leads.length > 0 ? `; leads ${leads.join(", ")}` : "";
+  const role = leads.length > 0 ? `; primary of ${leads.join(", ")}` : "";
   return `${state === "upgraded" ? "✓" : "·"} ${which}${state === "half" ? ` (not all on ${to})` : ""}${role}${isSilent ? "; its agent is silent" : ""}`;
 }
 

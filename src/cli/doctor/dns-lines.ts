@@ -149,7 +149,7 @@ function serverLine(
   if (closed.length > 0)
     return warning(
       `serial ${serial} at ${place}, but no answer at ${closed.map(formatAddress).join(", ")}`,
-      "resolvers ask there: open UDP and TCP port 53, and lead it to the edge. Behind the same NAT as the edge that address may not work: then run this elsewhere",
+      "resolvers ask there: open UDP and TCP port 53, and forward it to the edge. Behind the same NAT as the edge that address may not work: then run this elsewhere",
     );
   return measurement(
     "dns-server",
@@ -201,7 +201,7 @@ export function copyLine(
   const compared = `${measured}, the newest is ${newest}`;
   if (isLater(newest, serial)) {
     const advice =
-      "until it looks by itself, it leads people to where regions were: let it take NOTIFY from our edges (BIND: primaries or allow-notify, Knot: acl)";
+      "until it looks by itself, it sends clients to outdated addresses: let it take NOTIFY from our edges (BIND: primaries or allow-notify, Knot: acl)";
     return measurement("dns-secondary", what, compared, { fit: "warning", fits, advice }, numbers);
   }
   const advice = `it takes no table whose number is lower than its own: on that server run \`rndc retransfer ${domain}\` (BIND) or \`knotc zone-retransfer ${domain}\` (Knot)`;

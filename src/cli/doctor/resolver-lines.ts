@@ -68,7 +68,7 @@ const codeAdvice: ReadonlyMap<number, string> = new Map([
     3,
     "it finds no such name: the delegation may be missing, --parent shows it. If it is there, the resolver still keeps its answer from before",
   ],
-  [5, "it does not answer this host: run this where people ask it, or name another"],
+  [5, "it does not answer this host: run this from a network that it serves, or name another"],
 ]);
 
 type Kept = Pick<NameRecord, "type" | "text" | "ttlSeconds">;
@@ -115,7 +115,7 @@ export function resolverLine(
     ...(isOld ? [`this answer is old, and goes in ${left}${isLong ? flush : ""}`] : []),
     ...(isLong
       ? [
-          `it keeps answers for longer than their TTL of ${describeSpan(1000 * ttlSeconds)}, so people behind it are led to a lost region for that long: lower the shortest TTL of the resolver (unbound: cache-min-ttl, BIND: min-cache-ttl)`,
+          `it keeps answers for longer than their TTL of ${describeSpan(1000 * ttlSeconds)}, so its clients are sent to a lost region for that long: lower the shortest TTL of the resolver (unbound: cache-min-ttl, BIND: min-cache-ttl)`,
         ]
       : []),
   ].join("; ");

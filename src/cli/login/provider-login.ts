@@ -68,7 +68,7 @@ async function byBrowser(config: oidc.Configuration, scope: string, say: Provide
   say(`Open ${url.href}`);
   try {
     const back = await new Promise<URL>((comes, fails) => {
-      const timer = setTimeout(() => fails(new Error("nobody logged in within 5 minutes")), browserMs);
+      const timer = setTimeout(() => fails(new Error("no login completed within 5 minutes")), browserMs);
       server.on("request", (request, response) => {
         const came = new URL(request.url ?? "/", redirect_uri);
         const isIt = came.pathname === "/callback";

@@ -28,7 +28,7 @@ export function reviewPage(review: ReviewView): string {
 <dl class="figures">
 ${figure("Lasted", endedAt === null ? "not over" : span(endedAt - beganAt, ""), endedAt === null ? "" : `until ${iso(endedAt)}`)}
 ${figure("Without writes", span(withoutWritesMs, "never"), "the longest time")}
-${figure("Errors", failed, requests ? `of ${requests.answered} answers after the alarm opened; ${requests.held} held` : "")}
+${figure("Errors", failed, requests ? `of ${requests.answered} answers after the alert opened; ${requests.held} held` : "")}
 ${figure("Acknowledged", span(review.acknowledgedAfterMs, unacknowledgedText(review)), review.acknowledgedBy && `by ${review.acknowledgedBy}`)}
 </dl>
 ${roles.length > 0 && html`<dl class="figures">${roles.map(({ role, person }) => figure(role, person, ""))}</dl>`}

@@ -64,7 +64,7 @@ async function follow(connection: Connection, first: RunView, isJson: boolean): 
     if (isJson || !canAsk()) {
       if (isJson) process.stdout.write(`${JSON.stringify(run, null, 2)}\n`);
       return complain(
-        `it waits for a person: holdfast plan answer ${run.id} ${asking.answers.join("|")} --step ${asking.id}`,
+        `it waits for an operator: holdfast plan answer ${run.id} ${asking.answers.join("|")} --step ${asking.id}`,
         exit.unknown,
       );
     }
@@ -113,7 +113,7 @@ export async function listRuns(
     if (all.length === 0) return void process.stdout.write("no plan was started yet\n");
     for (const { id: name, plan, at, by, ended, steps } of all) {
       const asks = steps.filter(({ answers }) => answers.length > 0).length;
-      const state = ended?.how ?? (asks > 0 ? "waits for a person" : "under way");
+      const state = ended?.how ?? (asks > 0 ? "waits for an operator" : "under way");
       process.stdout.write(`${iso(at)}  ${name.padEnd(28)} ${plan}, begun by ${by} (${state})\n`);
     }
   });

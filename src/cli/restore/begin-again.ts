@@ -23,7 +23,7 @@ export async function planInPlace(
   const chosen = await choose(topology, await asPrimaryHas(topology, store, options), to, options, signal);
   tellPlan(store, chosen, "the host of the primary");
   say(
-    `${store.name} goes on meanwhile. Then writes pause for some seconds, and all regions go on from that moment; until a copy follows, commits wait for none. What was written after it is kept beside the data of the primary, until "holdfast restore ${store.name} --back --reason REASON" begins with it again or a person removes it`,
+    `${store.name} goes on meanwhile. Then writes pause for some seconds, and all regions go on from that moment; until a copy follows, commits wait for none. What was written after it is kept beside the data of the primary, until "holdfast restore ${store.name} --back --reason REASON" begins with it again or you remove it`,
   );
 }
 

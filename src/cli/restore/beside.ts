@@ -36,7 +36,7 @@ export async function restoreBeside(
     );
   const chosen = await choose(topology, store, to, options, signal);
   const until = tellPlan(store, chosen, folder);
-  say(`missing will be what was written after that moment. The real ${store.name} goes on unchanged`);
+  say(`it will lack what was written after that moment. The live ${store.name} goes on unchanged`);
   if (options.plan) return;
   const { server, copyMs, recoveryMs } = await carryOut(chosen, folder, options, signal);
   const beside: Beside = { store: store.name, to: until, socketDir: server.socketDir, port: server.port };

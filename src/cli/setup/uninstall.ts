@@ -159,9 +159,9 @@ async function handOver(
     };
     const refused = await Promise.race([
       move(connection, wish, "uninstall").catch(withLogin),
-      sleep(handOverWithinMs[force ? "forced" : "usual"], "nobody has taken over in time", { ref: false }),
+      sleep(handOverWithinMs[force ? "forced" : "usual"], "no member took over in time", { ref: false }),
     ]).catch((error: Error) => describeFailure(error)?.text.split("\n")[0] ?? error.message);
-    if (refused === "") say("moved", `${name}: another region leads it`);
+    if (refused === "") say("moved", `${name}: its primary is in another region`);
     else needs.push(`${name} has no other primary: ${refused}`);
   }
   return needs;

@@ -53,7 +53,15 @@ function memberRow(
   return {
     mark: isHeard && role === "primary" ? paint("green", "●") : standbyMark(streaming, isHeard, paint),
     // A member that is sealed, or rejoins, follows no epoch.
-    cells: [name, store, region, isHeard ? state : `was ${state}`, String(epoch || "-"), replication, lag],
+    cells: [
+      name,
+      store,
+      region,
+      isHeard || state === "unknown" ? state : `was ${state}`,
+      String(epoch || "-"),
+      replication,
+      lag,
+    ],
     notes: [
       ...replayLag(member),
       ...(behind.length > 0 ? [`has the writes of ${behind.join(", ")}`] : []),

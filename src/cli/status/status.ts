@@ -84,7 +84,7 @@ function accessLines({ breakGlass = [], proposals = [], runs = [] }: StatusView,
     ),
     ...proposals.map(
       ({ id, act, on, by, why, until }) =>
-        `${paint("yellow", "waits for a second person:")} ${act}${on.dataStore ? ` of ${on.dataStore}` : ""}, requested by ${by}${why && `: ${why}`}; "holdfast confirm ${id}" until ${time(until)}`,
+        `${paint("yellow", "waits for a second user:")} ${act}${on.dataStore ? ` of ${on.dataStore}` : ""}, requested by ${by}${why && `: ${why}`}; "holdfast confirm ${id}" until ${time(until)}`,
     ),
   ];
 }

@@ -23,7 +23,7 @@ export function zoneFileLine(domain: string, survey: ZoneFileSurvey): Diagnostic
       return measurement("zone-file", what, `${survey.records} records`, { fit: "ok", fits, advice: "" });
     case "refused": {
       const advice =
-        "mend it on the hosts of all edges, then `systemctl reload holdfast-edge`. Until then they go on with the records from before, and an edge that restarts does not answer for the domain";
+        "fix it on the hosts of all edges, then `systemctl reload holdfast-edge`. Until then they go on with the records from before, and an edge that restarts does not answer for the domain";
       return measurement("zone-file", what, survey.because, { fit: "problem", fits, advice });
     }
     case "dot-missing": {
@@ -31,7 +31,7 @@ export function zoneFileLine(domain: string, survey: ZoneFileSurvey): Diagnostic
       const measured =
         type === null
           ? `it has records for ${name}`
-          : `the ${type} record of ${name} leads to a name that ends with ${domain}.${domain}`;
+          : `the ${type} record of ${name} points to a name that ends with ${domain}.${domain}`;
       const advice = `write a dot at the end of whole names: ${domain}. and not ${domain}`;
       return measurement("zone-file", what, measured, { fit: "warning", fits, advice });
     }
@@ -44,7 +44,7 @@ export function zoneFileLine(domain: string, survey: ZoneFileSurvey): Diagnostic
       });
     }
     case "alias-to-url": {
-      const measured = `the CNAME record of ${survey.name} leads to a URL, which no resolver finds`;
+      const measured = `the CNAME record of ${survey.name} points to a URL, which no resolver finds`;
       const advice = "write the name of the host alone, with a dot at its end: a redirect needs a web server";
       return measurement("zone-file", what, measured, { fit: "warning", fits, advice });
     }
@@ -78,12 +78,12 @@ export function zoneFileLine(domain: string, survey: ZoneFileSurvey): Diagnostic
       });
     }
     case "redirect-above-ours": {
-      const advice = `edges ignore the DNAME record, or nobody would find ${survey.below}: write a CNAME for each other name below ${survey.name}`;
+      const advice = `edges ignore the DNAME record, or no resolver would find ${survey.below}: write a CNAME for each other name below ${survey.name}`;
       const measured = `${survey.name} has a DNAME record, and ${survey.below} is below it`;
       return measurement("zone-file", what, measured, { fit: "warning", fits, advice });
     }
     case "below-redirect": {
-      const advice = "nobody gets an answer from it: remove it, or the DNAME record";
+      const advice = "it is never served: remove it, or the DNAME record";
       const measured = `${survey.name} is below the DNAME record of ${survey.above}`;
       return measurement("zone-file", what, measured, { fit: "warning", fits, advice });
     }

@@ -175,7 +175,7 @@ function whyUnasked(facts: ClaimFacts, member: MemberName, proof: string): strin
   const order = `holdfast approve ${dataStore.name}`;
   switch (mode) {
     case "observe":
-      return `mode observe: ${member} may not take over without a person (${proof}); to promote it, run: ${order}`;
+      return `mode observe: ${member} may not take over without an operator (${proof}); to promote it, run: ${order}`;
     case "advise":
       return `mode advise: ${member} can take over (${proof}); to promote it, run: ${order}`;
     case "approve":

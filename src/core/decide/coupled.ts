@@ -38,7 +38,7 @@ export function whoHasTooLittle(holder: MemberName, reports: Reports): TooLittle
     const needed = neededBy(member, reports) ?? {};
     const low = Object.entries(coupled.has).find(([setting, value]) => value < (needed[setting] ?? 0));
     if (!low) continue;
-    const because = `${member} has ${low[0]} = ${low[1]}, and needs ${needed[low[0]]} before another member may lead with that`;
+    const because = `${member} has ${low[0]} = ${low[1]}, and needs ${needed[low[0]]} before another member may become primary with that`;
     return { member, because };
   }
   return null;

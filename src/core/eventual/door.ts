@@ -120,7 +120,7 @@ export function whyNotShared(
         `remove ${name} from "columns", or add the column`,
       );
     else if (key.includes(name) || column.isGenerated)
-      refuse(`${name} cannot have a rule, since nobody changes it`, `remove ${name} from "columns"`);
+      refuse(`${name} cannot have a rule, since it never changes`, `remove ${name} from "columns"`);
     else if (!fits[wanted].includes(column.base) || column.isArray !== (wanted === "set"))
       refuse(
         `${name} cannot be a ${wanted}: its type is ${column.type}`,

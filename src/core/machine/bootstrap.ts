@@ -124,7 +124,7 @@ function firstMember(turn: Transition, draft: DataStoreDraft, before?: MemberNam
 /** Why Holdfast may not start with the data in a member's folder; empty: it may, or the folder is empty. */
 export function whyForeign({ state, incarnation, adoptable, follows, problem }: MemberInspection): string {
   // ADOPT-5
-  if (follows && !adoptable) return problem || `it follows ${follows.address}, which still leads`;
+  if (follows && !adoptable) return problem || `it follows ${follows.address}, which is still the primary`;
   if (state !== "stopped" || incarnation !== null || (adoptable && problem === "")) return "";
   return problem || "its folder contains a cluster that Holdfast did not create";
 }
@@ -169,7 +169,7 @@ function whyOutside(turn: Transition, draft: DataStoreDraft): string {
   );
   return chosen
     ? `${name} has a cluster to adopt, but other members follow ${address}: keep the cluster or the copies, and cancel the rest, with ${waysOut(name, involved, reports)}`
-    : `${address} still leads ${name}, and Holdfast follows it: "holdfast adopt ${name} --finish" hands its writes over`;
+    : `${address} is still the primary of ${name}, and Holdfast follows it: "holdfast adopt ${name} --finish" hands its writes over`;
 }
 
 /** There has never been a primary, and the member that should have become the first one gave up: the same member tries again. */

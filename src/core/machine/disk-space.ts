@@ -23,7 +23,7 @@ export function tellRoom(turn: Transition, draft: DataStoreDraft, seen: MemberIn
       turn,
       "alarm",
       dataStore.name,
-      `the disk of ${member} is full: writes fail as soon as they need room`,
+      `the disk of ${member} is full: writes fail as soon as they need disk space`,
     );
   else if (isLow && !wasLow)
     note(turn, "warning", dataStore.name, `the disk of ${member} is nearly full: ${seen.freePercent} % free`);

@@ -54,7 +54,7 @@ export function dueFailback(
   }
   const begun = countToday(turn, dataStore.name);
   if (failback.perDayMax <= begun) {
-    draft.holding = `${home.name} gets its role back when a person asks for it: ${begun} automatic failbacks in 24 hours, at most ${failback.perDayMax}`;
+    draft.holding = `${home.name} gets its role back when an operator requests it: ${begun} automatic failbacks in 24 hours, at most ${failback.perDayMax}`;
     return null;
   }
   return {

@@ -132,7 +132,7 @@ function whyBlind(turn: Transition, draft: DataStoreDraft, lease: SeenLease): st
   }
   const unheardMs = turn.at - turn.state.storeHeardAt;
   if (unheardMs > turn.state.timing.storeLostMs)
-    return `the control store has not answered the agent of ${turn.state.self} for ${describeSpan(unheardMs)}, so this agent lets nobody take over: bring back the store, or the link to it`;
+    return `the control store has not answered the agent of ${turn.state.self} for ${describeSpan(unheardMs)}, so this agent lets no member take over: bring back the store, or the link to it`;
   return "";
 }
 

@@ -137,7 +137,7 @@ function watchRole(turn: Transition, draft: DataStoreDraft): void {
   if (sight.state === "primary") {
     if (sight.epoch !== tenure.epoch)
       return giveUp(
-        `${draft.member} leads epoch ${sight.epoch} by its own disk, the lease is for ${tenure.epoch}`,
+        `${draft.member} is primary in epoch ${sight.epoch} by its own disk, the lease is for ${tenure.epoch}`,
       );
     const ahead = record.durable.standbys.find(({ flushed = 0 }) => 0 < inserted && inserted < flushed);
     if (ahead)

@@ -219,7 +219,7 @@ function declare(turn: Transition, draft: DataStoreDraft): void {
     turn,
     "info",
     record.dataStore,
-    `${record.kind === "failover" && record.from === record.to ? "restart" : record.kind} declared: ${record.to} leads epoch ${record.epoch}, writable after ${Math.round(record.chronicle.t5Writable ?? 0)} ms, validated after ${Math.round(record.chronicle.t7Validated ?? 0)} ms`,
+    `${record.kind === "failover" && record.from === record.to ? "restart" : record.kind} declared: ${record.to} is primary in epoch ${record.epoch}, writable after ${Math.round(record.chronicle.t5Writable ?? 0)} ms, validated after ${Math.round(record.chronicle.t7Validated ?? 0)} ms`,
   );
   const request = turn.state.requests[incident.request];
   const { to: holder, epoch, because } = record;

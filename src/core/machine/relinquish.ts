@@ -77,7 +77,7 @@ function mayLeadElsewhere(
   if (since !== unseenSince) patchTenure(draft, { unseenSince: since });
   const until = since + observedMs(record, topology.profile);
   if (until <= turn.at) return false;
-  draft.holding = `${draft.member} does not lead here: waiting for a full lease in which no other host renews it`;
+  draft.holding = `${draft.member} is not primary here: waiting for a full lease in which no other host renews it`;
   wakeBy(draft, until);
   return true;
 }

@@ -50,7 +50,7 @@ export function advanceQuorum(turn: Transition, draft: DataStoreDraft, record: L
           turn,
           "warning",
           draft.dataStore.name,
-          `somebody has changed synchronous_standby_names: commits waited for ${real.acknowledgements} standby(s)${hasOthers ? ` (${real.standbys.join(", ")})` : ""}, and wait for ${tenure.configured.acknowledgements} again`,
+          `synchronous_standby_names was changed outside Holdfast: commits waited for ${real.acknowledgements} standby(s)${hasOthers ? ` (${real.standbys.join(", ")})` : ""}, and wait for ${tenure.configured.acknowledgements} again`,
         );
       patchTenure(draft, { looseTo: Number.POSITIVE_INFINITY });
     } else if (isInForce && tenure.looseTo === Number.POSITIVE_INFINITY)

@@ -169,7 +169,7 @@ export function endRequest(
   }
   const wanted = wantedRegion(draft, request);
   const reached = wanted === null ? isChange : regionOf(draft.dataStore, holder) === wanted;
-  const leads = `${holder} leads epoch ${epoch}`;
+  const leads = `${holder} is primary in epoch ${epoch}`;
   const detail = reached ? leads : `${leads}, and not ${wanted ?? "another"}: ${because}`;
   writeRequest(turn, request, revision, reached ? "succeeded" : "failed", detail);
 }

@@ -31,7 +31,7 @@ export const errorCodes = {
     means: "The service has answered, but not with valid HTTP, so the edge cannot pass the answer on.",
     retryable: false,
     advice:
-      "The detail of the answer, and the event `answer-unreadable` in the edge's log, say what is wrong with it. Mend it in the service, or give the endpoint the right port and scheme.",
+      "The detail of the answer, and the event `answer-unreadable` in the edge's log, say what is wrong with it. Fix it in the service, or give the endpoint the right port and scheme.",
   },
   HOLDFAST_ARCHIVE_DAMAGED: {
     means: "An object of the archive is missing, cut or altered.",
@@ -203,7 +203,7 @@ export const errorCodes = {
   },
   HOLDFAST_HOLD_ENDED: {
     means:
-      "No primary, or no endpoint with room, became available within the longest time that the edge holds a request.",
+      "No primary, or no endpoint with free capacity, became available within the longest time that the edge holds a request.",
     retryable: true,
     advice: "Send the request again after Retry-After; the service never received it.",
   },
@@ -276,7 +276,7 @@ export const errorCodes = {
   HOLDFAST_OFF: {
     means: "The service is switched off on purpose.",
     retryable: true,
-    advice: "The routing table contains the reason. Only a person can switch the service on again.",
+    advice: "The routing table contains the reason. Only an operator can switch the service on again.",
   },
   HOLDFAST_OUTCOME_UNKNOWN: {
     means:
@@ -400,10 +400,10 @@ export const errorCodes = {
     advice: "Correct what the detail names. GET /v1/openapi.json describes all requests.",
   },
   HOLDFAST_REQUEST_NEEDS_SECOND: {
-    means: "This takes two people. Nothing was changed yet.",
+    means: "This needs two users. Nothing was changed yet.",
     retryable: false,
     advice:
-      'Ask a second person to run the "holdfast confirm" of the detail. "holdfast status" shows what waits.',
+      'Ask a second user to run the "holdfast confirm" of the detail. "holdfast status" shows what waits.',
   },
   HOLDFAST_REQUEST_OUTCOME_UNKNOWN: {
     means: "The control store did not confirm the request, so agents may or may not carry it out.",

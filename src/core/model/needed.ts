@@ -38,7 +38,7 @@ export function needsFor(view: Known, region: RegionName): readonly Need[] {
     ...(votes
       ? [
           {
-            because: `${alive.length === 1 ? "1 agent" : `${alive.length} agents`} would be alive${meanwhile}, and nobody takes over without ${needed}`,
+            because: `${alive.length === 1 ? "1 agent" : `${alive.length} agents`} would be alive${meanwhile}, and no member takes over without ${needed}`,
             isLasting: voters.length - 1 < needed,
           },
         ]

@@ -49,7 +49,7 @@ export function changePeople(
   const { accounts } = record;
   if (locksOut(record, change, by))
     return refuse(
-      `${by} is the only admin, and nobody could let people in afterwards: add another one first ("holdfast people add NAME --role admin")`,
+      `${by} is the only admin, and no account could add users afterwards: add another one first ("holdfast people add NAME --role admin")`,
     );
   const tokenFor = (forMs: number): AccountToken => ({ ...token, until: at + forMs, by, at });
   switch (change.act) {
@@ -117,7 +117,7 @@ function locksOut(
 export function withProposal(record: PeopleRecord, proposal: Proposal, at: WallMs): Changed {
   const { proposals } = tidied(record, at);
   if (proposalsMax <= proposals.length)
-    return { kind: "refused", because: `${proposalsMax} acts wait for a second person already` };
+    return { kind: "refused", because: `${proposalsMax} acts wait for a second user already` };
   return {
     kind: "changed",
     record: { ...record, number: record.number + 1, proposals: [...proposals, proposal] },

@@ -92,7 +92,7 @@ function whyRefused({ refuse }: Guardrail, { act, on }: PlannedAct, facts: Guard
   const { topology, view, now } = facts;
   switch (refuse.kind) {
     case "always":
-      return "it takes a second person";
+      return "it takes a second user";
     case "between": {
       const [from, until] = [refuse.from, refuse.until].map((text) => text.replace("Z", "")) as [
         string,

@@ -39,7 +39,7 @@ const approvers = ["approver", "admin"] as const;
 /** PEOPLE-1 */
 export const rules = {
   see: {
-    means: "read status, incidents, sessions, routers, people and the audit",
+    means: "read status, incidents, sessions, routers, users and the audit log",
     roles: everyone,
     reads: true,
     processes: true,
@@ -49,18 +49,18 @@ export const rules = {
   restart: { means: "restart the members of a data store", roles: operators },
   reseed: { means: "rebuild the copy of a member", roles: operators },
   degrade: { means: "switch features of a service off and on", roles: operators },
-  drain: { means: "lead requests out of a region, for maintenance too, and in again", roles: operators },
+  drain: { means: "route requests out of a region, for maintenance too, and in again", roles: operators },
   "inject-fault": { means: "start a live drill on this installation", roles: operators },
   "stop-drill": { means: "stop a live drill", roles: ["operator", "approver", "admin"], movesNothing: true },
   "run-plan": { means: "start a plan, and answer what it asks", roles: operators },
-  "approve-step": { means: "approve a step of a plan that somebody else has started", roles: approvers },
+  "approve-step": { means: "approve a step of a plan that another user has started", roles: approvers },
   review: {
     means: "add notes and actions to a review, file drills, and sign evidence",
     roles: ["operator", "approver", "admin"],
     movesNothing: true,
   },
   acknowledge: {
-    means: "look after an alarm, and try whether messages arrive",
+    means: "acknowledge an alert, and test notifications",
     roles: ["operator", "approver", "admin"],
     movesNothing: true,
   },
@@ -71,8 +71,8 @@ export const rules = {
     reads: true,
     processes: true,
   },
-  "end-apply": { means: "confirm a topology that is on its way, or take it back", roles: operators },
-  approve: { means: "let agents fail over when their mode wants a person", roles: approvers },
+  "end-apply": { means: "confirm a topology that is being rolled out, or roll it back", roles: operators },
+  approve: { means: "let agents fail over when their mode requires approval", roles: approvers },
   "allow-data-loss": {
     means: "fail over although acknowledged writes may be lost",
     roles: operators,
@@ -83,7 +83,7 @@ export const rules = {
     roles: operators,
     needsSecond: true,
   },
-  confirm: { means: "be the second person", roles: approvers },
+  confirm: { means: "confirm as the second user", roles: approvers },
   "see-secrets": {
     means: "read ages and digests of secrets",
     roles: operators,
@@ -91,10 +91,10 @@ export const rules = {
     processes: true,
   },
   "rotate-passwords": { means: "change passwords of databases", roles: ["admin"] },
-  "manage-people": { means: "add viewers, remove people, revoke tokens, end sessions", roles: ["admin"] },
+  "manage-people": { means: "add viewers, remove users, revoke tokens, close sessions", roles: ["admin"] },
   "change-trust": {
     means:
-      "add people who may act, give them tokens, change the identity provider, the shared token or the signing key",
+      "add users who may act, give them tokens, change the identity provider, the shared token or the signing key",
     roles: ["admin"],
     needsSecond: true,
   },
@@ -143,7 +143,7 @@ export function judgeAct(
   if (outside !== "") return refuse(`${actor.name} ${outside} (PEOPLE-3)`);
   if (!rule.needsSecond || actor.how === "break-glass" || actor.confirmedBy !== undefined)
     return { kind: "allowed" };
-  return { kind: "needs-second", because: `rule "${act}" (${rule.means}) takes two people (PEOPLE-2)` };
+  return { kind: "needs-second", because: `rule "${act}" (${rule.means}) needs two users (PEOPLE-2)` };
 }
 
 /** PEOPLE-3. Empty: it lies within the limits. */
@@ -177,11 +177,11 @@ export function whyNotSecond(
   { accounts }: Pick<PeopleRecord, "accounts">,
   services: readonly Pick<Topology["services"][number], "name" | "dataStores">[],
 ): string {
-  if (actor.how === "shared-token") return "the regions' shared token is no person: log in";
+  if (actor.how === "shared-token") return "the regions' shared token is not a user: log in";
   // The person who made its token could be both.
   if (accounts.some(({ name, kind }) => name === actor.name && kind === "service"))
-    return `${actor.name} is a service account, and no person`;
-  if (actor.name === by) return `${by} asked for it, so another person has to confirm it`;
+    return `${actor.name} is a service account, not a user`;
+  if (actor.name === by) return `${by} asked for it, so another user has to confirm it`;
   if (needs && !needs.includes(actor.grant.role))
     return `it lifts a guardrail, which takes ${needs.join(" or ")}, and ${actor.name} is ${actor.grant.role}`;
   const outside = whyOutside(actor.grant, on, services);
@@ -202,10 +202,10 @@ export function whyNotOther(
   if (!roles.includes(grant.role))
     return `rule "approve-step" (${means}): needs ${roles.join(" or ")}, and ${name} is ${grant.role}`;
   if (accounts.some((one) => one.name === name && one.kind === "service"))
-    return `${name} is a service account, and no person`;
+    return `${name} is a service account, not a user`;
   // Where a guardrail was lifted, the record names who confirmed it as well.
   return name === starter || starter.startsWith(`${name}, confirmed by `)
-    ? `${name} has started the plan, so another person has to approve this step`
+    ? `${name} has started the plan, so another user has to approve this step`
     : "";
 }
 

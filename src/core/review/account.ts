@@ -32,9 +32,9 @@ import { servedText } from "./served.ts";
 import { isHurting, ledInSilence, verdictOf } from "./verdict.ts";
 
 export const restTexts: Readonly<Record<AccountView["you"], string>> = {
-  act: "Somebody has to act now",
-  wait: "Nobody has to act yet: look again in a minute",
-  rest: "Nobody has to act before morning",
+  act: "An operator must act now",
+  wait: "No action is needed yet: check again in a minute",
+  rest: "No action is needed before morning",
 };
 
 /** Whether somebody has to act. A region that hears too few others may be the one that is cut off, while all is well elsewhere. */
@@ -219,7 +219,7 @@ function byItself(view: StatusView): readonly string[] {
       if (primary !== null) return holding.includes(returnsAlone) ? [holding] : [];
       const isFirst = phase === "claimed" && store.epoch === 1;
       if (isFirst || !isOnItsWay(store, view)) return [];
-      const asking = view.mode === "auto" ? "" : " and a person agrees";
+      const asking = view.mode === "auto" ? "" : " and an operator approves";
       return [`another region takes writes to ${name} over if it can${asking}${holding && `: ${holding}`}`];
     }),
     ...regions

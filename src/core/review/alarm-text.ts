@@ -187,7 +187,7 @@ function titleOf(
     case "opened":
       return `${view.topology}: ${first}${more}${forCustomers(view, first)}`;
     case "again":
-      return `${view.topology}: nobody has acknowledged: ${latest}${more}${forCustomers(view, latest)}`;
+      return `${view.topology}: not acknowledged: ${latest}${more}${forCustomers(view, latest)}`;
     case "worse": {
       const [newest] = standing.toSorted((a, b) => joined(b) - joined(a));
       const was = newest ? shortened(newest.text) : first;

@@ -44,7 +44,7 @@ export const articles: readonly Article[] = [
   },
   {
     of: "SOC 2, CC7.4 and CC7.5",
-    asks: "people respond to incidents by a procedure, and recover from them",
+    asks: "operators respond to incidents by a procedure, and recover from them",
     kinds: ["incident", "plan"],
     see: "people, steps, outcome",
   },

@@ -94,7 +94,7 @@ function changeOf(kind: Change["kind"], condition: Diagnostic, at: WallMs): Chan
 function leaders({ dataStores }: StatusView, at: WallMs): readonly Change[] {
   return dataStores.flatMap(({ name, primary, epoch }) => {
     if (primary === null) return [];
-    const text = `${primary.region} leads ${name} (${primary.member}, epoch ${epoch})`;
+    const text = `${primary.region} has the primary of ${name} (${primary.member}, epoch ${epoch})`;
     return [{ at, kind: "happened", key: `primary/${name}`, urgency: "look", text }] as const;
   });
 }

@@ -187,5 +187,5 @@ export const outcomeText: Readonly<Record<DrillRecord["outcome"], string>> = {
   met: "objectives met",
   missed: "objectives missed",
   done: "recovered",
-  unproven: "proves nothing",
+  unproven: "inconclusive",
 };

@@ -63,7 +63,7 @@ export function lossOf(facts: ForecastFacts, key: string, name: string, lost: re
     found.push(diagnostic(code, key, severity, `without ${name}, ${text}`, advice));
   const mend = led.some(({ takeover }) => takeover?.needs === "approval")
     ? 'once you trust it, set "mode: auto" in the topology, and run "holdfast apply"'
-    : 'bring back what "holdfast status" misses; if nothing, "holdfast check" says what the topology lacks';
+    : 'restore what "holdfast status" reports as missing; if nothing is, "holdfast check" says what the topology lacks';
   // The mode `approve` is a choice: it lengthens an outage, but the standby is ready.
   if (severity === "down" || severity === "worse")
     lacks("outlook", severity === "down" && !needsApproval ? "error" : "warning", effects[0] ?? "", mend);
@@ -168,12 +168,12 @@ function providerLoss({ people: { accounts }, now }: ForecastFacts): Judged {
       kind === "person" && role !== "viewer" && tokens.some(({ until }) => now < until),
   );
   const who =
-    able.length === 0 ? "nobody has" : `${describeNames(able.map(({ name }) => name))} can act with`;
+    able.length === 0 ? "no user has" : `${describeNames(able.map(({ name }) => name))} can act with`;
   const lack = diagnostic(
     "identity-provider",
     "",
     "warning",
-    "without the identity provider nobody can log in, and only an emergency access is left",
+    "without the identity provider no user can log in, and only break-glass access is left",
     "holdfast people add on-call --role operator",
   );
   return {

@@ -126,7 +126,7 @@ export function titleOf({
   isRestore,
 }: Pick<IncidentRecord, "kind" | "dataStore" | "from" | "to" | "isRestore">): string {
   if (isRestore) return `restore of ${dataStore} in place, on ${to}`;
-  if (kind === "failover" && from === to) return `restart of ${dataStore}: ${to} leads again`;
+  if (kind === "failover" && from === to) return `restart of ${dataStore}: ${to} is primary again`;
   return `${kind} of ${dataStore}${from ? ` from ${from}` : ""} to ${to}`;
 }
 

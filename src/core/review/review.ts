@@ -190,7 +190,7 @@ function runLines({ plan, by, why, at, answers, ended }: Run): readonly Line[] {
 }
 
 function acknowledgedLine({ at, by }: Acknowledgement): Line {
-  return { at, text: `${by} acknowledged the alarm`, kind: "happened", seenBy: [] };
+  return { at, text: `${by} acknowledged the alert`, kind: "happened", seenBy: [] };
 }
 
 function roleLine({ at, by, role, person }: ReviewRole): Line {
@@ -295,7 +295,7 @@ export function reviewMarkdown(review: ReviewView, iso: (at: WallMs) => string):
   const facts = [
     ["Began", iso(beganAt)],
     ["Lasted", endedAt === null ? "it is not over" : span(endedAt - beganAt)],
-    ...(isAlarm(review) || review.acknowledgedBy ? [["Alarm acknowledged", acknowledged]] : []),
+    ...(isAlarm(review) || review.acknowledgedBy ? [["Alert acknowledged", acknowledged]] : []),
     ...roles.map(({ role, person }) => [`Role: ${role}`, person]),
     ["Without writes", withoutWritesMs === null ? "never" : `about ${span(withoutWritesMs)} at the longest`],
     [

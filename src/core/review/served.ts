@@ -18,7 +18,7 @@ export function servedText(view: StatusView, isNextTold: boolean): readonly stri
     const names = describeNames(stores.map(({ name }) => name));
     if (primary === null)
       return view.isStoreLost || !hearsMajority(view)
-        ? `Nobody here knows who accepts writes to ${names}`
+        ? `This agent does not know which member accepts writes to ${names}`
         : stillServed(view, stores.length < view.dataStores.length ? ` to ${names}` : "");
     if (ledInSilence(view).includes(store))
       return `Writes to ${names} went to ${primary.region}, which is silent`;
@@ -49,6 +49,6 @@ function stillServed({ services, regions, dataStores }: StatusView, to: string):
       ["heard", "none"].includes(lifeOf(region)),
   );
   return alive.length === 0
-    ? `Nobody accepts writes${to}`
-    : `Writes${to} wait, and fail if it takes long. Reads are answered by ${describeNames(alive.map(({ name }) => name))}`;
+    ? `No member accepts writes${to}`
+    : `Writes${to} wait, and fail if it takes long. Reads are served by ${describeNames(alive.map(({ name }) => name))}`;
 }

@@ -55,7 +55,7 @@ export function summaryOf(facts: Facts): readonly string[] {
     ...runs.map(planText),
     ...(noticedMs === null ? [] : [`Holdfast noticed the fault within ${span(noticedMs)}.`]),
     ...(alarm === null ? [] : [acknowledgedText(alarm, facts.acknowledgedAfterMs)]),
-    ...(alarm?.closedAt === null ? ["The alarm is still open, so these figures may grow."] : []),
+    ...(alarm?.closedAt === null ? ["The alert is still open, so these figures may grow."] : []),
   ];
 }
 
@@ -103,15 +103,15 @@ function requestsText({ answered, failed, held, late = 0 }: RequestCounts): stri
     ...(held === 0 ? [] : [`${held} were held`]),
     ...(late === 0 ? [] : [`${late} were answered late`]),
   ];
-  const all = `After the alarm had opened, edges answered ${answered} HTTP requests, ${failed === 0 ? "none" : failed} with an error`;
+  const all = `After the alert opened, edges answered ${answered} HTTP requests, ${failed === 0 ? "none" : failed} with an error`;
   return `${[all, ...others].join("; ")}. Those that clients gave up, or that reached no edge, are not counted.`;
 }
 
 function acknowledgedText(alarm: AlarmRecord, afterMs: SpanMs | null): string {
   const [acknowledged] = acknowledgementsOf(alarm);
   return acknowledged === undefined || afterMs === null
-    ? "Nobody acknowledged the alarm."
-    : `${acknowledged.by} acknowledged the alarm after ${span(afterMs)}.`;
+    ? "The alert was not acknowledged."
+    : `${acknowledged.by} acknowledged the alert after ${span(afterMs)}.`;
 }
 
 const span = (ms: SpanMs) => describeSpan(Math.round(ms));

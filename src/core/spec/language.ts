@@ -39,12 +39,12 @@ const topology = object({
   mode: byDefault(
     choice("observe", "advise", "approve", "auto"),
     "auto",
-    "Whether another member may take over without a person. `auto`: yes. `approve`: after `holdfast approve`. `advise` and `observe`: no, the agents only report which member could; `observe` also creates no first primary.",
+    "Whether another member may take over without an operator. `auto`: yes. `approve`: after `holdfast approve`. `advise` and `observe`: no, the agents only report which member could; `observe` also creates no first primary.",
   ),
   leaseProfile: byDefault(
     choice("fitted", "fast", "balanced", "cautious"),
     "fitted",
-    "How long a lease, the right to write, lasts: `fitted` between 1.9 s and 5 s, as short as the delays of the last days allow, `fast` 1.5 s (one continent, tuned store), `balanced` 5 s, `cautious` 15 s (noisy links). A longer lease means fewer false alarms and a longer outage.",
+    "How long a lease, the right to write, lasts: `fitted` between 1.9 s and 5 s, as short as the delays of the last days allow, `fast` 1.5 s (one continent, tuned store), `balanced` 5 s, `cautious` 15 s (noisy links). A longer lease means fewer needless failovers and a longer outage.",
   ),
   store: byDefault(
     variant({
@@ -90,7 +90,7 @@ const topology = object({
       mode: byDefault(
         choice("manual", "auto"),
         "manual",
-        "`auto`: Holdfast moves the primary back on its own, after a failover and in mode `auto` only. `manual`: a person runs `holdfast failback`.",
+        "`auto`: Holdfast moves the primary back on its own, after a failover and in mode `auto` only. `manual`: an operator runs `holdfast failback`.",
       ),
       stableFor: byDefault(
         duration("10m", 0),
@@ -284,7 +284,7 @@ const dataStoreKind = object({
       region: required(region, "Region without a member of this data store, such as a witness."),
       folder: required(
         path("wal"),
-        "Folder on the host of its agent, with room for the WAL that a lost member misses. Each data store has a subfolder with its name.",
+        "Folder on the host of its agent, with space for the WAL that a lost member misses. Each data store has a subfolder with its name.",
       ),
     }),
     "Keeps the newest WAL in one more region. With two members, commits then go on waiting for a second copy while one member is away. Absent: none.",
@@ -369,7 +369,7 @@ export const kinds = {
     spec: regionKind,
   },
   DataStore: { doc: "Replicated data and its copies.", spec: dataStoreKind },
-  Service: { doc: "What people use, and what you promise them.", spec: serviceKind },
+  Service: { doc: "An HTTP service, and its objectives.", spec: serviceKind },
   Edge: {
     doc: "A data plane of ours: forwards each request to a region that may serve it and can.",
     spec: edge,
@@ -379,19 +379,19 @@ export const kinds = {
     spec: router,
   },
   DnsZone: {
-    doc: "A domain that is delegated to our edges. Its names lead to regions that work.",
+    doc: "A domain that is delegated to our edges. Its records point to healthy regions.",
     spec: dnsZoneKind,
   },
   Notification: {
-    doc: "Somebody who gets a message when something is wrong: by chat, mail, pager, or another program.",
+    doc: "A receiver of alerts: by chat, mail, pager, or another program.",
     spec: notificationKind,
   },
   Plan: {
-    doc: "What people do in an outage, step by step, around what Holdfast does. `holdfast plan` prints it.",
+    doc: "What operators do in an outage, step by step, around what Holdfast does. `holdfast plan` prints it.",
     spec: planKind,
   },
   Guardrail: {
-    doc: "A rule that planned changes must pass, besides the role of the person who wants them.",
+    doc: "A rule that planned changes must pass, besides the role of the user who requests them.",
     spec: guardrailKind,
   },
 } as const satisfies Readonly<Record<string, Kind>>;

@@ -84,7 +84,7 @@ export function starterText(starter: Starter): string {
     '# "holdfast apply" lets all hosts run it, and leaves their files as they are: "holdfast apply --print" prints what runs.',
     "# Every field: docs/reference/topology.md in the package.",
     ...document("Topology", name, [
-      '  # auto: another region takes over by itself. approve: after a person has run "holdfast approve".',
+      '  # auto: another region takes over by itself. approve: after an operator has run "holdfast approve".',
       `  mode: ${mode}`,
       "  # The right to write lasts 1.9 to 5 s, as short as the delays allow that the agents measure. A fixed length is a choice:",
       "  # leaseProfile: fast (1.5 s), balanced (5 s), cautious (15 s)",
@@ -125,7 +125,7 @@ export function starterText(starter: Starter): string {
       ]),
     ]),
     "",
-    "# Where clients connect: to the edge of their own region, which leads them to the primary, wherever it is.",
+    "# Where clients connect: to the edge of their own region, which routes them to the primary, wherever it is.",
     ...serving.flatMap(({ name: region, host }) =>
       document("Edge", `edge-${region}`, [
         `  region: ${word(region)}`,

@@ -195,7 +195,7 @@ class Conversation {
 
   async #send(method: "GET" | "HEAD" | "POST", url: string, body?: string): Promise<Answer> {
     if (!URL.canParse(url) || new URL(url).origin !== new URL(this.#wish.directory).origin)
-      throw new Refusal(`it leads to another host than that of its directory: ${JSON.stringify(url)}`, "");
+      throw new Refusal(`it points to another host than that of its directory: ${JSON.stringify(url)}`, "");
     const answer = await request(url, {
       method,
       headers: {

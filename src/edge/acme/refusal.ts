@@ -4,14 +4,14 @@
 const mends: Readonly<Record<string, string>> = {
   caa: "allow this authority in the CAA records of the name",
   connection:
-    "let port 80 of the name lead to the plain listener of edges of this topology, in each region, and open it in firewalls",
-  dns: "let the name lead to your edges",
+    "route port 80 of the name to the plain listener of edges of this topology, in each region, and open it in firewalls",
+  dns: "point the DNS record at your edges",
   externalAccountRequired:
     "use another authority, or an ACME client that knows such accounts, and name its files under certificates",
   rateLimited: "wait, and see the authority's limits",
   // `step-ca` and Caddy say so too where another server has answered.
   rejectedIdentifier:
-    "let port 80 of the name lead to edges of this topology, and see for which names the authority issues certificates",
+    "route port 80 of the name to edges of this topology, and see for which names the authority issues certificates",
   unsupported: "use an ACME client that confirms names by DNS, and name its files under certificates",
 };
 /** They mean the same to people: what answered was no edge of this topology. */

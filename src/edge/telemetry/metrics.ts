@@ -142,7 +142,7 @@ const helpTexts: Readonly<Record<string, string>> = {
   holdfast_edge_certificate_not_after_seconds: "Expiry of the certificate in use, in seconds since 1970.",
   holdfast_edge_certificate_refused:
     "1: the certificate on disk cannot be used, and the previous one stays in use.",
-  holdfast_edge_certificates_total: "Changed certificates, by outcome; every refusal is an alarm.",
+  holdfast_edge_certificates_total: "Changed certificates, by outcome; alert on every refusal.",
   holdfast_edge_access_log_dropped_total:
     "Lines of the access log that were lost because the output was too slow.",
   holdfast_edge_spans_dropped: "Spans that the collector did not take in time.",
@@ -171,7 +171,7 @@ const helpTexts: Readonly<Record<string, string>> = {
   holdfast_edge_process_restarts_total:
     "Processes that exited by themselves, or were killed because they did not respond.",
   holdfast_edge_table_unsaved: "1 while the routing table in use is not on disk.",
-  holdfast_edge_tables_total: "Routing tables offered; every refusal is an alarm.",
+  holdfast_edge_tables_total: "Routing tables offered; alert on every refusal.",
   holdfast_edge_build_info: "Always 1: the version is in its label.",
   holdfast_edge_table_generation: "Generation of the routing table that is served.",
   holdfast_edge_table_epoch: "Epoch of the routing table that is served.",

@@ -273,7 +273,7 @@ export class UpstreamConnection {
     const receiver = this.#receiver as ResponseReceiver;
     const key = receiver.request.webSocketKey;
     if (!key || !isAcceptOf(key, head.headers)) {
-      this.destroy(key ? "a 101 with another Sec-WebSocket-Accept" : "a 101 that nobody asked for");
+      this.destroy(key ? "a 101 with another Sec-WebSocket-Accept" : "a 101 that was not requested");
       return;
     }
     this.#isClosed = true;

@@ -293,18 +293,18 @@ export function startAlerts(runtime: Runtime, { topology, region, parts, trail, 
     unsent: () => broken,
     async acknowledge(by, within) {
       for (let tries = 0; tries < 5; tries++) {
-        if (!last || last.record.closedAt !== null) return "there is no open alarm";
+        if (!last || last.record.closedAt !== null) return "there is no open alert";
         if (last.record.acknowledged) return "";
         if (await write(withAcknowledgement(last.record, by, clock.wall()), within)) return "";
       }
-      return "the control store did not take it: try again";
+      return "the acknowledgement could not be saved to the control store: try again";
     },
     async try(name, by, within) {
       const channel = channels.get(name);
       if (!channel) return null;
       const at = clock.wall();
       const now = view();
-      const title = `${topology.name}: a test message that ${by} asked for`;
+      const title = `${topology.name}: a test notification that ${by} asked for`;
       const alarm = `try-${at}`;
       if (channel.kind === "alerts") {
         const alert: Alert = {

@@ -399,8 +399,8 @@ const stillMs: SpanMs = 30_000;
 
 function whyUnwritten(to: ArchivePlace["to"]): string {
   return to.kind === "folder"
-    ? `it is written only while the agent of ${to.region} runs, and its member leads or streams`
-    : "it is written only while an agent runs whose member leads or streams";
+    ? `it is written only while the agent of ${to.region} runs, and its member is primary or streaming`
+    : "it is written only while an agent runs whose member is primary or streaming";
 }
 
 function tellStill(because: string, behindMs: SpanMs | null, keptBytes: number): string {

@@ -195,7 +195,7 @@ function change(
       const record = state().requests[id]?.record;
       return record?.status === "pending" || record?.status === "running" ? undefined : record;
     });
-    if (!finished) return "nobody has taken the request up in time";
+    if (!finished) return "no agent took the request in time";
     const { status, detail: because } = finished;
     // What came of it is measured next.
     if (status === "succeeded" || status === "unknown") return { kind: "done", because };

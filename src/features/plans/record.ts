@@ -92,7 +92,7 @@ export function watchRuns(runtime: Runtime, { seal, marks }: RecordParts) {
     // Once the store has forgotten a run, another one may get its id.
     const mark = `${id} ${at}`;
     if (writes < (written.get(mark) ?? 0)) {
-      runtime.log("alarm", "somebody has put an older record of a plan back into the control store", {
+      runtime.log("alarm", "an older record of a plan was restored to the control store", {
         run: id,
       });
       return before && { ...before, isReplaced: true };

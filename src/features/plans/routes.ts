@@ -46,7 +46,7 @@ const step = z.looseObject({
   text,
   command: text.describe("the same by hand; empty: the text says it"),
   until: text.describe("what is true when it is done"),
-  undo: text.nullable().describe("the command that takes it back; null: there is nothing to take back"),
+  undo: text.nullable().describe("the command that rolls it back; null: there is nothing to roll back"),
   who: z.array(text).describe("roles"),
   took: z.looseObject({ medianMs: millis, of: whole }).nullable().describe("null: it was not timed yet"),
   problem: text.describe("why it would fail now; empty: it would not, or it is done"),
@@ -67,9 +67,7 @@ const plansAnswer = z.looseObject({
   ),
   places: z.array(z.looseObject({ region: text, hasVote: z.boolean(), parts: z.array(text) })),
   majority: whole.describe("so many agents decide on a failover"),
-  stuck: text
-    .optional()
-    .describe("why the steps may lead nowhere now; absent: nothing is known against them"),
+  stuck: text.optional().describe("why the steps may fail now; absent: nothing is known against them"),
 });
 
 const runAnswer = z.looseObject({
@@ -81,13 +79,13 @@ const runAnswer = z.looseObject({
   by: text,
   why: text,
   at: millis.describe("when it began, since 1970"),
-  isBack: z.boolean().describe("its steps are being taken back"),
+  isBack: z.boolean().describe("its steps are being rolled back"),
   ended: z
     .looseObject({ how: word("done", "with-exceptions", "taken-back", "stopped"), at: millis, because: text })
     .nullable(),
   answers: z
     .array(z.looseObject({ step: text, answer: text, by: text, why: text, at: millis }))
-    .describe("what people have said"),
+    .describe("operators' decisions"),
   steps: z.array(
     z.looseObject({
       id: text,
@@ -96,12 +94,12 @@ const runAnswer = z.looseObject({
       command: text.describe("the same by hand; empty: the text says it"),
       until: text.describe("what is true when it is done"),
       state: word("open", "ready", "begun", "ordered", "asks", "done", "skipped"),
-      region: text.describe("whose agent did it; empty: nobody has"),
+      region: text.describe("whose agent did it; empty: none has"),
       tries: whole,
       at: millis.nullable(),
       endedAt: millis.nullable(),
       because: text.describe("what came of it, or what is asked"),
-      answers: z.array(word(...runAnswers)).describe("what a person may answer now"),
+      answers: z.array(word(...runAnswers)).describe("the decisions that an operator may give now"),
     }),
   ),
 });
@@ -171,7 +169,7 @@ export const planRoutes = {
     ...acts,
     path: "/v1/runs/:id",
     gives: runAnswer,
-    summary: "Answer a step that waits for a person, take all steps back, or stop",
+    summary: "Answer a step that waits for an operator, roll back all steps, or stop",
     needs: ["run-plan", "approve-step"],
     takes: answerBodySchema,
     answers: {

@@ -90,7 +90,7 @@ export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout
     else if (record.ended !== null && before?.ended === null)
       log(
         record.ended.how === "kept" ? "info" : "warning",
-        `topology ${record.next.number} of ${record.by} ${record.ended.how === "kept" ? "is in force" : "was taken back"}: ${record.ended.because}`,
+        `topology ${record.next.number} of ${record.by} ${record.ended.how === "kept" ? "is in force" : "was rolled back"}: ${record.ended.because}`,
       );
     return record ?? undefined;
   });
@@ -277,6 +277,6 @@ export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout
 function describeProgress({ next, by, regions, reached, isWell }: RolloutRecord): string {
   const what = `topology ${next.number} of ${by}`;
   return isWell
-    ? `every region has ${what}: confirm it with "holdfast apply --confirm", or it is taken back`
+    ? `every region has ${what}: confirm it with "holdfast apply --confirm", or it is rolled back`
     : `${what} is on its way: ${regions[reached - 1]} takes it (${reached} of ${regions.length})`;
 }

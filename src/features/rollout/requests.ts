@@ -35,7 +35,7 @@ export function beginRollout(
   if (last?.ended === null)
     return problem(
       "HOLDFAST_REQUEST_CONFLICT",
-      `topology ${last.next.number} of ${last.by} is still on its way; wait for its end, or take it back with "holdfast apply --take-back"`,
+      `topology ${last.next.number} of ${last.by} is still on its way; wait for its end, or roll it back with "holdfast apply --take-back"`,
     );
   if (body.after !== topology.digest)
     return problem(
@@ -85,7 +85,7 @@ export function answerRollout(
     return problem(
       "HOLDFAST_REQUEST_CONFLICT",
       last?.ended
-        ? `topology ${last.next.number} is no longer on its way: ${last.ended.how === "kept" ? "it is in force" : "it was taken back"}, because ${last.ended.because}`
+        ? `topology ${last.next.number} is no longer on its way: ${last.ended.how === "kept" ? "it is in force" : "it was rolled back"}, because ${last.ended.because}`
         : `topology ${number} is not on its way`,
     );
   if (act === "confirm") return { ...last, confirmedBy: by };

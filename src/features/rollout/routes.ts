@@ -18,7 +18,7 @@ const topologyBodySchema = z.discriminatedUnion("act", [
       .max(confirmMaxMs)
       .default(0)
       .describe(
-        "taken back unless somebody confirms it so soon after the last region is well; 0: nobody needs to",
+        "rolled back unless confirmed within this time after the last region is healthy; 0: no confirmation is needed",
       ),
     by,
     why,
@@ -53,7 +53,7 @@ const topologyAnswer = z.looseObject({
       at: millis,
       regions: z.array(text).describe("in the order in which they take it"),
       reached: whole.describe("how many of them have it or are about to take it"),
-      isWell: z.boolean().describe("all of them are well with it: only a person's word is missing"),
+      isWell: z.boolean().describe("all of them are healthy with it: only the confirmation is missing"),
       confirmWithinMs: millis,
       confirmedBy: text,
       ended: z.looseObject({ how: text, because: text, at: millis }).nullable(),
@@ -81,14 +81,14 @@ export const rolloutRoutes = {
     ...acts,
     path: "/v1/topology",
     gives: topologyAnswer,
-    summary: "Bring a topology to all regions, one after the other; confirm it, or take it back",
+    summary: "Bring a topology to all regions, one after the other; confirm it, or roll it back",
     needs: ["apply", "end-apply", "try-apply"],
     takes: topologyBodySchema,
     answers: {
       200: "a TopologyView: its first region is about to take it",
       409: "another one is on its way or in force, or a rule is against it",
       422: "not a topology, or not an order",
-      503: "the control store did not take it",
+      503: "the acknowledgement could not be saved to the control store",
       504: "the control store has not said whether it took it",
     },
   },

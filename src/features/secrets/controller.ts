@@ -225,7 +225,7 @@ export function startSecrets(
       const outcome = await writeUntilKnown(runtime, recordKeys.secrets, found?.revision ?? 0, text, signal);
       if (outcome.kind === "unknown") return refuse("HOLDFAST_REQUEST_OUTCOME_UNKNOWN", failureOf(outcome));
       if (outcome.kind === "conflict")
-        return refuse("HOLDFAST_REQUEST_CONFLICT", "somebody else has changed them at the same moment");
+        return refuse("HOLDFAST_REQUEST_CONFLICT", "another request has changed them at the same moment");
       await hear({ key: recordKeys.secrets, value: text });
       await settle().catch(() => undefined);
       return { kind: "answered", number: next.record.number, because: "" };

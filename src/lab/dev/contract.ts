@@ -243,7 +243,7 @@ async function sessions(dev: Dev, routes: readonly Route[]): Promise<readonly Fi
       ? [{ kind: "good", route: null, text: "its cookies are known in every region" }]
       : [
           hurt(
-            `the cookie ${lost.map(([name]) => name).join(", ")} of one region is unknown in another: people are logged out when theirs is lost. Keep sessions in the database, or in a signed cookie`,
+            `the cookie ${lost.map(([name]) => name).join(", ")} of one region is unknown in another: users are logged out when theirs is lost. Keep sessions in the database, or in a signed cookie`,
           ),
         ];
   } finally {
@@ -281,7 +281,7 @@ function files(dev: Dev): readonly Finding[] {
   const shown = `${found.slice(0, 3).join(", ")}${found.length > 3 ? `, and ${found.length - 3} more` : ""}`;
   return [
     hurt(
-      `it has written files (${shown}), and on real hosts each region has its own: keep what people need in the database, or in an object store`,
+      `it has written files (${shown}), and on real hosts each region has its own: keep what users need in the database, or in an object store`,
     ),
   ];
 }
@@ -331,7 +331,7 @@ async function ending(dev: Dev, routes: readonly Route[], region: string): Promi
       ? [
           note(
             null,
-            "after SIGTERM it accepts nobody any more, at once. Fail the health check first, and go on for 5 s, so that edges notice",
+            "after SIGTERM it stops accepting connections at once. Fail the health check first, and go on for 5 s, so that edges notice",
           ),
         ]
       : []),

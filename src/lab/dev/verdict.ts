@@ -77,7 +77,7 @@ export function judge(told: Story): Verdict {
   }[fault];
   const headline =
     during.length === 0
-      ? `${what} ${region} proves nothing: no request was sent meanwhile`
+      ? `${what} ${region} is inconclusive: no request was sent meanwhile`
       : `your service ${survived ? "survived" : "DID NOT SURVIVE"} ${what} ${region}`;
   const order = ["hurt", "note", "good"];
   return {
@@ -312,7 +312,7 @@ function rowFindings(during: readonly Visit[], { rows, routes, visits }: Story):
     found.push({
       kind: "note",
       route: null,
-      text: `nobody can tell whether writes of ${blind.map(({ name }) => name).join(", ")} were lost: no row holds what was sent`,
+      text: `it is unknown whether writes of ${blind.map(({ name }) => name).join(", ")} were lost: no row holds what was sent`,
     });
   return found;
 }

@@ -45,7 +45,7 @@ export const outages: readonly Outage[] = [
     says: [
       "An old job of ours has removed the addresses behind your name. We put them back now.",
       "Every server runs. It is very quiet here.",
-      "Nobody has changed anything since yesterday.",
+      "Nothing was changed since yesterday.",
     ],
     async begin({ names, renewCustomers }) {
       names.isEmpty = true;
@@ -62,11 +62,11 @@ export const outages: readonly Outage[] = [
   },
   {
     scenario: "region-lost-neighbour-doubtful",
-    symptoms: "Support: customers can look at the shop, and nobody can order.",
+    symptoms: "Support: customers can look at the shop, but cannot order.",
     says: [
       "Your names are as they were.",
       "The first one: a fire, nothing will run here for days. Its neighbour: our storage hangs, and should be back within a minute.",
-      "Nobody has changed anything since yesterday.",
+      "Nothing was changed since yesterday.",
     ],
     async begin({ world, regions: [lost = "", neighbour = ""] }) {
       const pids = world.postgresOf(neighbour);
@@ -82,7 +82,7 @@ export const outages: readonly Outage[] = [
     cause:
       "The region of the primary was gone for good, and the storage of the next one hung for a minute. Two regions of one provider were hit on the same day, 1 March 2026.",
     lesson:
-      "A copy that may have the latest writes is worth a minute of waiting: accept a loss only when nobody can come back. Approve the failover early, and it happens as soon as it is safe.",
+      "A copy that may have the latest writes is worth a minute of waiting: accept a loss only when no member can come back. Approve the failover early, and it happens as soon as it is safe.",
   },
   {
     scenario: "topology-poisoned",

@@ -51,7 +51,7 @@ test("what takes too long is ended with all that it has started", async () => {
 test("a name that is not there, a file that others can write to, and root are refused with the reason", () => {
   const refusals: readonly (readonly [string, RegExp, number?])[] = [
     [`other:\n  run: [/bin/true]${as}\n`, /has no command note/],
-    [`note:\n  run: [/bin/true]${as}\n`, /nobody else can write to it/, 0o666],
+    [`note:\n  run: [/bin/true]${as}\n`, /no other user can write to it/, 0o666],
     [`note:\n  run: ["true"]${as}\n`, /true is no absolute path/],
     [`note:\n  run: [/bin/true]\n  as: root\n`, /no command runs as root/],
     [`note:\n  run: [/bin/true]\n  as: nobody-here\n`, /no user nobody-here/],

@@ -261,7 +261,7 @@ test("an address that is taken is said to be", async (t) => {
   const second = createApi({ handlers: fakeHandlers(), token, logger: () => {} });
   await assert.rejects(second.listen({ host: "127.0.0.1", port }), {
     code: "HOLDFAST_ADDRESS_UNUSABLE",
-    message: `cannot listen on 127.0.0.1:${port}: somebody else listens there`,
+    message: `cannot listen on 127.0.0.1:${port}: another process listens there`,
   });
   await second.close();
 });

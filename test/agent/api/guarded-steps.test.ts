@@ -25,7 +25,7 @@ test("a guardrail against handing over does not keep people from leaving a regio
     });
     return guard.against(guard.does(asked, body));
   };
-  assert.match(judge([])?.because ?? "", /it takes a second person/);
+  assert.match(judge([])?.because ?? "", /it takes a second user/);
   assert.equal(judge(["west"]), null);
   assert.equal(judge([], "unplanned"), null);
   assert.notEqual(judge(["west"], "planned"), null);

@@ -84,9 +84,9 @@ test("what may lose data waits for another person, who may be at another region"
   await until(() => other.told().proposals?.[0]?.id === id);
 
   const own = await other.ask(lead, "POST", `/v1/proposals/${id}`, {});
-  assert.match(own.json.detail, /another person has to confirm it/);
+  assert.match(own.json.detail, /another user has to confirm it/);
   const host = await other.ask(other.secrets.token, "POST", `/v1/proposals/${id}`, {});
-  assert.match(host.json.detail, /the regions' shared token is no person/);
+  assert.match(host.json.detail, /the regions' shared token is not a user/);
   const done = await other.ask(deputy, "POST", `/v1/proposals/${id}`, {});
   assert.deepEqual([done.status, done.json.by], [202, "lead, confirmed by deputy"]);
   assert.equal((await other.ask(deputy, "POST", `/v1/proposals/${id}`, {})).status, 404);
@@ -109,9 +109,9 @@ test("nobody confirms their own act at an agent that has not heard of it yet, an
   const asked = await west.ask(lead, "POST", "/v1/requests", loss);
   const path = `/v1/proposals/${/confirm (\w+)/.exec(asked.json.detail)?.[1]}`;
   const own = await late.ask(lead, "POST", path, {});
-  assert.match(own.json.detail, /another person has to confirm it/);
+  assert.match(own.json.detail, /another user has to confirm it/);
   const machine = await late.ask(pipeline, "POST", path, {});
-  assert.match(machine.json.detail, /pipeline is a service account, and no person/);
+  assert.match(machine.json.detail, /pipeline is a service account, not a user/);
   assert.equal((await late.ask(deputy, "POST", path, {})).status, 202);
   await late.close();
 });
@@ -225,7 +225,7 @@ test("the shared token is for processes once people say so", async (t) => {
   const shared = west.secrets.token;
   // Only while every agent knows people: this one cannot tell.
   const early = await west.change(shared, { act: "shared-token", for: "processes" });
-  assert.match(early.json.detail, /of a version that knows no people/);
+  assert.match(early.json.detail, /of a version that has no user accounts/);
   const closed = JSON.stringify({ ...west.people.record, number: 5, sharedToken: "processes" });
   await west.add("lead", "admin");
   assert.equal(west.people.record.sharedToken, "admin");

@@ -250,7 +250,7 @@ test("a copy whose handover went back is left to follow the old primary: no fenc
   for (let turns = 0; turns < 200; turns++) answer();
   const taking = said.find((command) => command.kind === "member");
   assert.ok(taking?.kind === "member" && taking.op.kind === "initialize");
-  const outcome = { kind: "failed", op: "initialize", because: "it leads as before" } as const;
+  const outcome = { kind: "failed", op: "initialize", because: "it is still the primary" } as const;
   tell({ kind: "member-replied", member: "pg-west", id: taking.id, outcome });
   answer();
   const following = inspectionOf("w#1", { epoch: 0, floor: 0, follows });

@@ -112,6 +112,6 @@ test("a person is told once when little is left, and again when nothing is", () 
       ),
   );
   const low = ["warning: the disk of pg-central is nearly full: 9 % free"];
-  const full = ["alarm: the disk of pg-central is full: writes fail as soon as they need room"];
+  const full = ["alarm: the disk of pg-central is full: writes fail as soon as they need disk space"];
   assert.deepEqual(told, [[], [], [], low, [], full, [], [], low]);
 });

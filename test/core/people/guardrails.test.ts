@@ -53,7 +53,7 @@ test("a frozen time refuses every planned change, and nothing that ends an outag
 test("each guardrail refuses each act that it forbids by its name, and says why", () => {
   const moves: readonly Act[] = ["switchover", "failback"];
   const table: readonly (readonly [Refusal, readonly Act[], RegExp])[] = [
-    [{ kind: "always" }, guardedActs, /it takes a second person$/],
+    [{ kind: "always" }, guardedActs, /it takes a second user$/],
     [frozen, guardedActs, /nothing is changed from 2026-12-20 until/],
     [{ kind: "fewerRegions", than: 3 }, guardedActs, /could take .* over afterwards, at least 3 must$/],
     [{ kind: "outside", jurisdictions: ["elsewhere"] }, moves, /west is in /],
@@ -143,6 +143,6 @@ test("the approval of a plan takes another person than the one who has started i
   assert.match(why(actor("anna", "admin")), /^anna has started the plan/);
   assert.match(why(actor("anna", "admin"), "anna, confirmed by ben"), /^anna has started the plan/);
   assert.match(why(actor("olga", "operator")), /needs approver or admin, and olga is operator/);
-  assert.match(why(actor("robot", "approver")), /no person/);
+  assert.match(why(actor("robot", "approver")), /not a user/);
   assert.equal(why(actor("anna", "admin", "break-glass")), "");
 });

@@ -192,7 +192,7 @@ test("what has failed, or waits for a person, does not happen by itself", () => 
   const waits = about({ ...whole, dataStores: [{ ...led, members: [led.members[0] as MemberView, full] }] });
   assert.deepEqual(waits.byItself, []);
   assert.equal(withHolding("").byMorning[0]?.advice, because);
-  const asked = "pg-west gets its role back when a person asks for it: 3 automatic failbacks in 24 hours";
+  const asked = "pg-west gets its role back when an operator requests it: 3 automatic failbacks in 24 hours";
   assert.deepEqual(withHolding(asked).byItself, []);
   const returns = "pg-west gets its role back when nothing has been degraded for 600 s";
   assert.deepEqual(withHolding(returns).byItself, [returns]);
@@ -234,8 +234,8 @@ test("a region without the control store does not call people in the name of all
     one.name === "east" ? one : { ...one, agentAlive: false, isHidden: true },
   );
   const alone = { ...whole, region: "east", regions: hidden, isStoreLost: true, storeSeenMsAgo: 30_000 };
-  assert.equal(restText(alone, "act"), "Somebody has to act now, as far as east can tell");
-  assert.equal(restText(lost, "rest"), "Nobody has to act before morning");
+  assert.equal(restText(alone, "act"), "An operator must act now, as far as east can tell");
+  assert.equal(restText(lost, "rest"), "No action is needed before morning");
   assert.match(about(alone).now[0]?.advice ?? "", /if none answers, bring back the hosts of west and north$/);
 });
 
@@ -331,7 +331,7 @@ test("a primary that hands over because its gate is gone wakes nobody to do what
 test("of two data stores, each sentence on writes says of which it is true", () => {
   const other = { ...led, name: "billing" };
   const writes = (...dataStores: (typeof led)[]) => about({ ...whole, dataStores }).writes ?? [];
-  assert.equal(writes({ ...led, primary: null }, other)[0], "Nobody accepts writes to orders");
+  assert.equal(writes({ ...led, primary: null }, other)[0], "No member accepts writes to orders");
   const losing = {
     region: "north",
     needs: "nothing",
@@ -353,5 +353,5 @@ test("the seconds without protection after a switchover are nobody's work, unles
 
 test("where a takeover needs a person, none is said to come without one", () => {
   const dataStores = [{ ...led, primary: null, unledMs: 2000 }];
-  assert.match(about({ ...whole, mode: "approve", dataStores }).byItself.join(), /and a person agrees/);
+  assert.match(about({ ...whole, mode: "approve", dataStores }).byItself.join(), /and an operator approves/);
 });

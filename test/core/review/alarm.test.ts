@@ -144,13 +144,13 @@ test("a message says what customers notice, and does not count a silent region a
   assert.deepEqual(noticeWith(true), [
     "shop: east is silent; writes to orders may wait",
     "writes to orders went to east, which is silent",
-    "Nobody has to act yet: look again in a minute",
+    "No action is needed yet: check again in a minute",
     "east is silent: look",
   ]);
   assert.deepEqual(noticeWith(false), [
     "shop: east is silent; customers are served",
     "writes to orders are served by east",
-    "Nobody has to act before morning",
+    "No action is needed before morning",
     "east is silent: look",
   ]);
   const text = "writes to bills are not served";
@@ -248,7 +248,7 @@ test("an alarm that nobody acknowledges is told again, and one that somebody has
   const hours = (count: number, standing: Parameters<World["tick"]>[0]) => world.tick(standing, 3600 * count);
   hours(5, { "disk/pg-west": "page" });
   assert.deepEqual(world.to("pager"), ["opened", "opened"]);
-  assert.match(world.sent.at(-1)?.title ?? "", /^shop: nobody has acknowledged: disk\/pg-west is wrong/);
+  assert.match(world.sent.at(-1)?.title ?? "", /^shop: not acknowledged: disk\/pg-west is wrong/);
   assert.equal(new Set(world.sent.map(({ id }) => id)).size, world.sent.length);
   assert.ok(world.record);
   world.record = { ...world.record, acknowledged: { by: "lead", at: world.now } };
@@ -391,7 +391,7 @@ test("the first message names the approval that writes will wait for", () => {
   };
   world.tick({ "region-silent/east": "page" });
   assert.deepEqual(world.sent[0]?.lines.slice(1, 3), [
-    "Somebody has to act now",
+    "An operator must act now",
     "unless east is heard again, writes to orders will wait for your approval: holdfast approve orders",
   ]);
 });

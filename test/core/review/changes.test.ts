@@ -89,7 +89,7 @@ test("of a quick change of primary only the new one is told", () => {
   const changes = follow([calm, leaderless, { ...calm, dataStores: [next] }]);
   assert.deepEqual(
     changes.map(({ text }) => text),
-    ["east leads orders (pg-east, epoch 4)"],
+    ["east has the primary of orders (pg-east, epoch 4)"],
   );
 });
 

@@ -40,7 +40,7 @@ test("recovery counts from the impact, not from its detection", () => {
 
 test("who leads again after everybody was down has not failed over", () => {
   const change = { kind: "failover", dataStore: "orders-db", from: "pg-west", to: "pg-west" } as const;
-  assert.equal(titleOf(change), "restart of orders-db: pg-west leads again");
+  assert.equal(titleOf(change), "restart of orders-db: pg-west is primary again");
   assert.equal(titleOf({ ...change, to: "pg-north" }), "failover of orders-db from pg-west to pg-north");
   assert.equal(titleOf({ ...change, kind: "bootstrap", from: null }), "bootstrap of orders-db to pg-west");
 });

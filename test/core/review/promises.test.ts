@@ -64,7 +64,7 @@ const worlds: Readonly<Record<string, readonly [StatusView, ...(readonly StatusV
     { ...whole, dataStores: [full()] },
     { ...whole, regions: silent("east") },
   ],
-  "Reads are answered by": [
+  "Reads are served by": [
     reading(),
     reading({ isDown: true }),
     reading({ mode: "off" }),
@@ -73,12 +73,12 @@ const worlds: Readonly<Record<string, readonly [StatusView, ...(readonly StatusV
     { ...reading(), isStoreLost: true },
     { ...reading(), dataStores: [{ ...unled, members: [member("pg-west", "west", { state: "absent" })] }] },
   ],
-  "Nobody has to act before morning": [
+  "No action is needed before morning": [
     lost,
     { ...lost, isStoreLost: true, storeSeenMsAgo: 30_000 },
     { ...lost, dataStores: [unled] },
   ],
-  "Nobody has to act yet": [
+  "No action is needed yet": [
     { ...whole, dataStores: [unled] },
     { ...whole, dataStores: [{ ...unled, unledMs: 61_000 }] },
   ],
@@ -114,7 +114,10 @@ const worlds: Readonly<Record<string, readonly [StatusView, ...(readonly StatusV
   ],
   [returnsAlone]: [
     { ...whole, dataStores: [{ ...led, holding: `pg-west ${returnsAlone} for 600 s` }] },
-    { ...whole, dataStores: [{ ...led, holding: "pg-west gets its role back when a person asks for it" }] },
+    {
+      ...whole,
+      dataStores: [{ ...led, holding: "pg-west gets its role back when an operator requests it" }],
+    },
   ],
   "knows more once the control store answers": [{ ...whole, isStoreLost: true, storeSeenMsAgo: 3000 }, whole],
 };
@@ -129,11 +132,11 @@ const elsewhere: Readonly<Record<string, string>> = {
   "go to other regions": "a service that answers in one region only ends with it",
   "goes on in": "beside etcd the loss of the second region of three stops writes",
   "nothing is lost":
-    "what only a person can decide is the first thing to do, with the way that loses nothing before the other",
+    "what only an operator can decide is the first thing to do, with the way that loses nothing before the other",
   "loses nothing": "a person who may accept a loss hears whose return would save the writes",
   "No write is lost": "dialogs promise no more than what is true now",
   "live from": "a status that has waited on a slow line is not called live, and a new one is fetched",
-  "nobody would notice": "beside etcd the loss of the second region of three stops writes",
+  "customers would not notice": "beside etcd the loss of the second region of three stops writes",
   "heard now": "what an agent said is told as past once its next word is overdue",
   "Resolved: the alert":
     "it loads in three files, offers a loss of writes only where the agent advises it, and nothing at a silent agent",
@@ -154,7 +157,7 @@ for (const [sentence, [holds, ...fails]] of Object.entries(worlds))
 
 test("no sentence that promises or reassures is without such a world", () => {
   const promising =
-    /\b(takes? [^"`]*over|once its host|becomes a standby|(?:are|is) served\b(?! again)|before morning|act yet|loses (?:nothing|at most)|[Nn]o write is lost|[Nn]othing is lost|to other regions|every acknowledged write|answered by|knows more|its role back|is past|Resolved:|by now changes|goes on in|live from|nobody would notice|heard now)/;
+    /\b(takes? [^"`]*over|once its host|becomes a standby|(?:are|is) served\b(?! again)|before morning|needed yet|loses (?:nothing|at most)|[Nn]o write is lost|[Nn]othing is lost|to other regions|every acknowledged write|answered by|knows more|its role back|is past|Resolved:|by now changes|goes on in|live from|customers would not notice|heard now)/;
   const denying =
     /\b(not know|NOT served|no (?:member|region)|nobody(?! would notice)|not heard now|nothing is served|may take over|which Holdfast does not run|not served|loses \$)/;
   const known = [...Object.keys(worlds), ...Object.keys(elsewhere)];

@@ -40,14 +40,14 @@ test("what two regions saw is one line, their requests are added, and the dead r
   const review = reviewOf(facts);
   assert.deepEqual(review?.timeline, [
     { at: 9100, text: "west is silent", kind: "began", seenBy: ["central", "east"] },
-    { at: 70_000, text: "lead acknowledged the alarm", kind: "happened", seenBy: [] },
+    { at: 70_000, text: "lead acknowledged the alert", kind: "happened", seenBy: [] },
   ]);
   assert.deepEqual(review?.requests, { answered: 200, failed: 4, held: 10, late: 6 });
   assert.deepEqual([review?.silent, review?.acknowledgedAfterMs], [["west"], 61_000]);
   assert.equal(review?.endedAt, 50_000, "the alarm stays open while it waits for calm");
   assert.equal(
     review?.summary?.join(" "),
-    "Writes were accepted all the time. After the alarm had opened, edges answered 200 HTTP requests, 4 with an error; 10 were held; 6 were answered late. Those that clients gave up, or that reached no edge, are not counted. lead acknowledged the alarm after 61 s.",
+    "Writes were accepted all the time. After the alert opened, edges answered 200 HTTP requests, 4 with an error; 10 were held; 6 were answered late. Those that clients gave up, or that reached no edge, are not counted. lead acknowledged the alert after 61 s.",
   );
   assert.equal(reviewOf({ ...facts, evidence: [] }), null);
 });
@@ -148,7 +148,7 @@ test("a failover that waited for a person says for whom, and how long", () => {
   ]);
   assert.deepEqual(
     review?.timeline.flatMap(({ text, seenBy }) => (seenBy.length === 0 ? [text] : [])),
-    ["lead approved the failover of orders: west is dead", "lead acknowledged the alarm"],
+    ["lead approved the failover of orders: west is dead", "lead acknowledged the alert"],
   );
 });
 
@@ -171,7 +171,7 @@ test("a plan that was carried out during it is in its story, also if it began be
       [9500, "west is silent"],
       [30_000, "ben answered done to call of the plan leave west"],
       [60_000, "the plan leave west was over: customers are served"],
-      [70_000, "lead acknowledged the alarm"],
+      [70_000, "lead acknowledged the alert"],
     ],
   );
   assert.ok(review?.summary?.includes("olga started the plan leave west: customers are served."));
@@ -200,7 +200,7 @@ test("changes that repeat are counted, and steps that say nothing to a reader ar
   const review = reviewOf({ ...facts, evidence: [], id: "a", incidents: [restart("a"), restart("b")] });
   assert.deepEqual(review?.summary, [
     "Writes stopped 2 times, for about 700 ms at the longest.",
-    "What changed: restart of orders: pg-a leads again (2 times).",
+    "What changed: restart of orders: pg-a is primary again (2 times).",
   ]);
   assert.equal(review?.timeline.length, 2);
 });

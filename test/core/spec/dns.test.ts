@@ -80,14 +80,14 @@ check(
   "a name that leads nowhere",
   regions.map(({ name }) => `${name}: [203.0.113.8]`).join("\n    "),
   "{}",
-  /leads nowhere/,
+  /has no target/,
   /spec\.regions/,
 );
 check(
   "nobody who answers",
   "servers:\n    - { name: ns1, edge: edge-west, addresses: [203.0.113.8] }",
   "servers: []",
-  /nobody answers for this domain/,
+  /no DNS server serves this domain/,
   /updates/,
 );
 

@@ -474,7 +474,7 @@ check(
 check("a mode that waits for people says so", edit(three, "mode: auto", "mode: approve"), {
   code: "mode-waits",
   severity: "info",
-  sentence: /waits for a person/,
+  sentence: /waits for an operator/,
 });
 
 test("every code of the register can be found, and no other", () => {

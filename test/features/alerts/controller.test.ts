@@ -186,7 +186,7 @@ test("without the control store one agent speaks for those that it hears", async
 test("an acknowledgement is told once, and nothing can be acknowledged when all is well", async () => {
   const agents = new Agents();
   const signal = new AbortController().signal;
-  assert.equal(await agents.agent("north").acknowledge("lead", signal), "there is no open alarm");
+  assert.equal(await agents.agent("north").acknowledge("lead", signal), "there is no open alert");
   agents.silence("west");
   await agents.tick(2);
   assert.equal(await agents.agent("north").acknowledge("lead", signal), "");

@@ -111,7 +111,7 @@ test("it loads in three files, offers a loss of writes only where the agent advi
   // The keyboard is where something is to be typed, in the first dialog too.
   assert.equal(await dialog.getByLabel("Reason").evaluate((field) => field.matches(":focus")), true);
   primary = { member: "pg-north", region: "eu-north" };
-  await dialog.getByText("Nothing was sent: eu-north leads orders by now").waitFor();
+  await dialog.getByText("Nothing was sent: eu-north now has the primary of orders").waitFor();
   assert.equal(await dialog.getByRole("button", { name: "Approve" }).count(), 0);
   await dialog.getByRole("button", { name: "Close" }).click();
   primary = null;
@@ -133,7 +133,9 @@ test("it loads in three files, offers a loss of writes only where the agent advi
   acknowledgedBy = null;
   isPast = true;
   // Not while writes are not served again.
-  await page.locator("section", { hasText: "Who does what" }).waitFor({ state: "hidden", timeout: 10_000 });
+  await page
+    .locator("section", { hasText: "Open the incident" })
+    .waitFor({ state: "hidden", timeout: 10_000 });
   const known = regions;
   [primary, regions] = [{ member: "pg-central", region: "eu-central" }, []];
   await page.getByText("Resolved: the alert").waitFor();

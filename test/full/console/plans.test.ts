@@ -108,7 +108,7 @@ test("a person starts a plan, does a step by hand, repeats one that failed, appr
   await say("Start this plan", "Start");
 
   // Whoever opens the first page is led to it.
-  await page.getByText("waits for a person: call the provider").first().waitFor();
+  await page.getByText("waits for an operator: call the provider").first().waitFor();
   await page.getByRole("navigation").getByRole("link", { name: "Now" }).click();
   await page.getByRole("region", { name: "Decisions" }).getByRole("link", { name: "Open the plan" }).click();
   await say("It is done", "It is done");

@@ -47,7 +47,7 @@ test("a region never returns and its neighbour hangs: a person approves, and rea
   page.setDefaultTimeout(120_000);
   await page.goto(await says(/console +(http\S+)/, 180_000));
   await page.getByRole("heading", { name: /Customers are served|Health checks pass/ }).waitFor();
-  await says(/nobody can order/, 120_000);
+  await says(/but cannot order/, 120_000);
   assert.doesNotMatch(said, /fire|gone for good/, "the cause is not told");
   practice.stdin.write("2\n");
   await says(/(a fire)/, 10_000);

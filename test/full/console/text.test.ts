@@ -252,7 +252,7 @@ test("every text that an agent can tell is shown as it is, and none becomes mark
     await page.evaluate(`location.hash = "#/${place}"`);
     await page.locator("main section").first().waitFor();
     await page
-      .getByText(/^(Counting)?\u2026$/)
+      .getByText(/^(Measuring request rates)?\u2026$/)
       .first()
       .waitFor({ state: "detached" });
     // The review comes with an answer of its own.
@@ -260,7 +260,7 @@ test("every text that an agent can tell is shown as it is, and none becomes mark
     seen += await page.evaluate("document.body.textContent");
     assert.equal(await page.locator("img").count(), 0, place);
   }
-  assert.match(seen, /Standbys that commits then waited for\s*1/);
+  assert.match(seen, /Synchronous standbys after\s*1/);
   assert.deepEqual(faults, []);
   assert.deepEqual(
     [...given].filter((text) => !seen.includes(text)),

@@ -40,7 +40,7 @@ test("--cancel leaves the old primary as it was, a command that fails too, and -
   done(await regions.adopt("--from", url));
   const failed = await regions.adopt("--finish", "--stop-command", "echo no such host >&2; exit 3");
   assert.equal(failed.code, exit.failed, failed.stdout + failed.stderr);
-  assert.match(failed.stderr, /leads as before: .* ended with 3/);
+  assert.match(failed.stderr, /is still the primary: .* ended with 3/);
   assert.equal(await rowsAt(old.port, from.user), 102);
 
   // Like ssh, whose connection ends with the host: it fails although it has done its work.

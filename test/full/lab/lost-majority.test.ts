@@ -156,7 +156,7 @@ test("with the majority gone the plan on the disk leads to the next step, and th
     return last;
   };
   await eventually(
-    "it waits for a person",
+    "it waits for an operator",
     120_000,
     async () =>
       (await look())?.steps.some((step) => step.id === "call" && step.answers.includes("done")) ?? false,

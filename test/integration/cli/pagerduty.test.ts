@@ -96,7 +96,7 @@ spec:
   assert.equal(alarm?.acknowledgedBy, "The engineer on call (on-call)");
   assert.ok(opened.payload.summary.includes(alarm.text), alarm.text);
   const shown = await runHere(["incidents", alarm.id, ...asked], {});
-  assert.match(shown.stdout, /The engineer on call \(on-call\) acknowledged the alarm/, shown.stderr);
+  assert.match(shown.stdout, /The engineer on call \(on-call\) acknowledged the alert/, shown.stderr);
 
   // The other way, which changes nothing there now: the same alert is acknowledged.
   await until(async () => events.length > 1, "PagerDuty hears of it", 60_000);

@@ -273,7 +273,7 @@ test("each command that asks agents is judged by the rule that the guide names",
     rows.push([
       `\`holdfast ${command}\``,
       `\`${rule}\``,
-      `${who}${needsSecond ? "; with a second person" : ""}`,
+      `${who}${needsSecond ? "; with a second user" : ""}`,
     ]);
   }
   compareTable("commands", rows);

@@ -63,7 +63,7 @@ test("a topology whose endpoints are all wrong reaches one region, and is taken 
     assert.equal(run.code, 1, run.stdout + run.stderr);
     assert.match(
       run.stderr,
-      /was taken back: \S+ gets no answer from orders in \S+ since eu-\w+ took the topology/,
+      /was rolled back: \S+ gets no answer from orders in \S+ since eu-\w+ took the topology/,
     );
     assert.match(run.stderr, /the log of the agent of eu-\w+ says what its health check got/);
     assert.match(run.stdout, /\(1 of 3\)/);

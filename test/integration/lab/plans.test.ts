@@ -172,7 +172,7 @@ test("who follows the printed plans leaves the primary's region, and returns to 
 test("a guardrail of the topology refuses what a person wants, and says how to go on", async () => {
   const { code, stderr } = await command("restart", "orders-db", "--rolling");
   assert.equal(code, 5, stderr);
-  assert.match(stderr, /guardrail "calm" \(the shops are full\): it takes a second person\..*break-glass/);
+  assert.match(stderr, /guardrail "calm" \(the shops are full\): it takes a second user\..*break-glass/);
 });
 
 test("each region keeps the plans of all on its disk, for the day on which nobody answers", {
@@ -360,7 +360,7 @@ thoroughTest(
     const sound = await carryOut(["deploy-orders", "eu-west"], [], []);
     assert.equal(sound.ended?.how, "done", JSON.stringify(sound, null, 1));
     const { stdout } = await command("status");
-    assert.match(stdout, /100 % of orders led to version 2/);
+    assert.match(stdout, /100 % of orders routed to version 2/);
     await done("undrain", "eu-west", "--service", "orders");
   },
 );
@@ -387,7 +387,7 @@ thoroughTest(
     );
     await eventually("the bake waits", 60_000, bakeIs("ready"));
     const { asked } = versions;
-    assert.match((await command("status")).stdout, /led to version 2 \(paused until all regions serve\)/);
+    assert.match((await command("status")).stdout, /routed to version 2 \(paused until all regions serve\)/);
     await eventually("eu-north is back, and the trial goes on", 120_000, () => versions.asked > asked);
     await eventually("the bake begins again", 60_000, bakeIs("ordered"));
     await done("plan", "answer", id, "stop", "--reason", "seen enough");

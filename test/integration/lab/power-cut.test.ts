@@ -114,7 +114,7 @@ test(`after a power cut of all regions at once every standby streams again by it
       );
       assert.equal(stranger.exitCode ?? stranger.signalCode, null, "the stranger lives");
       const { holder, epoch } = observer.seen.leases.get(dataStoreName) ?? {};
-      t.diagnostic(`cut ${cut}: whole after ${tookMs} ms, ${holder} leads epoch ${epoch}`);
+      t.diagnostic(`cut ${cut}: whole after ${tookMs} ms, ${holder} is primary in epoch ${epoch}`);
     }
   } finally {
     stranger?.kill("SIGKILL");

@@ -73,7 +73,7 @@ test("without a request meanwhile nothing is proved", () => {
   const verdict = judge(story([]));
   assert.deepEqual(
     [verdict.survived, verdict.headline],
-    [false, "the loss of eu-west proves nothing: no request was sent meanwhile"],
+    [false, "the loss of eu-west is inconclusive: no request was sent meanwhile"],
   );
 });
 

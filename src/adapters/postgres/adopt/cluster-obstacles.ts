@@ -108,7 +108,7 @@ export async function findClusterObstacles(
     const free = await freeIn(folder);
     if (free !== null && free < needed && found.length === 0)
       found.push({
-        what: `the disk of ${folder} has room for ${describeSize(free)}, and Holdfast needs ${describeSize(needed)} there`,
+        what: `the disk of ${folder} has free space for ${describeSize(free)}, and Holdfast needs ${describeSize(needed)} there`,
         command: `df -h ${folder}`,
       });
   }

@@ -107,7 +107,7 @@ export class CopyOfOld {
     // The person's command may have written more since: that the copy is cancelled, or another order.
     if (now?.phase === "ready" && now.order === handover?.order)
       await this.write({ phase: "following", stop: "agent" });
-    throw new DatabaseError("HOLDFAST_PG_STATE", "the order to take over writes was taken back");
+    throw new DatabaseError("HOLDFAST_PG_STATE", "the order to take over writes was cancelled");
   }
 
   /** Why a person's command did not stop the old primary; empty: no failure is known. */

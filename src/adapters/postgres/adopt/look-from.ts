@@ -310,7 +310,7 @@ async function findLocalObstacles(
   const freeBytes = await freeIn(dataDir);
   if (freeBytes !== null && freeBytes < bytes * spareRatio)
     found.push({
-      what: `its data has ${describeSize(bytes)}, and the disk of ${dataDir} has room for ${describeSize(freeBytes)}`,
+      what: `its data has ${describeSize(bytes)}, and the disk of ${dataDir} has free space for ${describeSize(freeBytes)}`,
       command: `df -h ${dirname(dataDir)}`,
     });
   return found;
@@ -344,7 +344,9 @@ function notesOnSlots(slots: readonly LogicalSlot[]): readonly string[] {
     `logical replication slots do not go along (${slots.map(({ name }) => name).join(", ")}): leave their consumers connected until the handover, so that they get everything. Afterwards each needs a new slot, through an edge, and a new copy of its tables, because a new slot lacks what was written before it`,
     ...slots.map(({ name, database, plugin, consumer, address }) => {
       const who =
-        consumer === null ? "nobody reads it now" : `read by ${consumer}${address ? ` at ${address}` : ""}`;
+        consumer === null
+          ? "it has no consumer now"
+          : `read by ${consumer}${address ? ` at ${address}` : ""}`;
       const subscription = quoteIdentifier(consumer ?? name);
       const how =
         plugin === "pgoutput"

@@ -34,7 +34,7 @@ export function notesOn(
     );
   if (slots !== null && !isElsewhere)
     notes.push(
-      `its physical replication slots (${slots.join(", ")}) go along to each new primary, and keep WAL on its disk while nobody reads them: drop those that nobody needs with pg_drop_replication_slot()`,
+      `its physical replication slots (${slots.join(", ")}) go along to each new primary, and keep WAL on its disk while they have no consumer: drop unused ones with pg_drop_replication_slot()`,
     );
   if (logical !== null && !isElsewhere)
     notes.push(
@@ -49,12 +49,12 @@ export function notesOn(
   if (0 < tablespaces) notes.push("copies in other regions keep their tablespaces beside their data folder");
   if (databases.some(({ locale }) => locale !== "C" && locale !== "POSIX"))
     notes.push(
-      "the hosts of its copies need the same release of the operating system, so that text sorts the same",
+      "the hosts of its standbys need the same release of the operating system, so that text sorts the same",
     );
   const extensions = [...new Set(databases.flatMap((one) => one.extensions))];
   if (0 < extensions.length)
     notes.push(
-      `the hosts of its copies need the packages of its extensions (${extensions.toSorted().join(", ")}): a copy follows without them, and fails queries that use them once it is the primary`,
+      `the hosts of its standbys need the packages of its extensions (${extensions.toSorted().join(", ")}): a copy follows without them, and fails queries that use them once it is the primary`,
     );
   const unlogged = databases.filter((one) => 0 < one.unlogged);
   if (0 < unlogged.length)
@@ -64,7 +64,7 @@ export function notesOn(
   const connecting = [...databases.flatMap(({ servers }) => servers), ...counted.subscriptions];
   if (0 < connecting.length)
     notes.push(
-      `foreign servers and subscriptions (${connecting.join(", ")}) connect from whichever member is the primary: their hosts have to admit all members. One that leads back to this cluster needs the address of an edge`,
+      `foreign servers and subscriptions (${connecting.join(", ")}) connect from whichever member is the primary: their hosts have to admit all members. One that points back to this cluster needs the address of an edge`,
     );
   return notes;
 }

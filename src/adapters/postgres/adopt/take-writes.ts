@@ -65,7 +65,7 @@ export async function takeWrites(
   } else if (handover.phase === "ready" && handover.stop !== "gone")
     throw new DatabaseError(
       "HOLDFAST_PG_STATE",
-      `${member} was promoted while ${addressesOf(handover.from)} leads: run "holdfast adopt DATA-STORE --cancel", remove the data of ${member}, and copy it again`,
+      `${member} was promoted while ${addressesOf(handover.from)} is the primary: run "holdfast adopt DATA-STORE --cancel", remove the data of ${member}, and copy it again`,
     );
   await createOwnRoles(server, handover.brings.superuser);
   await server.query("comment on role holdfast is null");
@@ -87,7 +87,7 @@ export async function takeWrites(
 /** A person may take the order back until the old primary is to be stopped. */
 function orderOf({ handover }: CopyOfOld): Handover {
   if (handover !== null && ["ready", "taken", "fenced"].includes(handover.phase)) return handover;
-  throw new DatabaseError("HOLDFAST_PG_STATE", "the order to take over writes was taken back");
+  throw new DatabaseError("HOLDFAST_PG_STATE", "the order to take over writes was cancelled");
 }
 
 /** An earlier attempt has promoted it, and the host or the server has failed since. */
@@ -132,7 +132,7 @@ async function endOld(
       );
   } else if (phase !== "fenced" && !(await isFenced(handover))) {
     // The person who stopped it may have let another server lead in its place.
-    const because = `${where} accepts no writes (${"because" in seen ? seen.because : "no primary runs there"}): start it, or, if it has ended for good and no other server leads in its place, run "holdfast adopt DATA-STORE --finish --old-is-gone"`;
+    const because = `${where} accepts no writes (${"because" in seen ? seen.because : "no primary runs there"}): start it, or, if it is gone for good and no other server has replaced it as primary, run "holdfast adopt DATA-STORE --finish --old-is-gone"`;
     if (phase === "ready") return goBack(copy, handover, because);
     // It may start as a standby from now on, and would then lead no more.
     throw new DatabaseError("HOLDFAST_PG_UPSTREAM", because, { retryable: true });
@@ -228,7 +228,7 @@ async function giveUp(
 }
 
 async function goBack(copy: CopyOfOld, { from }: Handover, because: string): Promise<never> {
-  const problem = `the handover was cancelled, and ${addressesOf(from)} leads as before: ${because}`;
+  const problem = `the handover was cancelled, and ${addressesOf(from)} is still the primary: ${because}`;
   await copy.write({ phase: "following", stop: "agent", problem });
   throw new DatabaseError("HOLDFAST_PG_STATE", problem);
 }

@@ -92,7 +92,7 @@ function requireWitnessed({ title }: Objects, { timelines }: Catalogue, plan: Re
   if (after === undefined) return;
   throw new HoldfastError(
     "HOLDFAST_RESTORE_IMPOSSIBLE",
-    `${title} has missed timeline ${after.timeline - 1}, which may have led at ${new Date(to).toISOString()}: take another place, or "--to ${new Date(knownAt).toISOString()}" for what came before`,
+    `${title} has missed timeline ${after.timeline - 1}, which may have been active at ${new Date(to).toISOString()}: take another place, or "--to ${new Date(knownAt).toISOString()}" for what came before`,
   );
 }
 

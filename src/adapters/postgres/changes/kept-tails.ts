@@ -58,7 +58,7 @@ export class KeptTails {
     this.former =
       kept.length === 0
         ? ""
-        : `its former data, with which PostgreSQL did not start, is kept in ${kept.join(" and ")}: remove it once nobody needs it, because it takes as much space as the copy`;
+        : `its former data, with which PostgreSQL did not start, is kept in ${kept.join(" and ")}: remove it once it is no longer needed, because it takes as much space as the copy`;
   }
 }
 
@@ -84,7 +84,7 @@ async function keptRemark(folders: readonly string[]): Promise<Remark> {
   return {
     key: "before-restore",
     urgency: null,
-    text: `${what} is kept in ${folders.at(-1)}${folders.length > 1 ? `, older data in ${folders.slice(0, -1).join(" and ")}` : ""}; delete what nobody needs any more, because each folder is as large as the data; "holdfast restore --back --reason REASON" ${back}, and needs the member that carried it out to lead`,
+    text: `${what} is kept in ${folders.at(-1)}${folders.length > 1 ? `, older data in ${folders.slice(0, -1).join(" and ")}` : ""}; delete what you no longer need, because each folder is as large as the data; "holdfast restore --back --reason REASON" ${back}, and needs the member that carried it out to be primary`,
   };
 }
 

@@ -15,6 +15,6 @@ export function unreadRemark(server: Server, slots: readonly Slot[]): Remark | n
   );
   if (slot === undefined) return null;
   const drop = byHand(server, `select pg_catalog.pg_drop_replication_slot('${slot.name}')`);
-  const text = `nobody reads the replication slot ${slot.name}, for which PostgreSQL keeps more WAL than max_wal_size; start its consumer, or if it has none, ${drop}`;
+  const text = `no consumer reads the replication slot ${slot.name}, for which PostgreSQL keeps more WAL than max_wal_size; start its consumer, or if it has none, ${drop}`;
   return { key: "unread-slot", urgency: "look", text };
 }

@@ -108,7 +108,7 @@ const owned: Readonly<Record<string, string>> = {
   full_page_writes: "without it a power cut destroys the copy",
   synchronous_commit: "a write would be acknowledged before another copy has it",
   synchronous_standby_names: "whom commits wait for changes with the copies that there are",
-  hot_standby: "a standby that lets nobody in cannot be asked what it has",
+  hot_standby: "a standby that accepts no connections cannot be asked what it has",
   restart_after_crash: "its agent decides what comes after a crash",
   primary_conninfo: "whom a standby follows changes with the primary",
   primary_slot_name: "whom a standby follows changes with the primary",

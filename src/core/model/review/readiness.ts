@@ -11,7 +11,7 @@ const gradeTexts: Readonly<Record<Grade, string>> = {
   proven: "Ready: what the topology names was survived before, and nothing has changed much since.",
   unproven: "Nothing is wrong, but not everything was proven, or not lately.",
   weak: "Something is missing, and the next failure would cost more than it has to.",
-  down: "Not ready: one more failure could stop customers until somebody acts.",
+  down: "Not ready: one more failure could stop customers until an operator acts.",
 };
 
 /** For people. Findings of what a loss would bring have the key of that loss in theirs. */

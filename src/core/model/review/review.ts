@@ -88,5 +88,5 @@ export interface ReviewView extends Omit<ReviewRecord, "schema"> {
 
 /** `regions`: the `silent` ones of a review. Steps of a change that they recorded are there all the same. */
 export function unfiledText(regions: readonly string[]): string {
-  return `No report on this alarm was filed by ${regions.join(", ")}: what only they saw is missing.`;
+  return `No report on this alert was filed by ${regions.join(", ")}: what only they saw is missing.`;
 }

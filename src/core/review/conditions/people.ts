@@ -29,7 +29,7 @@ export function ofPeople(view: StatusView): readonly Diagnostic[] {
               id,
               // Who leaves a region that answers sits before it.
               now === "unplanned" ? "error" : "warning",
-              `the plan ${plan} waits for a person: ${first}`,
+              `the plan ${plan} waits for an operator: ${first}`,
               `holdfast plan runs ${id}`,
             ),
           ],
@@ -52,7 +52,7 @@ export function ofPeople(view: StatusView): readonly Diagnostic[] {
         id,
         // A service stands still until somebody decides.
         act === "allow-data-loss" ? "error" : "warning",
-        `${by} waits for a second person: ${act}${why && `: ${why}`}`,
+        `${by} waits for a second user: ${act}${why && `: ${why}`}`,
         `holdfast confirm ${id}`,
       ),
     ),

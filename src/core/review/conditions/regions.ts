@@ -105,7 +105,7 @@ export function ofControl(view: StatusView): readonly Diagnostic[] {
           "messages-lost",
           "",
           "warning",
-          `the next fault wakes nobody: ${unsent.join("; ")}`,
+          `the next failure will page no operator: ${unsent.join("; ")}`,
           'repair one of them, and try it: "holdfast notify NAME"',
           { hurtsInMs: 0 },
         ),

@@ -18,7 +18,7 @@ export const findingCodes = {
     "After the loss of one region, no allowed region remains for requests with a sovereignty limit.",
   "data-unreachable": "After the loss of one region, no remaining member may become primary.",
   "names-one-region":
-    "Edges of only one region answer for a domain, or change its names: after its loss nobody finds the others.",
+    "Edges of only one region answer for a domain, or change its names: after its loss clients cannot find the others.",
   "stack-apart": "A data store may get its primary in a region where none of its services runs.",
   "edge-missing": "Clients reach the services of a region only through another region.",
   "shared-domain": "Regions fail together.",
@@ -40,7 +40,7 @@ export const findingCodes = {
   "store-fast-but-far": "The control store is too far away for the lease profile fast.",
   "store-sites": "An etcd cluster has fewer than three members, or an even number.",
   "store-one-machine": "The embedded control store is on one machine, but the regions are not.",
-  "mode-waits": "Agents do not act on their own: add the reaction time of a person to every figure.",
+  "mode-waits": "Agents do not act on their own: add an operator's reaction time to every figure.",
 } as const;
 
 export type FindingCode = keyof typeof findingCodes;

@@ -350,8 +350,8 @@ function mode({ name, mode }: Topology): readonly Diagnostic[] {
   if (mode === "auto") return [];
   const sentence = {
     observe: "mode observe never fails over",
-    advise: "mode advise only recommends a failover: add the reaction time of a person to every figure here",
-    approve: "mode approve waits for a person: add the reaction time to every figure here",
+    advise: "mode advise only recommends a failover: add an operator's reaction time to every figure here",
+    approve: "mode approve waits for an operator: add the reaction time to every figure here",
   }[mode];
   const subject = `Topology/${name}`;
   return [finding("mode-waits", subject, "info", sentence)];

@@ -31,7 +31,7 @@ export const sharedFields = {
         columns: byDefault(
           map(column("quantity"), choice("counter", "set", "larger")),
           "{}",
-          "Columns with a rule of their own. `counter`: the steps of all regions add up. `set`: an array that keeps each element that nobody removed. `larger`: the value never falls.",
+          "Columns with a rule of their own. `counter`: the steps of all regions add up. `set`: an array that keeps each element that no region removed. `larger`: the value never falls.",
         ),
         decide: optional(
           {
@@ -39,7 +39,7 @@ export const sharedFields = {
             fits: "the name of a function, with its schema unless that is public",
             example: "merge_notes",
           },
-          "With `keep-both`: a function of the database that gets the row that counts and the one that lost, and returns the row to write. Absent: a person decides.",
+          "With `keep-both`: a function of the database that gets the row that counts and the one that lost, and returns the row to write. Absent: an operator decides.",
         ),
         events: optional(
           url("https://search.example.com/changes"),

@@ -100,7 +100,7 @@ export const archiveKind = object({
   ),
   restoreWithin: optional(
     duration("30m", 60_000),
-    "How long a restore may take. If it would take longer, a new base backup is taken, and a message tells people.",
+    "How long a restore may take. If it would take longer, a new base backup is taken, and an alert is raised.",
   ),
   keyFile: optional(
     path("secrets/archive.key"),

@@ -58,7 +58,7 @@ export const dnsZoneKind = object({
   ),
   regions: required(
     map(region, list(ip, 1)),
-    "Addresses at which people enter each region: its edges, or load balancers before them.",
+    "Addresses at which clients enter each region: its edges, or load balancers before them.",
   ),
   names: required(
     map(
@@ -66,7 +66,7 @@ export const dnsZoneKind = object({
       object({
         service: required(
           { kind: "reference", to: "Service" },
-          "The name leads to a region that serves this service.",
+          "The name points to a region that serves this service.",
         ),
       }),
     ),
@@ -83,7 +83,7 @@ export const dnsZoneKind = object({
   failingTtl: byDefault(
     duration("5s", 0, 86_400_000),
     "5s",
-    "Longest TTL while a region of the service is failing or drained, so that people also return quickly.",
+    "Longest TTL while a region of the service is failing or drained, so that clients also return quickly.",
   ),
   near: optional(
     list(
@@ -177,7 +177,7 @@ export const dnsZoneKind = object({
       }),
       1,
     ),
-    "DNS providers that serve the names themselves, and take changes over HTTP. Nobody has run this against the real providers yet.",
+    "DNS providers that serve the names themselves, and take changes over HTTP. This has not been run against the real providers yet.",
   ),
   dnssec: optional(
     object({

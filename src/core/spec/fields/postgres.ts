@@ -91,7 +91,7 @@ export const postgresFields = {
       provider: byDefault(
         choice("builtin", "icu", "libc"),
         "builtin",
-        "Library that compares text. `builtin` is the same on every host. `icu` and `libc` sort as people do, and need the same version of their library on every host.",
+        "Library that compares text. `builtin` is the same on every host. `icu` and `libc` sort by language rules, and need the same version of their library on every host.",
       ),
       name: required(
         {

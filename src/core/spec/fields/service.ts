@@ -144,7 +144,7 @@ export const serviceKind = object({
       rto: required(duration("15s"), "Recovery time objective."),
       rpo: required(duration("0s", 0), "Recovery point objective; `0s`: nothing acknowledged may be lost."),
     }),
-    "What you promise to the people who use it.",
+    "What you promise to its users.",
   ),
   dataStores: byDefault(list(dataStore), "[]", "Data stores that its unsafe requests write to."),
   sovereignty: byDefault(
@@ -179,7 +179,7 @@ export const serviceKind = object({
         weight: byDefault(amount(1_000_000, 1), "1", "Share of traffic relative to the others, 0 or more."),
         version: optional(
           { kind: "value", example: "2.1" },
-          "What runs there. A second endpoint of a region names another version, and gets requests only when a [plan](../guide/canary-releases.md) or a person leads them there.",
+          "What runs there. A second endpoint of a region names another version, and gets requests only when a [plan](../guide/canary-releases.md) or an operator routes them there.",
         ),
       }),
       1,

@@ -78,7 +78,7 @@ export function planBreaches(plans: readonly RoughPlan[], around: PlanSurroundin
         else if (reaches(plans, act.name, name))
           tell(
             [...path, "do", "plan", "name"],
-            `${quote(act.name)} leads back to ${quote(name)}`,
+            `${quote(act.name)} refers back to ${quote(name)}`,
             "a plan cannot contain itself",
           );
       }
@@ -87,7 +87,7 @@ export function planBreaches(plans: readonly RoughPlan[], around: PlanSurroundin
         if (regions && act.to != null && !regions.includes(act.to))
           tell(
             [...path, "do", act.kind, "to"],
-            `${act.dataStore} has no member in ${quote(act.to)} that may lead`,
+            `${act.dataStore} has no member in ${quote(act.to)} that may become primary`,
             offer(act.to, regions, "such region"),
           );
       }

@@ -50,12 +50,12 @@ export const guardrailKind = object({
         jurisdictions: required(list(jurisdiction, 1), "Where primaries may be moved to."),
       }),
     }),
-    "When such a change is refused. `always`: unless a second person lifts it.",
+    "When such a change is refused. `always`: unless a second user lifts it.",
   ),
   liftedBy: byDefault(
     choice("approver", "admin", "nobody"),
     "admin",
-    "Role of the second person who may let a change pass. An emergency access passes too, unless it is `nobody`.",
+    "Role of the second user who may let a change pass. An emergency access passes too, unless it is `nobody`.",
   ),
 });
 

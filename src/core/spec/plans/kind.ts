@@ -40,7 +40,7 @@ const outside = {
     repeatable: byDefault(
       flag,
       "false",
-      "Whether it may run twice. If not, and its agent dies meanwhile, a person says whether it was done.",
+      "Whether it may run twice. If not, and its agent dies meanwhile, an operator decides whether it was done.",
     ),
   }),
   request: object({
@@ -66,7 +66,7 @@ const outside = {
       "Whether the receiver takes the same `Idempotency-Key` once. GET, HEAD, PUT and DELETE may be repeated in any case.",
     ),
   }),
-  person: object({ text: required(text("call the payment provider"), "What somebody does by hand.") }),
+  person: object({ text: required(text("call the payment provider"), "What an operator does by hand.") }),
 };
 
 const question = {
@@ -144,7 +144,7 @@ export const planKind = object({
         together: byDefault(flag, "false", "Whether it begins with the step before it, and not after it."),
         within: optional(
           duration("5m", 1000),
-          "Longest time, after which a person is asked. Absent: 10 minutes; people have no limit.",
+          "Longest time, after which an operator is asked. Absent: 10 minutes; manual steps have no limit.",
         ),
         do: required(
           variant({
@@ -176,7 +176,7 @@ export const planKind = object({
             approval: object({
               text: required(
                 text("the provider has confirmed the new addresses"),
-                "What somebody else than the person who started the plan has to approve.",
+                "What a user other than the one who started the plan has to approve.",
               ),
             }),
             wait: object({ for: required(condition, "What must be true.") }),
@@ -194,9 +194,9 @@ export const planKind = object({
         otherwise: byDefault(
           choice("ask", "undo"),
           "ask",
-          "What happens when it fails. `ask`: it waits for a person. `undo`: everything that has begun is taken back at once.",
+          "What happens when it fails. `ask`: it waits for an operator. `undo`: everything that has begun is rolled back at once.",
         ),
-        undo: optional(variant(outside), "What takes it back. Holdfast knows it of its own acts."),
+        undo: optional(variant(outside), "What rolls it back. Holdfast's own actions need none."),
       }),
       1,
     ),

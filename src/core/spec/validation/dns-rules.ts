@@ -49,7 +49,7 @@ function unserved(draft: Draft<"DnsZone">): readonly Breach[] {
   const { servers, updates, providers } = draft.spec;
   if (servers === undefined || servers.length > 0 || updates !== null || providers !== null) return [];
   const hint = "name edges that answer (servers), or others that take their names (updates, providers)";
-  return [{ draft, path: ["spec"], message: "nobody answers for this domain", hint }];
+  return [{ draft, path: ["spec"], message: "no DNS server serves this domain", hint }];
 }
 
 function silentServers(draft: Draft<"DnsZone">, drafts: Drafts): readonly Breach[] {
@@ -98,7 +98,7 @@ function emptyNames(draft: Draft<"DnsZone">, drafts: Drafts): readonly Breach[] 
       ),
     ).map(({ name }) => name ?? "");
     if (allowed.some((region) => Object.hasOwn(regions, region))) return [];
-    const message = `${quote(label)} leads nowhere: no region that may serve ${quote(service.name ?? "")} has addresses here`;
+    const message = `${quote(label)} has no target: no region that may serve ${quote(service.name ?? "")} has addresses here`;
     const hint = `add one of ${allowed.join(", ")} to spec.regions`;
     return [{ draft, path: ["spec", "names", label], message, hint }];
   });

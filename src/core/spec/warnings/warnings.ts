@@ -334,7 +334,7 @@ function withoutEffect(drafts: Drafts): readonly Doubt[] {
     else if (mode === "manual" && perDayMax !== undefined && perDayMax !== 1)
       add(draft, ["spec", "failback", "perDayMax"], hint, when);
     if (draft.spec.rehearse && policy !== undefined && policy !== "auto")
-      add(draft, ["spec", "rehearse"], 'a person runs "holdfast plan run rehearse"', `in mode ${policy}`);
+      add(draft, ["spec", "rehearse"], 'an operator runs "holdfast plan run rehearse"', `in mode ${policy}`);
   }
   for (const draft of drafts.Service) {
     const { rules, levels } = draft.spec;

@@ -28,7 +28,7 @@ export function answered(run: Run, given: GivenAnswer): Run | string {
   const said = `${by}${why && `: ${why}`}`;
   if (answer === "stop") return { ...told, ended: { how: "stopped", at, because: `stopped by ${said}` } };
   if (answer === "undo")
-    return run.isBack ? "its steps are being taken back already" : takenBack(told, said, at);
+    return run.isBack ? "its steps are being rolled back already" : takenBack(told, said, at);
   const may = isWaiting(run.progress[id]) ? ["skip"] : answersTo(run, id);
   if (may.length === 0) return `the step ${id} asks nothing`;
   if (!may.includes(answer)) return `the step ${id} takes ${may.join(", ")}`;

@@ -13,7 +13,7 @@ export function whyNotDone(act: StepAct, view: StatusView): string | null {
       const drain = drainOf(view, act);
       return drain?.percent === percent && drain.version === version
         ? whyNotRouted(view, act)
-        : `${percent} % of the requests are not led ${version === undefined ? `out of ${act.region}` : `to version ${version}`}`;
+        : `${percent} % of the requests are not routed ${version === undefined ? `out of ${act.region}` : `to version ${version}`}`;
     }
     case "undrain":
       return drainOf(view, act) === undefined ? whyNotRouted(view, act) : `${act.region} is drained`;
@@ -88,7 +88,7 @@ function whyNotLed(view: StatusView, dataStore: string, to: string | null, from:
   const region = leaderOf(view, dataStore);
   if (region === null) return `${dataStore} has no primary that takes writes`;
   const isGood = to === null ? region !== from : region === to;
-  return isGood ? "" : `${dataStore} is led by ${region}`;
+  return isGood ? "" : `${dataStore} has its primary in ${region}`;
 }
 
 /** Where writes go; null: nowhere. */

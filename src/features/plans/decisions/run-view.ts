@@ -68,6 +68,6 @@ export function stepText(step: RunStepView): string {
   const took = at === null || endedAt === null ? "" : `, ${describeSpan(Math.max(0, endedAt - at))}`;
   const who = region === "" || state === "open" ? "" : ` (${region}${took})`;
   return state === "asks"
-    ? `waits for a person: ${askedText(step)}`
+    ? `waits for an operator: ${askedText(step)}`
     : `${text}${who}${because && `: ${because}`}`;
 }

@@ -85,8 +85,8 @@ function endOf({ steps, progress, isBack }: Run, at: WallMs): RunEnd {
   const judge = steps.findLast(({ act }) => act.kind === "wait" && act.for.kind === "served");
   const isServed = judge !== undefined && progress[judge.id]?.state === "done";
   const skipped = steps.filter(({ id }) => progress[id]?.state === "skipped").length;
-  const served = isServed ? "customers are served" : "nobody has measured whether customers are served";
-  if (isBack) return { how: "taken-back", at, because: `its steps were taken back, and ${served}` };
+  const served = isServed ? "customers are served" : "it was not measured whether customers are served";
+  if (isBack) return { how: "taken-back", at, because: `its steps were rolled back, and ${served}` };
   if (skipped === 0) return { how: "done", at, because: served };
   return {
     how: "with-exceptions",
@@ -169,7 +169,7 @@ function settling(run: Run, step: PlanStep, now: StepProgress, facts: RunFacts):
   if (isRepeatable(step.act)) return performing(run, step, facts);
   if (step.until !== undefined && facts.seenForMs(step.id) < showsWithinMs) return null;
   const [region] = now.by.split("/");
-  const because = `the agent of ${region} ended while it did this, and nobody knows whether it was done`;
+  const because = `the agent of ${region} stopped during this step, so its outcome is unknown`;
   return asking(run, step, "unknown", because, facts);
 }
 

@@ -35,7 +35,7 @@ function actWords(act: StepAct, reason: string): StepWords {
       const undrain = `holdfast undrain ${region}${of}`;
       if (version !== undefined)
         return {
-          text: `Lead ${what} in ${region} to version ${version}`,
+          text: `Route ${what} in ${region} to version ${version}`,
           command: drain,
           until: `the edges of ${region} send them there`,
           undo: undrain,
@@ -43,7 +43,7 @@ function actWords(act: StepAct, reason: string): StepWords {
         };
       return act.kind === "drain"
         ? {
-            text: `Lead ${what} out of ${region}`,
+            text: `Route ${what} out of ${region}`,
             command: drain,
             until: `edges and names send ${share === "" ? "no requests" : "so many fewer"} there`,
             undo: undrain,
@@ -105,7 +105,7 @@ function actWords(act: StepAct, reason: string): StepWords {
         command: outsideCommand(act),
         until:
           act.kind === "person"
-            ? "somebody says so"
+            ? "an operator confirms it"
             : `it ends ${act.kind === "command" ? "with exit code 0" : `with status ${act.expectStatus ?? "200 to 299"}`}`,
         undo: null,
         who: who("run-plan"),
@@ -114,7 +114,7 @@ function actWords(act: StepAct, reason: string): StepWords {
       return {
         text: `Approve: ${act.text}`,
         command: "",
-        until: "somebody else than the person who started the plan has approved it",
+        until: "a user other than the one who started the plan has approved it",
         undo: null,
         who: who("approve"),
       };
@@ -132,7 +132,7 @@ function actWords(act: StepAct, reason: string): StepWords {
 }
 
 function ledText(dataStore: string, to: string | null, from: string | null): string {
-  return `${to ?? (from === null ? "a region" : `another region than ${from}`)} leads ${dataStore}, and takes writes`;
+  return `${to ?? (from === null ? "a region" : `another region than ${from}`)} has the primary of ${dataStore}, and accepts writes`;
 }
 
 function outsideText(act: OutsideAct): string {

@@ -195,7 +195,7 @@ export function watchRollout(
     return end("kept", `agents, members and endpoints work as before, and ${confirmedBy} confirmed it`);
   if (!isWell) return { watch, write: { ...record, isWell: true } };
   return watch.since + confirmWithinMs <= now
-    ? end("taken-back", `nobody confirmed it within ${Math.round(confirmWithinMs / 1000)} s`)
+    ? end("taken-back", `it was not confirmed within ${Math.round(confirmWithinMs / 1000)} s`)
     : { watch, write: null };
 }
 

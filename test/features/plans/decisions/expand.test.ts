@@ -182,10 +182,10 @@ test("what can never work is refused at its place", () => {
     [head("leave") + step("person: { text: x }"), /"leave" is a plan that Holdfast makes itself/],
     [head("a") + step("person: { text: x }", ", together: true"), /no step is before the first one/],
     [head("a") + step("plan: { name: b }"), /there is no plan "b"/],
-    [head("a") + step("plan: { name: b }") + head("b") + step("plan: { name: a }"), /"b" leads back to "a"/],
+    [head("a") + step("plan: { name: b }") + head("b") + step("plan: { name: a }"), /"b" refers back to "a"/],
     [
       head("a") + step("switchover: { dataStore: orders-db, to: north }"),
-      /no member in "north" that may lead/,
+      /no member in "north" that may become primary/,
     ],
     [head("a") + step("drain: { region: north }"), /"north" only votes/],
     [

@@ -136,7 +136,7 @@ test("ROLLOUT-2: it waits for a person where one has to confirm it", () => {
   const asked = { ...rollout, confirmWithinMs: 60_000 };
   assert.deepEqual(lookOn(asked, () => ({})).slice(2), [
     "16: well",
-    "76.5: taken-back, nobody confirmed it within 60 s",
+    "76.5: taken-back, it was not confirmed within 60 s",
   ]);
   assert.match(
     lookOn({ ...asked, confirmedBy: "guest" }, () => ({})).at(-1) ?? "",
@@ -161,13 +161,13 @@ const wantedCases: readonly (readonly [
   ["one that missed an earlier topology takes that", {}, "west", "older", null, "old"],
   ["a file that is the new topology already waits for its turn", {}, "west", "new", null, "old"],
   ["a region that is back takes what is in force", { ended: ended("kept") }, "far", "old", null, "new"],
-  ["what was taken back goes", { ended: ended("taken-back") }, "east", "new", null, "old"],
+  ["what was rolled back goes", { ended: ended("taken-back") }, "east", "new", null, "old"],
   ["a file that was changed since counts", { ended: ended("kept") }, "east", "mine", 2, null],
   ["until the next topology reaches it", {}, "east", "mine", 1, "new"],
   ["it stays where the next one does not come", {}, "west", "mine", 1, null],
   ["it stays where files were never replaced", { before: stored(0, "old") }, "west", "mine", null, null],
   [
-    "what was taken back goes there too",
+    "what was rolled back goes there too",
     { before: stored(0, "old"), ended: ended("taken-back") },
     "east",
     "new",

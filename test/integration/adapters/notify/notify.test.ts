@@ -86,7 +86,7 @@ test("a webhook gets the notice as JSON, with an id and a signature that it can 
 test("a redirect is told with where it leads, and a file without an address by its name", async () => {
   using hook = await receiver(301);
   const moved = JSON.stringify(await send({ kind: "slack", urlFile: fileWith("moved", hook.url) }));
-  assert.match(moved, /answered 301: it leads to https:\/\/hooks\.example\.com, /);
+  assert.match(moved, /answered 301: it redirects to https:\/\/hooks\.example\.com, /);
   const unset = await send({ kind: "slack", urlFile: fileWith("unset", "<your webhook>") });
   assert.match(JSON.stringify(unset), /unset holds no URL/);
 });

@@ -77,7 +77,7 @@ test("a crowd that logs in does not make the agent ask the identity provider wit
   const issuer = `http://127.0.0.1:${(silent.address() as AddressInfo).port}`;
   const begin = () => beginLogin({ issuer, clientId: "holdfast" }, "https://agent/console/");
   const first = Promise.allSettled(Array.from({ length: 8 }, begin));
-  await assert.rejects(begin(), /too many people/);
+  await assert.rejects(begin(), /too many logins/);
   await first;
   await assert.rejects(begin(), /the login at .* failed/, "there is room again");
   silent.closeAllConnections();

@@ -80,7 +80,7 @@ describe("an edge that orders its certificate", { skip: whyNoAuthority }, () => 
   test("it serves plain HTTP until then, and says why there is no certificate yet and what to do", async () => {
     edge = await startHere(configOf(west));
     await edge.apply(signed(table(1, { services: { orders: service([target("west", origin.port)]) } })));
-    await isTold(/no certificate for orders\.example\.com: .*connect.*; let port 80 of the name lead to/);
+    await isTold(/no certificate for orders\.example\.com: .*connect.*; route port 80 of the name to/);
     assert.equal(await (await fetch(`${edge.http}/orders/`)).text(), "served");
     await assert.rejects(shown(edge.https));
     assert.match(await edge.metrics(), /certificate_refused\{certificate="[^"]*acme-https\.pem"\} 1/);
@@ -132,7 +132,7 @@ describe("an edge that orders its certificate", { skip: whyNoAuthority }, () => 
     const stranger = createServer((_incoming, response) => response.end("who?")).listen(80, nobody);
     try {
       await using _refused = await startHere(configOf("127.0.0.4", [foreign]));
-      await isTold(/no certificate for elsewhere\.example\.com: .*will not issue.*; let port 80/i);
+      await isTold(/no certificate for elsewhere\.example\.com: .*will not issue.*; route port 80/i);
     } finally {
       stranger.close();
       stranger.closeAllConnections();

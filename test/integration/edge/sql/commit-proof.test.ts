@@ -61,9 +61,9 @@ const sessions: Readonly<Record<string, readonly [more: object, ...does: string[
     `SET Client_Min_Messages TO error; ${insert("by SET in the same string")}`,
   ],
   "by SET LOCAL": [{}, "begin", "set local client_min_messages = error", insert("by SET LOCAL"), "commit"],
-  "by SET that is taken back at once": [
+  "by SET that is rolled back at once": [
     {},
-    `begin; set client_min_messages = error; ${insert("by SET that is taken back at once")}; commit; reset client_min_messages`,
+    `begin; set client_min_messages = error; ${insert("by SET that is rolled back at once")}; commit; reset client_min_messages`,
   ],
   "by a function": [{}, "select hush()", insert("by a function")],
   "by a function, for one transaction": [{}, "select write_quietly('by a function, for one transaction')"],

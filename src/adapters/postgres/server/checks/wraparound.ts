@@ -24,5 +24,5 @@ export async function numbersTaken(server: Server, timeoutMs: number): Promise<s
   );
   if (first === undefined || first.taken < warnAt) return "";
   const mend = first.open ? `; then ${byHand(server, "vacuum (freeze)", first.name)}` : "";
-  return `database ${first.name} has taken ${(first.taken / 1e9).toFixed(1)} of 2.1 billion transaction numbers, and at the end PostgreSQL refuses writes: something keeps VACUUM from freeing them, so look for old entries in pg_stat_activity, pg_prepared_xacts and pg_replication_slots, and end what nobody needs${mend}`;
+  return `database ${first.name} has taken ${(first.taken / 1e9).toFixed(1)} of 2.1 billion transaction numbers, and at the end PostgreSQL refuses writes: something keeps VACUUM from freeing them, so look for old entries in pg_stat_activity, pg_prepared_xacts and pg_replication_slots, and remove those that are not needed${mend}`;
 }

@@ -220,7 +220,7 @@ function refuseForeign(found: Owner, wanted: Owner, dataDir: string): void {
     if (found[what] !== wanted[what])
       throw new DatabaseError(
         "HOLDFAST_PG_FOREIGN_DATA",
-        `the data folder ${dataDir} belongs to ${what} ${found[what]}, not to ${wanted[what]}; give ${wanted.member} a folder of its own, or, if somebody has copied this one by hand, move it away: its agent then copies the primary`,
+        `the data folder ${dataDir} belongs to ${what} ${found[what]}, not to ${wanted[what]}; give ${wanted.member} a folder of its own, or, if this one was copied by hand, move it away: its agent then copies the primary`,
       );
 }
 

@@ -36,7 +36,7 @@ export async function refuseOccupied(dataDir: string, member: string): Promise<v
   if (wal !== null)
     refuseOthers(
       await listFolder(wal),
-      `pg_wal in the data folder ${dataDir} of ${member} leads to ${wal}, which holds`,
+      `pg_wal in the data folder ${dataDir} of ${member} links to ${wal}, which holds`,
       "point it to an empty folder, or remove the link",
     );
 }
@@ -64,7 +64,7 @@ export async function findLinkedWal(dataDir: string): Promise<string | null> {
   } catch (cause) {
     throw new DatabaseError(
       "HOLDFAST_PG_FOLDER",
-      `${link} leads to ${target}, which cannot be reached: mount or make that, or remove the link`,
+      `${link} links to ${target}, which cannot be reached: mount or make that, or remove the link`,
       { retryable: true, cause },
     );
   }

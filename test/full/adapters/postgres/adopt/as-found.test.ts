@@ -67,7 +67,7 @@ test("what is left of a restore, and of a backup tool, is named with what become
   assert.match(adoption.brings.settings.archive_command ?? "", /archive-push/);
   const notes = survey.notes.join("\n");
   assert.match(notes, /pgbackrest goes on archiving WAL, .* on the hosts of all members/);
-  assert.match(notes, /\(of_their_standby\) .* drop those that nobody needs/);
+  assert.match(notes, /\(of_their_standby\) .* drop unused ones/);
 
   const file = adoption.former.kind === "debian" ? adoption.former.configDir : old.dataDir;
   const lines = readFileSync(join(file, "pg_hba.conf"), "utf8").split("\n").length;
@@ -216,7 +216,10 @@ test("a full disk keeps the cluster as it is", {
     mkdirSync(join(dataDir, "pg_wal"), { recursive: true });
     const member = { dataDir, name: "pg-a" } as Parameters<typeof findClusterObstacles>[1];
     const [obstacle] = await findClusterObstacles({ dataDir, configDir: dataDir }, member);
-    assert.match(obstacle?.what ?? "", /the disk of .*pg_wal has room for 8 MiB, and Holdfast needs 512 MiB/);
+    assert.match(
+      obstacle?.what ?? "",
+      /the disk of .*pg_wal has free space for 8 MiB, and Holdfast needs 512 MiB/,
+    );
   } finally {
     execFileSync("umount", [mount]);
     rmdirSync(mount);

@@ -21,7 +21,7 @@ test("a slot that nobody reads is named once it keeps more WAL than max_wal_size
     await admin.query(`create table t${segment} (n int); select pg_switch_wal()`);
   const seen = await eventually(a, (now) => said(now) !== undefined, 30_000);
   const [, statement] =
-    /^nobody reads the replication slot forgotten, .* -c '(.*)'$/.exec(said(seen) ?? "") ?? [];
+    /^no consumer reads the replication slot forgotten, .* -c '(.*)'$/.exec(said(seen) ?? "") ?? [];
   await admin.query(statement?.replaceAll("'\\''", "'") ?? assert.fail(said(seen)));
   await eventually(a, (now) => said(now) === undefined, 30_000);
 });

@@ -93,6 +93,6 @@ test("logical replication slots do not go along, and the report says so", { time
   assert.match(notes, /a new copy of its tables/);
   assert.match(
     notes,
-    /slot warehouse \(database postgres, pgoutput\): nobody reads it now; .* drop subscription "warehouse"/,
+    /slot warehouse \(database postgres, pgoutput\): it has no consumer now; .* drop subscription "warehouse"/,
   );
 });

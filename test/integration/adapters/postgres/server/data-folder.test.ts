@@ -67,7 +67,7 @@ test("a data folder that holds anybody's files is refused, and nothing of it or 
     put(lab.root, "wal/000000010000000000000001");
     mkdirSync(dataDir, { recursive: true });
     symlinkSync(join(lab.root, "wal"), join(dataDir, "pg_wal"));
-    const told = /leads to .*wal, which holds files .*\(000000010000000000000001\)/;
+    const told = /links to .*wal, which holds files .*\(000000010000000000000001\)/;
     await assert.rejects(lab.open("pg-a"), refusal("HOLDFAST_PG_FOREIGN_DATA", told));
   }
   for (const [name, paths, told] of cases) {

@@ -53,7 +53,7 @@ for (const { name, binDir } of await installations()) {
       refused ?? "",
       /ALTER SYSTEM has set work_mem = 7MB on pg-a alone, until its next start: .*spec.settings/,
     );
-    assert.match(said.join("\n"), /somebody has changed .* of pg-a .*synchronous_standby_names/);
+    assert.match(said.join("\n"), /settings of pg-a .* were changed outside it.*synchronous_standby_names/);
 
     // A freeze that comes first takes effect all the same.
     await admin.query("alter system set synchronous_standby_names = ''");
