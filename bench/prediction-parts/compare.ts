@@ -12,6 +12,7 @@ import { World } from "../../src/sim/world.ts";
 export type Outcome =
   | "the named region took over"
   | "the stated alternative took over"
+  | "the named region became primary, but no edge was left for clients"
   | "no region took over, as predicted"
   | "a region took over, although status promised none"
   | "WRONG: another region took over"
@@ -41,10 +42,13 @@ export function compare(seed: number): { readonly outcome: Outcome; readonly pre
     kernel.run(kernel.now + seconds(2));
   if (kernel.violation) throw new Error(`seed ${seed} violates ${kernel.violation.invariant}`);
   const lease = world.store.records.get(recordKeys.lease(storeName))?.record as LeaseRecord | undefined;
-  const successor = isWriting()
-    ? store.members.find(({ name }) => name === lease?.primary?.member)
-    : undefined;
-  return { outcome: outcomeOf(store.takeover, successor?.region), prediction: store.takeover.text };
+  const holder = store.members.find(({ name }) => name === lease?.primary?.member)?.region;
+  const { region, needs, text: prediction } = store.takeover;
+  // Some simulated topologies have edges in two regions only. Without an edge, no write can confirm the takeover.
+  const isUnreachable = !isWriting() && !siteList.some(({ edge }) => edge?.process.running);
+  if (isUnreachable && needs === "nothing" && lease?.phase === "committed" && holder === region)
+    return { outcome: "the named region became primary, but no edge was left for clients", prediction };
+  return { outcome: outcomeOf(store.takeover, isWriting() ? holder : undefined), prediction };
 }
 
 function outcomeOf(

@@ -6,6 +6,7 @@ import { compare } from "../../bench/prediction-parts/compare.ts";
 /** Seeds whose prediction was once wrong. */
 const regressions = [
   36, // A published standby that was not yet reported as streaming took over.
+  5714, // The named region took over, but both regions with an edge were lost.
 ];
 
 test("a region that status names, or its stated alternative, takes over when the primary's region fails", () => {
