@@ -162,9 +162,10 @@ function compareBy(
   return { kind: "worse", cause: measure.cause, evidence, source };
 }
 
+/** An edge records a timeout in another region as `rejected`, since the link may be at fault. */
 function isLost({ outcome, tookMs }: RequestSample): boolean | null {
-  if (outcome !== "open") return outcome === "failed";
-  return hangsAfterMs < tookMs ? true : null;
+  if (outcome === "failed" || (outcome !== "ok" && hangsAfterMs < tookMs)) return true;
+  return outcome === "open" ? null : false;
 }
 
 function count(samples: readonly RequestSample[], isBad: Measure["isBadHere"]): Share {

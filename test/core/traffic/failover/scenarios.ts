@@ -84,6 +84,13 @@ export const scenarios: Readonly<Record<string, Expectation>> = {
     latency: (one, usualMs) => (one.t < 0 || one.client % 4 !== 0 ? usualMs : isSick(one) ? 900 : 1e6),
     check: stays(),
   },
+  "a lock moves nothing, although timeouts count as errors only in the edge's own region": {
+    seconds: 70,
+    status: (one) => (one.t < 0 || one.client % 4 !== 0 ? 200 : one.region === "west" ? 504 : 408),
+    latency: (one, usualMs) =>
+      one.t < 0 || one.client % 4 !== 0 ? usualMs : isSick(one) || one.client % 8 === 0 ? 2000 : 1e6,
+    check: stays(),
+  },
   "a quiet region that stops responding is left, and stays away for the hold-down": {
     ...{ seconds: 100, rate: () => 1.5, latency: (one, usualMs) => (isSick(one) ? 1e6 : 8 * usualMs) },
     check: ({ orders }) =>
