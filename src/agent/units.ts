@@ -6,7 +6,14 @@ import { basename, join } from "node:path";
 import type { EdgeName } from "../core/model/id.ts";
 import { groupBy } from "../core/model/primitives/group-by.ts";
 import { leaseProfiles } from "../core/model/profile.ts";
-import { type DnsZone, type Edge, type Member, type Topology, tendsZone } from "../core/model/topology.ts";
+import {
+  type DnsZone,
+  type Edge,
+  type Endpoint,
+  type Member,
+  type Topology,
+  tendsZone,
+} from "../core/model/topology.ts";
 import { edgesTendedIn, votersOf } from "../core/model/voters.ts";
 import { reachedAt } from "../core/spec/reached-at.ts";
 import { digest } from "../host/digest.ts";
@@ -37,7 +44,7 @@ export function walCopiesIn({ dataStores }: Topology, region: string) {
 /** All hosts that a process of this topology may have to reach. */
 export function hostsOf({ regions, dataStores, services, edges, store }: Topology): ReadonlySet<string> {
   const urls = [
-    ...services.flatMap(({ endpoints }) => endpoints.map(({ url }) => url)),
+    ...services.flatMap(({ endpoints }) => endpoints.flatMap(listedUrlsOf)),
     ...(store.kind === "etcd" ? store.endpoints : []),
   ];
   const addresses = [
@@ -52,6 +59,12 @@ export function hostsOf({ regions, dataStores, services, edges, store }: Topolog
   // A URL writes an IPv6 address in brackets.
   const named = urls.map((url) => new URL(url).hostname.replace(/^\[|\]$/g, ""));
   return new Set([...named, ...addresses.map(({ host }) => host)]);
+}
+
+/** Discovery keeps its own records, and the names of private instances mean nothing in other regions. */
+function listedUrlsOf({ url, instances, relays }: Endpoint): readonly string[] {
+  if (instances === undefined) return [url];
+  return relays ? [] : instances.filter(({ discover }) => !discover).map((one) => one.url);
 }
 
 export function fencerSocket(place: Pick<UnitPlace, "stateDir">, member: string): string {

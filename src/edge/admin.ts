@@ -5,6 +5,7 @@
  * `/livez`, `/readyz` and `/metrics` need no token, because probes and Prometheus have none. They contain no secrets.
  */
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
+import type { Socket } from "node:net";
 import { z } from "zod";
 import { edgeFaultMs } from "../core/model/review/fault.ts";
 import type { MoveTerms } from "../core/model/session.ts";
@@ -14,6 +15,7 @@ import { createServer } from "../host/network/http.ts";
 import { serveBoth } from "../host/trust/serve-both.ts";
 import { listen, stopServer } from "./listen.ts";
 import type { OwnCertificate } from "./own-certificate.ts";
+import type { Relay } from "./relay.ts";
 import type { MemberGate } from "./sql/gate/gate.ts";
 import type { HolderOutcome, TableHolder } from "./table/table-holder.ts";
 import { textOf } from "./table/table-reading.ts";
@@ -29,6 +31,7 @@ export interface AdminWorld {
   readonly gates: ReadonlyMap<string, MemberGate>;
   readonly trust: Trust;
   readonly certificate: OwnCertificate;
+  readonly relay: Relay;
   state(): Promise<unknown>;
   traffic(): Promise<unknown>;
   /** Stores the roles of a data store with their password hashes, as PostgreSQL keeps them (LOGIN-1). */
@@ -105,6 +108,9 @@ export class AdminServer {
     this.#server = createServer({ requestTimeout: 30_000, keepAliveTimeout: 65_000 }, (request, response) => {
       void this.#serve(request, response);
     });
+    this.#server.on("connect", (request, socket, first) =>
+      world.relay.tunnel(request, socket as Socket, first),
+    );
     serveBoth(this.#server, world.certificate.live);
   }
 
@@ -145,6 +151,8 @@ export class AdminServer {
       const ready = because === "";
       return { status: ready ? 200 : 503, body: { ready, because } };
     }
+    // The relay accepts certificates instead of the token.
+    if (route.startsWith("GET /v1/instances/")) return this.#world.relay.list(request);
     if (!this.#world.trust.isToken(request.headers.authorization))
       return { status: 401, body: { error: "the admin token is missing or wrong" } };
     const because = this.#world.certificate.whyRefused(request);

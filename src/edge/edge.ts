@@ -1,5 +1,6 @@
 /** One edge: starts the listeners, the routing table and the gates, and stops them in order. */
 import { availableParallelism } from "node:os";
+import { join } from "node:path";
 import { speaks } from "../core/model/formats.ts";
 import type { RoutingTable } from "../core/model/routing.ts";
 import type { Address } from "../core/model/topology.ts";
@@ -17,6 +18,7 @@ import { OwnCertificate } from "./own-certificate.ts";
 import type { Front, ServingAddresses } from "./processes/front.ts";
 import { Serving, sqlTlsOf } from "./processes/serving.ts";
 import { Workers } from "./processes/workers.ts";
+import { Relay } from "./relay.ts";
 import { type GateConfig, MemberGate } from "./sql/gate/gate.ts";
 import { MemberGates } from "./sql/gate/member-gates.ts";
 import { TableHolder } from "./table/table-holder.ts";
@@ -62,6 +64,8 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
   const names = config.dns
     ? new NameService({ edge: config.name, config: config.dns, token: adminToken }, metrics)
     : null;
+  const relayFile = join(config.stateDir, "relayed-instances.json");
+  const relay = new Relay(config.region, certificate.live, relayFile, config.connectionsMax, metrics);
   const tellGate = (gate: MemberGate, { stores }: RoutingTable): void => {
     const store = gate.config.dataStore === null ? undefined : stores[gate.config.dataStore];
     if (store) gate.writers.seeEpoch(store.epoch);
@@ -100,6 +104,7 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
     // Sessions to the old writer end before any request reaches the new one (SAFE-4).
     for (const gate of gates.byMember.values()) tellGate(gate, table);
     front.follow(table, bytes);
+    relay.follow(table);
     names?.follow(table);
   };
   holder.onApplied(follow);
@@ -152,6 +157,7 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
     gates: gates.byMember,
     trust,
     certificate,
+    relay,
     state,
     traffic: async () => ({ services: await front.traffic() }),
     knowRoles: (store, terms) => front.knowRoles(store, terms),
@@ -187,6 +193,7 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
     sqlTls?.close();
     await lines?.end(logEndsWithinMs);
     await gates.close();
+    await relay.close();
     await admin.close(500);
     await names?.close();
     await holder.close();

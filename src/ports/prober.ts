@@ -2,6 +2,7 @@
 
 import type { SpanMs, WallMs } from "../core/model/time.ts";
 import type { JourneyStep } from "../core/model/topology.ts";
+import type { RegionalGroup } from "../core/model/traffic/instances.ts";
 
 export interface Sample {
   readonly ok: boolean;
@@ -17,10 +18,15 @@ export interface DependencySample extends Sample {
 }
 
 export interface Prober {
-  /** Sends GET `url`; the sample is ok if the status is 200 to 299 in time. */
-  http(url: string, timeoutMs: SpanMs): Promise<Sample>;
-  /** Runs all steps in order through the edge at `base`. */
-  journey(base: string, steps: readonly JourneyStep[], timeoutMs: SpanMs): Promise<Sample>;
+  /** Sends GET `url`; the sample is ok if the status is 200 to 299 in time. With `group`: if any of its instances is healthy. */
+  http(url: string, timeoutMs: SpanMs, group?: RegionalGroup): Promise<Sample>;
+  /** Runs all steps in order through the edge at `base`. With `group`: at a healthy one of its instances. */
+  journey(
+    base: string,
+    steps: readonly JourneyStep[],
+    timeoutMs: SpanMs,
+    group?: RegionalGroup,
+  ): Promise<Sample>;
   /** Looks at something of others; the sample is ok if it answers at all, and not with a fault of its own. */
   dependency(url: string, timeoutMs: SpanMs): Promise<DependencySample>;
   close(): Promise<void>;

@@ -14,11 +14,14 @@
  */
 import dns from "node:dns";
 import { join } from "node:path";
-import type { SignedTable } from "../../core/model/routing.ts";
+import { urlOf } from "../../core/model/address.ts";
+import type { RoutingTable, SignedTable } from "../../core/model/routing.ts";
 import type { Abilities, PlaneSight } from "../../core/model/traffic/plane.ts";
 import { loadFileIfAny, replaceFileLater } from "../../host/files/atomic-file.ts";
+import { Discovery } from "../../host/instances/discovery.ts";
 import type { ApplyOutcome, Router } from "../../ports/router.ts";
 import { haproxyAbilities } from "./abilities.ts";
+import { assignSlots } from "./instance-slots.ts";
 import { type HaproxyLayout, mapPathOf, placeOf, type Slot, socketPathOf, statePathOf } from "./layout.ts";
 import { withLock } from "./lock.ts";
 import { commandMaxBytes, HaproxyError, RuntimeSocket } from "./runtime-socket.ts";
@@ -38,12 +41,14 @@ export interface TableRules {
 const tableName = "table.json";
 /** An agent has resolved names in its cache, and gets them at once. */
 const resolveWithinMs = 500;
+const followWithinMs = 5000;
 
 export class HaproxyRouter implements Router {
   readonly abilities: Abilities = haproxyAbilities;
   readonly #layout: HaproxyLayout;
   readonly #rules: TableRules;
   readonly #socket: RuntimeSocket;
+  readonly #discovery: Discovery;
   #turn: Promise<unknown> = Promise.resolve();
   /** The table that was last read. A table of a thousand services takes 30 ms to verify. */
   #lastRead: { readonly text: string; readonly signed: SignedTable } | null = null;
@@ -52,6 +57,12 @@ export class HaproxyRouter implements Router {
     this.#layout = layout;
     this.#rules = rules;
     this.#socket = new RuntimeSocket(socketPathOf(layout));
+    this.#discovery = new Discovery({
+      ownRegion: layout.region,
+      relay: null,
+      // After a failure, the agent's next check finds the difference and reports it.
+      onChange: () => void this.current(AbortSignal.timeout(followWithinMs)).catch(() => undefined),
+    });
   }
 
   async apply(signed: SignedTable, signal: AbortSignal): Promise<ApplyOutcome> {
@@ -78,13 +89,38 @@ export class HaproxyRouter implements Router {
     if (!kept) await this.#socket.ask("show info", signal);
     if (!kept) return { table: null, drift: [] };
     const { epoch, generation, digest } = kept.table;
-    const wanted = wantedBy(this.#layout, kept.table, this.#rules.order);
+    const wanted = await this.#wantedBy(kept.table, signal);
     const drift = typeof wanted === "string" ? [wanted] : await this.#differences(wanted, signal);
     return { table: { epoch, generation, digest }, drift };
   }
 
   async close(): Promise<void> {
-    // Each command has its own connection, so there is nothing to close.
+    await this.#discovery.close();
+    await this.#turn;
+  }
+
+  async #wantedBy(table: RoutingTable, signal: AbortSignal): Promise<Wanted | string> {
+    const groups = this.#layout.services.flatMap(({ targets }) =>
+      targets.filter(({ instances }) => instances),
+    );
+    if (groups.length === 0) return wantedBy(this.#layout, table, this.#rules.order);
+    await Promise.all(groups.map((group) => this.#discovery.findSoon(group, resolveWithinMs)));
+    const found = readStates(await this.#socket.ask("show servers state", signal));
+    const foundIn = (slot: Slot) => {
+      const { address = "", port = 0, inMaintenance = true } = found.get(nameOf(slot)) ?? {};
+      return { address, port, place: `${address}:${port}`, isInUse: !inMaintenance };
+    };
+    return wantedBy(this.#layout, table, this.#rules.order, (target, slots) => {
+      const { instances } = this.#discovery.find(target);
+      if (instances !== null) return assignSlots(slots, instances, foundIn);
+      // DNS has not responded since the agent started, so HAProxy keeps the instances that it has.
+      const kept = slots.filter((slot) => foundIn(slot).isInUse);
+      const { healthPath } = target;
+      const instanceIn = (slot: Slot) => ({
+        url: urlOf({ host: foundIn(slot).address, port: foundIn(slot).port }),
+      });
+      return new Map(kept.map((slot) => [slot, { ...instanceIn(slot), healthPath, weight: 1, priority: 0 }]));
+    });
   }
 
   /** Calls queue up in this process first, and then among processes, because waiting for the lock means polling a file. */
@@ -133,7 +169,7 @@ export class HaproxyRouter implements Router {
   }
 
   async #enact({ table }: SignedTable, signal: AbortSignal): Promise<void> {
-    const wanted = wantedBy(this.#layout, table, this.#rules.order);
+    const wanted = await this.#wantedBy(table, signal);
     if (typeof wanted === "string") throw new HaproxyError("HOLDFAST_HAPROXY_REPLY", wanted);
     if ((await this.#differences(wanted, signal)).length === 0) return;
     const found = readStates(await this.#socket.ask("show servers state", signal));
@@ -151,7 +187,9 @@ export class HaproxyRouter implements Router {
     await this.#replaceMap(wanted.entries, signal);
     const takeOut = changed.flatMap(([slot, state]) => {
       if (state.kind !== "maint") return [];
-      // In maintenance a server would lose what is under way, as one that is down (`layout.ts`).
+      // The slot of an instance keeps its requests in maintenance, and is not checked there.
+      if (!state.cut && slot.source) return [`set server ${nameOf(slot)} state maint`];
+      // In maintenance another server would lose what is under way, as one that is down (`layout.ts`).
       if (!state.cut) return [`set server ${nameOf(slot)} state drain`];
       return [`set server ${nameOf(slot)} state maint`, `shutdown sessions server ${nameOf(slot)}`];
     });
@@ -236,19 +274,28 @@ async function movedServers(
   found: ReadonlyMap<string, FoundState>,
   signal: AbortSignal,
 ): Promise<readonly Moved[]> {
-  const slots = [...wanted.slots.keys()].filter(({ target }) => placeOf(target).isName);
-  const hosts = [...new Set(slots.map(({ target }) => placeOf(target).host))];
+  const discovered = [...wanted.slots].flatMap(([slot, state]) => {
+    if (state.kind !== "ready" || !state.instance || !slot.source?.discover) return [];
+    const { host: address, port } = placeOf(state.instance);
+    const before = found.get(nameOf(slot));
+    const isThere = before?.address === address && before.port === port;
+    return isThere ? [] : [{ slot, address, port, before: `${before?.address}:${before?.port}` }];
+  });
+  const placeIn = ({ source, target }: Slot) => placeOf(source ?? target);
+  const slots = [...wanted.slots.keys()].filter((slot) => !slot.source?.discover && placeIn(slot).isName);
+  const hosts = [...new Set(slots.map((slot) => placeIn(slot).host))];
   const known = new Map(
     await Promise.all(hosts.map(async (host) => [host, await addressesOf(host, signal)] as const)),
   );
-  return slots.flatMap((slot) => {
-    const { host, port } = placeOf(slot.target);
+  const named = slots.flatMap((slot) => {
+    const { host, port } = placeIn(slot);
     const [first, ...others] = known.get(host) ?? [];
     const before = found.get(nameOf(slot))?.address ?? "";
     // Name servers change the order of addresses. A server has moved only if its old address is no longer among them.
     if (first === undefined || [first, ...others].includes(before)) return [];
     return [{ slot, address: first, port, before: before === "-" || before === "" ? "no address" : before }];
   });
+  return [...discovered, ...named];
 }
 
 /** Empty: the name was not resolved in time. */
@@ -269,6 +316,7 @@ function addressesOf(host: string, signal: AbortSignal): Promise<readonly string
 
 interface FoundState {
   readonly address: string;
+  readonly port: number;
   readonly inMaintenance: boolean;
   readonly isDrained: boolean;
   readonly weight: number;
@@ -285,7 +333,7 @@ function isAsWanted(found: FoundState | undefined, wanted: SlotState): boolean {
   return !inMaintenance && !isDrained && found.weight === wanted.weight;
 }
 
-/** `show servers state`, version 1: srv_name is the 4th, srv_addr the 5th, srv_admin_state the 7th, srv_uweight the 8th (management.txt). */
+/** `show servers state`, version 1: srv_name is the 4th, srv_addr the 5th, srv_admin_state the 7th, srv_uweight the 8th, srv_port the 19th (management.txt). */
 function readStates(text: string): ReadonlyMap<string, FoundState> {
   const states = new Map<string, FoundState>();
   for (const line of text.split("\n")) {
@@ -297,6 +345,7 @@ function readStates(text: string): ReadonlyMap<string, FoundState> {
     const isDrained = (Number(fields[6]) & 0x18) !== 0;
     states.set(`${fields[1]}/${fields[3]}`, {
       address: fields[4] as string,
+      port: Number(fields[18]),
       inMaintenance,
       isDrained,
       weight: Number(fields[7]),

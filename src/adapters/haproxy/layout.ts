@@ -8,6 +8,7 @@ import { isIP } from "node:net";
 import type { EdgeName, RegionName, ServiceName } from "../../core/model/id.ts";
 import type { Target } from "../../core/model/routing.ts";
 import type { Address } from "../../core/model/topology.ts";
+import { type InstanceSource, serverNameOf } from "../../core/model/traffic/instances.ts";
 import { answerWithinMs } from "../../core/model/traffic/rules.ts";
 
 export interface HaproxyLayout {
@@ -34,20 +35,37 @@ export interface Slot {
   readonly backend: string;
   readonly server: string;
   readonly target: Target;
+  /** Absent: `target` has a single instance. */
+  readonly source?: InstanceSource;
 }
+
+/** Slots for the instances of one DNS name. */
+const discoveredMax = 64;
+/** Lots in the map, of which a request draws one to find its instance. */
+export const drawsMax = 256;
 
 export const socketPathOf = (layout: HaproxyLayout): string => `${layout.folder}/haproxy.sock`;
 export const mapPathOf = (layout: HaproxyLayout): string => `${layout.folder}/holdfast.map`;
 export const statePathOf = (layout: HaproxyLayout): string => `${layout.folder}/servers.state`;
 
 export function slotsOf(layout: HaproxyLayout): readonly Slot[] {
-  return layout.services.flatMap(({ name, targets }) =>
-    targets.map((target, at) => ({
-      backend: backendOf(name),
-      server: plain(`${target.region}-${at + 1}`),
-      target,
-    })),
-  );
+  return layout.services.flatMap(slotsOfService);
+}
+
+function slotsOfService({ name, targets }: ServiceLayout): readonly Slot[] {
+  const backend = backendOf(name);
+  return targets.flatMap((target, at): readonly Slot[] => {
+    const server = plain(`${target.region}-${at + 1}`);
+    if (target.instances === undefined) return [{ backend, server, target }];
+    return target.instances
+      .flatMap((source) => Array.from({ length: source.discover ? discoveredMax : 1 }, () => source))
+      .map((source, index) => ({ backend, server: `${server}.${index + 1}`, target, source }));
+  });
+}
+
+/** The name that the slots of one target share. */
+export function groupOf({ server }: Slot): string {
+  return server.replace(/\.\d+$/, "");
 }
 
 export function backendOf(service: ServiceName): string {
@@ -105,7 +123,9 @@ ${layout.services.map((service) => backendText(layout, service)).join("\n")}`;
  * At most 400 checks a second for all targets together. Otherwise, a thousand services with two targets each would need 4,000.
  */
 function checkEveryMs(layout: HaproxyLayout): number {
-  return Math.max(everyMinMs, Math.ceil((slotsOf(layout).length / 400) * 1000));
+  // Free slots are not checked, and most slots of a DNS name are free.
+  const checked = slotsOf(layout).reduce((sum, { source }) => sum + (source?.discover ? 1 / 8 : 1), 0);
+  return Math.max(everyMinMs, Math.ceil((checked / 400) * 1000));
 }
 
 /** Checks that fail in a row until a server is down, and the pause between them. */
@@ -120,7 +140,12 @@ function checkWithinMs({ tryTimeoutMs }: ServiceLayout): number {
 }
 
 function backendText(layout: HaproxyLayout, service: ServiceLayout): string {
-  const slots = slotsOf(layout).filter(({ backend }) => backend === backendOf(service.name));
+  const slots = slotsOfService(service);
+  const hasInstances = slots.some(({ source }) => source);
+  // An instance that fails its check because it is stopping must be able to finish its requests.
+  const cut = " on-marked-down shutdown-sessions";
+  // HAProxy skips a rule whose server is down. After three draws, the first instance of the region that is up gets the request.
+  const draw = `  use-server %[rand(${drawsMax}),regsub(^,lot/${service.name}/),map(${mapPathOf(layout)},none)] if TRUE\n`;
   const health = service.targets[0]?.healthPath ?? "/";
   const first = `str(first/${service.name}),map(${mapPathOf(layout)},none)`;
   return `backend ${backendOf(service.name)}
@@ -129,13 +154,19 @@ function backendText(layout: HaproxyLayout, service: ServiceLayout): string {
   http-request set-timeout server 1h if { req.hdr(accept) -m sub -i text/event-stream }
   balance roundrobin
   option httpchk GET ${health}
-  default-server check inter ${checkEveryMs(layout)}ms fastinter ${fastEveryMs}ms fall ${fall} rise 2 on-marked-down shutdown-sessions disabled
+  default-server check inter ${checkEveryMs(layout)}ms fastinter ${fastEveryMs}ms fall ${fall} rise 2${hasInstances ? "" : cut} disabled
   retry-on conn-failure empty-response 502 504
   http-request set-var(txn.first) ${first}
-${slots.map(({ server }) => `  use-server ${server} if { var(txn.first) -m str ${server} }`).join("\n")}
-${slots.map(({ server }) => `  http-response set-header x-holdfast-region ${server.replace(/-\d+$/, "")} if { srv_name -m str ${server} }`).join("\n")}
-${slots.map((slot) => `  server ${slot.server} ${placeText(slot.target)}`).join("\n")}
+${hasInstances ? draw.repeat(3) : ""}${slots.map((slot) => `  use-server ${slot.server} if { var(txn.first) -m str ${groupOf(slot)} }`).join("\n")}
+${[...new Set(slots.map(regionRule))].join("\n")}
+${slots.map((slot) => `  server ${slot.server} ${placeText(slot)}${hasInstances && !slot.source ? cut : ""}`).join("\n")}
 `;
+}
+
+function regionRule(slot: Slot): string {
+  const group = groupOf(slot);
+  const isOfGroup = slot.source ? `-m beg ${group}.` : `-m str ${group}`;
+  return `  http-response set-header x-holdfast-region ${group.replace(/-\d+$/, "")} if { srv_name ${isOfGroup} }`;
 }
 
 /**
@@ -145,7 +176,7 @@ ${slots.map((slot) => `  server ${slot.server} ${placeText(slot.target)}`).join(
 const nowhere = "192.0.2.1";
 
 /** Where a target is. HAProxy resolves a name at its start if it can, and the agent does it from then on (HAPROXY-3). */
-export function placeOf(target: Target): {
+export function placeOf(target: Pick<Target, "url">): {
   readonly host: string;
   readonly port: number;
   readonly isName: boolean;
@@ -162,10 +193,12 @@ export function placeOf(target: Target): {
  * TLS always verifies the name and the authority, also in health checks. `validate` refuses TLS to a bare address, which
  * HAProxy cannot compare with a certificate.
  */
-function placeText(target: Target): string {
-  const { host, port, isName, isTls } = placeOf(target);
+function placeText({ target, source }: Slot): string {
+  const { port, isName, isTls, ...place } = placeOf(source ?? target);
+  const host = source?.discover ? serverNameOf(source) : place.host;
   const address = host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
-  const resolved = isName ? ` init-addr last,libc,${nowhere}` : "";
+  // A slot for discovered instances has a name too, because HAProxy restores only the addresses of named servers at its start.
+  const resolved = isName ? ` init-addr last,${source?.discover ? "" : "libc,"}${nowhere}` : "";
   const tls = isTls
     ? ` ssl verify required ca-file @system-ca sni str(${host}) check-sni ${host} verifyhost ${host}`
     : "";

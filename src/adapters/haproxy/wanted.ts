@@ -1,10 +1,12 @@
 /** Translates a routing table into HAProxy's slot states and map entries. */
 import type { RoutingTable, ServiceRoute, Target } from "../../core/model/routing.ts";
-import { backendOf, type HaproxyLayout, type Slot, slotsOf } from "./layout.ts";
+import { groupKey, type Instance } from "../../core/model/traffic/instances.ts";
+import { lotsOf } from "./instance-slots.ts";
+import { backendOf, groupOf, type HaproxyLayout, type Slot, slotsOf } from "./layout.ts";
 
 /** HAProxy's own weights: 0 to 256. */
 export type SlotState =
-  | { readonly kind: "ready"; readonly weight: number }
+  | { readonly kind: "ready"; readonly weight: number; readonly instance?: Instance }
   /** `cut`: ends its current connections too. */
   | { readonly kind: "maint"; readonly cut: boolean };
 
@@ -16,8 +18,16 @@ export interface Wanted {
 /** The targets of a service in the order in which the core would try them. */
 export type OrderTargets = (table: RoutingTable, service: ServiceRoute) => readonly Target[];
 
+/** Places the instances of a target in its slots. */
+export type Assign = (target: Target, slots: readonly Slot[]) => ReadonlyMap<Slot, Instance>;
+
 /** A string: why this HAProxy cannot serve the table. */
-export function wantedBy(layout: HaproxyLayout, table: RoutingTable, order: OrderTargets): Wanted | string {
+export function wantedBy(
+  layout: HaproxyLayout,
+  table: RoutingTable,
+  order: OrderTargets,
+  assign: Assign = () => new Map(),
+): Wanted | string {
   const all = slotsOf(layout);
   const slots = new Map<Slot, SlotState>(
     all.map((slot) => {
@@ -36,18 +46,55 @@ export function wantedBy(layout: HaproxyLayout, table: RoutingTable, order: Orde
     if (own.length === 0) return `this HAProxy is not configured for the service ${name}`;
     const ordered = order(table, service);
     const weights = weightsOf(ordered);
+    const slotsFor = (target: Target) => own.filter((slot) => isSame(slot.target, target));
+    const assigned = new Map<Target, ReadonlyMap<Slot, Instance>>();
     for (const target of ordered) {
-      const slot = own.find((candidate) => candidate.target.url === target.url);
-      if (!slot) return `this HAProxy has no slot for ${target.url} of the service ${name}`;
-      slots.set(slot, { kind: "ready", weight: weights.get(target) ?? 1 });
+      const [slot] = slotsFor(target);
+      const url = target.instances?.[0]?.url ?? target.url;
+      if (!slot) return `this HAProxy has no slot for ${url} of the service ${name}`;
+      if (target.instances) assigned.set(target, assign(target, slotsFor(target)));
+      else slots.set(slot, { kind: "ready", weight: weights.get(target) ?? 1 });
     }
-    const first = own.find(({ target }) => target.url === ordered[0]?.url);
-    entries.set(`service/${name}`, first ? service.mode : "off");
+    for (const [slot, state] of instanceStates(weights, assigned, slotsFor)) slots.set(slot, state);
+    entries.set(`service/${name}`, ordered.length > 0 ? service.mode : "off");
+    const first = ordered.find((target) => assigned.get(target)?.size !== 0);
     // With `none` HAProxy chooses by weight.
-    const takesAll = ordered[0]?.keeps === undefined;
-    entries.set(`first/${name}`, (takesAll && first?.server) || "none");
+    const takesAll = first !== undefined && first.keeps === undefined;
+    entries.set(`first/${name}`, takesAll ? groupOf(slotsFor(first)[0] as Slot) : "none");
+    const lots = takesAll ? lotsOf(assigned.get(first) ?? new Map()) : [];
+    for (const [lot, server] of lots.entries()) entries.set(`lot/${name}/${lot}`, server);
   }
   return { slots, entries };
+}
+
+function isSame(one: Target, other: Target): boolean {
+  return one.instances || other.instances ? groupKey(one) === groupKey(other) : one.url === other.url;
+}
+
+/** Divides the weight of each target among its instances, and scales the weights of the whole service to HAProxy's range. */
+function instanceStates(
+  weights: ReadonlyMap<Target, number>,
+  assigned: ReadonlyMap<Target, ReadonlyMap<Slot, Instance>>,
+  slotsFor: (target: Target) => readonly Slot[],
+): readonly (readonly [Slot, SlotState])[] {
+  if (assigned.size === 0) return [];
+  const shares = [...weights].flatMap(
+    ([target, weight]): { slot: Slot; share: number; instance?: Instance }[] => {
+      const instances = assigned.get(target);
+      if (!instances) return [{ slot: slotsFor(target)[0] as Slot, share: weight }];
+      const total = [...instances.values()].reduce((sum, one) => sum + one.weight, 0);
+      return [...instances].map(([slot, instance]) => ({
+        slot,
+        share: (weight * instance.weight) / total,
+        instance,
+      }));
+    },
+  );
+  const most = Math.max(...shares.map(({ share }) => share));
+  return shares.map(({ slot, share, ...rest }) => [
+    slot,
+    { kind: "ready", weight: Math.max(1, Math.round((256 * share) / most)), ...rest },
+  ]);
 }
 
 /** A first target that is drained in part keeps its share, and the others divide the rest by their weights. */

@@ -7,12 +7,17 @@ import type { ClientRequest } from "node:http";
 import { get as getByTls } from "node:https";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { JourneyStep } from "../../core/model/topology.ts";
+import type { RegionalGroup } from "../../core/model/traffic/instances.ts";
+import { dialInstance, hostFieldOf } from "../../host/instances/instance-dialer.ts";
 import { sayWhyOfService, trustFor } from "../../host/network/certificate-authorities.ts";
 import { get as getPlain } from "../../host/network/http.ts";
 import { Agent, buildConnector } from "../../host/network/undici.ts";
 import type { DependencySample, Prober, Sample } from "../../ports/prober.ts";
 import { lookAtDependency } from "./dependency.ts";
+import { InstanceProber, type Vantage } from "./instance-prober.ts";
 import { connectWithinMs, request } from "./request.ts";
+
+type Dispatcher = InstanceType<typeof Agent>;
 
 /** The most that is read of an answer. */
 const bodyBytesMax = 1024 * 1024;
@@ -38,9 +43,16 @@ export class HttpProber implements Prober {
     bodyTimeout: 0,
   });
 
-  async http(url: string, timeoutMs: SpanMs): Promise<Sample> {
+  readonly #instances: InstanceProber;
+
+  /** `vantage`: of an agent, which reaches private instances through their edges. */
+  constructor(vantage: Vantage | null = null) {
+    this.#instances = new InstanceProber(vantage);
+  }
+
+  async http(url: string, timeoutMs: SpanMs, group?: RegionalGroup): Promise<Sample> {
     const began = performance.now();
-    const problem = await this.#look(url, timeoutMs);
+    const problem = await (group ? this.#instances.problemOf(group, timeoutMs) : this.#look(url, timeoutMs));
     return { ok: problem === "", tookMs: performance.now() - began, problem };
   }
 
@@ -77,11 +89,36 @@ export class HttpProber implements Prober {
     });
   }
 
-  async journey(base: string, steps: readonly JourneyStep[], timeoutMs: SpanMs): Promise<Sample> {
+  async journey(
+    base: string,
+    steps: readonly JourneyStep[],
+    timeoutMs: SpanMs,
+    group?: RegionalGroup,
+  ): Promise<Sample> {
+    if (!group) return this.#journey(base, steps, timeoutMs, this.#agent);
+    const address = this.#instances.addressOf(group);
+    if (address === null) return { ok: false, tookMs: 0, problem: "no instance is known" };
+    const agent = new Agent({
+      connect: (_options, connected) =>
+        void dialInstance(address, "http/1.1", AbortSignal.timeout(timeoutMs)).then(
+          (socket) => connected(null, socket),
+          (error: Error) => connected(error, null),
+        ),
+    });
+    const origin = `${new URL(address.url).protocol}//${hostFieldOf(address)}`;
+    return this.#journey(origin, steps, timeoutMs, agent).finally(() => void agent.destroy());
+  }
+
+  async #journey(
+    base: string,
+    steps: readonly JourneyStep[],
+    timeoutMs: SpanMs,
+    agent: Dispatcher,
+  ): Promise<Sample> {
     const signal = AbortSignal.timeout(timeoutMs);
     const began = performance.now();
     for (const [index, { method, path, headers, body, expectStatus }] of steps.entries()) {
-      const call = { method, url: `${base}${path}`, headers, body };
+      const call = { method, url: `${base}${path}`, headers, body, agent };
       const problem = await this.#step(call, signal, timeoutMs, expectStatus);
       if (problem !== "") {
         const where = `step ${index + 1} of ${steps.length}: `;
@@ -97,7 +134,7 @@ export class HttpProber implements Prober {
 
   async close(): Promise<void> {
     for (const looking of this.#looking) looking.destroy(new Error("the prober is closed"));
-    await this.#agent.destroy();
+    await Promise.all([this.#agent.destroy(), this.#instances.close()]);
   }
 
   /** `expectStatus` null: 200 to 299. Empty: the step succeeded. Never rejects. */
@@ -107,6 +144,7 @@ export class HttpProber implements Prober {
       readonly url: string;
       readonly headers: Readonly<Record<string, string>>;
       readonly body: string | null;
+      readonly agent: Dispatcher;
     },
     signal: AbortSignal,
     timeoutMs: SpanMs,
@@ -114,7 +152,7 @@ export class HttpProber implements Prober {
   ): Promise<string> {
     const { method, url, headers, body } = call;
     try {
-      const answer = await request(url, { method, headers, body, signal, dispatcher: this.#agent });
+      const answer = await request(url, { method, headers, body, signal, dispatcher: call.agent });
       await answer.body.dump({ limit: bodyBytesMax, signal });
       const { statusCode } = answer;
       const fits =

@@ -10,7 +10,8 @@
 import type { AgentEventBody } from "../../core/machine/event.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
-import type { Service } from "../../core/model/topology.ts";
+import type { Endpoint, Service } from "../../core/model/topology.ts";
+import { groupKey } from "../../core/model/traffic/instances.ts";
 import { observe, type Sight, unseen, type Window } from "../../core/observe/window.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Prober } from "../../ports/prober.ts";
@@ -43,9 +44,13 @@ const neighbours = 32;
 /** Places are probed in groups of this size, and the agent sleeps in between. */
 const togetherMax = 8;
 const stepMs = 100;
+/** A probe through an edge takes up to five round trips instead of two. */
+const relayedFactor = 3;
 
 interface Place {
   readonly url: string;
+  /** Absent: `url` is its only instance. */
+  readonly group: Endpoint | undefined;
   readonly region: RegionName;
   /** `service/region` */
   readonly targets: readonly string[];
@@ -105,8 +110,8 @@ export async function startProbing(options: ProbingOptions): Promise<void> {
   const look = async (place: Place, beganAt: InstantMs): Promise<void> => {
     const before = place.window;
     place.isUnderWay = true;
-    const timeoutMs = Math.max(500, everyMs);
-    const { ok, tookMs, problem } = await prober.http(place.url, timeoutMs);
+    const timeoutMs = Math.max(500, everyMs) * (place.group?.relays ? relayedFactor : 1);
+    const { ok, tookMs, problem } = await prober.http(place.url, timeoutMs, place.group);
     place.isUnderWay = false;
     if (signal.aborted) return;
     if (!ok && timeoutMs + lateMs < tookMs) {
@@ -168,19 +173,20 @@ function isTurn({ failures }: Window, ok: boolean): boolean {
 }
 
 function placesOf(services: readonly Service[]): Place[] {
-  const found = new Map<string, { region: RegionName; targets: string[] }>();
+  const found = new Map<string, Pick<Place, "url" | "region" | "group"> & { targets: string[] }>();
   for (const { name, endpoints } of services)
-    for (const { region, url, healthPath } of endpoints) {
-      const place = `${url}${healthPath}`;
+    for (const endpoint of endpoints) {
+      const { region, protocol, healthService } = endpoint;
+      const url = `${endpoint.url}${endpoint.healthPath}`;
+      const group = endpoint.instances && endpoint;
+      const place = group ? `${protocol} ${healthService} ${groupKey(group)}` : url;
       const known = found.get(place);
       if (known) known.targets.push(`${name}/${region}`);
-      else found.set(place, { region, targets: [`${name}/${region}`] });
+      else found.set(place, { url, region, group, targets: [`${name}/${region}`] });
     }
   const groups = Math.ceil(found.size / togetherMax);
-  return [...found].map(([url, { region, targets }], index) => ({
-    url,
-    region,
-    targets,
+  return [...found.values()].map((place, index) => ({
+    ...place,
     phase: (Math.floor(index / togetherMax) + 1) / groups,
     window: unseen,
     dueAt: 0,

@@ -147,7 +147,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
         connector: trust.toAgents,
       }),
     ),
-    prober: new HttpProber(),
+    prober: new HttpProber({ region, trust: trust.live }),
     links: () => beacons.view(),
     silence: beacons.silence,
     toldOfAccess: people.told,

@@ -46,7 +46,7 @@ const runsMin = 3;
 /** Of all services together. */
 const underWayMax = 40;
 
-type Place = Pick<Endpoint, "region" | "url">;
+type Place = Pick<Endpoint, "region" | "url" | "instances" | "relays">;
 
 interface Watch {
   runs: { readonly at: InstantMs; readonly sample: Omit<RequestSample, "ageMs"> }[];
@@ -69,7 +69,12 @@ export function createSyntheticChecks(
   const run = async (watch: Watch, endpoint: Place, journey: Journey, isPaired: boolean) => {
     const at = clock.now();
     underWay++;
-    const { ok, tookMs, problem } = await prober.journey(endpoint.url, journey.steps, journey.timeoutMs);
+    const { ok, tookMs, problem } = await prober.journey(
+      endpoint.url,
+      journey.steps,
+      journey.timeoutMs,
+      endpoint.instances && endpoint,
+    );
     underWay--;
     if (!ok && endpoint.region === region) Object.assign(watch, { problem: `${journey.name}, ${problem}` });
     if (!isPaired) watch.hasFailed ||= !ok;
@@ -81,7 +86,8 @@ export function createSyntheticChecks(
   return (service, { rules, other, hasFailed, isEvacuated, withinMs }) => {
     const journeys = service.journeys.filter(isHarmless);
     const own = service.endpoints.find((endpoint) => endpoint.region === region);
-    if (!own || !other || journeys.length === 0) return passing;
+    // Journeys speak HTTP/1.1, so they reach an HTTP/2 service only through an edge.
+    if (!own || own.protocol || !other || journeys.length === 0) return passing;
     const now = clock.now();
     const never = Number.NEGATIVE_INFINITY;
     const watch = watches.get(service.name) ?? {

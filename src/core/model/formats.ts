@@ -28,11 +28,12 @@ export const formats = {
   versions: "a region's requests may be routed to another version of a service, which routing tables mark",
   "wal-copies": "a copy of the WAL alone may be among those that commits wait for",
   archives: "agents take turns at archiving, and tell one another how far they are",
+  instances: "an endpoint may have several instances, discovered or private ones, and speak HTTP/2",
   faults: "agents and edges inject the fault of a live drill, and every agent stops it in time",
 } as const;
 
 /** Forms that edges read too: an agent says that it reads one when each edge does to which it hands tables. */
-const ofTables: ReadonlySet<string> = new Set<FormatName>(["open-tables", "versions", "faults"]);
+const ofTables: ReadonlySet<string> = new Set<FormatName>(["open-tables", "versions", "faults", "instances"]);
 
 /** Forms that need fencers of a later version than 0.1.0, which refuse a longer lease than they were started with. */
 const ofFencers: ReadonlySet<string> = new Set<FormatName>(["topologies"]);

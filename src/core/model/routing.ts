@@ -5,6 +5,7 @@ import type { TimelineFork } from "./record.ts";
 import type { WallMs } from "./time.ts";
 import type { Address } from "./topology.ts";
 import type { Levels, TrafficClass } from "./traffic/degradation.ts";
+import type { GrpcMethods, InstanceGroup } from "./traffic/instances.ts";
 import type { ServiceRules } from "./traffic/rules.ts";
 import type { TrafficRules } from "./traffic/traffic.ts";
 
@@ -69,6 +70,9 @@ export interface ServiceRoute {
   readonly rules: ServiceRules;
   readonly traffic?: TrafficRules;
   /** What follows is absent where the topology does not say it. */
+  readonly grpc?: GrpcMethods;
+  /** All private endpoints, also those that are down or drained: other regions probe them through the edges (RELAY-4). */
+  readonly relayed?: readonly Target[];
   readonly classes?: readonly TrafficClass[];
   readonly levels?: Levels;
   /** As a person ordered; absent: 0. An edge may take a higher one by itself, up to `levels.automatic`. */
@@ -85,8 +89,9 @@ export interface RegionCapacity {
   readonly edges: number;
 }
 
-export interface Target {
+export interface Target extends InstanceGroup {
   readonly region: RegionName;
+  /** With `instances`: only for edges before 0.4 (INSTANCE-1). */
   readonly url: string;
   readonly healthPath: string;
   /** 0 or more; relative. */

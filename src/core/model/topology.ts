@@ -10,6 +10,7 @@ import type { DataCheck, WrittenPlan } from "./plan.ts";
 import type { LeaseProfile } from "./profile.ts";
 import type { SpanMs } from "./time.ts";
 import type { Levels, TrafficClass } from "./traffic/degradation.ts";
+import type { GrpcMethods, InstanceGroup } from "./traffic/instances.ts";
 import type { ServiceRules } from "./traffic/rules.ts";
 import type { TrafficRules } from "./traffic/traffic.ts";
 
@@ -285,6 +286,8 @@ export interface Service {
   readonly endpoints: readonly Endpoint[];
   /** Other versions of it beside those, which get requests only when somebody leads them there. Absent: there are none. */
   readonly versions?: readonly Endpoint[];
+  /** Absent: it is no gRPC service. */
+  readonly grpc?: GrpcMethods;
   readonly journeys: readonly Journey[];
   /** Of others. Absent where none are written, as in what was recorded before there were any. */
   readonly dependencies?: readonly Dependency[];
@@ -305,7 +308,8 @@ export interface Objectives {
   readonly rpoMs: SpanMs;
 }
 
-export interface Endpoint {
+/** The instances of one version of a service in one region. With `instances`, `url` and `healthPath` are those of the first entry. */
+export interface Endpoint extends InstanceGroup {
   readonly region: RegionName;
   /** Such as `http://10.1.0.7:8080`: scheme, host and port, no path. */
   readonly url: string;

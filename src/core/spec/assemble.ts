@@ -6,7 +6,6 @@ import type {
   ControlStore,
   DataStore,
   Edge,
-  Endpoint,
   ForeignRouter,
   Region,
   Service,
@@ -19,6 +18,7 @@ import { assembleShared, withParts } from "./fields/active-active.ts";
 import { assembleArchive } from "./fields/archive.ts";
 import { assembleDnsZone } from "./fields/dns-zone.ts";
 import { assembleServing } from "./fields/edge.ts";
+import { assembleEndpoints } from "./fields/endpoints.ts";
 import { assembleNotifier } from "./fields/notification.ts";
 import { assemblePostgres } from "./fields/postgres.ts";
 import { assembleTraffic } from "./fields/traffic.ts";
@@ -34,6 +34,7 @@ export function assemble(drafts: Drafts, baseDir: string, digest: (text: string)
   const { mode, leaseProfile, store, failback, storageFailover, rehearse, tracing, metrics } =
     whole(topology);
   const dataStores = drafts.DataStore.flatMap((draft) => dataStore(draft, drafts.Region, baseDir));
+  const edges = drafts.Edge.map((draft) => withParts(edge(draft, baseDir), dataStores));
   const isLed = (name: string) => dataStores.some((store) => store.name === name);
   return {
     name: nameOf(topology),
@@ -47,8 +48,8 @@ export function assemble(drafts: Drafts, baseDir: string, digest: (text: string)
     regions: drafts.Region.map(region),
     dataStores,
     // Writes to data that every region writes may go to any.
-    services: drafts.Service.map((draft) => service(draft, drafts.Region, isLed)),
-    edges: drafts.Edge.map((draft) => withParts(edge(draft, baseDir), dataStores)),
+    services: drafts.Service.map((draft) => service(draft, drafts.Region, edges, isLed)),
+    edges,
     routers: drafts.Router.map((draft) => router(draft, baseDir)),
     ...(tracing && { tracing }),
     ...(metrics && { metrics: { collector: metrics.collector, everyMs: metrics.every } }),
@@ -164,6 +165,7 @@ function dataStore(
 function service(
   draft: Draft<"Service">,
   regions: readonly Draft<"Region">[],
+  edges: readonly Edge[],
   isLed: (store: string) => boolean,
 ): Service {
   const spec = whole(draft);
@@ -182,7 +184,7 @@ function service(
     dataStores: spec.dataStores.filter(isLed),
     allow: allow.map(nameOf),
     demandRps: spec.demand.requestsPerSecond,
-    ...versionsOf(spec.endpoints),
+    ...assembleEndpoints(spec, edges),
     journeys: spec.journeys.map(({ name, every, timeout, steps }) => ({
       name,
       everyMs: every,
@@ -209,17 +211,6 @@ function service(
     ...classesOf(spec.classes),
     ...levelsOf(spec.levels),
   };
-}
-
-/** The first endpoint of a region is in use, the others wait beside it. */
-function versionsOf(all: SpecOf<"Service">["endpoints"]): Pick<Service, "endpoints" | "versions"> {
-  const plain = all.map(
-    ({ version, ...rest }): Endpoint => ({ ...rest, ...(version !== null && { version }) }),
-  );
-  const isFirst = ({ region }: Endpoint, at: number) =>
-    plain.findIndex((one) => one.region === region) === at;
-  const others = plain.filter((one, at) => !isFirst(one, at));
-  return { endpoints: plain.filter(isFirst), ...(others.length > 0 && { versions: others }) };
 }
 
 function edge(draft: Draft<"Edge">, baseDir: string): Edge {

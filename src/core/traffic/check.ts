@@ -12,6 +12,19 @@ export interface Checked {
 /** An upstream counts as healthy before its first check, so that an edge serves at once after its start. */
 export const unchecked: Checked = { isHealthy: true, against: 0 };
 
+/** An instance that joins others gets requests after its first passed check, because DNS may list it before it is ready. */
+export const unproven: Checked = { isHealthy: false, against: Number.POSITIVE_INFINITY };
+
+/** For instances of a service without `checks`. Agents only judge a region as a whole, so edges must find its unhealthy instances. */
+export const instanceChecks: CheckRules = {
+  path: null,
+  everyMs: 1000,
+  jitter: 0.2,
+  timeoutMs: 2000,
+  healthyAfter: 1,
+  unhealthyAfter: 2,
+};
+
 export function afterCheck(before: Checked, passed: boolean, rules: CheckRules): Checked {
   if (passed === before.isHealthy) return before.against === 0 ? before : { ...before, against: 0 };
   const against = before.against + 1;

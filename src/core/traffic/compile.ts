@@ -25,6 +25,7 @@ import { type Digest, digestOf } from "./accept.ts";
 import { inCanonicalOrder, isSameJson } from "./canonical.ts";
 import { orderedStep, stricter } from "./degrade.ts";
 import { type DrainFacts, drainRegions, drainTargets } from "./drain.ts";
+import { targetOf } from "./endpoints/instances.ts";
 import { explainChange, type TableContent } from "./explain.ts";
 import { capacityOf, type Place, placesOf } from "./share.ts";
 import { outgrowsFirstVersion } from "./size.ts";
@@ -226,7 +227,7 @@ function serviceRoute(
   const mode = stricter(facts.modes[service.name] ?? "rw", step?.mode ?? "rw");
   const listed: Target[] = service.endpoints
     .filter(({ region }) => service.allow.includes(region) && mayServe(regions[region]))
-    .map(({ region, url, healthPath, weight }) => ({ region, url, healthPath, weight }))
+    .map(targetOf)
     .sort((a, b) => (plan.get(a.region) ?? -1) - (plan.get(b.region) ?? -1));
   const health = facts.health[service.name] ?? {};
   const targets = tryVersions(
@@ -236,6 +237,7 @@ function serviceRoute(
     (name) => servesLess(regions[name], health[name], keptShare(drained.drains, service.name, name)),
   );
   const isReachable = (target: Target) => target.weight > 0 && regions[target.region] !== "drained";
+  const relayed = [...service.endpoints, ...(service.versions ?? [])].filter(({ relays }) => relays);
   const alive = targets.filter((target) => health[target.region] !== "down");
   return {
     // No region may serve it. The table says so explicitly, so that it does not look like a mistake (TABLE-2).
@@ -245,6 +247,8 @@ function serviceRoute(
     allow: service.allow,
     rules: service.rules,
     ...(service.traffic && { traffic: service.traffic }),
+    ...(service.grpc && { grpc: service.grpc }),
+    ...(relayed.length > 0 && { relayed: relayed.map(targetOf) }),
     ...degradationOf(places, service, level),
   };
 }

@@ -11,6 +11,7 @@ import type { RegionName } from "../model/id.ts";
 import type { RegionState, Target } from "../model/routing.ts";
 import type { Service } from "../model/topology.ts";
 import type { Trial } from "../model/traffic/drain.ts";
+import { targetOf } from "./endpoints/instances.ts";
 
 /** `targets`: of the service, one for each region. `isLost`: whether a region serves it less than it should. */
 export function tryVersions(
@@ -28,15 +29,21 @@ export function tryVersions(
       ({ region, version }) => region === target.region && version === trial?.version,
     );
     if (!trial || !tried) return [target];
-    const { url, healthPath } = tried;
+    const { weight, keeps } = target;
+    const next = {
+      ...targetOf(tried),
+      weight,
+      ...(keeps !== undefined && { keeps }),
+      version: trial.version,
+    };
     // TRIAL-2
-    if (trial.percent === 100) return [{ ...target, url, healthPath, version: trial.version }];
+    if (trial.percent === 100) return [next];
     if (!isWhole) return [target];
     const share = trial.percent / 100;
     const before = service.endpoints.find(({ region }) => region === target.region)?.version ?? "";
     return [
       { ...target, version: before },
-      { ...target, url, healthPath, weight: target.weight * share, version: trial.version, isTrial: true },
+      { ...next, weight: weight * share, isTrial: true },
     ];
   });
 }
@@ -60,8 +67,14 @@ export function shareWithTrials<T extends { readonly target: Target; readonly is
     const isBeside = ({ target }: T) =>
       target.region === each.target.region && target.isTrial !== each.target.isTrial;
     if (each.target.isTrial) return candidates.some((one) => isBeside(one) && !one.isEjected) ? [each] : [];
-    const beside = trials.find(isBeside);
-    const weight = each.target.weight - (beside?.target.weight ?? 0);
-    return [beside ? { ...each, target: { ...each.target, weight } } : each];
+    const tried = weightOf(trials.filter(isBeside));
+    if (tried === 0) return [each];
+    const proven = candidates.filter(({ target }) => target.region === each.target.region && !target.isTrial);
+    const weight = each.target.weight - tried * (each.target.weight / weightOf(proven));
+    return [{ ...each, target: { ...each.target, weight } }];
   });
+}
+
+function weightOf(candidates: readonly { readonly target: Target }[]): number {
+  return candidates.reduce((sum, { target }) => sum + target.weight, 0);
 }

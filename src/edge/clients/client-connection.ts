@@ -62,7 +62,9 @@ export class ClientConnection implements Responder {
   peer: ClientPeer;
   /** Whether the next response closes the connection, so that the client opens another one, perhaps to another edge. */
   isLeaving = false;
-  readonly #socket: Socket;
+  #socket: Socket;
+  /** The socket reads into the slab as soon as the client turns out to speak HTTP/1. */
+  #awaitsSlab: boolean;
   readonly #localEnd = () => localEndOf(this.#socket);
   readonly #owner: RequestOwner;
   #phase: Phase = "head";
@@ -93,15 +95,30 @@ export class ClientConnection implements Responder {
     const onBytes = (bytes: Buffer): void => this.#read(bytes);
     // TLS delivers its own buffers, and `node:http2` accepts no socket with `onread`.
     const isPlain = peer.scheme === "http" && !owner.takesPriorKnowledge;
-    const socket = isPlain ? acceptWithSlab(accepted, true, onBytes) : accepted.on("data", onBytes);
-    this.#socket = socket;
+    this.#awaitsSlab = peer.scheme === "http" && !isPlain;
+    this.#socket = this.#watch(
+      isPlain ? acceptWithSlab(accepted, true, onBytes) : accepted.on("data", onBytes),
+    );
     this.deadline = owner.roughNow + owner.limits.headWithinMs;
+  }
+
+  #watch(socket: Socket): Socket {
     socket
       .on("drain", () => this.#drained())
       // A half-closed connection looks like a closed one. Half-closing is rare, and a client that left must free its resources.
       .on("end", () => this.destroy())
       .on("error", () => this.destroy())
       .on("close", () => this.destroy());
+    return socket;
+  }
+
+  /** So that HTTP/1.1 costs no more on a listener that takes HTTP/2 too. */
+  #takeSlab(): void {
+    this.#awaitsSlab = false;
+    const accepted = this.#socket;
+    if (accepted.readableLength > 0) return;
+    for (const event of ["data", "drain", "end", "close"]) accepted.removeAllListeners(event);
+    this.#socket = this.#watch(acceptWithSlab(accepted, true, (bytes) => this.#read(bytes)));
   }
 
   get protocol(): "HTTP/1.1" {
@@ -197,6 +214,7 @@ export class ClientConnection implements Responder {
       return;
     }
     this.#isFirst = false;
+    if (this.#awaitsSlab) this.#takeSlab();
     const next = end + 4;
     this.#unread = next < all.length ? all.subarray(next) : null;
     this.#head = head;

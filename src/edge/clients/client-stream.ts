@@ -1,8 +1,11 @@
 /** One request of an HTTP/2 client. CLIENT-3 of `client-connection.ts` holds for each stream. */
-import type { ServerHttp2Stream } from "node:http2";
+import type { ServerHttp2Stream, ServerStreamResponseOptions } from "node:http2";
 import { PassThrough } from "node:stream";
+import { isGrpcType } from "../../core/traffic/endpoints/grpc.ts";
+import { type BodyBudget, CallBody } from "./call-body.ts";
 import { bodyWholeUpToBytes, type ClientLimits } from "./client-limits.ts";
 import type { ClientPeer } from "./client-peer.ts";
+import { valuesOf } from "./fields.ts";
 import { fieldsOf, headTextOf } from "./http2-head.ts";
 import { parseRequestHead, type RequestHead } from "./request-head.ts";
 import type { RequestHandler, Responder } from "./responder.ts";
@@ -10,12 +13,9 @@ import type { RequestHandler, Responder } from "./responder.ts";
 /** Error code of RST_STREAM (RFC 9113 section 7). */
 const noError = 0;
 
-export interface StreamOwner extends RequestHandler {
+export interface StreamOwner extends RequestHandler, BodyBudget {
   readonly limits: ClientLimits;
   readonly roughNow: number;
-  /** Whether more bodies may be buffered for this client, which may have a hundred streams. */
-  readonly mayKeep: boolean;
-  keeps(bytes: number): void;
   closed(stream: ClientStream): void;
 }
 
@@ -25,12 +25,14 @@ export class ClientStream implements Responder {
   deadline = Number.POSITIVE_INFINITY;
   readonly peer: ClientPeer;
   readonly protocol = "HTTP/2";
+  call: CallBody | null = null;
   readonly #stream: ServerHttp2Stream;
   readonly #owner: StreamOwner;
   #chunks: Buffer[] = [];
   #bytes = 0;
   #body: PassThrough | null = null;
   #isAnswering = false;
+  #trailers: readonly string[] = [];
 
   constructor(stream: ServerHttp2Stream, peer: ClientPeer, owner: StreamOwner) {
     this.#stream = stream;
@@ -46,7 +48,9 @@ export class ClientStream implements Responder {
     if ("status" in head) {
       this.#isAnswering = true;
       this.#owner.refuse(head.status, head.because, this);
-    } else if (!hasBody) this.#serve(head, null);
+    } else if (head.method === "POST" && isGrpcType(valuesOf(fields, "content-type")[0] ?? ""))
+      this.#readCall(head);
+    else if (!hasBody) this.#serve(head, null);
     else this.#readBody(head);
   }
 
@@ -57,7 +61,7 @@ export class ClientStream implements Responder {
 
   expire(): void {
     const isComplete = this.#stream.readableEnded || this.#stream.headersSent;
-    if (isComplete || this.#isCut) this.destroy();
+    if (isComplete || this.#isCut || this.call !== null) this.destroy();
     // The service does not read, so the client cannot go on.
     else if (this.#body?.writableNeedDrain) this.#bodyMoves();
     else {
@@ -95,6 +99,25 @@ export class ClientStream implements Responder {
     if (head.expectsContinue) this.#stream.additionalHeaders({ ":status": 100 });
     if (bodyWholeUpToBytes < (head.contentLength ?? 0)) this.#startStream(head);
     else this.#stream.on("data", gather).on("end", whole);
+  }
+
+  /** A call may pause in either direction, so only `quietForMs` limits it. */
+  #readCall(head: RequestHead): void {
+    const call = new CallBody(this.#stream, this.#owner);
+    this.call = call;
+    this.#isAnswering = true;
+    this.#quiet();
+    this.#stream
+      .on("data", () => {
+        if (this.#isAnswering && !this.#stream.writableNeedDrain) this.#quiet();
+      })
+      .on("end", () => {
+        if (!this.#isCut) call.complete();
+      });
+    // The message of a unary call mostly arrives with its head.
+    setImmediate(() => {
+      if (!this.#isCut) this.#owner.serve(head, null, this);
+    });
   }
 
   /** Whether the stream was reset before its body was complete. `node:http2` emits `end` then too. */
@@ -146,8 +169,32 @@ export class ClientStream implements Responder {
     this.end();
   }
 
+  status(fields: readonly string[]): void {
+    if (this.#respond(200, fields, { endStream: true })) this.end();
+  }
+
   begin(status: number, headers: readonly string[]): void {
-    if (this.#respond(status, headers)) this.#quiet();
+    if (!this.#respond(status, headers, { waitForTrailers: true })) return;
+    this.#quiet();
+    this.#stream.once("wantTrailers", () => this.#sendTrailers());
+  }
+
+  /** Without any, Node ends the stream with an empty DATA frame. */
+  #sendTrailers(): void {
+    const stream = this.#stream;
+    try {
+      stream.sendTrailers(fieldsOf(this.#trailers, this.call !== null));
+      // Node sends them in the next turn of the event loop.
+      setImmediate(() => this.#stopRequest());
+    } catch {
+      this.destroy();
+    }
+  }
+
+  /** Stops the rest of the request, which is no longer needed (RFC 9113 section 8.1). gRPC clients do that themselves. */
+  #stopRequest(): void {
+    if (this.call !== null) this.#stream.resume();
+    else if (!this.#stream.readableEnded) this.#stream.close(noError);
   }
 
   chunk(bytes: Buffer): boolean {
@@ -158,15 +205,18 @@ export class ClientStream implements Responder {
     return flows;
   }
 
-  end(): void {
+  end(trailers?: readonly string[]): void {
     if (!this.#isAnswering) return;
+    if (trailers) this.#trailers = trailers;
+    this.call?.release();
     this.#isAnswering = false;
     this.onGone = this.onTaken = null;
     this.#keepsNothing();
     this.deadline = this.#owner.roughNow + this.#owner.limits.takenWithinMs;
     const stream = this.#stream;
-    // Stops the rest of the request, which is no longer needed (RFC 9113 section 8.1).
-    if (!stream.readableEnded) stream.once("finish", () => stream.close(noError));
+    if (this.call !== null) this.#stopRequest();
+    else if (!stream.readableEnded && stream.listenerCount("wantTrailers") === 0)
+      stream.once("finish", () => this.#stopRequest());
     if (stream.writable) stream.end();
   }
 
@@ -175,10 +225,10 @@ export class ClientStream implements Responder {
     return null;
   }
 
-  #respond(status: number, headers: readonly string[]): boolean {
+  #respond(status: number, headers: readonly string[], options?: ServerStreamResponseOptions): boolean {
     if (!this.#isAnswering || this.#stream.destroyed || this.#stream.closed) return false;
     try {
-      this.#stream.respond({ ":status": status, ...fieldsOf(headers) });
+      this.#stream.respond({ ":status": status, ...fieldsOf(headers, this.call !== null) }, options);
       return true;
     } catch {
       // The service sent something that HTTP/2 does not allow, such as status 999.
@@ -204,6 +254,7 @@ export class ClientStream implements Responder {
 
   #closed(): void {
     this.#keepsNothing();
+    this.call?.release();
     this.#body?.destroy();
     this.#isAnswering = false;
     this.#owner.closed(this);

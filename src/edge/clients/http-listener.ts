@@ -45,7 +45,8 @@ export class HttpListener implements RequestOwner, SessionOwner {
   readonly #options: ListenerOptions;
   #hardEnd: NodeJS.Timeout | null = null;
   readonly limits: ClientLimits;
-  readonly takesPriorKnowledge: boolean;
+  /** Clients of such a service speak HTTP/2 without TLS too, whatever `http2.cleartext` says. */
+  hasHttp2Service = false;
   readonly networks: TrustedNetworks;
   roughNow = monotonicNow();
   isEnding = false;
@@ -54,7 +55,6 @@ export class HttpListener implements RequestOwner, SessionOwner {
     this.#handler = handler;
     this.#options = options;
     this.limits = options.limits;
-    this.takesPriorKnowledge = options.http2.cleartext;
     this.networks = new TrustedNetworks(options.trustedProxies);
     this.#sweeper = setInterval(() => this.#sweep(), sweepEveryMs);
     this.#sweeper.unref();
@@ -63,6 +63,10 @@ export class HttpListener implements RequestOwner, SessionOwner {
   /** Open connections, idle ones included. An HTTP/2 client counts as one, with all its streams. */
   get connections(): number {
     return this.#connections.size + this.#sessions.size;
+  }
+
+  get takesPriorKnowledge(): boolean {
+    return this.hasHttp2Service || this.#options.http2.cleartext;
   }
 
   get http2(): Http2Limits {

@@ -24,6 +24,10 @@ const ofOneConnection: ReadonlySet<string> = new Set([
   "upgrade",
 ]);
 
+/** Node refuses to send these twice. */
+const singleValued =
+  /^(access-control-|content-|if-|(age|authorization|date|dnt|etag|expires|from|host|last-modified|location|max-forwards|range|referer|retry-after|tk|upgrade-insecure-requests|user-agent|x-content-type-options)$)/;
+
 /** HTTP2-1, HTTP2-2. The head as an HTTP/1.1 client would send it, without the empty line. */
 export function headTextOf(fields: readonly string[]): string | RefusedHead {
   const pseudo = new Map<string, string>();
@@ -64,15 +68,16 @@ export function headTextOf(fields: readonly string[]): string | RefusedHead {
   return head;
 }
 
-/** Names in lower case. Fields with the same name become one, except `set-cookie` (RFC 9110 section 5.3). */
-export function fieldsOf(headers: readonly string[]): OutgoingHttpHeaders {
+/** Names in lower case. Fields with the same name become one, except `set-cookie` (RFC 9110 section 5.3) and the metadata of gRPC calls. */
+export function fieldsOf(headers: readonly string[], isCall = false): OutgoingHttpHeaders {
   const fields: Record<string, string | string[]> = Object.create(null);
   for (let at = 0; at < headers.length; at += 2) {
     const name = (headers[at] as string).toLowerCase();
     const value = headers[at + 1] as string;
     const before = fields[name];
     if (name === "set-cookie") fields[name] = [...(before ?? []), value];
-    else fields[name] = before === undefined ? value : `${before}, ${value}`;
+    else if (before === undefined) fields[name] = value;
+    else fields[name] = isCall && !singleValued.test(name) ? [before, value].flat() : `${before}, ${value}`;
   }
   return fields;
 }

@@ -6,6 +6,7 @@
  */
 
 import type { Readable } from "node:stream";
+import type { CallBody } from "./call-body.ts";
 import type { ClientPeer } from "./client-peer.ts";
 import type { RequestHead } from "./request-head.ts";
 import type { WebSocketEnd } from "./websocket.ts";
@@ -18,6 +19,8 @@ export interface Switched {
 export interface Responder {
   readonly peer: ClientPeer;
   readonly protocol: "HTTP/1.1" | "HTTP/2";
+  /** The messages of a gRPC call; absent or null: the request is none. */
+  readonly call?: CallBody | null;
   /** Called once if the client goes away before its response is complete. */
   onGone: (() => void) | null;
   /** Called when the client has read enough after `chunk` returned false. */
@@ -26,11 +29,14 @@ export interface Responder {
   interim(status: number, headers: readonly string[]): void;
   /** Sends a complete response. `headers` (names and values in turn) contain its length if it has one. */
   whole(status: number, headers: readonly string[], body: Buffer | null): void;
+  /** Sends a gRPC response that consists of its status. Only for a `call`. */
+  status?(fields: readonly string[]): void;
   /** Begins a streamed response. */
   begin(status: number, headers: readonly string[], hasLength: boolean): void;
   /** False: wait for `onTaken`. */
   chunk(bytes: Buffer): boolean;
-  end(): void;
+  /** Only HTTP/2 clients get `trailers`. */
+  end(trailers?: readonly string[]): void;
   /** Breaks off the response, so that the client sees that it is incomplete. */
   destroy(): void;
   /**

@@ -19,6 +19,8 @@ export interface ParsedHead {
   /** How long the upstream keeps an idle connection open, in milliseconds; null: unknown. */
   readonly keepAliveMs: number | null;
   readonly hint: RetryHint;
+  /** Of a gRPC response that consists of its status: the name of that. `status` then only stands for it. */
+  readonly grpcStatus?: string;
 }
 
 const digits = /^\d{1,15}$/;

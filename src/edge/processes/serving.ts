@@ -1,11 +1,13 @@
 /** The serving part of one process: HTTP and TCP listeners, and everything that a request passes through. */
 
-import type { RoutingTable } from "../../core/model/routing.ts";
+import { join } from "node:path";
+import type { RoutingTable, ServiceRoute } from "../../core/model/routing.ts";
 import type { MoveTerms } from "../../core/model/session.ts";
 import type { ServiceTraffic } from "../../core/model/traffic/traffic-failover.ts";
 import { version } from "../../core/model/version.ts";
 import { concurrencyRules } from "../../core/traffic/concurrency.ts";
 import { type Part, partOf, whole } from "../../core/traffic/part.ts";
+import { instancesFile } from "../../host/instances/discovery.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import { SpanExporter } from "../../host/telemetry/span-exporter.ts";
 import { LiveTrust } from "../../host/trust/live-trust.ts";
@@ -72,9 +74,13 @@ export class Serving implements Front {
     this.#sqlTls = sqlTls;
     this.#metrics = metrics;
     const limits = { ...concurrencyRules, ...config.concurrency };
-    const plans = new ServicePlans(config.region, metrics, config.drainMs, limits, part);
+    const plans = new ServicePlans(config.region, metrics, config.drainMs, limits, part, {
+      trust,
+      file: join(config.stateDir, instancesFile),
+    });
     const holdQueue = new HoldQueue(metrics, part);
     const wakeAll = () => holdQueue.wakeAll();
+    plans.onInstances = wakeAll;
     const writers = new WriterWatch(
       () => this.served,
       (store, wasShut) => {
@@ -133,6 +139,7 @@ export class Serving implements Front {
     const { region, drainMs, graceMs } = this.#config;
     this.#sql.follow(table);
     this.#plans.follow(table);
+    this.#proxy.listener.hasHttp2Service = Object.values(table.services).some(isHttp2);
     // Clients get longer than upstreams, because a request that an upstream loses is repeated elsewhere and still needs its
     // client.
     this.#proxy.listener.follow(table.regions[region], drainMs + graceMs);
@@ -231,7 +238,7 @@ export class Serving implements Front {
     await this.#sql.close();
     this.#writers.close();
     this.levels.close();
-    this.#plans.close();
+    await this.#plans.close();
     await this.#spans?.close(spansGraceMs);
   }
 }
@@ -240,6 +247,10 @@ export class Serving implements Front {
 export function sqlTlsOf(config: ServingOptions["config"], metrics: Metrics): SqlTls | null {
   const { tcpTls } = config;
   return tcpTls ? new SqlTls({ ...tcpTls, ordered: orderedFile(config, "tcpTls") }, metrics) : null;
+}
+
+function isHttp2({ grpc, targets }: ServiceRoute): boolean {
+  return grpc !== undefined || targets[0]?.protocol !== undefined;
 }
 
 const spansGraceMs = 1000;

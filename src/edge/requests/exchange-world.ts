@@ -1,5 +1,6 @@
 /** The input of an exchange: the request, and what all exchanges of an edge share. */
 
+import type { InstantMs } from "../../core/model/time.ts";
 import type { TrafficClass } from "../../core/model/traffic/degradation.ts";
 import type { StaleStore } from "../cache/stale-store.ts";
 import type { EdgeLevels, ServiceLevel } from "../levels.ts";
@@ -10,6 +11,7 @@ import type { PrimaryOutages } from "../upstreams/primary-outages.ts";
 import type { ServicePlan } from "../upstreams/service-plan.ts";
 import type { UpstreamRequest } from "../upstreams/upstream-connection.ts";
 import type { AccessRecord } from "./access-log.ts";
+import type { GrpcCall } from "./grpc-call.ts";
 import type { HoldQueue } from "./hold-queue.ts";
 import type { WebSockets } from "./websockets.ts";
 
@@ -22,6 +24,8 @@ export interface ExchangeRequest {
   readonly idempotent: boolean;
   /** The address of the client: the one that the balancer names if the balancer is trusted, otherwise the peer's. */
   readonly client: string;
+  /** null: it is no gRPC call. */
+  readonly call: GrpcCall | null;
   /** null: the access log is off. */
   readonly record: AccessRecord | null;
   /** null: it is not traced. */
@@ -48,12 +52,18 @@ export interface ExchangeScope {
   readonly level: ServiceLevel;
 }
 
-/** Whether a cached response or a hedged try may answer the request: it is safe, and no WebSocket upgrade. */
+/** Whether a cached response or a hedged try may answer the request: it is safe, and no WebSocket upgrade or gRPC call. */
 export function isPlainRead({ safe, upstream }: ExchangeRequest): boolean {
-  return safe && !upstream.webSocketKey;
+  return safe && !upstream.webSocketKey && !upstream.isCall;
 }
 
 /** Whether the body is a stream, which can be read, and so sent, only once. */
 export function isStream({ upstream }: ExchangeRequest): boolean {
+  if (upstream.call) return !upstream.call.isReplayable;
   return upstream.body !== null && !Buffer.isBuffer(upstream.body);
+}
+
+/** Since when the client waits for the service. The time in which it sends the messages of a call is not the service's latency. */
+export function waitsSince({ call }: ExchangeRequest, beganAt: InstantMs): InstantMs {
+  return call === null ? beganAt : Math.max(beganAt, call.body.completeAt ?? Number.POSITIVE_INFINITY);
 }

@@ -19,12 +19,14 @@ import type { SpanMs } from "../../core/model/time.ts";
 import type { TrafficClass, Treatment } from "../../core/model/traffic/degradation.ts";
 import { classOf } from "../../core/traffic/classes.ts";
 import { treatmentOf } from "../../core/traffic/degrade.ts";
+import { type GrpcOutcome, outcomeOf } from "../../core/traffic/endpoints/grpc.ts";
 import { admitByMode, holdForWriter } from "../../core/traffic/mode.ts";
 import { kindOf } from "../../core/traffic/pace.ts";
 import { afterTry, type RetryHint, type TryEnd } from "../../core/traffic/repeat.ts";
 import type { AllowedRegions } from "../../core/traffic/sovereignty.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { KeptAnswer } from "../cache/kept-answer.ts";
+import { valuesOf } from "../clients/fields.ts";
 import type { Responder } from "../clients/responder.ts";
 import type { ParsedHead } from "../clients/response-head.ts";
 import type { WebSocketEnd } from "../clients/websocket.ts";
@@ -42,7 +44,7 @@ import { HeldRequest, type Pause } from "./held-request.ts";
 import { Measurement } from "./measurement.ts";
 import { OutgoingRequest } from "./outgoing-request.ts";
 import { mayRetryForPrimary, takeRetryForPrimary, waitsForPrimary } from "./primary-retry.ts";
-import { type Problem, problemBody } from "./problem.ts";
+import { type Problem, problemStatus } from "./problem.ts";
 import { refresh } from "./refresh.ts";
 import {
   atCapacity,
@@ -51,6 +53,7 @@ import {
   leftOut,
   nowhereAllowed,
   outcomeUnknown,
+  sendProblem,
   tooLate,
   unavailable,
   withoutAnswer,
@@ -60,6 +63,9 @@ import { rememberedUpstream, rememberUpstream } from "./route-cookie.ts";
 import { Tries } from "./tries.ts";
 import type { Try } from "./try.ts";
 import { complainOf } from "./unreadable.ts";
+
+const cancelledCall = outcomeOf("1");
+const unavailableCall = outcomeOf("14");
 
 export class Exchange implements AttemptListener {
   readonly #scope: ExchangeScope;
@@ -84,6 +90,8 @@ export class Exchange implements AttemptListener {
   /** Retries after a 5xx that a missing primary caused, and whether the last response was refused for that. */
   #primaryRetries = 0;
   #isRefusedForPrimary = false;
+  /** The try of a gRPC response whose status is still to come, and how long its head took. */
+  #streaming: { readonly one: Try; readonly tookMs: SpanMs } | null = null;
   #isOver = false;
 
   constructor(world: ExchangeWorld, plan: ServicePlan, request: ExchangeRequest, responder: Responder) {
@@ -105,6 +113,7 @@ export class Exchange implements AttemptListener {
     plan.active++;
     plan.ledger.request(this.#account.arrivedAt);
     responder.onGone = () => this.#leave();
+    request.call?.watch(() => this.#missDeadline());
   }
 
   /** Begins, and goes on after each pause and each try without an answer. */
@@ -342,7 +351,8 @@ export class Exchange implements AttemptListener {
     this.#answered(attempt, head);
     this.#account.gave(body?.length ?? 0);
     this.#over();
-    this.#responder.whole(head.status, head.headers, body);
+    if (head.grpcStatus === undefined) this.#responder.whole(head.status, head.headers, body);
+    else this.#responder.status?.(head.headers);
   }
 
   interim({ status, headers }: ParsedHead): void {
@@ -350,8 +360,14 @@ export class Exchange implements AttemptListener {
   }
 
   head(attempt: Attempt, head: ParsedHead): void {
+    const one = this.#tries.of(attempt);
+    if (one !== null && this.#request.call !== null && head.status === 200) {
+      this.#streaming = { one, tookMs: one.elapsedMs };
+      this.#measurement.headAt = monotonicNow();
+    }
+    this.#request.call?.body.release();
     this.#answered(attempt, head);
-    this.#tries.of(attempt)?.streams();
+    one?.streams();
     this.#responder.onTaken = () => attempt.resume();
     this.#responder.begin(head.status, head.headers, head.contentLength !== null);
   }
@@ -361,9 +377,10 @@ export class Exchange implements AttemptListener {
     return this.#responder.chunk(chunk);
   }
 
-  finished(_attempt: Attempt): void {
+  finished(_attempt: Attempt, trailers?: readonly string[]): void {
+    if (this.#streaming !== null) this.#countCall(outcomeOf(valuesOf(trailers ?? [], "grpc-status")[0]));
     this.#over();
-    this.#responder.end();
+    this.#responder.end(trailers);
   }
 
   switched(attempt: Attempt, head: ParsedHead, upstream: WebSocketEnd, first: Buffer | null): void {
@@ -384,17 +401,54 @@ export class Exchange implements AttemptListener {
     const at = this.#tries.of(attempt)?.at;
     if (at && unreadable !== undefined) complainOf(at, this.#plan.name, unreadable);
     else at?.failed();
+    if (this.#streaming !== null) {
+      this.#endCall(outcomeUnknown("the response ended without a status"), unavailableCall);
+      return;
+    }
     this.#over();
     this.#responder.destroy();
   }
 
+  // --- ends of a gRPC call ---
+
+  /** CALL-2. Clients also use a deadline to end a stream, so it counts as an error only before the response has begun. */
+  #missDeadline(): void {
+    const problem = { ...tooLate(this.#request.call?.timeoutMs ?? 0), retryAfterS: 0 };
+    if (this.#streaming !== null) {
+      this.#endCall(problem, cancelledCall);
+      return;
+    }
+    const isDatabases = this.#world.outages.touched(this.#plan.route.dataStores, this.#account.arrivedAt);
+    if (!isDatabases) this.#measurement.responded(problem.status);
+    this.#held?.leave();
+    this.#fail(problem);
+  }
+
+  /** Ends a response that has begun with the edge's own status. */
+  #endCall(problem: Problem, outcome: GrpcOutcome): void {
+    this.#countCall(outcome);
+    this.#over();
+    this.#responder.end(problemStatus(problem));
+  }
+
+  #countCall({ name, httpStatus }: GrpcOutcome): void {
+    if (this.#streaming === null) return;
+    const { one, tookMs } = this.#streaming;
+    this.#streaming = null;
+    this.#measurement.responded(httpStatus);
+    one.at.answered(httpStatus);
+    this.#compare(one, httpStatus, tookMs);
+    this.#account.count(one.at.region, httpStatus, `grpc-${name}`, one.since + tookMs);
+  }
+
   // --- ends of an exchange ---
 
-  #answered(attempt: Attempt, { status, headers }: ParsedHead): void {
+  #answered(attempt: Attempt, { status, headers, grpcStatus }: ParsedHead): void {
     const one = this.#tries.of(attempt);
-    this.#measurement.responded(status);
-    if (one !== null) this.#tries.learn(one, status);
-    if (one !== null) this.#compare(one, status);
+    const isFinal = this.#streaming === null;
+    if (isFinal) this.#measurement.responded(status);
+    if (one !== null) this.#tries.learn(one, isFinal ? status : null);
+    if (one !== null && isFinal) this.#compare(one, status);
     if (one?.isWrite && status < 500 && this.#plan.writes.areLimited) {
       this.#plan.writes.succeeded(one);
       this.#world.holdQueue.wakeSome(1);
@@ -403,15 +457,16 @@ export class Exchange implements AttemptListener {
     if (one !== null) rememberUpstream(this.#scope, one.at, headers);
     headers.push("x-holdfast-region", attempt.upstream.region);
     this.#account.sign(headers);
-    this.#account.count(attempt.upstream.region, status);
+    if (isFinal) this.#account.count(attempt.upstream.region, status, grpcStatus && `grpc-${grpcStatus}`);
   }
 
   /** A request that another instance has answered in the end says nothing good of the version that failed it. */
-  #compare({ at, elapsedMs }: Try, status: number | null): void {
+  #compare(one: Try, status: number | null, tookMs?: SpanMs): void {
+    const { at } = one;
     const version = this.#plan.versions?.get(at.url);
     if (version === undefined) return;
     const labels = { service: this.#plan.name, region: at.region, version };
-    this.#world.counters.compared(labels, status, elapsedMs / 1000);
+    this.#world.counters.compared(labels, status, (tookMs ?? one.elapsedMs) / 1000);
   }
 
   /** TABLE-5: an old cached response is better than a wait or an error, if the limits permit it. */
@@ -444,7 +499,7 @@ export class Exchange implements AttemptListener {
   /** Serves the page of a service in mode `static`. */
   #servePage(): boolean {
     const page = this.#plan.route.levels?.page;
-    if (!page || !this.#request.safe) return false;
+    if (!page || !this.#request.safe || this.#request.call !== null) return false;
     const body = Buffer.from(page.body);
     this.#answer("none", page.status, headOf(page.contentType, body), body);
     return true;
@@ -470,19 +525,22 @@ export class Exchange implements AttemptListener {
 
   #fail(problem: Problem): void {
     if (this.#isOver) return;
-    const body = Buffer.from(problemBody(problem, this.#request.requestId));
-    const head = headOf("application/problem+json", body);
+    const head: string[] = [];
     this.#account.sign(head);
-    if (problem.retryAfterS > 0) head.push("retry-after", String(problem.retryAfterS));
     this.#account.count("none", problem.status, problem.code);
     this.#account.ends(problem.code === "HOLDFAST_SHED" ? "shed" : "refused", problem.code);
     this.#over();
-    this.#responder.whole(problem.status, head, body);
+    sendProblem(this.#responder, problem, this.#request.requestId, head);
   }
 
   /** The client closed its connection. */
   #leave(): void {
     if (this.#isOver) return;
+    if (this.#request.call?.isDue) {
+      this.#missDeadline();
+      return;
+    }
+    this.#countCall(cancelledCall);
     this.#account.ends("gone");
     this.#held?.leave();
     this.#over();
@@ -493,6 +551,7 @@ export class Exchange implements AttemptListener {
     this.#isOver = true;
     this.#tries.over();
     this.#measurement.over();
+    this.#request.call?.over();
     this.#plan.active--;
     this.#account.over();
   }

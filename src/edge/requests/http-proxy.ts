@@ -2,6 +2,7 @@
 
 import { randomUUID } from "node:crypto";
 import type { Readable } from "node:stream";
+import { methodKindOf } from "../../core/traffic/endpoints/grpc.ts";
 import { isIdempotent, isSafe } from "../../core/traffic/repeat.ts";
 import type { Challenges } from "../acme/account.ts";
 import { HttpListener, type ListenerOptions } from "../clients/http-listener.ts";
@@ -14,8 +15,9 @@ import { type AccessLog, AccessRecord } from "./access-log.ts";
 import type { ServingCheck } from "./can-serve.ts";
 import { Exchange } from "./exchange.ts";
 import type { ExchangeWorld } from "./exchange-world.ts";
-import { type Problem, problemBody } from "./problem.ts";
-import { headOf } from "./refusals.ts";
+import { GrpcCall } from "./grpc-call.ts";
+import type { Problem } from "./problem.ts";
+import { headOf, sendProblem } from "./refusals.ts";
 
 export interface ProxyOptions extends ListenerOptions {
   readonly traceparent: "pass" | "begin";
@@ -67,6 +69,11 @@ export class HttpProxy implements RequestHandler {
       answer(responder, this.#plans.hasTable ? unknownService : noTable, requestId, record);
       return;
     }
+    const call = responder.call ? new GrpcCall(responder.call, headers) : null;
+    if (call !== null && plan.route.grpc === undefined && plan.declared.targets[0]?.protocol === undefined) {
+      answer(responder, noGrpc, requestId, record);
+      return;
+    }
     if (webSocketKey !== null) {
       if (!this.#world.webSockets.hasRoom) {
         answer(responder, tooManyWebSockets, requestId, record);
@@ -87,12 +94,14 @@ export class HttpProxy implements RequestHandler {
     const { epoch, generation } = plan.table;
     headers.push("x-request-id", requestId, "x-holdfast-edge", this.#world.edge);
     headers.push("x-holdfast-epoch", String(epoch), "x-holdfast-generation", String(generation));
-    const safe = isSafe(method);
-    const idempotent = isIdempotent(method, head.hasIdempotencyKey);
+    const kind = call === null ? "write" : methodKindOf(plan.route.grpc, path);
+    const safe = kind === "read-only" || isSafe(method);
+    const idempotent = kind !== "write" || isIdempotent(method, head.hasIdempotencyKey);
     const bodyLength = head.contentLength;
-    const upstream = { method, path, headers, body, bodyLength, isOnce: !idempotent, webSocketKey };
+    const plain = { method, path, headers, body, bodyLength, isOnce: !idempotent, webSocketKey };
+    const upstream = call === null ? plain : { ...plain, isCall: true, call: call.body };
     const client = this.listener.networks.clientOf(responder.peer, head.forwardedFor);
-    const request = { upstream, host: head.host, requestId, safe, idempotent, client, record, span };
+    const request = { upstream, host: head.host, requestId, safe, idempotent, client, call, record, span };
     new Exchange(this.#world, plan, request, responder).proceed();
   }
 
@@ -154,6 +163,12 @@ const unknownService: Problem = {
   retryAfterS: 0,
 };
 
+const noGrpc: Problem = {
+  ...unknownService,
+  detail:
+    'The service of this call speaks HTTP/1.1. If it is a gRPC server, set "protocol: grpc" in its topology.',
+};
+
 const tooManyWebSockets: Problem = {
   status: 503,
   code: "HOLDFAST_SHED",
@@ -169,14 +184,11 @@ function answer(
   record: AccessRecord | null,
   more: readonly string[] = [],
 ): void {
-  const body = Buffer.from(problemBody(problem, requestId));
-  const headers = headOf("application/problem+json", body);
-  if (problem.retryAfterS > 0) headers.push("retry-after", String(problem.retryAfterS));
   if (record !== null) {
     record.answered("none", problem.status);
     record.outcome = problem.code === "HOLDFAST_SHED" ? "shed" : "refused";
     record.code = problem.code;
     record.over(0, 0);
   }
-  responder.whole(problem.status, [...headers, ...more], body);
+  sendProblem(responder, problem, requestId, more);
 }

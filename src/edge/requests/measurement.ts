@@ -8,7 +8,7 @@ import type { TryEnd } from "../../core/traffic/repeat.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { TargetPicker } from "../upstreams/target-picker.ts";
 import type { Upstream } from "../upstreams/upstream.ts";
-import { type ExchangeScope, isStream } from "./exchange-world.ts";
+import { type ExchangeScope, isStream, waitsSince } from "./exchange-world.ts";
 
 export class Measurement {
   readonly #of: ExchangeScope;
@@ -18,6 +18,8 @@ export class Measurement {
   #key: number | null = null;
   #sample: OpenSample | null = null;
   #wasOverdue = false;
+  /** When a gRPC response began whose status is still to come; null: none has. */
+  headAt: number | null = null;
 
   constructor(of: ExchangeScope) {
     this.#of = of;
@@ -45,9 +47,9 @@ export class Measurement {
 
   /** The try has had no response for a while. */
   late(): void {
-    if (this.#region === null || this.#wasOverdue) return;
+    if (this.#region === null || this.#wasOverdue || this.headAt !== null) return;
     const now = monotonicNow();
-    this.#wasOverdue = this.#of.plan.sampler.overdue(this.#region, now - this.#since, this.#origin, now);
+    this.#wasOverdue = this.#of.plan.sampler.overdue(this.#region, this.#tookMs(now), this.#origin, now);
   }
 
   responded(status: number): void {
@@ -74,11 +76,15 @@ export class Measurement {
     if (region === null) return;
     this.#region = null;
     const now = monotonicNow();
-    const tookMs = now - this.#since;
+    const tookMs = this.#tookMs(now);
     if (this.#sample !== null) Object.assign(this.#sample, { outcome, tookMs });
     if (outcome === "open") return;
     const end = { tookMs, isFailed: outcome === "failed", wasOverdue: this.#wasOverdue };
     this.#of.plan.sampler.tried(region, end, this.#origin, now);
+  }
+
+  #tookMs(now: number): number {
+    return Math.max(0, (this.headAt ?? now) - waitsSince(this.#of.request, this.#since));
   }
 
   readonly #origin = (): RequestOrigin => {

@@ -1,4 +1,5 @@
 /** Refusals as problem details (RFC 9457), which clients can tell apart by `type`. */
+import { grpcStatusFor } from "../../core/traffic/endpoints/grpc.ts";
 
 export interface Problem {
   readonly status: number;
@@ -18,4 +19,18 @@ export function problemBody(problem: Problem, requestId: string): string {
     code: problem.code,
     requestId,
   });
+}
+
+/** The same refusal as the status of a gRPC call, names and values in turn. */
+export function problemStatus({ status, code, detail, retryAfterS }: Problem): string[] {
+  const message = `${code}: ${detail}`.toWellFormed().replace(/[^\x20-\x24\x26-\x7e]+/gu, encodeURIComponent);
+  const fields = [
+    "grpc-status",
+    String(grpcStatusFor(status)),
+    "grpc-message",
+    message,
+    "x-holdfast-code",
+    code,
+  ];
+  return retryAfterS > 0 ? [...fields, "grpc-retry-pushback-ms", String(retryAfterS * 1000)] : fields;
 }

@@ -1,11 +1,29 @@
 /** The responses that an edge gives itself when no service can or may answer. */
 import type { Stand } from "../../core/traffic/degrade.ts";
 import type { LostAnswer } from "../../core/traffic/repeat.ts";
-import type { Problem } from "./problem.ts";
+import type { Responder } from "../clients/responder.ts";
+import { type Problem, problemBody, problemStatus } from "./problem.ts";
 
 export function headOf(contentType: string, body: Buffer): string[] {
   const length = String(body.length);
   return ["content-type", contentType, "cache-control", "no-store", "content-length", length];
+}
+
+/** In the form that the client reads. `more`: further header fields. */
+export function sendProblem(
+  responder: Responder,
+  problem: Problem,
+  requestId: string,
+  more: readonly string[],
+): void {
+  if (responder.call) {
+    responder.status?.(["content-type", "application/grpc", ...more, ...problemStatus(problem)]);
+    return;
+  }
+  const body = Buffer.from(problemBody(problem, requestId));
+  const headers = [...headOf("application/problem+json", body), ...more];
+  if (problem.retryAfterS > 0) headers.push("retry-after", String(problem.retryAfterS));
+  responder.whole(problem.status, headers, body);
 }
 
 export function unavailable(code: string, detail: string): Problem {

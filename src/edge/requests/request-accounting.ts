@@ -1,8 +1,9 @@
 /** The accounting of one exchange: response headers, counters, and the entry in the access log. */
 
+import type { InstantMs } from "../../core/model/time.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { Outcome } from "./access-log.ts";
-import type { ExchangeScope } from "./exchange-world.ts";
+import { type ExchangeScope, waitsSince } from "./exchange-world.ts";
 
 /** Refusals that a mode or a degradation level asks for. They count neither as served nor as failed. */
 const intended: ReadonlySet<string> = new Set([
@@ -34,15 +35,15 @@ export class RequestAccounting {
     if (plan.route.levels !== undefined) headers.push("x-holdfast-level", String(level.stand.level));
   }
 
-  /** `code`: of a refusal by the edge; empty for a response of a service. */
-  count(region: string, status: number, code = ""): void {
+  /** `code`: of a refusal by the edge, or the name of a gRPC status; else empty. `headAt`: of a response that is counted at its end. */
+  count(region: string, status: number, code = "", headAt?: InstantMs): void {
     const { world, plan, request } = this.#of;
     request.record?.answered(region, status);
     request.span?.answered(region, status);
     const { name: service, table } = plan;
     const { name, latencyTargetMs } = this.#of.class;
     const now = monotonicNow();
-    const tookMs = now - this.arrivedAt;
+    const tookMs = Math.max(0, (headAt ?? now) - waitsSince(request, this.arrivedAt));
     if (!intended.has(code)) plan.sampler.responded(500 <= status, tookMs, now);
     const isLate = latencyTargetMs !== undefined && latencyTargetMs < tookMs;
     const about = { service, region, class: name, generation: table.generation };

@@ -28,7 +28,8 @@ export function rememberedUpstream(
   // STICKY-3
   const there = picker.healthy.filter(({ target }) => target.region === region && stays(target));
   const same = there.find(({ target }) => instanceOf(scope, target.url) === instance);
-  return (same ?? (hasSession ? there.find(({ target }) => !target.isTrial) : undefined))?.who ?? null;
+  const proven = hasSession ? there.filter(({ target }) => !target.isTrial) : [];
+  return (same ?? proven[(key ?? 0) % proven.length])?.who ?? null;
 }
 
 /** Adds the cookie to the fields of a response if it is due. */

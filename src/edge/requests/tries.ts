@@ -128,6 +128,7 @@ export class Tries {
       withinMs = tryWithin(tryTimeoutMs, leftMs);
       sent = { ...sent, headers: [...sent.headers, "x-holdfast-deadline-ms", toldLeft(leftMs)] };
     }
+    if (request.call !== null) sent = request.call.withTimeLeft(sent);
     return new Try(plan, upstream, sent, withinMs, this.#listener, world.holdQueue, { isRepeat, isWrite });
   }
 
@@ -154,8 +155,8 @@ export class Tries {
     this.settle(other);
   }
 
-  /** Updates latency, capacity and health from a response. */
-  learn(one: Try, status: number): void {
+  /** Updates latency, capacity and health from a response. `status` null: a gRPC status follows at its end. */
+  learn(one: Try, status: number | null): void {
     const { plan, request } = this.#of;
     const { hedgeAfter } = plan.rules;
     // Of a hedged pair the first counts: its own latency would have been at least this.
@@ -165,7 +166,7 @@ export class Tries {
     this.settleOther(one);
     this.#account.took(one.elapsedMs);
     one.learn(status === 503);
-    one.at.answered(status);
+    if (status !== null) one.at.answered(status);
   }
 
   /** EXCHANGE-3, EXCHANGE-5, EXCHANGE-6. How much longer a try may take that has had its time, or how it ends. */

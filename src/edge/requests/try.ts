@@ -1,4 +1,5 @@
 /** One try of a request: its target, its start, the load on the target, and the budgets that it counts against while it runs. */
+import type { Readable } from "node:stream";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { kindOf, type Pace } from "../../core/traffic/pace.ts";
 import {
@@ -12,7 +13,7 @@ import { monotonicNow } from "../../host/monotonic.ts";
 import { Attempt, type AttemptListener } from "../upstreams/attempt.ts";
 import type { ServicePlan } from "../upstreams/service-plan.ts";
 import type { Upstream } from "../upstreams/upstream.ts";
-import type { UpstreamConnection, UpstreamRequest } from "../upstreams/upstream-connection.ts";
+import type { UpstreamChannel, UpstreamRequest } from "../upstreams/upstream-connection.ts";
 import type { HoldQueue } from "./hold-queue.ts";
 
 export interface TryKind {
@@ -69,19 +70,23 @@ export class Try extends Attempt {
     if (isWrite) plan.writes.began();
   }
 
-  override sent(connection: UpstreamConnection): void {
+  override sent(connection: UpstreamChannel): void {
     super.sent(connection);
-    const { body } = this.request;
+    const { body, call } = this.request;
     if (this.#pace.isLeisurely) this.#stepAside();
-    if (body === null || Buffer.isBuffer(body)) return;
+    const isArriving = call ? call.completeAt === null : body !== null && !Buffer.isBuffer(body);
+    if (!isArriving) return;
     this.#stepAside();
-    body.once("end", () => {
-      if (!this.#isAside || this.#isAnswered) return;
-      this.#completeAt = monotonicNow();
-      if (this.#pace.isLeisurely) return;
-      this.#stepBack();
-      this.#among = this.at.working;
-    });
+    if (call) call.onComplete = () => this.#completed();
+    else (body as Readable).once("end", () => this.#completed());
+  }
+
+  #completed(): void {
+    if (!this.#isAside || this.#isAnswered) return;
+    this.#completeAt = monotonicNow();
+    if (this.#pace.isLeisurely) return;
+    this.#stepBack();
+    this.#among = this.at.working;
   }
 
   /** A response has begun that arrives in pieces. */
@@ -133,7 +138,9 @@ export class Try extends Attempt {
   /** Decides whether the answer is waited for, and asks the target for a sign of life until the next look. */
   look(facts: Omit<Waited, "quietMs" | "target" | "isEjected">): Patience {
     const { at, isStarved } = this;
-    const { rules } = this.#plan.route;
+    // A server stream may begin at any time, so only the deadline of a call limits it, unless the service sets a limit.
+    const own = this.#plan.route.rules;
+    const rules = this.request.isCall ? { answerTimeoutMs: Number.POSITIVE_INFINITY, ...own } : own;
     const now = monotonicNow();
     // The client's own deadline ends a body that stops in its middle.
     if (this.hasMoved() || isStarved) this.#movedAt = now;

@@ -18,11 +18,23 @@ const storeRoute = z.object({
     .optional(),
 });
 
-const target = z.object({
-  region: z.string(),
+const instance = z.object({
   url: z.url({ protocol: /^https?$/ }),
   healthPath: z.string().startsWith("/"),
   weight: z.number().nonnegative(),
+});
+
+const instanceSource = instance.extend({
+  discover: word(["addresses", "srv", "unknown"], "unknown").optional(),
+  nameservers: z.array(z.string()).optional(),
+});
+
+const target = instance.extend({
+  region: z.string(),
+  instances: z.array(instanceSource).optional(),
+  relays: z.array(address).optional(),
+  protocol: word(["http2", "grpc", "unknown"], "unknown").optional(),
+  healthService: z.string().max(127).optional(),
   keeps: z.number().positive().max(1).optional(),
   version: z.string().optional(),
   isTrial: z.boolean().optional(),
@@ -34,6 +46,8 @@ const serviceRoute = z.object({
   mode: word(["rw", "ro", "static", "off"], "ro"),
   dataStores: z.array(z.string()),
   targets: z.array(target),
+  relayed: z.array(target).optional(),
+  grpc: z.object({ readOnly: z.array(z.string()), idempotent: z.array(z.string()) }).optional(),
   allow: z.array(z.string()),
   rules: z.object({
     holdMaxMs: spanMs,

@@ -9,7 +9,7 @@ import type { SpanMs } from "../../core/model/time.ts";
 import type { RetryHint, TryEnd } from "../../core/traffic/repeat.ts";
 import type { ParsedHead } from "../clients/response-head.ts";
 import type { WebSocketEnd } from "../clients/websocket.ts";
-import type { ResponseReceiver, UpstreamConnection, UpstreamRequest } from "./upstream-connection.ts";
+import type { ResponseReceiver, UpstreamChannel, UpstreamRequest } from "./upstream-connection.ts";
 import type { UpstreamPool } from "./upstream-pool.ts";
 
 /**
@@ -41,7 +41,7 @@ export interface AttemptListener {
   head(attempt: Attempt, head: ParsedHead): void;
   /** False: the client is slow; pause until `resume`. */
   chunk(attempt: Attempt, chunk: Buffer): boolean;
-  finished(attempt: Attempt): void;
+  finished(attempt: Attempt, trailers?: readonly string[]): void;
   /** The upstream has accepted a WebSocket; its socket belongs to the listener now. */
   switched?(attempt: Attempt, head: ParsedHead, end: WebSocketEnd, first: Buffer | null): void;
   /** The upstream closed the connection in the middle of the body, or sent one that is no valid HTTP. */
@@ -56,7 +56,7 @@ export class Attempt implements ResponseReceiver {
   readonly #listener: AttemptListener;
   #timer: NodeJS.Timeout;
   #phase: Phase = "connecting";
-  #connection: UpstreamConnection | null = null;
+  #connection: UpstreamChannel | null = null;
   #head: ParsedHead | null = null;
   #first: Buffer | null = null;
   #more: Buffer[] | null = null;
@@ -148,7 +148,7 @@ export class Attempt implements ResponseReceiver {
 
   // --- ResponseReceiver ---
 
-  sent(connection: UpstreamConnection): void {
+  sent(connection: UpstreamChannel): void {
     // The attempt was abandoned while the connection was being made, so no byte is sent.
     if (this.#phase === "over") {
       connection.abandon();
@@ -196,13 +196,26 @@ export class Attempt implements ResponseReceiver {
     }
   }
 
-  end(): void {
+  end(trailers?: readonly string[]): void {
     const phase = this.#phase;
     this.#over();
-    if (phase === "gathering") {
-      const body = this.#more === null ? this.#first : Buffer.concat(this.#more);
-      this.#listener.whole(this, this.#head as ParsedHead, body);
-    } else if (phase === "streaming") this.#listener.finished(this);
+    if (phase === "streaming") this.#listener.finished(this, trailers);
+    if (phase !== "gathering") return;
+    const head = this.#head as ParsedHead;
+    const body = this.#more === null ? this.#first : Buffer.concat(this.#more);
+    if (trailers === undefined) {
+      this.#listener.whole(this, head, body);
+      return;
+    }
+    this.#listener.head(this, head);
+    if (body !== null) this.#listener.chunk(this, body);
+    this.#listener.finished(this, trailers);
+  }
+
+  refused(): void {
+    if (this.#phase !== "sent") return;
+    this.#over();
+    this.#listener.ended(this, { kind: "not-sent" });
   }
 
   switched(head: ParsedHead, end: WebSocketEnd, first: Buffer | null): void {

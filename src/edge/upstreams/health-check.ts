@@ -1,33 +1,37 @@
 /** Health checks of one upstream, over connections of their own, so that a full pool does not look like a failure. */
 import type { CheckRules } from "../../core/model/traffic/traffic.ts";
 import { nextCheckIn } from "../../core/traffic/check.ts";
+import { healthMethod, healthRequest, whyNotServing } from "../../host/instances/grpc-health.ts";
+import { hostFieldOf } from "../../host/instances/instance-dialer.ts";
+import { valuesOf } from "../clients/fields.ts";
 import { Attempt, type AttemptListener } from "./attempt.ts";
-import { UpstreamPool } from "./upstream-pool.ts";
+import type { UpstreamRequest } from "./upstream-connection.ts";
+import { type UpstreamAddress, UpstreamPool } from "./upstream-pool.ts";
 
 /** Most checks at once in this process. Others wait for their next turn. */
 const atOnceMax = 64;
 let atOnce = 0;
 
 export class HealthCheck {
-  readonly #url: string;
+  readonly #address: UpstreamAddress;
   readonly #region: string;
   #pool: UpstreamPool | null = null;
   #timer: NodeJS.Timeout | null = null;
   #isClosed = false;
 
-  constructor(url: string, region: string) {
-    this.#url = url;
+  constructor(address: UpstreamAddress, region: string) {
+    this.#address = address;
     this.#region = region;
   }
 
-  /** Checks at the interval of `rules` until the next call; null: stops. */
-  repeat(rules: CheckRules | null, healthPath: string, tell: (passed: boolean) => void): void {
+  /** Checks at the interval of `rules` until the next call; null: stops. `isDue`: the first check is made at once. */
+  repeat(rules: CheckRules | null, healthPath: string, tell: (passed: boolean) => void, isDue = false): void {
     if (this.#timer) clearTimeout(this.#timer);
     this.#timer = null;
     if (rules === null || this.#isClosed) return;
     const timer = setTimeout(
       () => void this.#turn(rules, healthPath, tell, timer),
-      nextCheckIn(rules, Math.random()),
+      isDue ? 0 : nextCheckIn(rules, Math.random()),
     );
     timer.unref();
     this.#timer = timer;
@@ -36,12 +40,14 @@ export class HealthCheck {
   async ask(path: string, timeoutMs: number): Promise<boolean> {
     if (this.#isClosed) return false;
     // One connection for the periodic check, one for the probe of the circuit breaker, one for `/.holdfast/servez`.
-    this.#pool ??= new UpstreamPool(this.#url, { connections: 3, pending: 0, countsStreaming: true });
+    this.#pool ??= new UpstreamPool(this.#address, { connections: 3, pending: 0, countsStreaming: true });
     const target = { region: this.#region, pool: this.#pool };
-    const headers = ["host", new URL(this.#url).host];
-    const request = { method: "GET", path, headers, body: null, bodyLength: null };
+    const request = healthRequestOf(this.#address, path);
     return new Promise((resolve) => {
-      new Attempt(target, request, timeoutMs, listenerOf(resolve)).start();
+      const listener = request.isCall
+        ? grpcListenerOf(this.#address.healthService ?? "", timeoutMs, resolve)
+        : listenerOf(resolve);
+      new Attempt(target, request, timeoutMs, listener).start();
     });
   }
 
@@ -67,6 +73,45 @@ export class HealthCheck {
     }
     if (this.#timer === timer) this.repeat(rules, healthPath, tell);
   }
+}
+
+export function healthRequestOf(address: UpstreamAddress, path: string): UpstreamRequest {
+  const headers = ["host", hostFieldOf(address)];
+  if (address.protocol !== "grpc") return { method: "GET", path, headers, body: null, bodyLength: null };
+  headers.push("content-type", "application/grpc");
+  const body = healthRequest(address.healthService ?? "");
+  return { method: "POST", path: healthMethod, headers, body, bodyLength: null, isCall: true };
+}
+
+function grpcListenerOf(
+  service: string,
+  timeoutMs: number,
+  tell: (isHealthy: boolean) => void,
+): AttemptListener {
+  let body: Buffer = Buffer.alloc(0);
+  let timer: NodeJS.Timeout | undefined;
+  const judge = (fields: readonly string[] = []): void => {
+    clearTimeout(timer);
+    tell(whyNotServing(service, valuesOf(fields, "grpc-status")[0], body) === "");
+  };
+  return {
+    refuses: () => false,
+    ended: () => judge(),
+    whole: (_attempt, { headers }) => judge(headers),
+    // An attempt has no time limit once its response streams.
+    head: (attempt) => {
+      timer = setTimeout(() => {
+        attempt.abandon();
+        judge();
+      }, timeoutMs);
+    },
+    chunk: (_attempt, bytes) => {
+      if (body.length < 16) body = Buffer.concat([body, bytes]);
+      return true;
+    },
+    finished: (_attempt, trailers) => judge(trailers),
+    broken: () => judge(),
+  };
 }
 
 function listenerOf(tell: (isHealthy: boolean) => void): AttemptListener {

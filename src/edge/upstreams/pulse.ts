@@ -5,7 +5,10 @@
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { Waited } from "../../core/traffic/patience.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
+import { healthRequestOf } from "./health-check.ts";
+import { Http2Pool } from "./http2-pool.ts";
 import { type ConnectionOwner, type ResponseReceiver, UpstreamConnection } from "./upstream-connection.ts";
+import type { UpstreamAddress } from "./upstream-pool.ts";
 
 /** A service that has just woken answers its health check first, and what waited for it a moment later. */
 const momentMs: SpanMs = 250;
@@ -16,7 +19,7 @@ const askEveryMs: SpanMs = 100;
 const nobody: ConnectionOwner = { idle: () => undefined, heard: () => undefined, closed: () => undefined };
 
 export class Pulse {
-  readonly #url: URL;
+  readonly #address: UpstreamAddress;
   readonly #path: string;
   /** When it last answered, and when it last took a connection. */
   #heardAt: InstantMs = Number.NEGATIVE_INFINITY;
@@ -25,12 +28,12 @@ export class Pulse {
   #notedAt: InstantMs = Number.NEGATIVE_INFINITY;
   #notedBefore: InstantMs = Number.NEGATIVE_INFINITY;
   #askedAt: InstantMs = Number.NEGATIVE_INFINITY;
-  #asked: UpstreamConnection | null = null;
+  #asked: Pick<UpstreamConnection, "abandon"> | null = null;
   /** Until the next question, or for the answer. */
   #timer: NodeJS.Timeout | null = null;
 
-  constructor(url: string, path: string) {
-    this.#url = new URL(url);
+  constructor(address: UpstreamAddress, path: string) {
+    this.#address = address;
     this.#path = path;
   }
 
@@ -61,12 +64,17 @@ export class Pulse {
 
   #ask(withinMs: SpanMs): void {
     this.#askedAt = monotonicNow();
-    const headers = ["host", this.#url.host, "connection", "close"];
+    const address = this.#address;
+    const request = healthRequestOf(address, this.#path);
+    const reached = () => {
+      this.#reachedAt = monotonicNow();
+    };
     const receiver: ResponseReceiver = {
-      request: { method: "GET", path: this.#path, headers, body: null, bodyLength: null },
-      sent: () => {
-        this.#reachedAt = monotonicNow();
-      },
+      request: address.protocol
+        ? request
+        : { ...request, headers: [...request.headers, "connection", "close"] },
+      connected: reached,
+      sent: reached,
       head: () => {
         this.heard();
         this.close();
@@ -80,7 +88,18 @@ export class Pulse {
       },
     };
     this.#timer = setTimeout(() => this.close(), withinMs);
-    this.#asked = new UpstreamConnection(this.#url, 0, nobody, receiver);
+    if (!address.protocol) {
+      this.#asked = new UpstreamConnection(address, 0, nobody, receiver);
+      return;
+    }
+    const pool = new Http2Pool(address, { ...nobody, bounds: { connections: 1, pending: 0 } });
+    const abandon = () => {
+      // Its failure must not end the next question.
+      receiver.failed = () => undefined;
+      pool.cut();
+    };
+    this.#asked = { abandon };
+    pool.send(receiver);
   }
 
   close(): void {

@@ -15,6 +15,7 @@ import type { AllowedRegions } from "../../core/traffic/sovereignty.ts";
 import { mergeRules, type UpstreamRules } from "../../core/traffic/upstream-rules.ts";
 import { Writes } from "../sql/writes.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
+import { type InstanceOptions, InstanceRoutes } from "./instance-routes.ts";
 import { type PlanRules, planRules } from "./plan-rules.ts";
 import { keyOf, type LaneWorld, TargetPicker } from "./target-picker.ts";
 import { Upstream } from "./upstream.ts";
@@ -24,7 +25,10 @@ export type TimedFault = Omit<EdgeFault, "forMs"> & { readonly until: InstantMs 
 
 export class ServicePlan {
   readonly name: string;
+  /** With one target for each instance. */
   route: ServiceRoute;
+  /** As the routing table has it. */
+  declared: ServiceRoute;
   rules: PlanRules;
   /** The target picker for requests without limits of their own. */
   readonly picker: TargetPicker;
@@ -51,6 +55,7 @@ export class ServicePlan {
     this.isDrainedInPart = isDrainedInPart(route);
     this.name = name;
     this.route = route;
+    this.declared = route;
     this.versions = versionsOf(route);
     this.rules = planRules(route.traffic);
     this.#world = world;
@@ -137,6 +142,9 @@ export class ServicePlans {
   readonly #limits: ConcurrencyRules;
   readonly #part: Part;
   readonly #sampling: SamplingWorld;
+  readonly #instances: InstanceRoutes;
+  /** Called when the upstreams have changed without a new table. */
+  onInstances: (() => void) | null = null;
   #world: LaneWorld | null = null;
   #only: ServicePlan | null = null;
 
@@ -147,7 +155,9 @@ export class ServicePlans {
     drainMs: number,
     limits: ConcurrencyRules = concurrencyRules,
     part: Part = whole,
+    instances: InstanceOptions = {},
   ) {
+    this.#instances = new InstanceRoutes(ownRegion, instances, (names) => this.#followInstances(names));
     this.#ownRegion = ownRegion;
     this.#metrics = metrics;
     this.#drainMs = drainMs;
@@ -196,16 +206,30 @@ export class ServicePlans {
     const touched = new Set<string>();
     for (const [name, route] of Object.entries(table.services)) {
       const plan = this.#plans.get(name);
-      if (plan?.route === route) continue;
-      this.#reroute(plan ?? this.#add(name, route, this.#world), plan?.route ?? null, route, touched);
+      if (plan?.declared === route) continue;
+      const followed = plan ?? this.#add(name, route, this.#world);
+      followed.declared = route;
+      this.#reroute(followed, plan?.route ?? null, this.#instances.expand(name, route), touched);
     }
     for (const [name, plan] of this.#plans) {
       if (Object.hasOwn(table.services, name)) continue;
       this.#plans.delete(name);
+      this.#instances.forget(name);
       for (const target of plan.route.targets) this.#leave(keyOf(target), plan, touched);
     }
     this.#only = this.#plans.size === 1 ? ([...this.#plans.values()][0] as ServicePlan) : null;
     for (const key of touched) this.#settle(key, table);
+    this.#instances.dropUnused();
+  }
+
+  #followInstances(names: Iterable<string>): void {
+    const touched = new Set<string>();
+    for (const name of names) {
+      const plan = this.#plans.get(name);
+      if (plan) this.#reroute(plan, plan.route, this.#instances.expand(name, plan.declared), touched);
+    }
+    for (const key of touched) this.#settle(key, (this.#world as LaneWorld).table);
+    this.onInstances?.();
   }
 
   /** Begins a slow start in regions that serve again, and drains those that no longer do. */
@@ -236,6 +260,9 @@ export class ServicePlans {
       const place = known ?? this.#open(key, target);
       // A new upstream of a running service begins with a slow start.
       if (!known && before) place.upstream.returned();
+      const isBeside = ({ region, isTrial }: Target) =>
+        region === target.region && isTrial === target.isTrial;
+      if (!known && place.upstream.isInstance && before?.targets.some(isBeside)) place.upstream.awaitCheck();
       place.plans.add(plan);
       touched.add(key);
     }
@@ -257,21 +284,29 @@ export class ServicePlans {
     }
     this.#places.delete(key);
     this.#upstreams.delete(key);
-    const state = table.regions[place.upstream.region];
+    const { region, url, isInstance } = place.upstream;
+    // Addresses of discovered instances seldom come back, so their series would pile up.
+    if (isInstance) this.#metrics.forget("holdfast_edge_breaker_open", { region, url });
+    const state = table.regions[region];
     // Requests in flight there must end now (SAFE-14). Those that are safe to repeat go to the current targets.
     if (state === "fenced" || state === "forbidden") place.upstream.destroy();
     else place.upstream.retire(this.#drainMs);
   }
 
-  close(): void {
+  async close(): Promise<void> {
     for (const upstream of this.#upstreams.values()) upstream.destroy();
+    await this.#instances.close();
   }
 
   #open(key: string, target: Target): Place {
     const plans = new Set<ServicePlan>();
-    const upstream = new Upstream(target, this.#limits, () => {
-      for (const plan of plans) plan.rearrange();
-    });
+    const upstream = new Upstream(
+      { ...target, tunnel: this.#instances.tunnelTo(target) },
+      this.#limits,
+      () => {
+        for (const plan of plans) plan.rearrange();
+      },
+    );
     const place = { upstream, plans };
     this.#upstreams.set(key, upstream);
     this.#places.set(key, place);

@@ -4,11 +4,13 @@
  * The order is computed on first use, so that a table that moves a thousand services takes effect at once.
  */
 
-import type { RegionState, RoutingTable, ServiceRoute, Target } from "../../core/model/routing.ts";
+import { groupBy } from "../../core/model/primitives/group-by.ts";
+import type { RegionState, RoutingTable, ServiceRoute } from "../../core/model/routing.ts";
 import type { InstantMs } from "../../core/model/time.ts";
 import type { Priority } from "../../core/model/traffic/degradation.ts";
 import { boundEjections } from "../../core/traffic/breaker.ts";
 import { orderTargets } from "../../core/traffic/choose.ts";
+import { type InstanceTarget, withoutBackups } from "../../core/traffic/endpoints/instances.ts";
 import { type Arrangement, arrange, draw, drawCheaper, ownerOf } from "../../core/traffic/levels.ts";
 import type { AllowedRegions } from "../../core/traffic/sovereignty.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
@@ -27,6 +29,9 @@ export interface LaneWorld {
 /** During a slow start the share of an upstream grows in steps of this length. */
 const rampStepMs = 100;
 
+/** After so many tries in a region another one comes first, so that a lost region does not cost a timeout for each of its instances. */
+const triesPerRegion = 2;
+
 const chance = Math.random;
 const anybody = (): boolean => true;
 
@@ -40,6 +45,8 @@ export class TargetPicker {
   /** When to compute the order again because of a slow start. */
   #until: InstantMs = Number.POSITIVE_INFINITY;
   #arrangement: Arrangement<Upstream> = { ordered: [], spill: [], levels: [], keyed: [] };
+  /** Healthy instance -> all healthy instances of its endpoint. */
+  #siblings: ReadonlyMap<Upstream, readonly Upstream[]> = new Map();
   readonly #costNow = (upstream: Upstream): number => upstream.costAt(monotonicNow());
   /** For tests: how often the order was computed. */
   arranged = 0;
@@ -83,17 +90,18 @@ export class TargetPicker {
   chooseIn(region: string, tried: readonly Upstream[], priority: Priority): Upstream | null {
     const fits = (each: Upstream) =>
       each.region === region && !tried.includes(each) && !each.isEjected && each.hasRoom(priority);
-    return this.#now().ordered.find(fits) ?? null;
+    return this.#firstOf(this.#now().ordered, fits);
   }
 
   /** The next upstream that is not in `tried`, or null. `key`: hash of the affinity key. */
   choose(tried: readonly Upstream[], key: number | null): Upstream | null {
     const arrangement = this.#now();
+    const fits = tried.length === 0 ? anybody : this.#worthTrying(tried);
     if (key !== null) {
-      const owner = ownerOf(arrangement, key, tried.length === 0 ? anybody : (each) => !tried.includes(each));
+      const owner = ownerOf(arrangement, key, fits);
       if (owner !== null) return owner;
     }
-    if (tried.length > 0) return arrangement.ordered.find((each) => !tried.includes(each)) ?? null;
+    if (tried.length > 0) return this.#firstOf(arrangement.ordered, fits);
     return this.#rules.byLatency
       ? drawCheaper(arrangement, chance, this.#costNow)
       : draw(arrangement, chance);
@@ -104,7 +112,23 @@ export class TargetPicker {
     const arrangement = this.#now();
     const fits = (upstream: Upstream) => !tried.includes(upstream) && upstream.hasRoom(priority);
     const owner = key === null ? null : ownerOf(arrangement, key, fits);
-    return owner ?? arrangement.spill.find(fits) ?? null;
+    return owner ?? this.#firstOf(arrangement.spill, fits);
+  }
+
+  #worthTrying(tried: readonly Upstream[]): (upstream: Upstream) => boolean {
+    const isUntried = (each: Upstream) => !tried.includes(each);
+    const isFresh = (each: Upstream) =>
+      isUntried(each) &&
+      !each.isEjected &&
+      tried.filter(({ region }) => region === each.region).length < triesPerRegion;
+    return this.#siblings.size > 0 && this.#arrangement.ordered.some(isFresh) ? isFresh : isUntried;
+  }
+
+  /** Any instance of the first endpoint that fits, so that retries and overflow do not all go to the same one. */
+  #firstOf(upstreams: readonly Upstream[], fits: (upstream: Upstream) => boolean): Upstream | null {
+    const first = upstreams.find(fits) ?? null;
+    const siblings = first && this.#siblings.get(first)?.filter(fits);
+    return siblings?.[Math.floor(chance() * siblings.length)] ?? first;
   }
 
   #now(): Arrangement<Upstream> {
@@ -127,7 +151,7 @@ export class TargetPicker {
       candidates.map(({ who }) => who.ejectedSince),
       this.#rules.ejectedShareMax,
     );
-    const arranged = candidates.map(({ target, who, ramp }, at) => ({
+    const judged = candidates.map(({ target, who, ramp }, at) => ({
       who,
       target,
       ramp,
@@ -135,6 +159,15 @@ export class TargetPicker {
       hash: who.hash,
       isEjected: who.isUnhealthy || (out[at] as boolean),
     }));
+    const arranged = withoutBackups(judged);
+    const instances = arranged.filter(({ who, isEjected }) => who.isInstance && !isEjected);
+    const endpoints = groupBy(instances, ({ target }) => `${target.region} ${target.isTrial}`);
+    this.#siblings = new Map(
+      [...endpoints.values()].flatMap((group) => {
+        const all = group.map(({ who }) => who);
+        return all.map((who) => [who, all] as const);
+      }),
+    );
     const limit = this.#limit;
     this.#arrangement = arrange(
       limit === null ? arranged : arranged.filter(({ target }) => limit.has(target.region)),
@@ -148,6 +181,8 @@ export class TargetPicker {
 }
 
 /** Region and URL, because one instance may serve two regions, such as a balancer between them. Each has its own breaker. */
-export function keyOf({ region, url }: Target): string {
-  return `${region} ${url}`;
+export function keyOf(target: InstanceTarget): string {
+  const { region, url, priority, healthPath, serverName, protocol, healthService, relays } = target;
+  if (priority === undefined) return `${region} ${url}`;
+  return JSON.stringify([region, url, healthPath, serverName, protocol, healthService, relays]);
 }

@@ -10,10 +10,12 @@
  * - UPSTREAM-4. A response counts even if the upstream sent it and closed the connection before it had read the whole request, as
  *   services do that refuse a long upload.
  */
-import { isIP, type Socket } from "node:net";
+import { isIP, Socket } from "node:net";
 import type { Readable } from "node:stream";
 import { connect as connectTls } from "node:tls";
+import { dialInstance, type InstanceAddress } from "../../host/instances/instance-dialer.ts";
 import { trustOfThisHost } from "../../host/network/certificate-authorities.ts";
+import type { CallBody } from "../clients/call-body.ts";
 import { ChunkedReader } from "../clients/chunked.ts";
 import { hasBareLineFeed } from "../clients/request-head.ts";
 import { type ParsedHead, parseResponseHead } from "../clients/response-head.ts";
@@ -23,7 +25,7 @@ import { isAcceptOf, type WebSocketEnd } from "../clients/websocket.ts";
 /** Node's own servers allow 16 KiB. */
 const headMaxBytes = 64 * 1024;
 /** Longer than any try waits, and shorter than the kernel's two minutes, in which a silent region would tie up all connections. */
-const connectWithinMs = 3000;
+export const connectWithinMs = 3000;
 /** Gunicorn closes an idle connection after 2 s and does not announce it. */
 const unannouncedMs = 1000;
 const headEnd = Buffer.from("\r\n\r\n");
@@ -41,19 +43,39 @@ export interface UpstreamRequest {
   readonly isOnce?: boolean;
   /** The `Sec-WebSocket-Key` of an upgrade request, which `headers` contain too. */
   readonly webSocketKey?: string | null;
+  /** It is a gRPC call. */
+  readonly isCall?: boolean;
+  /** The messages of a client's gRPC call; `body` is null then. */
+  readonly call?: CallBody;
+}
+
+/** What carries one request: an HTTP/1.1 connection, or an HTTP/2 stream. */
+export interface UpstreamChannel {
+  /** Ends the request without a further call to the receiver. */
+  abandon(): void;
+  resume(): void;
+  /** Whether a part of a streamed body was sent, or one of the answer came, since the last call. */
+  hasMoved(): boolean;
+  /** Whether the upstream waits for the rest of a streamed body, which the client has not sent yet. */
+  readonly isStarved: boolean;
 }
 
 export interface ResponseReceiver {
   /** Part of the receiver, so that a queue of receivers is enough. */
   readonly request: UpstreamRequest;
   /** Called just before the first byte is sent. */
-  sent(connection: UpstreamConnection): void;
+  sent(connection: UpstreamChannel): void;
+  /** The upstream has accepted an HTTP/2 connection, on which the request is sent later. */
+  connected?(): void;
+  /** After `sent`: the upstream has refused the request unread. This is the last call. */
+  refused?(): void;
   /** An interim response, such as 103 (Early Hints). */
   interim?(head: ParsedHead): void;
   head(head: ParsedHead): void;
   /** False: pause until `resume`. */
   chunk(bytes: Buffer): boolean;
-  end(): void;
+  /** `trailers`: of an HTTP/2 response, names and values in turn. */
+  end(trailers?: readonly string[]): void;
   /** The upstream has accepted a WebSocket; `first` came with its response. The socket belongs to the receiver now. */
   switched(head: ParsedHead, end: WebSocketEnd, first: Buffer | null): void;
   /** There is no connection, or it broke; `unreadable`: the answer is no valid HTTP, and why. This is the last call. */
@@ -68,11 +90,13 @@ export interface ConnectionOwner {
   closed(connection: UpstreamConnection): void;
 }
 
-export class UpstreamConnection {
-  readonly #socket: Socket;
+export class UpstreamConnection implements UpstreamChannel {
+  #socket: Socket;
   readonly #owner: ConnectionOwner;
   #receiver: ResponseReceiver | null;
   readonly #connectTimer: NodeJS.Timeout;
+  /** False: the socket is a tunnel, perhaps with TLS inside TLS. */
+  readonly #isDirect: boolean;
   #isClosed = false;
   #isRequestSent = true;
   /** Bytes of a streamed body that were sent; and of the body and the answer together, how many `hasMoved` has seen. */
@@ -92,34 +116,65 @@ export class UpstreamConnection {
   certainMs = unannouncedMs;
   idleSince = 0;
 
-  constructor(url: URL, keepAliveMs: number, owner: ConnectionOwner, first: ResponseReceiver) {
+  constructor(
+    address: InstanceAddress,
+    keepAliveMs: number,
+    owner: ConnectionOwner,
+    first: ResponseReceiver,
+  ) {
     this.#owner = owner;
     this.#receiver = first;
+    this.#isDirect = address.tunnel === undefined;
     this.keepAliveMs = keepAliveMs;
+    this.#connectTimer = setTimeout(() => this.destroy(), connectWithinMs);
+    if (address.tunnel === undefined) {
+      this.#socket = this.#connect(address);
+      return;
+    }
+    // It stands in until the tunnel is open, and closing it ends the attempt.
+    const dialing = new AbortController();
+    this.#socket = new Socket().once("close", () => dialing.abort());
+    dialInstance(address, "http/1.1", dialing.signal).then(
+      (socket) => {
+        if (this.#isClosed) return void socket.destroy();
+        this.#socket = this.#watch(socket.on("data", (bytes: Buffer) => this.#read(bytes)));
+        this.#connected();
+      },
+      () => this.destroy(),
+    );
+  }
+
+  #connect({ url: text, serverName }: InstanceAddress): Socket {
+    const url = new URL(text);
     const host = url.hostname.replace(/^\[|\]$/g, "");
     const isTls = url.protocol === "https:";
     const port = Number(url.port || (isTls ? 443 : 80));
     const onBytes = (bytes: Buffer) => this.#read(bytes);
     const options = { host, port, noDelay: true, keepAlive: true, keepAliveInitialDelay: 10_000 };
-    this.#socket = isTls
+    const servername = serverName ?? host;
+    const socket = isTls
       ? connectTls({
           host,
           port,
           // RFC 6066, section 3: an IP address is no server name. The certificate is still checked against `host`.
-          ...(isIP(host) === 0 && { servername: host }),
+          ...(isIP(servername) === 0 && { servername }),
           ALPNProtocols: ["http/1.1"],
           secureContext: trustOfThisHost(),
         }).on("data", onBytes)
       : connectWithSlab(options, onBytes);
-    this.#connectTimer = setTimeout(() => this.destroy(), connectWithinMs);
-    this.#socket
-      .on(isTls ? "secureConnect" : "connect", () => {
-        clearTimeout(this.#connectTimer);
-        if (this.#receiver) this.#send(this.#receiver);
-      })
+    return this.#watch(socket.on(isTls ? "secureConnect" : "connect", () => this.#connected()));
+  }
+
+  #watch(socket: Socket): Socket {
+    return socket
       .on("end", () => this.#ended())
       .on("error", () => this.destroy())
       .on("close", () => this.destroy());
+  }
+
+  #connected(): void {
+    clearTimeout(this.#connectTimer);
+    if (this.#receiver) this.#send(this.#receiver);
   }
 
   /** Sends the next request. Only for a connection that was reported idle. */
@@ -152,7 +207,6 @@ export class UpstreamConnection {
     this.#socket.resume();
   }
 
-  /** Whether a part of a streamed body was sent, or one of the answer came, since the last call. */
   hasMoved(): boolean {
     const movedBytes = this.#fedBytes + this.#socket.bytesRead;
     const hasMoved = this.#seenBytes < movedBytes;
@@ -160,7 +214,6 @@ export class UpstreamConnection {
     return hasMoved;
   }
 
-  /** Whether the upstream waits for the rest of a streamed body, which the client has not sent yet. */
   get isStarved(): boolean {
     return !this.#isRequestSent && !this.#socket.writableNeedDrain;
   }
@@ -170,7 +223,7 @@ export class UpstreamConnection {
     if (!error || this.#isClosed) return;
     // UPSTREAM-2.
     this.#isRequestSent = false;
-    if (readReceived(this.#socket, (bytes) => this.#read(bytes))) this.#ended();
+    if (this.#isDirect && readReceived(this.#socket, (bytes) => this.#read(bytes))) this.#ended();
   };
 
   #send(receiver: ResponseReceiver): void {

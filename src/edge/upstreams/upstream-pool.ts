@@ -1,5 +1,8 @@
 /** The connections to one upstream: a limited number, most recently used first, with a limited queue. */
+import type { InstanceGroup } from "../../core/model/traffic/instances.ts";
+import type { InstanceAddress } from "../../host/instances/instance-dialer.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
+import { Http2Pool } from "./http2-pool.ts";
 import { type ConnectionOwner, type ResponseReceiver, UpstreamConnection } from "./upstream-connection.ts";
 
 /** Node's servers close a connection after 5 s without a request by default. */
@@ -15,8 +18,12 @@ export interface PoolBounds {
   readonly countsStreaming: boolean;
 }
 
+export interface UpstreamAddress extends InstanceAddress, Pick<InstanceGroup, "protocol" | "healthService"> {}
+
 export class UpstreamPool implements ConnectionOwner {
-  readonly #url: URL;
+  readonly #address: UpstreamAddress;
+  /** null: the upstream speaks HTTP/1.1. WebSockets always use that. */
+  readonly #http2: Http2Pool | null;
   readonly #all = new Set<UpstreamConnection>();
   readonly #idle: UpstreamConnection[] = [];
   readonly #queue = new Set<ResponseReceiver>();
@@ -29,9 +36,10 @@ export class UpstreamPool implements ConnectionOwner {
   /** Called when an answer begins. */
   readonly heard: () => void;
 
-  constructor(url: string, bounds: PoolBounds, heard: () => void = () => undefined) {
+  constructor(address: UpstreamAddress, bounds: PoolBounds, heard: () => void = () => undefined) {
     this.heard = heard;
-    this.#url = new URL(url);
+    this.#address = address;
+    this.#http2 = address.protocol ? new Http2Pool(address, this) : null;
     this.bounds = bounds;
     this.#sweeper = setInterval(() => this.#sweep(), sweepEveryMs);
     this.#sweeper.unref();
@@ -40,6 +48,10 @@ export class UpstreamPool implements ConnectionOwner {
   send(receiver: ResponseReceiver): void {
     if (this.#isClosed) {
       receiver.failed();
+      return;
+    }
+    if (this.#http2 !== null && !receiver.request.webSocketKey) {
+      this.#http2.send(receiver);
       return;
     }
     const now = monotonicNow();
@@ -63,6 +75,7 @@ export class UpstreamPool implements ConnectionOwner {
   /** Removes a request that was not sent. The next one gets the connection that is being made for it. */
   withdraw(receiver: ResponseReceiver): void {
     this.#queue.delete(receiver);
+    this.#http2?.withdraw(receiver);
   }
 
   /** Connections that wait for somebody else than the upstream: see `Try`. */
@@ -88,6 +101,7 @@ export class UpstreamPool implements ConnectionOwner {
     for (const connection of this.#idle.splice(0)) connection.destroy();
     for (const receiver of this.#queue) receiver.failed();
     this.#queue.clear();
+    this.#http2?.retire();
   }
 
   destroy(): void {
@@ -98,6 +112,7 @@ export class UpstreamPool implements ConnectionOwner {
   /** Closes all connections, with their requests in flight. */
   cut(): void {
     for (const connection of this.#all) connection.destroy();
+    this.#http2?.cut();
   }
 
   // --- ConnectionOwner ---
@@ -130,7 +145,7 @@ export class UpstreamPool implements ConnectionOwner {
   }
 
   #open(receiver: ResponseReceiver): void {
-    this.#all.add(new UpstreamConnection(this.#url, keepAliveMs, this, receiver));
+    this.#all.add(new UpstreamConnection(this.#address, keepAliveMs, this, receiver));
   }
 
   #takeQueued(): ResponseReceiver | null {
@@ -143,6 +158,7 @@ export class UpstreamPool implements ConnectionOwner {
 
   #sweep(): void {
     const now = monotonicNow();
+    this.#http2?.sweep(now);
     for (const connection of this.#idle.filter(
       ({ idleSince, keepAliveMs: lastsMs }) => lastsMs <= now - idleSince,
     ))

@@ -1,6 +1,5 @@
 /** One instance of a service as the edge sees it: its connections, circuit breaker, concurrency limit, and health checks. */
 
-import type { Target } from "../../core/model/routing.ts";
 import type { InstantMs } from "../../core/model/time.ts";
 import type { Priority } from "../../core/model/traffic/degradation.ts";
 import {
@@ -12,7 +11,7 @@ import {
   isOpen,
   mayProbe,
 } from "../../core/traffic/breaker.ts";
-import { afterCheck, type Checked, unchecked } from "../../core/traffic/check.ts";
+import { afterCheck, type Checked, instanceChecks, unchecked, unproven } from "../../core/traffic/check.ts";
 import {
   afterAnswer,
   type ConcurrencyLimit,
@@ -20,6 +19,7 @@ import {
   firstLimit,
   mayEnter,
 } from "../../core/traffic/concurrency.ts";
+import type { InstanceTarget } from "../../core/traffic/endpoints/instances.ts";
 import { afterLatency, costOf, type Latency, unknownLatency } from "../../core/traffic/latency.ts";
 import { Pace } from "../../core/traffic/pace.ts";
 import { rampAt } from "../../core/traffic/ramp.ts";
@@ -29,7 +29,7 @@ import { monotonicNow } from "../../host/monotonic.ts";
 import type { AttemptTarget } from "./attempt.ts";
 import { HealthCheck } from "./health-check.ts";
 import { Pulse } from "./pulse.ts";
-import { UpstreamPool } from "./upstream-pool.ts";
+import { type UpstreamAddress, UpstreamPool } from "./upstream-pool.ts";
 
 const probeTimeoutMs = 1000;
 /** Kinds of requests whose pace is known. Most services have some dozens. */
@@ -39,6 +39,8 @@ export class Upstream implements AttemptTarget {
   readonly url: string;
   readonly region: string;
   readonly hash: number;
+  /** Whether it is one of the instances of an endpoint. */
+  readonly isInstance: boolean;
   readonly pool: UpstreamPool;
   readonly pulse: Pulse;
   /** Of all requests, and of each kind. */
@@ -63,8 +65,9 @@ export class Upstream implements AttemptTarget {
   #asking: Promise<boolean> | null = null;
 
   /** `onTurned` is called when the upstream is ejected and when it is back. */
-  constructor(target: Target, limits: ConcurrencyRules, onTurned: () => void) {
+  constructor(target: InstanceTarget & UpstreamAddress, limits: ConcurrencyRules, onTurned: () => void) {
     this.url = target.url;
+    this.isInstance = target.priority !== undefined;
     this.#limits = limits;
     const limit = Math.max(limits.least, Math.min(limits.most, firstLimit.limit));
     this.#limit = { ...firstLimit, limit };
@@ -72,22 +75,29 @@ export class Upstream implements AttemptTarget {
     this.hash = hashOf(`${target.region} ${target.url}`);
     this.#healthPath = target.healthPath;
     this.#onTurned = onTurned;
-    this.pulse = new Pulse(target.url, target.healthPath);
-    this.pool = new UpstreamPool(target.url, plainRules.bulkhead, () => this.pulse.heard());
-    this.#check = new HealthCheck(target.url, target.region);
+    this.pulse = new Pulse(target, target.healthPath);
+    this.pool = new UpstreamPool(target, plainRules.bulkhead, () => this.pulse.heard());
+    this.#check = new HealthCheck(target, target.region);
   }
 
   /** Applies the merged rules of the services that use the upstream. */
-  follow(rules: UpstreamRules): void {
+  follow(asked: UpstreamRules): void {
     const before = this.#rules;
+    const rules = this.isInstance && asked.checks === null ? { ...asked, checks: instanceChecks } : asked;
     if (before === rules) return;
     this.#rules = rules;
     this.pool.bounds = rules.bulkhead;
     if (JSON.stringify(before.checks) === JSON.stringify(rules.checks)) return;
     if (rules.checks === null) this.#turnChecked(unchecked);
-    this.#check.repeat(rules.checks, this.#healthPath, (passed) => {
+    const tell = (passed: boolean) => {
       if (this.#rules.checks) this.#turnChecked(afterCheck(this.#checked, passed, this.#rules.checks));
-    });
+    };
+    this.#check.repeat(rules.checks, this.#healthPath, tell, this.isInstance);
+  }
+
+  /** See `unproven`. */
+  awaitCheck(): void {
+    this.#checked = unproven;
   }
 
   get isEjected(): boolean {

@@ -48,6 +48,12 @@ export function beginRollout(
       'an agent was never heard, or it or its fencer is of a version that cannot take a topology while it runs: "holdfast status" shows which',
     );
   if (typeof next === "string") return problem("HOLDFAST_REQUEST_INVALID", next);
+  // FORMAT-3
+  if (hasInstances(next) && !hasInstances(topology) && !everyAgentReads(withoutAwaited(state), "instances"))
+    return problem(
+      "HOLDFAST_REQUEST_CONFLICT",
+      'several instances per region, discover, private and protocol need version 0.4 of every agent and edge: "holdfast status" shows which is older or silent',
+    );
   const agents = agentsOf(state, clock.now());
   const silentMs = 2 * Math.max(topology.profile.leaseMs, next.profile.leaseMs);
   const alive = votersOf(topology).filter((name) => (agents[name]?.silentForMs ?? silentMs) < silentMs);
@@ -73,6 +79,12 @@ export function beginRollout(
     confirmedBy: "",
     ended: null,
   };
+}
+
+function hasInstances({ services }: Topology): boolean {
+  return services.some(({ endpoints, versions = [] }) =>
+    [...endpoints, ...versions].some((one) => one.instances),
+  );
 }
 
 /** The rollout as a person wants it: confirmed, or taken back. */

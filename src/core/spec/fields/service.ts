@@ -1,5 +1,6 @@
 /** The fields of a `Service`: what it promises, where it runs, and what edges do with its requests. */
 import { byDefault, choice, duration, list, map, object, optional, required } from "../decoding/shape.ts";
+import { endpointFields, httpPath } from "./endpoints.ts";
 import { requestLimits, trafficFields } from "./traffic.ts";
 
 const name = { kind: "name" } as const;
@@ -11,12 +12,6 @@ const origin = (example: string) => ({ kind: "origin", example }) as const;
 const integer = (min: number, max: number, example: number) =>
   ({ kind: "integer", min, max, example }) as const;
 const amount = (max: number, example: number) => ({ kind: "number", min: 0, max, example }) as const;
-const httpPath = {
-  kind: "text",
-  pattern: "^/[\\x21-\\x7e]*$",
-  fits: "a path that begins with /",
-  example: "/healthz",
-} as const;
 const headerName = {
   kind: "text",
   pattern: "^[A-Za-z0-9!#$%&'*+.^_`|~-]+$",
@@ -170,22 +165,7 @@ export const serviceKind = object({
     "{}",
     "Load that the service brings.",
   ),
-  endpoints: required(
-    list(
-      object({
-        region: required(region, "Region in which it runs: an allowed region, once for each version."),
-        url: required(origin("http://10.1.0.7:8080"), "Scheme, host and port, without a path."),
-        healthPath: byDefault(httpPath, "/healthz", "Path that answers 200 while the instance can serve."),
-        weight: byDefault(amount(1_000_000, 1), "1", "Share of traffic relative to the others, 0 or more."),
-        version: optional(
-          { kind: "value", example: "2.1" },
-          "What runs there. A second endpoint of a region names another version, and gets requests only when a [plan](../guide/canary-releases.md) or an operator routes them there.",
-        ),
-      }),
-      1,
-    ),
-    "Its instances, one per region. Of several versions in a region the first is in use.",
-  ),
+  ...endpointFields,
   journeys: byDefault(
     list(
       object({

@@ -17,9 +17,7 @@ export function doubles(drafts: Drafts): readonly Breach[] {
     ...drafts.Topology.slice(1).map((draft) => second(drafts, draft)),
     ...repeated(membersOf(drafts)),
     ...drafts.Service.flatMap((service) =>
-      [endpointsOf, urlsOf, journeysOf, dependenciesOf, classesOf, levelsOf].flatMap((of) =>
-        repeated(of(service)),
-      ),
+      [urlsOf, journeysOf, dependenciesOf, classesOf, levelsOf].flatMap((of) => repeated(of(service))),
     ),
   ];
 }
@@ -97,22 +95,6 @@ function membersOf(drafts: Drafts): readonly Unique[] {
   );
 }
 
-function endpointsOf(draft: Draft<"Service">): readonly Unique[] {
-  return (draft.spec.endpoints ?? []).flatMap((endpoint, index) =>
-    endpoint?.region === undefined
-      ? []
-      : [
-          {
-            draft,
-            path: ["spec", "endpoints", index, "region"],
-            key: `${endpoint.region} ${endpoint.version ?? ""}`,
-            what: `an endpoint in region ${quote(endpoint.region)}${endpoint.version ? ` with version ${endpoint.version}` : ""}`,
-            hint: "a service has one endpoint per region and version; put a load balancer behind it for several instances",
-          },
-        ],
-  );
-}
-
 function urlsOf(draft: Draft<"Service">): readonly Unique[] {
   return (draft.spec.endpoints ?? []).flatMap((endpoint, index) =>
     endpoint?.url === undefined
@@ -121,11 +103,12 @@ function urlsOf(draft: Draft<"Service">): readonly Unique[] {
           {
             draft,
             path: ["spec", "endpoints", index, "url"],
-            key: endpoint.url.toLowerCase(),
+            // Each region has its own private addresses, and the same name may mean its own instances.
+            key: `${endpoint.private ? endpoint.region : ""} ${endpoint.url.toLowerCase()}`,
             what: `the endpoint ${endpoint.url}`,
             hint: isLocal(parseOrigin(endpoint.url)?.host ?? "")
               ? "edges in all regions use this address, and each would connect to its own host: write an address that all can reach"
-              : "two regions with the same instance do not survive its loss",
+              : "list each instance once, or set private where each region has its own instances under this address",
           },
         ],
   );

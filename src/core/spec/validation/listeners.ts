@@ -118,7 +118,7 @@ function endpointsOf(drafts: Drafts, machines: Machines): readonly Listener[] {
   return drafts.Service.flatMap((draft) =>
     (draft.spec.endpoints ?? []).flatMap((endpoint, index): readonly Listener[] => {
       const address = endpoint?.url === undefined ? null : parseOrigin(endpoint.url);
-      if (address === null) return [];
+      if (address === null || endpoint?.discover || endpoint?.private) return [];
       const machine = machines.of(endpoint?.region, [address.host]);
       return [{ draft, path: ["spec", "endpoints", index, "url"], address, machine }];
     }),

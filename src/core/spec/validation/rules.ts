@@ -10,6 +10,7 @@ import { folders } from "./directory-conflicts.ts";
 import { dnsBreaches } from "./dns-rules.ts";
 import { doubles } from "./duplicates.ts";
 import { servingBreaches } from "./edge-rules.ts";
+import { endpointBreaches } from "./endpoint-rules.ts";
 import { takenTwice } from "./listeners.ts";
 import { isThere, mayServe } from "./may-serve.ts";
 import { postgresBreaches } from "./postgres-rules.ts";
@@ -30,6 +31,7 @@ export function breaches(drafts: Drafts, baseDir: string): readonly Breach[] {
     ...sharedBreaches(drafts),
     ...withoutAgent(drafts),
     ...services(drafts),
+    ...endpointBreaches(drafts),
     ...degradations(drafts),
     ...servingBreaches(drafts),
     ...dnsBreaches(drafts),

@@ -42,7 +42,12 @@ function asked(drafts: Drafts, isEntered: (region: string | undefined) => boolea
   const found: Asked[] = [];
   for (const draft of drafts.Region) found.push([draft, ["spec", "agent"], draft.spec.agent?.host, agents]);
   for (const draft of drafts.Edge)
-    if (drafts.Region.some(({ name, spec }) => name === draft.spec.region && spec.agent === null))
+    if (
+      drafts.Region.some(({ name, spec }) => name === draft.spec.region && spec.agent === null) ||
+      drafts.Service.some(({ spec }) =>
+        spec.endpoints?.some((endpoint) => endpoint?.private && endpoint.region === draft.spec.region),
+      )
+    )
       found.push([draft, ["spec", "admin"], draft.spec.admin?.host, agents]);
   for (const draft of drafts.DataStore) {
     const members = draft.spec.members ?? [];
@@ -54,7 +59,7 @@ function asked(drafts: Drafts, isEntered: (region: string | undefined) => boolea
   }
   for (const draft of drafts.Service)
     for (const [at, endpoint] of (draft.spec.endpoints ?? []).entries())
-      if (endpoint?.url !== undefined && isEntered(endpoint.region))
+      if (endpoint?.url !== undefined && !endpoint.private && isEntered(endpoint.region))
         found.push([draft, ["spec", "endpoints", at, "url"], parseOrigin(endpoint.url)?.host, entering]);
   return found;
 }

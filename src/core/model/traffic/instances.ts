@@ -1,0 +1,65 @@
+/** The instances behind an endpoint of a service: where they are listed, how they are reached, and which protocol they speak. */
+
+/** One entry of `endpoints` in `holdfast.yaml`: an instance, or a DNS name for several. */
+export interface InstanceSource {
+  readonly url: string;
+  readonly healthPath: string;
+  /** Of each instance, relative to the others of the endpoint; 0: it gets no requests. */
+  readonly weight: number;
+  /** Absent: `url` is the instance. `unknown`: a word of a newer version (FORMAT-2). */
+  readonly discover?: "addresses" | "srv" | "unknown" | undefined;
+  /** `address:port` of DNS servers. Absent: the host's resolver. */
+  readonly nameservers?: readonly string[] | undefined;
+}
+
+/** What endpoints and routing targets have in common. All of it is absent for one HTTP/1.1 instance that every region reaches. */
+export interface InstanceGroup {
+  readonly instances?: readonly InstanceSource[] | undefined;
+  /** Admin addresses of the region's edges, through which other regions reach the instances. Absent: they connect directly. */
+  readonly relays?: readonly { readonly host: string; readonly port: number }[] | undefined;
+  /** Absent: HTTP/1.1. */
+  readonly protocol?: "http2" | "grpc" | "unknown" | undefined;
+  /** The service that gRPC health checks name. Absent: the server as a whole. */
+  readonly healthService?: string | undefined;
+}
+
+export interface RegionalGroup extends InstanceGroup {
+  readonly region: string;
+}
+
+export interface Instance {
+  /** With an IP address if the instance was discovered. */
+  readonly url: string;
+  /** The name in its certificate and in the `Host` of health checks. Absent: the host of `url`. */
+  readonly serverName?: string | undefined;
+  readonly healthPath: string;
+  /** Above 0. */
+  readonly weight: number;
+  /** As in SRV records: an instance gets requests only while none with a lower number is healthy. */
+  readonly priority: number;
+}
+
+/** Full gRPC method names, such as `/shop.Orders/Get*`. */
+export interface GrpcMethods {
+  readonly readOnly: readonly string[];
+  readonly idempotent: readonly string[];
+}
+
+/** Equal for groups with the same instances, in every process. */
+export function groupKey({ region, instances = [] }: RegionalGroup): string {
+  const sources = instances.map(({ url, healthPath, weight, discover = "", nameservers = [] }) =>
+    [url, healthPath, weight, discover, ...nameservers].join(" "),
+  );
+  return [region, ...sources].join("\n");
+}
+
+/** The name that the certificates of discovered instances must have. The targets of SRV records are not trusted (RFC 6125, section 6.2.1). */
+export function serverNameOf({ url, discover }: InstanceSource): string {
+  const host = url.replace(/^https?:\/\/|:\d+$/g, "");
+  return discover === "srv" ? host.replace(/^(_[^.]*\.)+/, "") : host;
+}
+
+/** Whether an edge before 0.4, which knows only the `url` of a target, would reach a right instance there. */
+export function isReachedByUrl({ instances, relays, protocol }: InstanceGroup): boolean {
+  return relays === undefined && protocol === undefined && instances?.[0]?.discover !== "srv";
+}

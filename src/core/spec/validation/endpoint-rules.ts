@@ -1,0 +1,74 @@
+/** Checks that the instances of each service can be found and reached as the file says. */
+import { parseIp } from "../../model/traffic/network.ts";
+import { quote } from "../decoding/scalar.ts";
+import { isAnyAddress, parseOrigin } from "../decoding/units.ts";
+import type { Breach, Draft, Drafts } from "../draft.ts";
+
+export function endpointBreaches(drafts: Drafts): readonly Breach[] {
+  return drafts.Service.flatMap((draft) => [
+    ...discoveryBreaches(draft),
+    ...privateBreaches(draft, drafts),
+    ...protocolBreaches(draft, drafts),
+  ]);
+}
+
+function discoveryBreaches(draft: Draft<"Service">): readonly Breach[] {
+  const found: Breach[] = [];
+  for (const [index, endpoint] of (draft.spec.endpoints ?? []).entries()) {
+    const report = (field: string, message: string, hint: string) =>
+      found.push({ draft, path: ["spec", "endpoints", index, field], message, hint });
+    const { url = "", discover, nameservers } = endpoint ?? {};
+    const host = parseOrigin(url)?.host ?? "";
+    if (discover && parseIp(host) !== null)
+      report("url", `${host} is an address, and has no DNS records`, "write a DNS name, or remove discover");
+    else if (discover === "srv" && /:\d+$/.test(url))
+      report("url", "SRV records name the port of each instance", `remove it: ${url.replace(/:\d+$/, "")}`);
+    if (nameservers && discover === null)
+      report("nameservers", "nameservers has no effect without discover", "add discover: addresses or srv");
+    for (const server of nameservers ?? [])
+      if (server?.host !== undefined && parseIp(server.host) === null)
+        report("nameservers", `the DNS server ${server.host} is no IP address`, "write its IP address");
+  }
+  return found;
+}
+
+function privateBreaches(draft: Draft<"Service">, { Edge, Router }: Drafts): readonly Breach[] {
+  const endpoints = draft.spec.endpoints ?? [];
+  return endpoints.flatMap((endpoint, index): readonly Breach[] => {
+    const region = endpoint?.region;
+    if (!endpoint?.private || region === undefined) return [];
+    const at = { draft, path: ["spec", "endpoints", index, "private"] };
+    if (endpoints.some((one) => one?.region === region && one.version === endpoint.version && !one.private)) {
+      const message = `only some instances in ${quote(region)} are private`;
+      return [{ ...at, message, hint: "set private on all entries of a region and version, or on none" }];
+    }
+    const edges = Edge.filter(({ spec }) => spec.region === region);
+    if (edges.length === 0) {
+      const message = `region ${quote(region)} has no edge through which other regions could reach its instances`;
+      return [{ ...at, message, hint: "add an Edge to the region, or remove private" }];
+    }
+    const unnamed = edges.find(({ spec }) => isAnyAddress(spec.admin?.host ?? ""));
+    if (unnamed) {
+      const message = `other regions cannot connect to ${unnamed.spec.admin?.host}, the admin address of ${unnamed.name}`;
+      const first = { draft: unnamed, path: ["spec", "admin"], label: "the edge" };
+      return [{ ...at, message, hint: "write an admin address that all regions can reach", first }];
+    }
+    const router = Router.find(({ spec }) => spec.region !== region);
+    if (!router) return [];
+    const message = `HAProxy cannot reach the private instances of ${quote(region)} from another region`;
+    const hint = "replace the Router with an Edge, or write an address that all regions can reach";
+    return [{ ...at, message, hint, first: { draft: router, path: ["kind"], label: "the data plane" } }];
+  });
+}
+
+function protocolBreaches(draft: Draft<"Service">, { Router: [router] }: Drafts): readonly Breach[] {
+  const { protocol, grpc } = draft.spec;
+  if (grpc && protocol !== undefined && protocol !== "grpc") {
+    const message = "grpc has no effect without protocol: grpc";
+    return [{ draft, path: ["spec", "grpc"], message, hint: "add protocol: grpc" }];
+  }
+  if (!router || !protocol || protocol === "http1") return [];
+  const message = `Holdfast configures HAProxy for HTTP/1.1 services only, not for ${protocol}`;
+  const first = { draft: router, path: ["kind"], label: "the data plane" };
+  return [{ draft, path: ["spec", "protocol"], message, hint: "replace the Router with an Edge", first }];
+}

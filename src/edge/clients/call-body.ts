@@ -1,0 +1,85 @@
+/**
+ * The request messages of a gRPC call. They are passed on as they arrive, because a client may wait for a response before it sends more.
+ *
+ * - CALL-1. They are also kept until the response begins, up to the size of a buffered HTTP body, so that another try can send them again.
+ */
+import type { Readable, Writable } from "node:stream";
+import type { InstantMs } from "../../core/model/time.ts";
+import { monotonicNow } from "../../host/monotonic.ts";
+import { bodyWholeUpToBytes } from "./client-limits.ts";
+
+/** Each piece may keep a whole read buffer in memory. */
+const piecesMax = 1024;
+
+/** The memory for buffered bodies that the streams of one client share. */
+export interface BodyBudget {
+  readonly mayKeep: boolean;
+  keeps(bytes: number): void;
+}
+
+export class CallBody {
+  readonly #source: Readable;
+  readonly #budget: BodyBudget;
+  #pieces: Buffer[] = [];
+  #keptBytes = 0;
+  #sink: Writable | null = null;
+  /** CALL-1 */
+  isReplayable = true;
+  /** When the client sent its last message; null: it may send more. */
+  completeAt: InstantMs | null = null;
+  onComplete: (() => void) | null = null;
+
+  constructor(source: Readable, budget: BodyBudget) {
+    this.#source = source;
+    this.#budget = budget;
+    source.on("data", (bytes: Buffer) => this.#take(bytes));
+  }
+
+  /** The client has half-closed its stream. A reset is no such end. */
+  complete(): void {
+    this.completeAt = monotonicNow();
+    this.#sink?.end();
+    this.onComplete?.();
+  }
+
+  /** Sends all messages, from the first one on. Replaces the sink of an earlier try. */
+  sendTo(sink: Writable): void {
+    this.#sink = sink;
+    for (const piece of this.#pieces) sink.write(piece);
+    if (this.completeAt !== null) {
+      sink.end();
+      return;
+    }
+    if (this.#isFull) this.release();
+    sink.on("drain", () => this.#source.resume());
+    if (!sink.writableNeedDrain) this.#source.resume();
+  }
+
+  detach(sink: Writable): void {
+    if (this.#sink === sink) this.#sink = null;
+  }
+
+  /** No other try will follow. */
+  release(): void {
+    this.isReplayable = false;
+    this.#pieces = [];
+    this.#budget.keeps(-this.#keptBytes);
+    this.#keptBytes = 0;
+  }
+
+  get #isFull(): boolean {
+    return bodyWholeUpToBytes < this.#keptBytes || piecesMax < this.#pieces.length || !this.#budget.mayKeep;
+  }
+
+  #take(bytes: Buffer): void {
+    if (this.#sink?.write(bytes) === false) this.#source.pause();
+    if (!this.isReplayable) return;
+    this.#pieces.push(bytes);
+    this.#keptBytes += bytes.length;
+    this.#budget.keeps(bytes.length);
+    if (!this.#isFull) return;
+    // While the call is held, flow control makes the client wait.
+    if (this.#sink === null) this.#source.pause();
+    else this.release();
+  }
+}

@@ -1,0 +1,125 @@
+/**
+ * Lets edges and agents of other regions reach the private instances of this one, at the admin address.
+ *
+ * `GET /v1/instances/KEY` lists the instances of an endpoint, and `CONNECT ADDRESS` opens a tunnel to one of them. The relay copies bytes
+ * only, so the edge that took a request balances, checks, holds and retries as it does for any instance.
+ *
+ * - RELAY-3. The relay serves only edges and agents of its topology, over mutual TLS.
+ * - RELAY-4. It connects only to current instances that the routing table lists as private in its region.
+ */
+import type { IncomingMessage } from "node:http";
+import { connect, type Socket } from "node:net";
+import type { RoutingTable, Target } from "../core/model/routing.ts";
+import type { SpanMs } from "../core/model/time.ts";
+import { Discovery } from "../host/instances/discovery.ts";
+import { authorityOf, relayPathOf } from "../host/instances/relay-client.ts";
+import type { LiveTrust } from "../host/trust/live-trust.ts";
+import { whyNot } from "../host/trust/peer.ts";
+import { askerOf } from "../host/trust/serve-both.ts";
+import type { Metrics } from "./telemetry/metrics.ts";
+
+/** Shorter than the client of the relay waits, so that it can tell a silent instance from a silent edge. */
+const withinMs: SpanMs = 1000;
+
+export class Relay {
+  readonly #region: string;
+  readonly #trust: LiveTrust;
+  readonly #tunnelsMax: number;
+  readonly #discovery: Discovery;
+  readonly #tunnels = new Set<Socket>();
+  /** By path. */
+  #groups = new Map<string, Target>();
+  /** `host:port` of all instances; null: it must be computed again. */
+  #allowed: ReadonlySet<string> | null = null;
+
+  constructor(region: string, trust: LiveTrust, file: string, tunnelsMax: number, metrics: Metrics) {
+    this.#region = region;
+    this.#trust = trust;
+    this.#tunnelsMax = tunnelsMax;
+    const onChange = () => {
+      this.#allowed = null;
+    };
+    this.#discovery = new Discovery({ ownRegion: region, relay: null, file, onChange });
+    metrics.gauge("holdfast_edge_relay_tunnels", {}, () => this.#tunnels.size);
+  }
+
+  follow({ services }: RoutingTable): void {
+    const own = Object.values(services)
+      .flatMap(({ relayed = [] }) => relayed)
+      .filter(({ region }) => region === this.#region);
+    this.#groups = new Map(own.map((group) => [relayPathOf(group), group]));
+    this.#allowed = null;
+    this.#discovery.keepOnly(own);
+    for (const group of own) this.#discovery.find(group);
+  }
+
+  async list({ socket, url = "" }: IncomingMessage): Promise<{ status: number; body: unknown }> {
+    const refusal = this.#whyRefused(socket);
+    if (refusal !== "") return { status: 403, body: { error: refusal } };
+    const group = this.#groups.get(url);
+    if (!group) return { status: 404, body: { error: "the routing table has no such private endpoint" } };
+    const { instances, problem } = await this.#discovery.findSoon(group, withinMs);
+    if (instances === null) return { status: 503, body: { error: problem || "DNS has not responded yet" } };
+    return { status: 200, body: { instances } };
+  }
+
+  tunnel({ url = "" }: IncomingMessage, client: Socket, first: Buffer): void {
+    client.on("error", () => client.destroy());
+    const refuse = (status: string) => client.end(`HTTP/1.1 ${status}\r\n\r\n`, () => client.destroy());
+    if (this.#whyRefused(client) !== "") return void refuse("403 Forbidden");
+    if (!this.#isAllowed(url)) return void refuse("404 Not Found");
+    if (this.#tunnelsMax <= this.#tunnels.size) return void refuse("503 Service Unavailable");
+    const colon = url.lastIndexOf(":");
+    const place = { host: url.slice(0, colon).replace(/^\[|\]$/g, ""), port: Number(url.slice(colon + 1)) };
+    const instance = connect({ ...place, noDelay: true, keepAlive: true, keepAliveInitialDelay: 10_000 });
+    const timer = setTimeout(() => instance.destroy(), withinMs);
+    let isOpen = false;
+    this.#tunnels.add(client);
+    client.setNoDelay(true).setKeepAlive(true, 10_000);
+    client.on("close", () => {
+      this.#tunnels.delete(client);
+      instance.destroy();
+    });
+    instance
+      .on("error", () => undefined)
+      .on("close", (hadError) => {
+        clearTimeout(timer);
+        if (!isOpen) refuse("502 Bad Gateway");
+        else if (hadError) client.destroy();
+        else client.destroySoon();
+      })
+      .on("connect", () => {
+        clearTimeout(timer);
+        isOpen = true;
+        client.write("HTTP/1.1 200 OK\r\n\r\n");
+        if (first.length > 0) client.unshift(first);
+        // An HTTP/2 server speaks at once. Its bytes wait for the client's, so that they do not arrive as a part of this response.
+        client.once("data", () => instance.pipe(client)).pipe(instance);
+      });
+  }
+
+  async close(): Promise<void> {
+    for (const client of this.#tunnels) client.destroy();
+    await this.#discovery.close();
+  }
+
+  /** RELAY-3 */
+  #whyRefused(socket: Socket): string {
+    const peer = askerOf(socket);
+    const topology = this.#trust.credentials?.identity.topology;
+    if (peer === null || topology === undefined) return "private instances are reached over mutual TLS only";
+    return peer.kind === "refused"
+      ? peer.because
+      : whyNot(peer.identity, { topology, roles: ["edge", "agent"] });
+  }
+
+  /** RELAY-4 */
+  #isAllowed(authority: string): boolean {
+    this.#allowed ??= new Set(
+      [...this.#groups.values()]
+        .flatMap((group) => this.#discovery.find(group).instances ?? [])
+        .map(({ url }) => authorityOf(url)),
+    );
+    return this.#allowed.has(authority);
+  }
+}

@@ -1,0 +1,60 @@
+/**
+ * What a gRPC call adds to an exchange: the client's deadline, and an outcome that is known only at the end of the response.
+ *
+ * - CALL-2. The deadline covers holds and all tries. Each try tells the service how much of it is left.
+ */
+import type { InstantMs, SpanMs } from "../../core/model/time.ts";
+import { formatTimeout, parseTimeout } from "../../core/traffic/endpoints/grpc.ts";
+import { monotonicNow } from "../../host/monotonic.ts";
+import type { CallBody } from "../clients/call-body.ts";
+import { valuesOf, without } from "../clients/fields.ts";
+import type { UpstreamRequest } from "../upstreams/upstream-connection.ts";
+
+/** Node runs a longer timer at once. */
+const timerMaxMs: SpanMs = 2 ** 31 - 1;
+/** A client cancels at its own deadline, which is earlier than the edge's by the time that the request took to arrive. */
+const earlyMaxMs: SpanMs = 100;
+
+export class GrpcCall {
+  readonly body: CallBody;
+  /** null: the client has set no deadline. */
+  readonly timeoutMs: SpanMs | null;
+  readonly #arrivedAt: InstantMs = monotonicNow();
+  #timer: NodeJS.Timeout | null = null;
+
+  constructor(body: CallBody, headers: readonly string[]) {
+    this.body = body;
+    this.timeoutMs = parseTimeout(valuesOf(headers, "grpc-timeout")[0]);
+  }
+
+  /** CALL-2 */
+  watch(onDeadline: () => void): void {
+    if (this.timeoutMs !== null && this.timeoutMs <= timerMaxMs)
+      this.#timer = setTimeout(onDeadline, this.timeoutMs);
+  }
+
+  /** CALL-2 */
+  withTimeLeft(request: UpstreamRequest): UpstreamRequest {
+    if (this.timeoutMs === null) return request;
+    const headers = [
+      ...without(request.headers, "grpc-timeout"),
+      "grpc-timeout",
+      formatTimeout(this.#leftMs),
+    ];
+    return { ...request, headers };
+  }
+
+  /** Whether a client that leaves now does so because of its deadline. */
+  get isDue(): boolean {
+    return this.timeoutMs !== null && this.#leftMs <= Math.min(earlyMaxMs, this.timeoutMs / 4);
+  }
+
+  over(): void {
+    if (this.#timer !== null) clearTimeout(this.#timer);
+    this.body.release();
+  }
+
+  get #leftMs(): SpanMs {
+    return this.#arrivedAt + (this.timeoutMs ?? Number.POSITIVE_INFINITY) - monotonicNow();
+  }
+}

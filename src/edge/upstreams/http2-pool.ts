@@ -1,0 +1,250 @@
+/**
+ * The HTTP/2 connections to one upstream: one, and more when it has no stream left.
+ *
+ * - HTTP2-6. A request is sent only after the upstream's SETTINGS. So its limit of streams is known, and a server that does not speak
+ *   HTTP/2 has received nothing.
+ * - HTTP2-7. A connection that stays silent after a request gets one PING. Without a response it takes no more requests, and is closed later.
+ *   gRPC servers close connections that send more PINGs than responses.
+ */
+import { type ClientHttp2Session, type ClientHttp2Stream, connect, constants } from "node:http2";
+import type { Socket } from "node:net";
+import type { InstantMs, SpanMs } from "../../core/model/time.ts";
+import { dialInstance, type InstanceAddress } from "../../host/instances/instance-dialer.ts";
+import { monotonicNow } from "../../host/monotonic.ts";
+import { Http2Request, type RequestCarrier } from "./http2-request.ts";
+import { connectWithinMs, type ResponseReceiver } from "./upstream-connection.ts";
+
+/** The least that RFC 9113 recommends for servers. More: one lost packet delays more requests. */
+const streamsMax = 100;
+/** A connection has 2^30 stream ids for a client. */
+const requestsMax = 2 ** 29;
+const idleForMs: SpanMs = 60_000;
+/** HTTP2-7. The last one is gRPC's own keepalive timeout. */
+const pingAfterMs: SpanMs = 1000;
+const avoidAfterMs: SpanMs = 1000;
+const closeAfterMs: SpanMs = 20_000;
+/** As towards clients (`client-session.ts`). */
+const streamWindowBytes = 1024 * 1024;
+const windowBytes = 4 * streamWindowBytes;
+/** Above what all streams can buffer together, because Node resets streams beyond it. */
+const sessionMemoryMb = 256;
+
+export interface Http2Owner {
+  readonly bounds: { readonly connections: number; readonly pending: number };
+  /** A response has begun. */
+  heard(): void;
+}
+
+export class Http2Pool {
+  readonly #address: InstanceAddress;
+  readonly #owner: Http2Owner;
+  readonly #all = new Set<Http2Connection>();
+  readonly #queue = new Set<ResponseReceiver>();
+
+  constructor(address: InstanceAddress, owner: Http2Owner) {
+    this.#address = address;
+    this.#owner = owner;
+  }
+
+  send(receiver: ResponseReceiver): void {
+    if (this.#place(receiver)) return;
+    if (this.#queue.size < this.#owner.bounds.pending) this.#queue.add(receiver);
+    else receiver.failed();
+  }
+
+  withdraw(receiver: ResponseReceiver): void {
+    this.#queue.delete(receiver);
+    for (const { waiting } of this.#all) waiting.delete(receiver);
+  }
+
+  /** To be called once a second. */
+  sweep(now: InstantMs): void {
+    for (const connection of this.#all) connection.sweep(now);
+  }
+
+  /** Fails what was not sent. Requests in flight may finish. */
+  retire(): void {
+    const queued = [...this.#queue];
+    this.#queue.clear();
+    for (const connection of [...this.#all]) connection.retire();
+    for (const receiver of queued) receiver.failed();
+  }
+
+  cut(): void {
+    for (const connection of [...this.#all]) connection.destroy();
+  }
+
+  #place(receiver: ResponseReceiver): boolean {
+    let connection = this.#withRoom();
+    if (connection === null) {
+      if (this.#owner.bounds.connections <= this.#all.size) return false;
+      connection = new Http2Connection(this.#address, this.#events);
+      this.#all.add(connection);
+    }
+    connection.take(receiver);
+    return true;
+  }
+
+  #withRoom(): Http2Connection | null {
+    for (const connection of this.#all) if (connection.hasRoom) return connection;
+    return null;
+  }
+
+  readonly #events: ConnectionEvents = {
+    heard: () => this.#owner.heard(),
+    ready: (receiver) => this.send(receiver),
+    freed: () => {
+      for (const receiver of this.#queue) {
+        if (this.#withRoom() === null && this.#owner.bounds.connections <= this.#all.size) return;
+        this.#queue.delete(receiver);
+        this.#place(receiver);
+      }
+    },
+    closed: (connection) => {
+      this.#all.delete(connection);
+      this.#events.freed();
+    },
+  };
+}
+
+interface ConnectionEvents {
+  heard(): void;
+  /** A request has waited for the connection, and is placed again now that its limit is known. */
+  ready(receiver: ResponseReceiver): void;
+  freed(): void;
+  closed(connection: Http2Connection): void;
+}
+
+class Http2Connection implements RequestCarrier {
+  /** HTTP2-6 */
+  readonly waiting = new Set<ResponseReceiver>();
+  readonly #events: ConnectionEvents;
+  readonly #ending = new AbortController();
+  readonly #connectTimer: NodeJS.Timeout;
+  #session: ClientHttp2Session | null = null;
+  /** Of streams at once; null: the upstream has not said it yet. */
+  #limit: number | null = null;
+  #streams = 0;
+  #requests = 0;
+  #isRetired = false;
+  #goAway: { readonly code: number; readonly lastStreamId: number } | null = null;
+  #idleSince: InstantMs = monotonicNow();
+  /** HTTP2-7. When the first request after the last response was sent, and the PING for it. */
+  #silentSince: InstantMs | null = null;
+  #ping: InstantMs | "answered" | null = null;
+
+  constructor(address: InstanceAddress, events: ConnectionEvents) {
+    this.#events = events;
+    this.#connectTimer = setTimeout(() => this.destroy(), connectWithinMs);
+    dialInstance(address, "h2", this.#ending.signal)
+      .then((socket) => this.#begin(address.url, socket))
+      .catch(() => this.destroy());
+  }
+
+  get session(): ClientHttp2Session {
+    return this.#session as ClientHttp2Session;
+  }
+
+  get hasRoom(): boolean {
+    if (this.#isRetired || this.#session?.closed || this.#session?.destroyed) return false;
+    return this.#streams + this.waiting.size < (this.#limit ?? streamsMax);
+  }
+
+  take(receiver: ResponseReceiver): void {
+    if (this.#limit === null) {
+      this.waiting.add(receiver);
+      return;
+    }
+    this.#streams++;
+    this.#silentSince ??= monotonicNow();
+    if (requestsMax <= ++this.#requests) this.#isRetired = true;
+    new Http2Request(this, receiver).start();
+  }
+
+  sweep(now: InstantMs): void {
+    const ping = this.#ping;
+    if (this.#limit === null) return;
+    if (this.#streams === 0 && this.#idleSince + idleForMs < now) this.retire();
+    else if (typeof ping === "number" && ping + closeAfterMs < now) this.destroy();
+    else if (typeof ping === "number" && ping + avoidAfterMs <= now) this.retire();
+    else if (ping === null && (this.#silentSince ?? now) + pingAfterMs <= now) this.#sendPing(now);
+  }
+
+  retire(): void {
+    this.#isRetired = true;
+    if (this.#streams === 0) this.destroy();
+  }
+
+  destroy(): void {
+    if (this.#ending.signal.aborted) return;
+    this.#isRetired = true;
+    clearTimeout(this.#connectTimer);
+    // With a code, so that no stream looks complete.
+    if (this.#streams > 0)
+      this.#session?.destroy(new Error("the connection was closed"), constants.NGHTTP2_CANCEL);
+    else this.#session?.destroy();
+    this.#ending.abort();
+    const waiting = [...this.waiting];
+    this.waiting.clear();
+    this.#events.closed(this);
+    for (const receiver of waiting) receiver.failed();
+  }
+
+  // --- RequestCarrier ---
+
+  hasRefused({ id = 0, rstCode }: ClientHttp2Stream): boolean {
+    if (this.#goAway !== null && this.#goAway.lastStreamId < id) return true;
+    // Node gives all streams the code of a GOAWAY.
+    return rstCode === constants.NGHTTP2_REFUSED_STREAM && this.#goAway?.code !== rstCode;
+  }
+
+  heard(isHead: boolean): void {
+    this.#silentSince = this.#ping = null;
+    if (isHead) this.#events.heard();
+  }
+
+  released(): void {
+    if (--this.#streams === 0) this.#idleSince = monotonicNow();
+    if (this.#isRetired) this.retire();
+    else this.#events.freed();
+  }
+
+  #begin(url: string, socket: Socket): void {
+    if (this.#ending.signal.aborted) return;
+    for (const receiver of this.waiting) receiver.connected?.();
+    const settings = { enablePush: false, initialWindowSize: streamWindowBytes };
+    const options = { settings, maxSessionMemory: sessionMemoryMb, maxHeaderListPairs: 2000 };
+    const session = connect(url, { ...options, createConnection: () => socket });
+    this.#session = session;
+    session
+      .on("remoteSettings", ({ maxConcurrentStreams = streamsMax }) => this.#settle(maxConcurrentStreams))
+      .on("goaway", (code: number, lastStreamId: number) => {
+        this.#goAway = { code, lastStreamId };
+        this.#isRetired = true;
+      })
+      .on("error", () => this.destroy())
+      .on("close", () => this.destroy());
+  }
+
+  #settle(limit: number): void {
+    const isFirst = this.#limit === null;
+    if (limit === 0 || this.#isRetired) return this.retire();
+    this.#limit = Math.min(limit, streamsMax);
+    if (!isFirst) return this.#events.freed();
+    clearTimeout(this.#connectTimer);
+    this.session.setLocalWindowSize(windowBytes);
+    for (const receiver of [...this.waiting]) {
+      this.waiting.delete(receiver);
+      if (this.#streams < this.#limit) this.take(receiver);
+      else this.#events.ready(receiver);
+    }
+  }
+
+  #sendPing(now: InstantMs): void {
+    if (this.session.closed || this.session.destroyed) return;
+    this.#ping = now;
+    this.session.ping((error) => {
+      if (error === null && this.#ping === now) this.#ping = "answered";
+    });
+  }
+}

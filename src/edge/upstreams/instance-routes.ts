@@ -1,0 +1,79 @@
+/** Gives the route of each service one target for each of its instances, and reports when those change. */
+import type { Socket } from "node:net";
+import type { ServiceRoute, Target } from "../../core/model/routing.ts";
+import { groupKey, type RegionalGroup } from "../../core/model/traffic/instances.ts";
+import { targetsOfInstances } from "../../core/traffic/endpoints/instances.ts";
+import { Discovery, type Found } from "../../host/instances/discovery.ts";
+import { RelayClient } from "../../host/instances/relay-client.ts";
+import type { LiveTrust } from "../../host/trust/live-trust.ts";
+import { announce } from "../telemetry/own-log.ts";
+
+export interface InstanceOptions {
+  /** The edge's certificates, for private instances of other regions. */
+  readonly trust?: LiveTrust;
+  /** Where the last instances are stored. */
+  readonly file?: string;
+}
+
+export class InstanceRoutes {
+  readonly #relay: RelayClient | null;
+  readonly #discovery: Discovery;
+  readonly #onChange: (services: readonly string[]) => void;
+  /** Service -> its targets with instances, by `groupKey`. */
+  readonly #groups = new Map<string, ReadonlyMap<string, Target>>();
+  #mayHaveUnused = false;
+
+  constructor(
+    ownRegion: string,
+    { trust, file }: InstanceOptions,
+    onChange: (services: readonly string[]) => void,
+  ) {
+    this.#relay = trust ? new RelayClient(trust) : null;
+    this.#onChange = onChange;
+    this.#discovery = new Discovery({
+      ...{ ownRegion, relay: this.#relay, ...(file !== undefined && { file }) },
+      onChange: (group, found) => this.#changed(group, found),
+    });
+  }
+
+  /** The same object if no target has instances. */
+  expand(service: string, route: ServiceRoute): ServiceRoute {
+    this.forget(service);
+    const groups = route.targets.filter(({ instances }) => instances !== undefined);
+    if (groups.length === 0) return route;
+    this.#groups.set(service, new Map(groups.map((group) => [groupKey(group), group])));
+    const targets = route.targets.flatMap((target) =>
+      target.instances ? targetsOfInstances(target, this.#discovery.find(target).instances ?? []) : [target],
+    );
+    return { ...route, targets };
+  }
+
+  forget(service: string): void {
+    if (this.#groups.delete(service)) this.#mayHaveUnused = true;
+  }
+
+  /** Stops the lookups that no route needs any more. */
+  dropUnused(): void {
+    if (!this.#mayHaveUnused) return;
+    this.#mayHaveUnused = false;
+    this.#discovery.keepOnly([...this.#groups.values()].flatMap((groups) => [...groups.values()]));
+  }
+
+  /** undefined: the instance is reached directly. */
+  tunnelTo(target: Target): (() => Promise<Socket>) | undefined {
+    const relay = this.#relay;
+    return relay && this.#discovery.isRelayed(target) ? () => relay.tunnel(target, target.url) : undefined;
+  }
+
+  close(): Promise<void> {
+    return this.#discovery.close();
+  }
+
+  #changed(group: RegionalGroup, { instances, problem }: Found): void {
+    const key = groupKey(group);
+    const services = [...this.#groups].flatMap(([service, groups]) => (groups.has(key) ? [service] : []));
+    const count = instances?.length ?? 0;
+    announce({ event: "instances-changed", services, region: group.region, instances: count, problem });
+    this.#onChange(services);
+  }
+}

@@ -1,0 +1,130 @@
+/**
+ * Reaches the private instances of another region through one of its edges (the server is `edge/relay.ts`).
+ *
+ * - RELAY-1. Nothing is sent before the other side has shown the certificate of an edge of that region. There is no fallback to plain text.
+ * - RELAY-2. A tunnel is reported only after the edge has connected to the instance, so that "not sent" stays certain.
+ */
+
+import { createHash } from "node:crypto";
+import type { IncomingMessage } from "node:http";
+import type { Socket } from "node:net";
+import { json } from "node:stream/consumers";
+import type { SpanMs } from "../../core/model/time.ts";
+import type { Address } from "../../core/model/topology.ts";
+import { groupKey, type Instance, type RegionalGroup } from "../../core/model/traffic/instances.ts";
+import { monotonicNow } from "../monotonic.ts";
+import { request } from "../network/http.ts";
+import { KnownServers } from "../trust/known-servers.ts";
+import type { LiveTrust } from "../trust/live-trust.ts";
+
+/** Three round trips between continents. */
+const relayWithinMs: SpanMs = 2000;
+/** An edge that has failed is tried last for so long. */
+const avoidedForMs: SpanMs = 10_000;
+/** As for SQL sessions (GATETLS-4): requests in flight outlast the retirement of a CA. */
+const retiredForMs: SpanMs = 60_000;
+
+export function relayPathOf(group: RegionalGroup): string {
+  return `/v1/instances/${createHash("sha256").update(groupKey(group)).digest("hex")}`;
+}
+
+export function authorityOf(url: string): string {
+  const { hostname, port, protocol } = new URL(url);
+  return `${hostname}:${port || (protocol === "https:" ? 443 : 80)}`;
+}
+
+export class RelayClient {
+  readonly #trust: LiveTrust;
+  readonly #servers: KnownServers;
+  readonly #failedAt = new Map<string, number>();
+
+  constructor(trust: LiveTrust) {
+    this.#trust = trust;
+    this.#servers = new KnownServers(trust, retiredForMs);
+  }
+
+  /** null: the routing table of the edge does not have this group, as during the rollout of a topology. */
+  instances(group: RegionalGroup): Promise<readonly Instance[] | null> {
+    return this.#atAnyEdge(group, async (socket) => {
+      const { response } = await exchange(socket, "GET", relayPathOf(group));
+      const body = (await json(response)) as { instances?: readonly Instance[]; error?: string };
+      if (response.statusCode === 404) return null;
+      if (!Array.isArray(body.instances)) throw new Error(body.error ?? `status ${response.statusCode}`);
+      return body.instances;
+    });
+  }
+
+  /** RELAY-2. A connection to the instance at `url`. */
+  async tunnel(group: RegionalGroup, url: string): Promise<Socket> {
+    const opened = await this.#atAnyEdge(group, async (socket) => {
+      const { response } = await exchange(socket, "CONNECT", authorityOf(url));
+      if (response.statusCode === 200) return socket;
+      socket.destroy();
+      // The instance has failed, and would fail through another edge too.
+      if (response.statusCode === 502) return null;
+      throw new Error(`status ${response.statusCode}`);
+    });
+    if (opened === null) throw new Error(`the edge of ${group.region} cannot connect to it`);
+    return opened;
+  }
+
+  async #atAnyEdge<T>(
+    { region, relays = [] }: RegionalGroup,
+    use: (socket: Socket) => Promise<T>,
+  ): Promise<T> {
+    const now = monotonicNow();
+    const ranked = relays.map((relay) => {
+      const where = `${relay.host}:${relay.port}`;
+      const isAvoided = now < (this.#failedAt.get(where) ?? Number.NEGATIVE_INFINITY) + avoidedForMs;
+      return { relay, where, rank: Number(isAvoided) + Math.random() };
+    });
+    let problem = `${region} has no edge`;
+    for (const { relay, where } of ranked.sort((a, b) => a.rank - b.rank)) {
+      try {
+        return await this.#atEdge(relay, where, region, use);
+      } catch (error) {
+        this.#failedAt.set(where, monotonicNow());
+        problem = `through the edge at ${where}: ${(error as Error).message}`;
+      }
+    }
+    throw new Error(problem);
+  }
+
+  /** RELAY-1 */
+  #atEdge<T>(relay: Address, where: string, region: string, use: (socket: Socket) => Promise<T>): Promise<T> {
+    const { credentials } = this.#trust;
+    if (credentials === null)
+      return Promise.reject(new Error('private instances need mutual TLS: see "holdfast trust --help"'));
+    const expected = { topology: credentials.identity.topology, roles: ["edge" as const], regions: [region] };
+    return new Promise((resolve, reject) => {
+      const fail = (error: Error) => {
+        clearTimeout(timer);
+        socket.destroy();
+        reject(error);
+      };
+      const timer = setTimeout(
+        () => fail(new Error(`no response within ${relayWithinMs} ms`)),
+        relayWithinMs,
+      );
+      const socket = this.#servers.greet(relay, where, credentials, expected, (refusal) => {
+        if (refusal) return fail(refusal);
+        use(socket).then((result) => {
+          clearTimeout(timer);
+          resolve(result);
+        }, fail);
+      });
+      socket.setNoDelay(true).setKeepAlive(true, 10_000).on("error", fail);
+    });
+  }
+}
+
+function exchange(socket: Socket, method: string, path: string): Promise<{ response: IncomingMessage }> {
+  return new Promise((resolve, reject) => {
+    const give = (response: IncomingMessage) => resolve({ response });
+    request({ method, path, headers: { host: "edge" }, createConnection: () => socket })
+      .on("response", give)
+      .on("connect", give)
+      .on("error", reject)
+      .end();
+  });
+}
