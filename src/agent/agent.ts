@@ -30,7 +30,7 @@ import { createRehearsals, type Rehearsals } from "./history/drills.ts";
 import { createLosses, type Losses } from "./history/losses.ts";
 import { createReviews, type Reviews } from "./history/reviews.ts";
 import { type RunningTrail, startTrail, type TrailMemory } from "./history/trail.ts";
-import { createLiveDrills, drillsEveryMs, type LiveDrills } from "./live-drills.ts";
+import { createLiveDrills, type LiveDrills } from "./live-drills.ts";
 import { createController } from "./loop/controller.ts";
 import { createPerformer } from "./loop/perform.ts";
 import { expireOrders, type OrderTimes, ordersOf } from "./orders/orders.ts";
@@ -201,8 +201,8 @@ export function startAgent(options: AgentOptions): Agent {
     ...parts,
     signTableAgain: (signal) => signTableAgain(parts, signal),
   });
-  const journeys = startJourneys({ topology, region, parts, signal: stopping.signal });
-  const dependencies = startDependencies({ topology, parts, signal: stopping.signal });
+  const journeys = startJourneys(runtime, topology, region, parts.prober);
+  const dependencies = startDependencies(runtime, topology, parts.prober);
   const losses = createLosses(runtime);
   const archiving = startArchiving(runtime, { region, parts, state: controller.state, wasHeard });
   if (parts.runArchiveTask) startRestoring(runtime, controller.state, archiving.view, parts.runArchiveTask);
@@ -299,7 +299,6 @@ export function startAgent(options: AgentOptions): Agent {
   const demand = createDemand(topology, region, parts, view);
   every("recording the demand", countEveryMs, demand.look);
   if (topology.services.length > 0) every("traffic failover", trafficEveryMs, trafficFailover.look);
-  every("the live drill", drillsEveryMs, liveDrills.look);
   const planning = startPlanning(runtime, { ...options, view, state: controller.state });
 
   return {

@@ -31,8 +31,6 @@ import type { AgentParts } from "./parts.ts";
 import { readIncidents } from "./store/incidents.ts";
 
 export interface LiveDrills {
-  /** Never rejects. */
-  look(): Promise<void>;
   /** The newest first. */
   all(): readonly FaultOrder[];
   told(): Pick<StatusView, "drill">;
@@ -55,8 +53,7 @@ interface Options {
   readonly whyNoEvacuation: (service: string, region: RegionName) => string;
 }
 
-export const drillsEveryMs: SpanMs = 500;
-const writeWithinMs: SpanMs = 2000;
+const drillsEveryMs: SpanMs = 500;
 
 /** Fields of later versions are carried on. */
 const faultOrder = z.looseObject({
@@ -164,8 +161,7 @@ export function createLiveDrills(runtime: Runtime, options: Options): LiveDrills
   const file = async (order: FaultOrder) => {
     if (order.result === null || filed.has(order.id)) return;
     const drill = drillOfOrder(order, order.result, version);
-    if ((await createRehearsals(parts).file(drill, order.by, clock.timeout(writeWithinMs))) === "")
-      filed.add(order.id);
+    if ((await createRehearsals(parts).file(drill, order.by)) === "") filed.add(order.id);
   };
 
   const look = async () => {
@@ -210,8 +206,9 @@ export function createLiveDrills(runtime: Runtime, options: Options): LiveDrills
     return refuse("HOLDFAST_REQUEST_UNAVAILABLE", "could not save the order to the control store");
   };
 
+  runtime.every("the live drill", drillsEveryMs, look);
   return {
-    ...{ look, all: () => all() },
+    all: () => all(),
     told() {
       const drill = running();
       if (!drill) return {};

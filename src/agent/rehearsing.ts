@@ -7,6 +7,7 @@ import { version } from "../core/model/version.ts";
 import { drillOfRun, isQuietHour, isRehearsalDue, whyNoRehearsal } from "../core/review/rehearsal.ts";
 import type { Runs } from "../features/plans/controller.ts";
 import { rehearsal } from "../features/plans/decisions/expand.ts";
+import { storeTimeoutMs } from "../runtime/writes.ts";
 import type { Guard } from "./api/access.ts";
 import { createRehearsals } from "./history/drills.ts";
 import type { AgentParts } from "./parts.ts";
@@ -21,7 +22,6 @@ interface Options {
   readonly guard: Guard;
 }
 
-const writeMs = 2000;
 /** An agent that has just started still takes a lost region for alive, and one that is just back may go again. */
 const wellForMs: SpanMs = 60_000;
 
@@ -39,7 +39,7 @@ export function createRehearsing({ topology, parts, view, runs, guard }: Options
     for (const run of runs.all()) {
       if (run.plan !== rehearsal || run.ended === null || filed.has(run.id)) continue;
       const drill = drillOfRun(run, await readIncidents(parts), { rtoMs, version });
-      const because = await createRehearsals(parts).file(drill, run.by, clock.timeout(writeMs));
+      const because = await createRehearsals(parts).file(drill, run.by);
       if (because === "") filed.add(run.id);
     }
   };
@@ -75,11 +75,11 @@ export function createRehearsing({ topology, parts, view, runs, guard }: Options
       wellSince = since;
       return;
     }
-    const why = "no primary has moved for a while";
+    const body = { plan: rehearsal, now: "planned", by: "holdfast" } as const;
     await runs.start(
       request,
-      { plan: rehearsal, now: "planned", by: "holdfast", why },
-      clock.timeout(writeMs),
+      { ...body, why: "no primary has moved for a while" },
+      clock.timeout(storeTimeoutMs),
     );
   };
 

@@ -18,8 +18,8 @@ export interface Loop {
 export interface Runtime extends Ports {
   /** Aborts when the agent stops. */
   readonly signal: AbortSignal;
-  /** Repeats `round` with this pause, never two at a time. The first round starts after the caller has returned. */
-  every(name: string, pauseMs: SpanMs | (() => SpanMs), round: () => unknown): Loop;
+  /** Repeats `round` with this pause, never two at a time. With `firstMs` the loop starts then, and keeps its own phase. */
+  every(name: string, pauseMs: SpanMs | (() => SpanMs), round: () => unknown, firstMs?: SpanMs): Loop;
   /** Runs `work` in the background. An error is logged once, until work of this name succeeds or fails differently. */
   spawn(name: string, work: () => unknown): Promise<void>;
   /** Listeners get the records of the control store that the lease machine does not use. */
@@ -49,7 +49,7 @@ export function createRuntime(ports: Ports, signal: AbortSignal): Runtime {
     return done;
   };
 
-  const every: Runtime["every"] = (name, pauseMs, round) => {
+  const every: Runtime["every"] = (name, pauseMs, round, firstMs) => {
     let [isRunning, isWoken] = [false, false];
     const run = async () => {
       isRunning = true;
@@ -60,9 +60,9 @@ export function createRuntime(ports: Ports, signal: AbortSignal): Runtime {
       isRunning = false;
       if (signal.aborted) return;
       const ms = typeof pauseMs === "number" ? pauseMs : pauseMs();
-      cancel = clock.after(aligned(ms, clock.now()), () => void run());
+      cancel = clock.after(firstMs ? ms : aligned(ms, clock.now()), () => void run());
     };
-    let cancel = clock.after(0, () => signal.aborted || void run());
+    let cancel = clock.after(firstMs ?? 0, () => signal.aborted || void run());
     signal.addEventListener("abort", () => cancel(), { once: true });
     return {
       wake() {

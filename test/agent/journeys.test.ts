@@ -6,6 +6,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { systemClock } from "../../src/adapters/system/clock.ts";
 import { startJourneys } from "../../src/agent/checks/synthetic-checks.ts";
 import type { Journey, Topology } from "../../src/core/model/topology.ts";
+import { timedRuntime } from "../runtime/runtimes.ts";
 import { threeRegions } from "./three-regions.ts";
 
 function journey(name: string, method: string, everyMs: number): Journey {
@@ -25,21 +26,14 @@ test("a journey that writes runs only as often as its topology says, and failure
   const topology: Topology = { ...all, services: [{ ...service, journeys }] };
   const asked: string[] = [];
   const stop = new AbortController();
-  const running = startJourneys({
-    topology,
-    region: "west",
-    signal: stop.signal,
-    parts: {
-      clock: { ...systemClock, now: () => 1, wall: () => 2 },
-      prober: {
-        http: () => assert.fail("no health is probed"),
-        dependency: () => assert.fail("no service needs anything"),
-        close: async () => undefined,
-        journey: async (base, steps) => {
-          asked.push(`${steps[0]?.method} ${base}`);
-          return { ok: steps[0]?.method === "GET", tookMs: 3, problem: "status 500" };
-        },
-      },
+  const clock = { ...systemClock, now: () => 1, wall: () => 2 };
+  const running = startJourneys(timedRuntime({ clock }, stop.signal), topology, "west", {
+    http: () => assert.fail("no health is probed"),
+    dependency: () => assert.fail("no service needs anything"),
+    close: async () => undefined,
+    journey: async (base, steps) => {
+      asked.push(`${steps[0]?.method} ${base}`);
+      return { ok: steps[0]?.method === "GET", tookMs: 3, problem: "status 500" };
     },
   });
   while (asked.filter((one) => one.startsWith("POST")).length < 2) await pause(20);

@@ -56,7 +56,7 @@ async function installation(t: TestContext, reads = ["faults"]) {
         for (const until = world.now + forMs; world.now < until; world.now += 500) {
           const record = await store.get("fault", signal());
           if (record) runtime.hear(record);
-          await runtime.spawn("the drill", drills.look);
+          await runtime.spawn("the drill", runtime.look);
         }
       },
     };

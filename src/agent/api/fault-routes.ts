@@ -1,9 +1,9 @@
 /** Routes for live drills: faults in Holdfast's own processes on this installation. */
+
 import { z } from "zod";
-import { acts, looks } from "../../runtime/routes.ts";
+import { acts, by, looks } from "../../runtime/routes.ts";
 
 const name = z.string().min(1).max(100);
-const by = z.string().min(1).max(200).describe("who asks");
 
 const faultBodySchema = z.strictObject({
   id: name.describe("chosen by the client; a request with a known id starts no second drill"),

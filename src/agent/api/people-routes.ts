@@ -1,11 +1,11 @@
 /** Routes for people: who they are, what they may do, and what was done. */
+
 import { z } from "zod";
 import { roles } from "../../core/model/access/users.ts";
 import { tokenForMaxMs } from "../../core/people/directory.ts";
-import { acts, looks } from "../../runtime/routes.ts";
+import { acts, looks, text } from "../../runtime/routes.ts";
 import { evidenceBodySchema } from "./schema.ts";
 
-const text = z.string();
 const wall = z.number().describe("milliseconds since 1970");
 const role = z.enum(roles);
 const limits = {

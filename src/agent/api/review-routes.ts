@@ -1,13 +1,9 @@
 /** Routes for what was, and for what would be: the last hour and day, reviews, drills, months, and the loss of a region. */
+
 import { z } from "zod";
-import { acts, looks } from "../../runtime/routes.ts";
+import { acts, looks, millis, text, whole, word } from "../../runtime/routes.ts";
 import { drillBodySchema, reviewBodySchema, settleBodySchema, settleVersionBodySchema } from "./schema.ts";
 
-const whole = z.int();
-const millis = z.number().describe("milliseconds");
-const text = z.string();
-/** Those of today; a later version may have more. */
-const word = <const Known extends string>(...known: readonly Known[]) => z.union([z.enum(known), z.string()]);
 const urgency = word("page", "look", "note");
 
 const recentAnswer = z.looseObject({

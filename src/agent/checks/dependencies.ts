@@ -1,15 +1,11 @@
 /** Looks at what services need of others: whether its name is known, its certificate is valid, and it answers. */
+
 import type { CheckView, DependencyView } from "../../core/model/review/checks.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { withRun } from "../../core/review/check-history.ts";
-import type { AgentParts } from "../parts.ts";
+import type { Prober } from "../../ports/prober.ts";
+import type { Runtime } from "../../runtime/runtime.ts";
 import { onSchedule } from "./schedule.ts";
-
-interface Options {
-  readonly topology: Topology;
-  readonly parts: Pick<AgentParts, "prober" | "clock">;
-  readonly signal: AbortSignal;
-}
 
 export interface Dependencies {
   /** The last look at each. */
@@ -17,17 +13,17 @@ export interface Dependencies {
   history(): readonly CheckView[];
 }
 
-export function startDependencies({ topology, parts, signal }: Options): Dependencies {
+export function startDependencies(runtime: Runtime, topology: Topology, prober: Prober): Dependencies {
   const known = new Map<string, { readonly last: DependencyView; readonly check: CheckView }>();
   const planned = topology.services.flatMap(({ name: service, dependencies = [] }) =>
     dependencies.map((dependency) => ({ service, ...dependency })),
   );
   const look = async ({ service, name, url, timeoutMs }: (typeof planned)[number]) => {
-    const { ok, tookMs, problem, certificateEndsAt } = await parts.prober.dependency(url, timeoutMs);
-    if (signal.aborted) return;
+    const { ok, tookMs, problem, certificateEndsAt } = await prober.dependency(url, timeoutMs);
+    if (runtime.signal.aborted) return;
     const key = `${service}/${name}`;
     const before = known.get(key);
-    const at = parts.clock.wall();
+    const at = runtime.clock.wall();
     known.set(key, {
       last: {
         service,
@@ -48,11 +44,7 @@ export function startDependencies({ topology, parts, signal }: Options): Depende
       },
     });
   };
-  onSchedule(
-    parts.clock,
-    planned.map((each) => ({ everyMs: each.everyMs, run: () => look(each) })),
-    signal,
-  );
+  onSchedule(runtime, planned, look);
   return {
     view: () => [...known.values()].map(({ last }) => last),
     history: () => [...known.values()].map(({ check }) => check),

@@ -1,26 +1,19 @@
 /** Runs checks again and again, each at its own pace, and never all at once. */
 
 import type { SpanMs } from "../../core/model/time.ts";
-import type { Clock } from "../../ports/clock.ts";
-
-export interface Scheduled {
-  readonly everyMs: SpanMs;
-  /** Never rejects. */
-  readonly run: () => Promise<void>;
-}
+import type { Runtime } from "../../runtime/runtime.ts";
 
 /** With more checks each runs less often: they are a look, not a load. */
 const perSecondMax = 20;
 
-export function onSchedule(clock: Clock, checks: readonly Scheduled[], signal: AbortSignal): void {
-  for (const [index, { everyMs, run }] of checks.entries()) {
-    const pauseMs = Math.max(everyMs, (checks.length / perSecondMax) * 1000);
-    const again = async () => {
-      await run();
-      if (!signal.aborted) cancel = clock.after(pauseMs, () => void again());
-    };
+export function onSchedule<Check extends { readonly everyMs: SpanMs }>(
+  runtime: Runtime,
+  checks: readonly Check[],
+  run: (check: Check) => Promise<void>,
+): void {
+  for (const [index, check] of checks.entries()) {
+    const pauseMs = Math.max(check.everyMs, (checks.length / perSecondMax) * 1000);
     // The edge may not have its first table yet.
-    let cancel = clock.after(pauseMs * (1 + index / checks.length), () => void again());
-    signal.addEventListener("abort", () => cancel(), { once: true });
+    runtime.every("a scheduled check", pauseMs, () => run(check), pauseMs * (1 + index / checks.length));
   }
 }

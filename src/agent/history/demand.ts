@@ -21,7 +21,7 @@ import {
   steadyCounts,
 } from "../../core/review/demand.ts";
 import { readAs } from "../../host/files/read-as.ts";
-import { updateRecord } from "../../runtime/writes.ts";
+import { storeTimeoutMs, updateRecord } from "../../runtime/writes.ts";
 import type { AgentParts } from "../parts.ts";
 
 export interface Demand {
@@ -34,7 +34,6 @@ export interface Demand {
 }
 
 export const countEveryMs: SpanMs = 10_000;
-const readTimeoutMs = 2000;
 
 const rates = z.record(z.string(), z.number());
 const demandRecord = z.looseObject({
@@ -88,7 +87,7 @@ export function createDemand(
 
   const ledHere = () => view().dataStores.filter(({ primary }) => primary?.region === region);
   const count = async (): Promise<Counted> => {
-    const { planes: each } = await planes.view(clock.timeout(readTimeoutMs));
+    const { planes: each } = await planes.view(clock.timeout(storeTimeoutMs));
     const wal = ledHere().map(({ name, primary, members: all }) => {
       const { position = 0 } = all.find((member) => member.name === primary?.member) ?? {};
       return [name, position] as const;
@@ -106,7 +105,7 @@ export function createDemand(
     const each = ledHere().map(async ({ name, primary }) => {
       const database = members.get(primary?.member ?? "")?.database;
       const bytes = await database
-        ?.answer({ database: null, query: sizeQuery }, readTimeoutMs)
+        ?.answer({ database: null, query: sizeQuery }, storeTimeoutMs)
         .catch(() => "");
       return bytes ? [[name, Number(bytes)] as const] : [];
     });
@@ -114,7 +113,7 @@ export function createDemand(
   };
 
   const all = async () => {
-    const { records } = await store.list(recordKeys.demand(""), clock.timeout(readTimeoutMs));
+    const { records } = await store.list(recordKeys.demand(""), clock.timeout(storeTimeoutMs));
     return records.flatMap(({ value }) => readAs<DemandRecord>(demandRecord, value) ?? []);
   };
 

@@ -5,16 +5,15 @@ import { recordKeys } from "../../core/model/record.ts";
 import { type DrillBody, type DrillRecord, drillId, isSimulated } from "../../core/model/review/drill.ts";
 import { rehearsedOf } from "../../core/review/failures.ts";
 import { readAs } from "../../host/files/read-as.ts";
-import { failureOf, type StorePorts, writeUntilKnown } from "../../runtime/writes.ts";
+import { failureOf, type StorePorts, storeTimeoutMs, writeUntilKnown } from "../../runtime/writes.ts";
 
 export interface Rehearsals {
   /** The newest first. */
   all(): Promise<readonly DrillRecord[]>;
   /** The same drill is filed once. Resolves with why not; empty: it is there. */
-  file(body: DrillBody, by: string, signal: AbortSignal): Promise<string>;
+  file(body: DrillBody, by: string, signal?: AbortSignal): Promise<string>;
 }
 
-const readTimeoutMs = 2000;
 /** The newest of each kind of failure stays beyond them. */
 const keptMax = 100;
 
@@ -48,7 +47,7 @@ const drillRecord = z.looseObject({
 export function createRehearsals(ports: StorePorts): Rehearsals {
   const { clock, store } = ports;
   const read = async (): Promise<readonly { readonly drill: DrillRecord; readonly revision: number }[]> => {
-    const { records } = await store.list(recordKeys.drill(""), clock.timeout(readTimeoutMs));
+    const { records } = await store.list(recordKeys.drill(""), clock.timeout(storeTimeoutMs));
     return records
       .flatMap(({ value, revision }) => {
         const drill = readAs<DrillRecord>(drillRecord, value);
@@ -68,7 +67,7 @@ export function createRehearsals(ports: StorePorts): Rehearsals {
   };
   return {
     all: async () => (await read()).map(({ drill }) => drill),
-    async file(body, by, signal) {
+    async file(body, by, signal = clock.timeout(storeTimeoutMs)) {
       const record: DrillRecord = { schema: 1, id: drillId(body), by, isSimulated: true, ...body };
       const key = recordKeys.drill(record.id);
       const outcome = await writeUntilKnown(ports, key, 0, JSON.stringify(record), signal);

@@ -21,7 +21,7 @@ import { changedReview, reviewOf } from "../../core/review/review.ts";
 import { changesDuring } from "../../core/review/trends.ts";
 import { readAs } from "../../host/files/read-as.ts";
 import type { StoredRecord } from "../../ports/store.ts";
-import { failureOf, updateRecord, writeUntilKnown } from "../../runtime/writes.ts";
+import { failureOf, storeTimeoutMs, updateRecord, writeUntilKnown } from "../../runtime/writes.ts";
 import type { AgentParts } from "../parts.ts";
 import type { Trail } from "./trail.ts";
 
@@ -52,7 +52,6 @@ interface Options {
   readonly alarm: () => AlarmRecord | null;
 }
 
-const readTimeoutMs = 2000;
 const changesMax = 100;
 /** Alarms whose evidence is kept. */
 const alarmsMax = 50;
@@ -94,13 +93,13 @@ export function createReviews({ topology, region, parts, trail, alarm }: Options
   let written = "";
 
   const evidence = async (prefix: string): Promise<readonly EvidenceRecord[]> => {
-    const { records } = await store.list(prefix, clock.timeout(readTimeoutMs));
+    const { records } = await store.list(prefix, clock.timeout(storeTimeoutMs));
     return records.flatMap(({ value }) => readAs<EvidenceRecord>(evidenceRecord, value) ?? []);
   };
 
   /** What people have added to stays. */
   const forgetOldest = async () => {
-    const signal = clock.timeout(readTimeoutMs);
+    const signal = clock.timeout(storeTimeoutMs);
     const { records } = await store.list("evidence/", signal);
     const alarmOf = (key: string) => key.split("/")[1] ?? "";
     // Ids begin with the time, so the oldest come first.
@@ -133,7 +132,7 @@ export function createReviews({ topology, region, parts, trail, alarm }: Options
           ? [...filed, { schema: 1, region, alarm: last, changes: changesOf(trail, last), requests: null }]
           : filed;
       const during = seen[0]?.alarm;
-      const found = await store.get(recordKeys.review(id), clock.timeout(readTimeoutMs));
+      const found = await store.get(recordKeys.review(id), clock.timeout(storeTimeoutMs));
       return reviewOf({
         id,
         evidence: seen,
@@ -162,7 +161,7 @@ export function createReviews({ topology, region, parts, trail, alarm }: Options
       if (now === null || now.id === written) return;
       if (counting?.alarm !== now.id) {
         const isFresh = clock.wall() - now.openedAt < freshMs && now.closedAt === null;
-        const counts = isFresh ? countsOf(await planes.view(clock.timeout(readTimeoutMs))) : null;
+        const counts = isFresh ? countsOf(await planes.view(clock.timeout(storeTimeoutMs))) : null;
         counting = { alarm: now.id, counts, changes: new Set() };
       }
       // An alarm may last longer than the trail remembers.
@@ -181,7 +180,7 @@ export function createReviews({ topology, region, parts, trail, alarm }: Options
         changes: [...counting.changes],
         requests:
           counting.counts &&
-          difference(counting.counts, countsOf(await planes.view(clock.timeout(readTimeoutMs)))),
+          difference(counting.counts, countsOf(await planes.view(clock.timeout(storeTimeoutMs)))),
       };
       const key = recordKeys.evidence(now.id, region);
       const outcome = await writeUntilKnown(parts, key, 0, JSON.stringify(record));
