@@ -10,7 +10,7 @@ import { dirname, join, resolve } from "node:path";
 import { Worker } from "node:worker_threads";
 import type { Topology } from "../../core/model/topology.ts";
 import { compileTopology } from "../../core/spec/spec.ts";
-import type { TopologyInForce } from "../../features/rollout/reader.ts";
+import type { TopologyInForce } from "../../features/rollout/record.ts";
 import { digest } from "../../host/digest.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { readTextFile } from "../../host/files/text-file.ts";

@@ -19,7 +19,7 @@ import type { Topology } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
 import { votingRegions } from "../../core/model/voters.ts";
 import { startRollout } from "../../features/rollout/controller.ts";
-import type { TopologyInForce } from "../../features/rollout/reader.ts";
+import type { TopologyInForce } from "../../features/rollout/record.ts";
 import { keepNames, namesFile } from "../../host/network/dns-cache.ts";
 import { comeFirst } from "../../host/priority.ts";
 import { logResource } from "../../host/telemetry/log-resource.ts";

@@ -1,7 +1,7 @@
 /** Which topology a process starts with: the file of its host, or the last one that `holdfast apply` brought (`kept-topology.ts`). */
 import { basename, dirname, join, resolve } from "node:path";
 import { compileInPlace, digestOf, keptName, readKept } from "../../agent/process/kept-topology.ts";
-import type { TopologyInForce } from "../../features/rollout/reader.ts";
+import type { TopologyInForce } from "../../features/rollout/record.ts";
 import { notedStateDir } from "./host-directories.ts";
 import {
   fileFor,

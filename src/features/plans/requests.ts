@@ -169,5 +169,9 @@ async function withStartLock<T>(
     return undefined;
   });
   if (lock?.kind !== "succeeded") return null;
-  return await start().finally(() => writeUntilKnown(ports, lockKey, lock.revision, null));
+  try {
+    return await start();
+  } finally {
+    await writeUntilKnown(ports, lockKey, lock.revision, null);
+  }
 }

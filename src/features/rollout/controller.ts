@@ -32,8 +32,7 @@ import {
   watchedIn,
   watchRollout,
 } from "./decisions/progress.ts";
-import { createTopologyReader, type TopologyInForce } from "./reader.ts";
-import { decodeRollout } from "./record.ts";
+import { createTopologyReader, decodeRollout, type TopologyInForce } from "./record.ts";
 import { agentsOf, answerRollout, beginRollout } from "./requests.ts";
 
 export interface RolloutOptions {

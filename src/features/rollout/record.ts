@@ -1,7 +1,9 @@
-/** The record `topology` of the control store as text, and the topologies in it. */
+/** The record `topology` of the control store as text, and the topologies in it. Each text is compiled once. */
+
 import { deflateRawSync, inflateRawSync } from "node:zlib";
 import { z } from "zod";
 import type { RolloutRecord, StoredTopology } from "../../core/model/rollout.ts";
+import type { Topology } from "../../core/model/topology.ts";
 import { readAs } from "../../host/files/read-as.ts";
 import type { Seal } from "../../ports/secrets.ts";
 
@@ -66,4 +68,49 @@ function signedText({
   packed,
 }: Pick<StoredTopology, "number" | "digest" | "packed">): string {
   return `holdfast topology ${number} ${digest} ${packed}`;
+}
+
+/** The topology that an agent runs, with its text. */
+export interface TopologyInForce {
+  readonly topology: Topology;
+  readonly text: string;
+  /** Of the rollout that it came with; 0: it is the file of this host. */
+  readonly number: number;
+  /** ROLLOUT-4. */
+  readonly overrides: number | null;
+}
+
+export function createTopologyReader(options: {
+  /** A string says why the text cannot be used. Rejects if another attempt may tell. */
+  readonly compile: (text: string) => Promise<Topology | string>;
+  readonly seal: Seal;
+}) {
+  let last: { readonly text: string; readonly compiled: Promise<Topology | string> } | null = null;
+  /** Each text once: one of thousands of services takes seconds. */
+  const compile = (text: string): Promise<Topology | string> => {
+    if (text === last?.text) return last.compiled;
+    const compiled = options.compile(text);
+    last = { text, compiled };
+    compiled.catch(() => {
+      if (last?.compiled === compiled) last = null;
+    });
+    return compiled;
+  };
+
+  /** A string says why it cannot be used here. */
+  const open = async (stored: StoredTopology): Promise<TopologyInForce | string> => {
+    const { number, digest } = stored;
+    try {
+      const text = unpackTopology(stored, options.seal);
+      const topology = await compile(text);
+      if (typeof topology === "string") return `topology ${number} is not valid here: ${topology}`;
+      if (topology.digest !== digest)
+        return `topology ${number} means something else to this version of Holdfast`;
+      return { topology, text, number, overrides: null };
+    } catch (error) {
+      return `topology ${number} cannot be read: ${(error as Error).message}`;
+    }
+  };
+
+  return { compile, open };
 }

@@ -12,7 +12,7 @@ import type { Seal } from "../../ports/secrets.ts";
 import { problem } from "../../runtime/problem.ts";
 import { inOrder, leadersOf } from "./decisions/order.ts";
 import { type HeardAgent, troublesOf, watchedIn } from "./decisions/progress.ts";
-import type { TopologyInForce } from "./reader.ts";
+import type { TopologyInForce } from "./record.ts";
 import { packTopology } from "./record.ts";
 
 interface Facts {

@@ -4,7 +4,7 @@ import type { AgentParts } from "../../../src/agent/parts.ts";
 import type { AgentEventBody } from "../../../src/core/machine/event.ts";
 import type { Topology } from "../../../src/core/model/topology.ts";
 import { type Rollout, startRollout } from "../../../src/features/rollout/controller.ts";
-import type { TopologyInForce } from "../../../src/features/rollout/reader.ts";
+import type { TopologyInForce } from "../../../src/features/rollout/record.ts";
 import type { Clock } from "../../../src/ports/clock.ts";
 import type { Seal } from "../../../src/ports/secrets.ts";
 import type { Log } from "../../../src/runtime/log.ts";
@@ -82,10 +82,10 @@ export class WholeAgent extends Agent {
       onWrite: (key) => hooks.onWrite(this, key),
     });
     const log: Log = (_level, text, fields) => {
-      if (life.isAlive()) kernel.tell("part", `agent ${region}`, `${text} ${fields?.because ?? ""}`);
+      const line = `${text} ${JSON.stringify(fields ?? {})}`;
+      if (life.isAlive()) kernel.tell("part", `agent ${region}`, line);
       // The runtime logs exceptions and goes on, but these are defects.
-      if (/is not a function|Cannot read prop/.test(String(fields?.because ?? fields?.error)))
-        kernel.violate("exception", `${text}: ${fields?.because ?? fields?.error}`);
+      if (/is not a function|Cannot read prop/.test(line)) kernel.violate("exception", line);
     };
     const { run = async () => ({ kind: "done", because: "" }) as const, ...effects } =
       hooks.effects?.(this, life) ?? {};
