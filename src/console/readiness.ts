@@ -1,11 +1,24 @@
 /** What each failure would bring now, and what would make it less, or show that it is so. */
 import type { VNode } from "preact";
-import { type Grade, gradeText, type ReadinessView } from "../core/model/review/readiness.ts";
+import {
+  type Forecast,
+  type Grade,
+  gradeText,
+  lostAlready,
+  type ReadinessView,
+} from "../core/model/review/readiness.ts";
 import { useAnswer } from "./answer.ts";
 import { html } from "./html.ts";
 import { Card, Command, Mark, type Tone } from "./parts.ts";
 
 const tones: Readonly<Record<Grade, Tone>> = { proven: "good", unproven: "warn", weak: "bad", down: "bad" };
+
+/** The grade of a region that is already lost says nothing, so the console shows the loss instead. */
+function markOf({ grade, text }: Forecast): VNode {
+  return text.endsWith(lostAlready)
+    ? html`<${Mark} tone="bad" title="lost" />`
+    : html`<${Mark} tone=${tones[grade]} title=${grade} />`;
+}
 
 export function Readiness(): VNode | null {
   const { answer, problem } = useAnswer<ReadinessView>("/v1/readiness");
@@ -15,8 +28,7 @@ export function Readiness(): VNode | null {
     <p class="lead"><${Mark} tone=${tones[grade]} title=${grade} /> ${gradeText(answer)}</p>
     ${problem && html`<p class="bad" role="alert">This is what the agent said last: ${problem}</p>`}
     <ul class="conditions">${forecasts.map(
-      (one) =>
-        html`<li key=${one.key}><${Mark} tone=${tones[one.grade]} title=${one.grade} /><div class="cause">${one.text}</div></li>`,
+      (one) => html`<li key=${one.key}>${markOf(one)}<div class="cause">${one.text}</div></li>`,
     )}</ul>
     ${
       findings.length > 0 &&

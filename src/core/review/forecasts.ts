@@ -54,8 +54,8 @@ export function lossOf(facts: ForecastFacts, key: string, name: string, lost: re
   );
   const byAny = provenAt > 0 && !wasLost ? " (by the loss of another region than this one)" : "";
   const isLoadUntested = load !== null && loadMax < load;
-  // Such a line has the grade `unproven` however recent its proof is, so it says what the proof leaves open.
-  const caveat = provenAt > 0 && isLoadUntested ? ", but not at this load" : "";
+  // Such a line has the grade `unproven` however recent its proof is, so it must not say "proven".
+  const lead = isLoadUntested ? "this load is untested; such a loss was last tested" : "proven";
   const rtoMs = objectiveOf(facts.topology, led);
 
   const found: Diagnostic[] = proofs.flatMap(({ lacks }) => lacks);
@@ -94,7 +94,7 @@ export function lossOf(facts: ForecastFacts, key: string, name: string, lost: re
             ...(isStop || led.length === 0 ? [] : [lossText(facts.topology, led)]),
             ...(load === null ? [] : [`the others at ${percent}`]),
             // What was survived earlier proves nothing of a loss that would stop writes now.
-            ...(isStop ? [] : [proofText(facts, { at: provenAt, ...drill }) + byAny + caveat]),
+            ...(isStop ? [] : [proofText(facts, { at: provenAt, ...drill }, lead) + byAny]),
           ].join(", ")}`,
     findings: found,
   };

@@ -102,15 +102,20 @@ export function departure(facts: ProofFacts, name: StoreName, lost: readonly Reg
   return { at, lacks: [lack] };
 }
 
-export function provenText(facts: ProofFacts, at: WallMs): string {
+/** `lead`: the words before the date. */
+export function provenText(facts: ProofFacts, at: WallMs, lead = "proven"): string {
   if (at === 0) return "never proven";
   const change = changeAfter(facts, at);
-  return `proven ${describeDaysAgo(facts.now - at)}${change ? `, before ${change.text}` : ""}`;
+  return `${lead} ${describeDaysAgo(facts.now - at)}${change ? `, before ${change.text}` : ""}`;
 }
 
 /** As `provenText`, and whether the last drill was real or simulated. */
-export function proofText(facts: ProofFacts, { at, drill }: Pick<Proof, "at" | "drill">): string {
-  const proven = provenText(facts, at);
+export function proofText(
+  facts: ProofFacts,
+  { at, drill }: Pick<Proof, "at" | "drill">,
+  lead?: string,
+): string {
+  const proven = provenText(facts, at, lead);
   if (drill === undefined) return proven;
   if (at === 0) return `${proven} here, only simulated ${describeDaysAgo(facts.now - drill.at)}`;
   if (drill.isSimulated) return drill.at === at ? `${proven} (simulated, not on these hosts)` : proven;

@@ -288,7 +288,8 @@ test("twice the demand is more than the others have ever carried", () => {
   );
   assert.match(findings[0]?.advice ?? "", /holdfast drain west --for 10m/);
   assert.equal(forecasts[0]?.loadRps, 420);
-  assert.match(forecasts[0]?.text ?? "", /proven 12 days ago, but not at this load$/);
+  assert.match(forecasts[0]?.text ?? "", /this load is untested; such a loss was last tested 12 days ago$/);
+  assert.doesNotMatch(forecasts[0]?.text ?? "", /proven/);
 });
 
 test("a missing member, a late certificate and a missed drill each lower the whole, and say what to do", () => {
