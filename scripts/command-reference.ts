@@ -18,7 +18,7 @@ const exitCodes: Readonly<Record<keyof typeof exit, readonly [means: string, the
     "invalid input: a file cannot be read or is not valid, a name is not in the topology",
     "correct the file",
   ],
-  unreachable: ["unreachable: no agent, store or edge answered", "try another agent"],
+  unreachable: ["unreachable: no agent, store or edge responded", "try another agent"],
   refused: [
     "refused by a rule, a changed epoch or a missing permission; **nothing was changed**",
     "check `holdfast status`",
@@ -26,7 +26,7 @@ const exitCodes: Readonly<Record<keyof typeof exit, readonly [means: string, the
   unknown: ["outcome unknown: it may have happened", "**check the state before you repeat it**"],
   objectivesNotMet: ["an objective (RTO, RPO, capacity, ...) is missed", "read the report"],
   damaged: [
-    "a backup is damaged, or somebody changed the audit",
+    "a backup is damaged, or the audit log was modified",
     "take and test another backup; find out who could write that file",
   ],
   interrupted: ["interrupted by Ctrl-C", ""],
@@ -74,17 +74,17 @@ After a command that changes something, 1, 4 and 6 do not mean that nothing was 
 
 ## Which agent a command asks
 
-Commands that need an agent ask one after the other until one answers, 3 s each. They find the agents in this order:
+Commands that need an agent ask one after the other until one responds, 3 s each. They find the agents in this order:
 
 1. \`--state FILE\`: the state file of a running \`holdfast demo\`, which also names the token;
-2. without \`--state\` and \`--topology\`: \`.holdfast/demo.json\` in this folder, if a demo runs here;
+2. without \`--state\` and \`--topology\`: \`.holdfast/demo.json\` in the current directory, if a demo runs here;
 3. \`--topology FILE\`, with the token from \`--token-file\`, else that of [\`holdfast login\`](#holdfast-login), else the host's own.
 
 ${tableOf(connecting.map((option) => ({ name: option.flags, text: help.optionDescription(option) })))}
 
-Where a command reads \`holdfast.yaml\` by default and this folder has none, it reads the file that \`HOLDFAST_TOPOLOGY\` names, or else \`/etc/holdfast/holdfast.yaml\`.
+Where a command reads \`holdfast.yaml\` by default and the current directory has none, it reads the file that \`HOLDFAST_TOPOLOGY\` names, or else \`/etc/holdfast/holdfast.yaml\`.
 
-Each run of a command that changes something is one request, taken up once, however many agents are asked. \`--if-epoch\` refuses it when somebody else was faster: always give it. The command follows the request for 60 s at most; then it exits with 6 and the request goes on.
+Each run of a command that changes something is one request, taken up once, however many agents are asked. \`--if-epoch\` refuses it when another change came first: always give it. The command follows the request for 60 s at most; then it exits with 6 and the request goes on.
 
 ${commands.map(({ text }) => text).join("\n\n")}
 `;

@@ -12,9 +12,9 @@ export function fromHere(path: string): string {
 
 /** Of a host. `about`: what the command finds there. */
 export const secretsDir = (about: string) =>
-  new Option("--secrets-dir <folder>", about).argParser(fromHere).default("/etc/holdfast/secrets");
+  new Option("--secrets-dir <dir>", about).argParser(fromHere).default("/etc/holdfast/secrets");
 export const stateDir = (about: string) =>
-  new Option("--state-dir <folder>", about).argParser(fromHere).default("/var/lib/holdfast");
+  new Option("--state-dir <dir>", about).argParser(fromHere).default("/var/lib/holdfast");
 
 /** False after printing the known regions and setting the exit code. */
 export function hasRegionOrComplains({ regions }: Topology, region: string, file: string): boolean {

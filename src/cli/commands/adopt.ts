@@ -36,8 +36,8 @@ export function register(program: Command): void {
     .argument("<data-store>", "data store that gets the cluster as its first primary")
     .addOption(new Option("--topology <file>", "topology file").env("HOLDFAST_TOPOLOGY").default(defaultFile))
     .option(
-      "--data-dir <folder>",
-      "the cluster's data folder; default: the member's dataDir. If they differ, dataDir becomes a link to the cluster's folder",
+      "--data-dir <dir>",
+      "the cluster's data directory; default: the member's dataDir. If they differ, dataDir becomes a link to the cluster's directory",
       fromHere,
     )
     .addOption(
@@ -62,12 +62,12 @@ export function register(program: Command): void {
     )
     .option(
       "--old-is-gone",
-      "with --finish: it is gone for good, and no other server has replaced it as primary. Writes that the copy has not received are lost",
+      "with --finish: it is gone for good, and no other server has replaced it as primary. Writes that the standby has not received are lost",
     )
     .addOption(
       new Option(
         "--cancel",
-        "stop copying that primary, and remove Holdfast's slot and role there; the copy stays on disk. After the handover: end the watch over the old primary",
+        "stop copying that primary, and remove Holdfast's slot and role there; the standby's data stays on disk. After the handover: stop monitoring the old primary",
       ).conflicts(["dataDir", "from"]),
     )
     .option(

@@ -31,10 +31,10 @@ export function register(program: Command): void {
     )
     .requiredOption("--topology <file>", "topology file; the same in all regions")
     .requiredOption("--region <name>", "region of this host")
-    .addOption(stateDir("folder for its journal and sockets"))
+    .addOption(stateDir("directory for its journal and sockets"))
     .addOption(
       secretsDir(
-        "folder with token, keys and passwords; the same in all regions. The first start creates it if it does not exist. For etcd it may contain etcd-ca.pem, etcd-cert.pem, etcd-key.pem and etcd-user.json",
+        "directory with token, keys and passwords; the same in all regions. The first start creates it if it does not exist. For etcd it may contain etcd-ca.pem, etcd-cert.pem, etcd-key.pem and etcd-user.json",
       ),
     )
     .addOption(
@@ -44,8 +44,8 @@ export function register(program: Command): void {
         .default("/etc/holdfast/commands.yaml"),
     )
     .option(
-      "--pg-bin <folder>",
-      "folder of PostgreSQL's programs; default: HOLDFAST_PG_BIN, else the newest installed PostgreSQL (15 to 19), else the npm package. Existing data always runs with its own major version",
+      "--pg-bin <dir>",
+      "directory of PostgreSQL's programs; default: HOLDFAST_PG_BIN, else the newest installed PostgreSQL (15 to 19), else the npm package. Existing data always runs with its own major version",
       fromHere,
     )
     .option(

@@ -44,7 +44,7 @@ export function register(program: Command): void {
   withConnection(
     program
       .command("apply")
-      .description("bring a topology to all regions, one after the other, while they run")
+      .description("roll a topology out to all regions, one after the other, while they run")
       .argument("[file]", `topology file, or "-" for standard input (default: ${defaultFile})`),
   )
     .option("--print", "print the topology that runs, to change it and apply it")
@@ -58,8 +58,8 @@ export function register(program: Command): void {
       "roll back unless confirmed within this time after the last region has it (default: 10m on a terminal, else no confirmation)",
       parseSpan,
     )
-    .option("--confirm", "confirm the topology that is on its way")
-    .option("--take-back", "take the topology back that is on its way")
+    .option("--confirm", "confirm the topology that is being rolled out")
+    .option("--take-back", "roll back the topology that is being rolled out")
     .addOption(reasonOption("reason, recorded with the topology"))
     .option("--no-wait", "do not wait until all regions have it")
     .option("--json", "print the outcome as JSON, always one object; with --dry-run the plan. It never asks")

@@ -33,7 +33,7 @@ export function register(program: Command): void {
     .option("--last <n>", "how many entries at most", parseEpoch, 50)
     .option("--since <span>", "only the last hours or days, such as 24h", parseSpan)
     .option("--who <text>", "only those whose name contains this")
-    .option("--act <text>", "only acts that contain this, such as failover")
+    .option("--act <text>", "only actions that contain this, such as failover")
     .option("--on <name>", "only about this data store, service or region")
     .option("--json", "print the entries as JSON, one in a line")
     .action((options: ListOptions) =>

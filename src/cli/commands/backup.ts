@@ -60,8 +60,8 @@ export function register(program: Command): void {
   const backup = program
     .command("backup")
     .description("take base backups, test them by restoring, and list them");
-  withPlace(backup.command("take").description("copy a data store into a new backup folder"))
-    .addOption(secretsDir("folder with the agents' passwords and certificates"))
+  withPlace(backup.command("take").description("copy a data store into a new backup directory"))
+    .addOption(secretsDir("directory with the agents' passwords and certificates"))
     .option(
       "--keep <n>",
       "afterwards keep only the newest n backups, 1 to 9999, plus the last one that passed a test and the last one tested. Unreadable backups are kept. Default: keep all",
@@ -73,20 +73,20 @@ export function register(program: Command): void {
   withPlace(
     backup
       .command("test")
-      .description("restore a backup into a scratch folder and check that it is complete"),
+      .description("restore a backup into a scratch directory and check that it is complete"),
   )
     .argument(
       "[backup]",
-      "name or folder of the backup, or latest (default). A folder needs no topology",
+      "name or directory of the backup, or latest (default). A directory needs no topology",
       "latest",
     )
     .option(
-      "--scratch <folder>",
-      "folder for the restored data during the test; default: beside the backups. It needs free space for all data, and the user that runs PostgreSQL must have access",
+      "--scratch <dir>",
+      "directory for the restored data during the test; default: beside the backups. It needs free space for all data, and the user that runs PostgreSQL must have access",
     )
     .option(
-      "--pg-bin <folder>",
-      "folder of PostgreSQL's programs, of the backup's major version; default: the same as an agent uses",
+      "--pg-bin <dir>",
+      "directory of PostgreSQL's programs, of the backup's major version; default: the same as an agent uses",
       fromHere,
     )
     .option(
@@ -110,8 +110,8 @@ function withPlace(command: Command): Command {
     .addOption(new Option("--topology <file>", "topology file").env("HOLDFAST_TOPOLOGY").default(defaultFile))
     .option("--data-store <name>", "data store; may be omitted if there is only one")
     .option(
-      "--folder <folder>",
-      "folder of the backups, with a subfolder for each data store; default: DataStore.backups.folder of the topology",
+      "--folder <dir>",
+      "directory of the backups, with a subdirectory for each data store; default: DataStore.backups.folder of the topology",
     );
 }
 

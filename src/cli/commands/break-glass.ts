@@ -28,7 +28,7 @@ export function register(program: Command): void {
         .argParser(parseSpanWithin(1000, 4 * hourMs))
         .default(hourMs, "1h"),
     )
-    .option("--end", "end all emergency accesses now")
+    .option("--end", "revoke all emergency access now")
     .action(async (options: Options) => {
       const { reason = "", end } = options;
       if (reason === "" && !end)

@@ -14,7 +14,7 @@ export function register(program: Command): void {
       .description("confirm what another user asked for, so that it is done now")
       .argument("<id>", 'id of what waits for a second user, from "holdfast status"'),
   )
-    .option("--json", "print the agent's answer as JSON")
+    .option("--json", "print the agent's response as JSON")
     .action((id: string, options: Options) =>
       askAgents(options, async (connection) => {
         const answer = await connection.ask((client) => client.confirm(id));

@@ -116,21 +116,21 @@ export function register(program: Command): void {
     .option("--reads <n>", "reads per second, 0 to 10000", parseRate, 100)
     .option(
       "--dns",
-      "give clients only a name, which edges answer with a TTL of a second, through a real resolver (needs unbound installed)",
+      "give clients only a DNS name, which edges serve with a TTL of a second, through a real resolver (needs unbound installed)",
     )
     .option(
       "--eventual",
-      "show data that every region writes: two regions that are cut off from each other go on selling, and are joined afterwards. With --no-load it then keeps running",
+      "show active-active replication: two regions that are cut off from each other go on selling, and are joined afterwards. With --no-load it then keeps running",
     )
     .option("--no-load", "generate no load; you bring clients and faults")
     .option(
       "--state <file>",
-      "file for addresses, connection strings and process ids, removed at the end. A second demo in the same folder needs another one, except with --once",
+      "file for addresses, connection strings and process ids, removed at the end. A second demo in the same directory needs another one, except with --once",
       demoStateFile,
     )
     .option(
       "--folder <path>",
-      "keep all data in this folder, which must be empty or new; default: a temporary folder that is removed at the end",
+      "keep all data in this directory, which must be empty or new; default: a temporary directory that is removed at the end",
     )
     .addHelpText(
       "after",

@@ -52,7 +52,7 @@ export function register(program: Command): void {
       "--region <name>",
       'region of this host (default: the one that "holdfast init" or "join" set it up for, or whose addresses it has)',
     )
-    .addOption(secretsDir("folder with etcd's certificates and user"))
+    .addOption(secretsDir("directory with etcd's certificates and user"))
     .addOption(
       new Option(
         "--for <span>",
@@ -74,20 +74,20 @@ export function register(program: Command): void {
   doctor
     .command("dns")
     .description(
-      "ask who answers for the topology's domains (edges, copies, delegation, resolvers), and what edges would change at DNS providers",
+      "check which DNS servers respond for the topology's domains (edges, secondaries, delegation, resolvers), and what edges would change at DNS providers",
     )
     .argument("[file]", 'topology file, or "-" for standard input', defaultFile)
     .addOption(
       new Option(
         "--resolver <address>",
-        "a resolver whose answers are looked at, such as 9.9.9.9 or 10.0.0.2:5353; several times for several",
+        "a resolver whose responses are checked, such as 9.9.9.9 or 10.0.0.2:5353; may be repeated",
       )
         .argParser(addAddress)
         .default([], "none"),
     )
     .option(
       "--parent <address>",
-      "a name server of the domain above, whose delegation is looked at (default: one that a resolver finds)",
+      "a DNS server of the parent zone, whose delegation is checked (default: one that a resolver finds)",
       parseServer,
     )
     .option("--json", "print all lines as JSON, with the numbers that they were judged by")

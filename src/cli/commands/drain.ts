@@ -22,7 +22,7 @@ export function register(program: Command): void {
     program
       .command("drain")
       .description("route requests out of a region; its databases stay as they are")
-      .argument("<region>", "region that gets no more requests; it does not have to answer"),
+      .argument("<region>", "region that gets no more requests; it does not have to be reachable"),
   )
     .requiredOption("--reason <text>", "reason, shown in the status")
     .option("--service <name>", "drain only this service")
@@ -30,7 +30,7 @@ export function register(program: Command): void {
     .option("--to-version <name>", "route them to this version of the service in the same region")
     .option(
       "--for <duration>",
-      "end the drain after this time, such as 2h (default: until undrain)",
+      "stop draining after this time, such as 2h (default: until undrain)",
       parseSpan,
     )
     .option("--no-wait", "do not wait until edges and routers follow")

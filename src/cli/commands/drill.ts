@@ -56,7 +56,9 @@ export function register(program: Command): void {
     .action(async (options: ConnectOptions) => (await import("../drill/live-drill.ts")).stop(options));
   drill
     .command("run")
-    .description("inject one fault into a running demo; it ends on its own, even if this command is stopped")
+    .description(
+      "inject one fault into a running demo; it expires on its own, even if this command is stopped",
+    )
     .addArgument(new Argument("<fault>", "fault to inject").choices(Object.keys(faultTexts)))
     .option("--region <name>", "where; default: where the primary is")
     .option("--for <span>", "duration of the fault, such as 8s", parseSpan)

@@ -56,9 +56,9 @@ function configuring(command: Command): Command {
       "JSON file with client settings: TLS, HTTP/2, access log, limits (docs/reference/edge.md). Default: plain HTTP/1.1, no log",
     )
     .addOption(
-      stateDir("folder for its configuration; its routing tables are in the stateDir of the topology"),
+      stateDir("directory for its configuration; its routing tables are in the stateDir of the topology"),
     )
-    .addOption(secretsDir("folder with token, keys and passwords"));
+    .addOption(secretsDir("directory with token, keys and passwords"));
 }
 
 /** Resolves with the configuration's path; null after printing why there is none. */

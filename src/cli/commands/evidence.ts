@@ -25,8 +25,8 @@ export function register(program: Command): void {
   withConnection(
     program
       .command("evidence")
-      .description("write what was rehearsed, and what happened, into one signed folder for auditors")
-      .argument("<folder>", "new or empty folder; with --check: one that was written before"),
+      .description("write what was rehearsed, and what happened, into one signed directory for auditors")
+      .argument("<dir>", "new or empty directory; with --check: one that was written before"),
   )
     .option("--from <day>", "first day, such as 2026-01-01; default: 13 months ago")
     .option("--to <day>", "last day, such as 2026-12-31; default: today")

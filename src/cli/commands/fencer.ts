@@ -25,7 +25,7 @@ export function register(program: Command): void {
     .option("--member <name>", "guard only this member (default: all members of the region)")
     .addOption(
       stateDir(
-        "folder for its state. It contains the socket for the agent, so both must use the same folder",
+        "directory for its state. It contains the socket for the agent, so both must use the same directory",
       ),
     )
     .action(async (options: Options) => {

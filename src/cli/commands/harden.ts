@@ -32,8 +32,8 @@ export function register(program: Command): void {
     .description("give the edge its own account, and sandbox the units of this host")
     .addOption(hostOptions.configDir())
     .option(
-      "--state-dir <folder>",
-      "folder for data and state (default: that of the installed units, else /var/lib/holdfast)",
+      "--state-dir <dir>",
+      "directory for data and state (default: that of the installed units, else /var/lib/holdfast)",
       fromHere,
     )
     .option("--undo", "go back to one account and no sandbox, as before a downgrade; stop the edge first")

@@ -18,9 +18,9 @@ export function register(program: Command): void {
   program
     .command("kit")
     .description("write the recovery kit: all that a restore from nothing needs besides the archive")
-    .argument("<file>", "file to write, for a place that the loss of all hosts does not reach", fromHere)
+    .argument("<file>", "file to write, to keep in a location that survives the loss of all hosts", fromHere)
     .addOption(new Option("--topology <file>", "topology file").env("HOLDFAST_TOPOLOGY").default(defaultFile))
-    .addOption(secretsDir("secrets folder of this host"))
+    .addOption(secretsDir("secrets directory of this host"))
     .action((file: string, options: Options) => orComplain(async () => write(file, options)));
 }
 

@@ -36,7 +36,7 @@ export function register(program: Command): void {
     .addOption(
       new Option("--profile <name>", "lease profile").choices(Object.keys(leaseProfiles)).default("fast"),
     )
-    .option("--witness", "the third region has no copy and only votes")
+    .option("--witness", "the third region has no standby and only votes")
     .option("--disks", "give each member its own disk, to allow disk faults")
     .action(up);
   lab
@@ -44,7 +44,7 @@ export function register(program: Command): void {
     .description("run scenarios: each injects faults under load and ends with a verdict")
     .argument("[names...]", "scenarios to run: file names without .yaml")
     .option("--all", "run every scenario, one after the other, and print a table at the end")
-    .option("--scenarios <folder>", "folder of the scenarios; default: those shipped with Holdfast")
+    .option("--scenarios <dir>", "directory of the scenarios; default: those shipped with Holdfast")
     .option(
       "--for <span>",
       "duration of every fault, instead of the one in the scenario, such as 5m",
@@ -52,8 +52,8 @@ export function register(program: Command): void {
     )
     .option("--json <file>", "write the verdicts, with every figure, as JSON, after each scenario")
     .option(
-      "--logs <folder>",
-      "folder for logs, recordings and client requests of scenarios that miss an expectation or cannot run; each gets a subfolder",
+      "--logs <dir>",
+      "directory for logs, recordings and client requests of scenarios that miss an expectation or cannot run; each gets a subdirectory",
     )
     .action(run);
   lab
@@ -79,18 +79,20 @@ export function register(program: Command): void {
     )
     .option("--json <file>", "write the verdicts, with every figure, as JSON, after each round")
     .option(
-      "--logs <folder>",
-      "folder for logs, recordings and client requests of rounds that fail or cannot run; each gets a subfolder",
+      "--logs <dir>",
+      "directory for logs, recordings and client requests of rounds that fail or cannot run; each gets a subdirectory",
     )
     .action(chaos);
   lab
     .command("list")
     .description("list the scenarios, and the labs on this machine")
-    .option("--scenarios <folder>", "folder of the scenarios; default: those shipped with Holdfast")
+    .option("--scenarios <dir>", "directory of the scenarios; default: those shipped with Holdfast")
     .action(list);
   lab
     .command("fault")
-    .description("inject a network or disk fault into a running lab; it ends on its own after its duration")
+    .description(
+      "inject a network or disk fault into a running lab; it expires on its own after its duration",
+    )
     .addArgument(new Argument("<fault>", "fault to inject").choices([...cutNames, ...diskFaults, heal]))
     .option("--region <name>", "region of the fault; required except for heal")
     .option("--to <name>", "with link: the region at the other end")

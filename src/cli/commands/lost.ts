@@ -25,9 +25,7 @@ export function register(program: Command): void {
   withConnection(
     program
       .command("lost")
-      .description(
-        "show versions of rows that lost against another region's, in data that every region writes, and bring one back",
-      ),
+      .description("show row versions that lost a conflict in active-active replication, and restore one"),
   )
     .option("--bring-back <id>", "write this version again, over the row as it is now")
     .option("--leave <id>", "leave the row as it is: the version is settled, and kept for 30 days")

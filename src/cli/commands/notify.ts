@@ -7,7 +7,7 @@ export function register(program: Command): void {
   withConnection(
     program
       .command("notify")
-      .description("send a test message to a notifier of the topology")
+      .description("send a test notification to a notifier of the topology")
       .argument("<name>", "name of the Notification in the topology"),
   ).action((name: string, options: ConnectOptions) =>
     askAgents(options, async (connection) => {

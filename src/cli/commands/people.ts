@@ -51,8 +51,8 @@ export function register(program: Command): void {
       "name in all records; with an identity provider, what its claim says, such as an email address",
     )
     .addOption(new Option("--role <role>", "what they may do").choices([...roles]).makeOptionMandatory())
-    .option("--service <name>", "only acts on this service; may be repeated", collect)
-    .option("--region <name>", "only acts that name this region; may be repeated", collect)
+    .option("--service <name>", "only actions on this service; may be repeated", collect)
+    .option("--region <name>", "only actions that name this region; may be repeated", collect)
     .addOption(validFor("how long the token is valid, 366 days at most"))
     .option("--no-token", "make no token: they log in at the identity provider, or have one")
     .option("--machine", "a service account, such as a pipeline")
@@ -72,14 +72,14 @@ export function register(program: Command): void {
     .argument("<name>", "account")
     .action((name: string, options: Options) => send(options, { act: "remove", name }));
 
-  add("token", "make another token for an account, such as before its last one ends")
+  add("token", "make another token for an account, such as before its last one expires")
     .argument("<name>", "account")
     .addOption(validFor("how long it is valid, 366 days at most"))
     .action((name: string, options: Options & { readonly for: number }) =>
       send(options, { act: "new-token", name, forMs: options.for }),
     );
 
-  add("revoke", "end a token at once")
+  add("revoke", "revoke a token at once")
     .argument("<id>", 'id of the token, from "holdfast people list"')
     .action((id: string, options: Options) => send(options, { act: "revoke-token", id }));
 
@@ -95,7 +95,7 @@ export function register(program: Command): void {
       "email",
     )
     .option("--group <name=role>", "role of all members of a group; may be repeated", collectGroup)
-    .option("--none", "go on without one; open sessions stay until their end")
+    .option("--none", "go on without one; open sessions stay until they expire")
     .action(async (options: Options & ProviderOptions) => {
       const { issuer, clientId, claim, group } = options;
       if (options.none) return await send(options, { act: "no-provider" });
@@ -113,15 +113,15 @@ export function register(program: Command): void {
   add("shared-token", "restrict the regions' shared token to processes, or allow it everything again")
     .argument(
       "<for>",
-      '"processes": people can only read with it, and open an emergency access ("holdfast break-glass"); "admin": it allows everything, as at first',
+      '"processes": users can only read with it, and open an emergency access ("holdfast break-glass"); "admin": it allows everything, as at first',
     )
     .action(async (use: string, options: Options) => {
       if (use !== "processes" && use !== "admin") return complain('say "processes" or "admin"', exit.usage);
       await send(options, { act: "shared-token", for: use });
     });
 
-  add("sign-out", "end all sessions and emergency accesses; tokens stay").action((options: Options) =>
-    send(options, { act: "sign-out" }),
+  add("sign-out", "close all sessions and revoke emergency access; tokens stay valid").action(
+    (options: Options) => send(options, { act: "sign-out" }),
   );
 }
 

@@ -33,13 +33,13 @@ export function register(program: Command): void {
   withConnection(
     plan
       .command("run")
-      .description("carry a plan out; agents go on with it if this command or a region ends")
+      .description("run a plan; agents continue it if this command stops or a region fails")
       .argument("<name>", "name of a Plan, or leave or return")
       .argument("[region]", "region that it is about"),
   )
     .addOption(reasonOption("reason, recorded with everything that is done"))
-    .option("--planned", "take the steps for a region that answers (default: what is the case now)")
-    .option("--unplanned", "take the steps for a region that does not answer")
+    .option("--planned", "take the steps for a reachable region (default: by its current state)")
+    .option("--unplanned", "take the steps for an unreachable region")
     .option("--no-wait", "do not wait until it is over")
     .option("--json", "print the run as JSON")
     .action((name: string, region: string | undefined, options: RunOptions) =>
@@ -56,11 +56,11 @@ export function register(program: Command): void {
   withConnection(
     plan
       .command("answer")
-      .description("answer a step that waits for an operator, roll back all steps, or stop")
+      .description("respond to a step that waits for an operator, roll back all steps, or stop")
       .argument("<id>", 'id of the run, from "holdfast plan runs"')
-      .addArgument(new Argument("<answer>", "what you say").choices([...runAnswers])),
+      .addArgument(new Argument("<answer>", "your response").choices([...runAnswers])),
   )
-    .option("--step <id>", "step that you answer; may be omitted if only one asks")
+    .option("--step <id>", "step that you respond to; may be omitted if only one is waiting")
     .addOption(reasonOption("reason; needed to skip a step"))
     .option("--json", "print the run as JSON")
     .action(
@@ -79,12 +79,12 @@ function registerPage(plan: Command, name: "leave" | "return", description: stri
 
 function withPage(command: Command): Command {
   return withConnection(command)
-    .option("--planned", "the steps for a region that answers (default: what is the case now)")
-    .option("--unplanned", "the steps for a region that does not answer")
+    .option("--planned", "the steps for a reachable region (default: by its current state)")
+    .option("--unplanned", "the steps for an unreachable region")
     .option("--markdown", "print a page with all cases, to have on paper")
     .option(
-      "--from <folder>",
-      `ask no agent: read the plans that an agent has kept there (default, if no agent answers: ${folderHere})`,
+      "--from <dir>",
+      `ask no agent: read the plans that an agent has kept there (default, if no agent responds: ${folderHere})`,
     )
     .option("--json", "print as JSON");
 }

@@ -20,7 +20,7 @@ import { compile } from "../lab/in-lab.ts";
 export function register(program: Command): void {
   program
     .command("practice")
-    .description("play an outage in a demo: you see what customers notice, find out why, and end it")
+    .description("play an outage in a demo: you see what customers notice, find out why, and resolve it")
     .addArgument(
       new Argument("[number]", "which outage; default: one by chance").choices(
         outages.map((_, index) => String(index + 1)),

@@ -46,17 +46,17 @@ interface Seen extends Entrance {
 export function register(program: Command): void {
   program
     .command("probe")
-    .description("try every way in from this place: edges, SQL, names; no agent is needed")
+    .description("test every entry point from this host: edges, SQL, DNS; no agent is needed")
     .argument("[file]", 'topology file, or "-" for standard input', defaultFile)
     .option(
       "--watch",
-      "again and again, until Ctrl-C, with a line for each change. An entrance is down after three failures in a row, and up again after five successes",
+      "repeat until Ctrl-C, with a line for each change. An entry point is down after three failures in a row, and up again after five successes",
     )
     .addOption(
       new Option("--every <span>", "with --watch: how often").argParser(parseSpan).default(2000, "2s"),
     )
     .addOption(
-      new Option("--timeout <span>", "how long one answer may take").argParser(parseSpan).default(2000, "2s"),
+      new Option("--timeout <span>", "time limit for one response").argParser(parseSpan).default(2000, "2s"),
     )
     .option(
       "--near <network>",

@@ -37,8 +37,8 @@ export function register(program: Command): void {
     .description("return an adopted cluster to the service that ran it before")
     .argument("<data-store>", "data store whose primary is the cluster")
     .addOption(new Option("--topology <file>", "topology file").env("HOLDFAST_TOPOLOGY").default(defaultFile))
-    .addOption(secretsDir("folder with etcd's certificates and user"))
-    .addOption(stateDir("the fencer's state folder, with its socket"))
+    .addOption(secretsDir("directory with etcd's certificates and user"))
+    .addOption(stateDir("the fencer's state directory, with its socket"))
     .option(
       "--pg-user <name>",
       "user that PostgreSQL runs as, if you are root; default: the same as for agents",

@@ -25,7 +25,7 @@ export function register(program: Command): void {
   program
     .command("replay")
     .description("replay an agent's recording and check that its decisions are reproduced")
-    .argument("<file>", "recording of an agent: journal.jsonl in its state folder")
+    .argument("<file>", "recording of an agent: journal.jsonl in its state directory")
     .option("--story", "print each event that led to commands, with the commands")
     .action(replayFile);
 }

@@ -8,7 +8,7 @@ export function register(program: Command): void {
   withConnection(
     program
       .command("reseed")
-      .description("replace the damaged copy of a standby with a new copy of the primary")
+      .description("replace the damaged data of a standby with a new copy of the primary")
       .argument("[data-store]", "data store; may be omitted if there is only one"),
   )
     .requiredOption("--region <name>", "region of the damaged standby")

@@ -30,7 +30,7 @@ export function register(program: Command): void {
   program
     .command("restore")
     .description(
-      "start a copy of a data store as it was at a moment, beside the real one, and copy tables back; or let the data store itself begin again there",
+      "point-in-time recovery: restore a data store beside the live one and copy tables back, or restore it in place",
     )
     .argument("[data-store]", "data store; may be omitted if there is only one")
     .option("--to <moment>", "14:03, 2026-12-23 14:03:20, 10m ago, or latest", (text) => parseMoment(text))
@@ -54,35 +54,38 @@ export function register(program: Command): void {
       "--into <url>",
       "with --table, --schema or --database: postgres://… of the primary; default: as the owner, through an edge",
     )
-    .option("--end", "stop the copy and remove it")
+    .option("--end", "stop the restored copy and remove it")
     .option(
       "--as-first",
       "after the loss of every member: the data store begins with the restored data, on the member of this host",
     )
     .option(
       "--in-place",
-      "the data store itself begins again as it was at that moment, in all regions; asked with an account, it takes a second user",
+      "restore the data store itself to that moment, in all regions; with an account, a second user must confirm",
     )
-    .option("--back", "undo the last restore in place: begin again with what it has set aside")
+    .option("--back", "undo the last restore in place: return to the data that it set aside")
     .addOption(reasonOption("needed with --in-place and --back: reason, recorded with the request"))
     .option("--verify", "read all that a restore could need, and say what is missing or altered")
     .option(
       "--include-deleted",
       "in a bucket with versioning or Object Lock: read the oldest version of each object, even if it was deleted or overwritten",
     )
-    .option("--from <place>", "place of the archive; default: the first that can, and with --verify each")
     .option(
-      "--folder <folder>",
-      "where the copy goes, below a folder of the data store's name",
+      "--from <destination>",
+      "archive destination; default: the first that can serve the restore, and with --verify each",
+    )
+    .option(
+      "--folder <dir>",
+      "directory for the restored copy, which goes in a subdirectory with the data store's name",
       fromHere,
       usualFolder,
     )
     .addOption(new Option("--topology <file>", "topology file").env("HOLDFAST_TOPOLOGY").default(defaultFile))
-    .addOption(secretsDir("folder with the agents' passwords"))
+    .addOption(secretsDir("directory with the agents' passwords"))
     .addOption(tokenFile())
     .option(
-      "--pg-bin <folder>",
-      "folder of PostgreSQL's programs; default: the same as an agent uses",
+      "--pg-bin <dir>",
+      "directory of PostgreSQL's programs; default: the same as an agent uses",
       fromHere,
     )
     .option(

@@ -42,7 +42,7 @@ export function register(program: Command): void {
       "--abilities",
       "show how each data plane supports every feature of a routing table, not only the features that it lacks",
     )
-    .option("--json", "print the agents' answers as JSON")
+    .option("--json", "print the agents' responses as JSON")
     .action(list);
   routers
     .command("config")

@@ -25,7 +25,7 @@ export function register(program: Command): void {
     )
     .addOption(hostOptions.configDir())
     .addOption(hostOptions.stateDir())
-    .option("--stop", 'stop the "holdfast run" of this host, and wait until everything has ended')
+    .option("--stop", 'stop the "holdfast run" of this host, and wait until all its processes have exited')
     .action(run);
 }
 

@@ -54,7 +54,7 @@ export function register(program: Command): void {
         "show the age of each secret, regions with a different one, and clients that still use the old one",
       ),
   )
-    .option("--json", "print the agents' answers as JSON")
+    .option("--json", "print the agents' responses as JSON")
     .action(status);
   withConnection(
     secrets
@@ -78,10 +78,12 @@ export function register(program: Command): void {
   withConnection(
     secrets
       .command("fetch")
-      .description("update the secrets folder of a host without an agent, such as a backup host"),
+      .description("update the secrets directory of a host without an agent, such as a backup host"),
   )
     .addOption(
-      secretsDir("folder to update; it must be a copy of a region's secrets folder, with its holdfast.key"),
+      secretsDir(
+        "directory to update; it must be a copy of a region's secrets directory, with its holdfast.key",
+      ),
     )
     .action(fetchSecrets);
 }

@@ -22,7 +22,7 @@ export function register(program: Command): void {
       .command("sessions")
       .description("list the clients connected to PostgreSQL, with the process id of each session"),
   )
-    .option("--json", "print the agents' answers as JSON")
+    .option("--json", "print the agents' responses as JSON")
     .action(list);
 }
 

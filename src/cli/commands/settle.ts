@@ -8,7 +8,9 @@ export function register(program: Command): void {
   withConnection(
     program
       .command("settle")
-      .description("settle a loss of writes: status and messages no longer name it, and its files stay")
+      .description(
+        "settle a loss of writes: status and notifications no longer report it, and its files stay",
+      )
       .argument("<loss>", 'its name, as in "holdfast status"'),
   )
     .addOption(reasonOption("what became of these writes; it is kept").makeOptionMandatory())

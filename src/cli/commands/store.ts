@@ -30,7 +30,7 @@ export function register(program: Command): void {
     .argument("<to>", "topology file with the new control store; otherwise the same topology")
     .addOption(
       secretsDir(
-        "folder with etcd-ca.pem, etcd-cert.pem, etcd-key.pem and etcd-user.json, as agents find them",
+        "directory with etcd-ca.pem, etcd-cert.pem, etcd-key.pem and etcd-user.json, as agents find them",
       ),
     )
     .option("--dry-run", "check both stores and print what would be moved, without writing records")

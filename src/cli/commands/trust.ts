@@ -35,7 +35,7 @@ export function register(program: Command): void {
     );
   trust
     .command("status", { isDefault: true })
-    .description("ask each agent and edge for its certificate, and say which has ended or will soon")
+    .description("ask each agent and edge for its certificate, and say which has expired or will soon")
     .argument("[file]", "topology file", defaultFile)
     .option("--json", "print all certificates as JSON")
     .action(status);
@@ -55,11 +55,11 @@ export function register(program: Command): void {
   );
   trust
     .command("edge")
-    .description("make the secrets folder of a host that runs an edge and no agent: it can sign nothing")
+    .description("make the secrets directory of a host that runs an edge and no agent: it can sign nothing")
     .argument("<name>", "edge, as the topology names it")
-    .requiredOption("--out <folder>", "folder to write", fromHere)
+    .requiredOption("--out <dir>", "directory to write", fromHere)
     .option("--topology <file>", "topology file", defaultFile)
-    .addOption(secretsDir("secrets folder of a host with an agent"))
+    .addOption(secretsDir("secrets directory of a host with an agent"))
     .action(packEdge);
   step("retire", "retire", "refuse certificates of the old authority");
   withConnection(
@@ -76,8 +76,8 @@ export function register(program: Command): void {
       "the certificate in this file, such as that of a database or of a lost host",
       fromHere,
     )
-    .option("--here", "on this host alone, while the control store is away")
-    .addOption(secretsDir("with --here: the secrets folder"))
+    .option("--here", "on this host alone, while the control store is unavailable")
+    .addOption(secretsDir("with --here: the secrets directory"))
     .option("--no-wait", "do not wait until all regions refuse it")
     .action(revoke);
 }

@@ -17,7 +17,7 @@ export function register(program: Command): void {
       .description("let requests into a drained region again")
       .argument("<region>", "region that was drained"),
   )
-    .option("--service <name>", "end the drain of this service")
+    .option("--service <name>", "stop draining this service")
     .option("--no-wait", "do not wait until edges and routers follow")
     .option("--json", "print the order as JSON")
     .action((region: string, options: Options) =>

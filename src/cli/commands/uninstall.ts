@@ -8,11 +8,11 @@ import type { GivenUninstall } from "../setup/uninstall.ts";
 export function register(program: Command): void {
   program
     .command("uninstall")
-    .description("end everything on this host, in order; databases and backups stay")
+    .description("stop everything on this host, in order; databases and backups stay")
     .addOption(hostOptions.configDir())
     .option(
-      "--state-dir <folder>",
-      "folder for data and state (default: that of the installed units, else /var/lib/holdfast)",
+      "--state-dir <dir>",
+      "directory for data and state (default: that of the installed units, else /var/lib/holdfast)",
       fromHere,
     )
     .option(
@@ -20,7 +20,7 @@ export function register(program: Command): void {
       "also remove units, topology, secrets and state. Files that Holdfast did not make stay",
     )
     .option("--force", "go on even if a data store has no primary without this host")
-    .option("--dry-run", "say what would end, be removed and stay; change nothing")
+    .option("--dry-run", "say what would be stopped, removed and kept; change nothing")
     .option(
       "--purge-list <file>",
       "for package managers, which remove the rest when the program is gone: write what --purge would remove to a file",

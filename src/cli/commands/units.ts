@@ -56,8 +56,8 @@ export function register(program: Command): void {
       "topology file (default: that of the installed units, else /etc/holdfast/holdfast.yaml)",
     )
     .option(
-      "--state-dir <folder>",
-      "folder for the state of agent, edge and fencer (default: that of the installed units, else /var/lib/holdfast)",
+      "--state-dir <dir>",
+      "directory for the state of agent, edge and fencer (default: that of the installed units, else /var/lib/holdfast)",
     )
     .option(
       "--user <name>",
@@ -67,7 +67,7 @@ export function register(program: Command): void {
       "--install",
       "write the units to --folder, and print the next steps. Without names it also renews those that are there on request, such as backup",
     )
-    .option("--folder <folder>", "folder for the units", "/etc/systemd/system")
+    .option("--folder <dir>", "directory for the units", "/etc/systemd/system")
     .option("--force", "replace units that were edited by hand; the old files are kept as *.old")
     .action((names: readonly UnitName[], told: Told) => {
       const before = installedPlaces(told.folder);

@@ -36,11 +36,11 @@ export const usualConfigDir = "/etc/holdfast";
 
 export const hostOptions = {
   configDir: () =>
-    new Option("--config-dir <folder>", "folder for holdfast.yaml, the region and the secrets of this host")
+    new Option("--config-dir <dir>", "directory for holdfast.yaml, the region and the secrets of this host")
       .argParser(fromHere)
       .default(usualConfigDir),
   stateDir: () =>
-    new Option("--state-dir <folder>", "folder for data and state; the same on every host")
+    new Option("--state-dir <dir>", "directory for data and state; the same on every host")
       .argParser(fromHere)
       .default("/var/lib/holdfast"),
   user: () =>

@@ -95,7 +95,7 @@ const topology = object({
       stableFor: byDefault(
         duration("10m", 0),
         "10m",
-        "An automatic failback waits until nothing has been degraded for this long: no agent silent, no copy missing, no level ordered, no service down in that region.",
+        "An automatic failback waits until nothing has been degraded for this long: no agent silent, no standby missing, no degradation level set, no service down in that region.",
       ),
       perDayMax: byDefault(integer(0, 100, 1), "1", "Most automatic failbacks of a data store in 24 hours."),
     }),
@@ -238,7 +238,7 @@ const dataStoreKind = object({
       megabytesPerSecondMax: byDefault(
         amount(1000, 20),
         "0",
-        "Most megabytes per second that a new, rebuilt or rewound standby reads from the primary, 0.04 to 1000; 0: no limit. Set a limit if regions share a narrow link: a copy that fills the link costs the primary its lease.",
+        "Most megabytes per second that a new, rebuilt or rewound standby reads from the primary, 0.04 to 1000; 0: no limit. Set a limit if regions share a narrow link: a transfer that fills the link costs the primary its lease.",
       ),
     }),
     "{}",
@@ -260,7 +260,7 @@ const dataStoreKind = object({
       ),
       folder: required(
         path("backups"),
-        "Folder on that host, best on a disk of its own. Each data store has a subfolder with its name.",
+        "Directory on that host, preferably on a separate disk. Each data store has a subdirectory with its name.",
       ),
       maxAge: byDefault(
         duration("26h"),
@@ -284,10 +284,10 @@ const dataStoreKind = object({
       region: required(region, "Region without a member of this data store, such as a witness."),
       folder: required(
         path("wal"),
-        "Folder on the host of its agent, with space for the WAL that a lost member misses. Each data store has a subfolder with its name.",
+        "Directory on the host of its agent, with space for the WAL that a lost member misses. Each data store has a subdirectory with its name.",
       ),
     }),
-    "Keeps the newest WAL in one more region. With two members, commits then go on waiting for a second copy while one member is away. Absent: none.",
+    "Keeps the newest WAL in one more region. With two members, commits then still wait for a second copy of the WAL while one member is down. Absent: none.",
   ),
   checks: dataChecks,
   ...sharedFields,
@@ -302,7 +302,7 @@ const dataStoreKind = object({
           "Where PostgreSQL itself listens, for the other members and its own agent.",
         ),
         gate: required(address("10.1.0.6:6432"), "Where clients connect: the gate beside the member."),
-        dataDir: required(path("data/pg-west"), "Data folder of PostgreSQL."),
+        dataDir: required(path("data/pg-west"), "Data directory of PostgreSQL."),
         promotable: byDefault(
           flag,
           "true",
@@ -334,7 +334,7 @@ const edge = object({
     "{}",
     "A TCP listener for each data store. It connects clients to the gate of the current primary.",
   ),
-  stateDir: required(path("state/edge-west"), "Folder in which the edge keeps its last routing tables."),
+  stateDir: required(path("state/edge-west"), "Directory in which the edge keeps its last routing tables."),
   ...servingFields,
 });
 
@@ -346,7 +346,7 @@ const router = object({
         http: required(address("10.1.0.8:8081"), "Where HTTP requests arrive."),
         stateDir: required(
           path("state/haproxy-west"),
-          "Folder that HAProxy shares with its agent: generated configuration, runtime socket, map, states, last routing table.",
+          "Directory that HAProxy shares with its agent: generated configuration, runtime socket, map, states, last routing table.",
         ),
       }),
     }),
@@ -365,10 +365,10 @@ export const kinds = {
     spec: topology,
   },
   Region: {
-    doc: "A place that serves, votes, or both. Their order in the file is the order of the failover plan.",
+    doc: "A site that serves, votes, or both. Their order in the file is the order of the failover plan.",
     spec: regionKind,
   },
-  DataStore: { doc: "Replicated data and its copies.", spec: dataStoreKind },
+  DataStore: { doc: "A replicated database and its members.", spec: dataStoreKind },
   Service: { doc: "An HTTP service, and its objectives.", spec: serviceKind },
   Edge: {
     doc: "A data plane of ours: forwards each request to a region that may serve it and can.",

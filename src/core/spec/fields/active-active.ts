@@ -25,7 +25,7 @@ export const sharedFields = {
         rule: byDefault(
           choice("last-writer", "last-writer-per-column", "home-region", "keep-both"),
           "last-writer",
-          "Which of two writes to a row counts, if their regions did not know of each other: the later one, of the whole row or of each column. `home-region`: only the region that the column `home` names may write a row. `keep-both`: the later one, and the other waits for a decision.",
+          "Which of two concurrent writes to a row in different regions wins: the later one, of the whole row or of each column. `home-region`: only the region that the column `home` names may write a row. `keep-both`: the later one, and the other waits for a decision.",
         ),
         home: optional(column("region"), "Column with the name of the region that a row belongs to."),
         columns: byDefault(
@@ -39,7 +39,7 @@ export const sharedFields = {
             fits: "the name of a function, with its schema unless that is public",
             example: "merge_notes",
           },
-          "With `keep-both`: a function of the database that gets the row that counts and the one that lost, and returns the row to write. Absent: an operator decides.",
+          "With `keep-both`: a function of the database that gets the row that won and the one that lost, and returns the row to write. Absent: an operator decides.",
         ),
         events: optional(
           url("https://search.example.com/changes"),

@@ -22,17 +22,17 @@ export const archiveKind = object({
   places: required(
     list(
       object({
-        name: required({ kind: "name" }, "Unique among the places of this data store."),
+        name: required({ kind: "name" }, "Unique among the archive destinations of this data store."),
         to: required(
           variant({
             folder: object({
               region: required(
                 { kind: "reference", to: "Region" },
-                "Region with a member of this data store, on whose host the folder is.",
+                "Region with a member of this data store, on whose host the directory is.",
               ),
               path: required(
                 path("archive"),
-                "Folder on that host, such as a mount of another one. Each data store has a subfolder with its name.",
+                "Directory on that host, such as a mount of another one. Each data store has a subdirectory with its name.",
               ),
             }),
             s3: object({
@@ -55,7 +55,7 @@ export const archiveKind = object({
               ),
               endpoint: optional(
                 url("https://s3.example.com"),
-                "Where the store answers. Absent: Amazon's address for `region`.",
+                "URL of the object store. Absent: Amazon's address for `region`.",
               ),
               addressing: optional(
                 choice("path", "virtual-hosted"),
@@ -81,7 +81,7 @@ export const archiveKind = object({
       }),
       1,
     ),
-    "Each is complete alone.",
+    "Archive destinations. Each holds a complete archive.",
   ),
   backupHour: byDefault(
     { kind: "integer", min: 0, max: 23, example: 2 },
@@ -96,7 +96,7 @@ export const archiveKind = object({
   proveEvery: byDefault(
     duration("7d", 3_600_000),
     "7d",
-    "How often each place is restored on trial, to a moment that is chosen by chance. The disk of a member needs twice the space of the data for that.",
+    "How often a test restore runs from each destination, to a random point in time. The disk of a member needs twice the space of the data for that.",
   ),
   restoreWithin: optional(
     duration("30m", 60_000),

@@ -45,7 +45,7 @@ export const dnsZoneKind = object({
         name: required(host, "Name below the domain, as in the NS record of the parent zone."),
         edge: required(
           { kind: "reference", to: "Edge" },
-          "Edge that answers. Its field `dns` sets where it listens.",
+          "Edge that serves DNS. Its field `dns` sets where it listens.",
         ),
         addresses: required(
           list(ip, 1),
@@ -54,7 +54,7 @@ export const dnsZoneKind = object({
       }),
     ),
     "[]",
-    "Edges that answer for the domain.",
+    "Edges that are DNS servers for the domain.",
   ),
   regions: required(
     map(region, list(ip, 1)),
@@ -66,11 +66,11 @@ export const dnsZoneKind = object({
       object({
         service: required(
           { kind: "reference", to: "Service" },
-          "The name points to a region that serves this service.",
+          "The DNS record points to a region that serves this service.",
         ),
       }),
     ),
-    "Names below the domain; `@` is the domain itself. Their TTL is `rules.ttl` of the service.",
+    "DNS records below the domain; `@` is the domain itself. Their TTL is `rules.ttl` of the service.",
   ),
   aliases: optional(
     map(below, {
@@ -78,7 +78,7 @@ export const dnsZoneKind = object({
       fits: "a whole name, without a dot at its end",
       example: "shop.cdn.example.net",
     }),
-    "Names that have the addresses of a host elsewhere, looked up again and again. For the domain itself (`@`), which can have no CNAME.",
+    "DNS records with the addresses of an external host, which are resolved periodically. For the domain itself (`@`), which can have no CNAME.",
   ),
   failingTtl: byDefault(
     duration("5s", 0, 86_400_000),
@@ -109,7 +109,7 @@ export const dnsZoneKind = object({
       object({
         name: optional(
           { ...domain, fits: "a whole name, without a dot at its end", example: "ns.example.net" },
-          "Name for its NS record. Absent: the server holds a copy, but the zone has no NS record for it.",
+          "Name for its NS record. Absent: the server is a secondary, but the zone has no NS record for it.",
         ),
         address: required(address("198.51.100.53:53"), "Address that receives a NOTIFY after each change."),
         keyFile: required(
@@ -119,7 +119,7 @@ export const dnsZoneKind = object({
       }),
       1,
     ),
-    "Other name servers (BIND, Knot, a provider) that hold a copy, and still answer when all edges are down.",
+    "Secondary DNS servers (BIND, Knot, a provider), which hold a copy of the zone and still respond when all edges are down.",
   ),
   updates: optional(
     list(
@@ -127,7 +127,7 @@ export const dnsZoneKind = object({
         address: required(address("10.1.0.53:53"), "Primary server of the zone."),
         keyFile: required(
           path("secrets/update.key"),
-          "TSIG key on the machines of `edges`. The server must let it change the names, and the TXT record `_holdfast` beside them.",
+          "TSIG key on the machines of `edges`. The server must let it change the DNS records, and the TXT record `_holdfast` beside them.",
         ),
         zone: optional(
           domain,
@@ -140,7 +140,7 @@ export const dnsZoneKind = object({
       }),
       1,
     ),
-    "Other name servers (BIND, Knot, PowerDNS) that serve the names themselves, and accept dynamic updates (RFC 2136).",
+    "Other DNS servers (BIND, Knot, PowerDNS) that serve the records themselves, and accept dynamic updates (RFC 2136).",
   ),
   providers: optional(
     list(
@@ -162,7 +162,7 @@ export const dnsZoneKind = object({
         ),
         edges: required(
           list({ kind: "reference", to: "Edge" } as const, 1),
-          "Edges that change the names. An edge with an older routing table does not.",
+          "Edges that change the DNS records. An edge with an older routing table does not.",
         ),
         url: optional(
           {
@@ -177,7 +177,7 @@ export const dnsZoneKind = object({
       }),
       1,
     ),
-    "DNS providers that serve the names themselves, and take changes over HTTP. This has not been run against the real providers yet.",
+    "DNS providers that serve the records themselves, and accept changes over HTTP. This has not been run against the real providers yet.",
   ),
   dnssec: optional(
     object({
@@ -186,7 +186,7 @@ export const dnsZoneKind = object({
         "Private keys (PEM) on the machines of `servers`: Ed25519, or all of them RSA with 2048 to 4096 bits. The first one signs; the zone also publishes the others.",
       ),
     }),
-    "Signs the answers. Absent: unsigned.",
+    "Signs the responses. Absent: unsigned.",
   ),
 } as const);
 
@@ -232,12 +232,12 @@ export const edgeDns = object({
   listen: required(address("10.1.0.8:53"), "Where DNS queries arrive, over UDP and TCP."),
   also: optional(
     list(address("[2001:db8:1::8]:53"), 1),
-    "Further addresses of the host at which it answers, such as the IPv6 one.",
+    "Further addresses of the host at which it listens, such as the IPv6 one.",
   ),
   answersPerSecond: byDefault(
     { kind: "integer", min: 0, max: 1_000_000, example: 200 },
     "200",
-    "Most answers per second to one network over UDP, so that forged queries cannot flood it. Beyond the limit the edge asks resolvers to use TCP. 0: no limit.",
+    "Most responses per second to one network over UDP, so that forged queries cannot flood it. Beyond the limit the edge asks resolvers to use TCP. 0: no limit.",
   ),
 });
 

@@ -30,7 +30,7 @@ const acme = optional(
         fits: "the address of an ACME directory",
         example: "https://acme-v02.api.letsencrypt.org/directory",
       },
-      "ACME directory of the authority. Naming it accepts the authority's terms of service.",
+      "ACME directory of the CA. Setting it accepts the CA's terms of service.",
     ),
     names: required(
       list(
@@ -42,7 +42,7 @@ const acme = optional(
         },
         1,
       ),
-      "Host names in the certificate. At port 80 of each, the authority must reach the plain listener (`http`) of an edge of this topology.",
+      "Host names in the certificate. At port 80 of each, the CA must reach the plain listener (`http`) of an edge of this topology.",
     ),
     email: optional(
       {
@@ -51,11 +51,11 @@ const acme = optional(
         fits: "a mail address",
         example: "ops@example.com",
       },
-      "Where the authority writes about its certificates.",
+      "Where the CA sends notices about its certificates.",
     ),
     authorityFile: optional(
       file("tls/root.crt"),
-      "PEM file on the edge's machine: the root certificate of a private authority. Absent: a public one.",
+      "PEM file on the edge's machine: the root certificate of a private CA. Absent: a public one.",
     ),
   }),
   "The edge orders and renews a certificate by itself, beside those in `certificates`. Each edge has its own.",
@@ -95,19 +95,19 @@ export const servingFields = {
   ),
   cache: optional(
     { kind: "boolean" },
-    "Whether the edge also serves kept answers while they are fresh, for services with `rules.staleMax` above 0. Absent: no.",
+    "Whether the edge also serves cached responses while they are fresh, for services with `rules.staleMax` above 0. Absent: no.",
   ),
   concurrency: optional(
     object({
       least: byDefault(
         limit(3),
         "3",
-        "Lowest limit. If it is too high, a service with few slow workers gets a queue that outlasts the patience of clients.",
+        "Lowest limit. If it is too high, a service with few slow workers gets a queue in which clients time out.",
       ),
       most: byDefault(
         limit(512),
         "512",
-        "Highest limit: requests at one upstream at once, however fast it answers.",
+        "Highest limit: requests at one upstream at once, however fast it responds.",
       ),
     }),
     "Bounds of the concurrency limit that the edge learns for each upstream.",
@@ -126,7 +126,7 @@ export const servingFields = {
   ),
   dns: optional(
     edgeDns,
-    "A DNS server for each DnsZone that names this edge. Absent: the edge answers no DNS queries.",
+    "A DNS server for each DnsZone that names this edge. Absent: the edge serves no DNS queries.",
   ),
 } as const;
 

@@ -41,7 +41,7 @@ export const endpointFields = {
           { kind: "boolean" },
           "Whether only the region itself can reach and resolve its instances. Other regions then connect through its edges, over mutual TLS. Absent: no.",
         ),
-        healthPath: byDefault(httpPath, "/healthz", "Path that answers 200 while the instance can serve."),
+        healthPath: byDefault(httpPath, "/healthz", "Path that returns 200 while the instance can serve."),
         weight: byDefault(
           { kind: "number", min: 0, max: 1_000_000, example: 1 },
           "1",

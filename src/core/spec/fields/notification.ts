@@ -31,15 +31,15 @@ export const notificationKind = object({
   urgency: byDefault(
     choice("page", "look", "note"),
     "page",
-    "Least urgent trouble that is worth a message. `page`: customers are hurt, or the next fault would hurt them. `look`: within working hours. `note`: everything.",
+    "Lowest urgency that causes a notification. `page`: customers are hurt, or the next fault would hurt them. `look`: within working hours. `note`: everything.",
   ),
   to: required(
     variant({
       webhook: object({
-        url: required(url("https://hooks.example.com/holdfast"), "Receives each message as JSON."),
+        url: required(url("https://hooks.example.com/holdfast"), "Receives each notification as JSON."),
         secretFile: optional(
           path("secrets/webhook"),
-          "Secret on the agents' machines that signs the messages. Absent: they are not signed.",
+          "Secret on the agents' machines that signs the notifications. Absent: they are not signed.",
         ),
       }),
       slack: object({
@@ -64,7 +64,7 @@ export const notificationKind = object({
         ),
       }),
       alertmanager: object({
-        url: required(url("http://10.1.0.9:9093"), "Alertmanager, which decides by itself whom to tell."),
+        url: required(url("http://10.1.0.9:9093"), "Alertmanager, which decides by itself whom to notify."),
       }),
       mail: object({
         server: required(
@@ -88,7 +88,7 @@ export const notificationKind = object({
         ),
       }),
     }),
-    "Where messages go.",
+    "Where notifications are sent.",
   ),
 });
 

@@ -71,7 +71,7 @@ export const postgresFields = {
         login: byDefault(
           { kind: "boolean" },
           "true",
-          "Whether clients can log in with this role. Its password is in `roles.json` of the secrets folder.",
+          "Whether clients can log in with this role. Its password is in `roles.json` of the secrets directory.",
         ),
         memberOf: byDefault(
           list(identifier("pg_read_all_data")),

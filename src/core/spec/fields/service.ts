@@ -82,7 +82,7 @@ const trafficClass = object({
   ),
   latencyTarget: optional(
     duration("300ms"),
-    "Edges count answers that take longer, and refuse a request that has waited this long for capacity.",
+    "Edges count responses that take longer, and refuse a request that has waited this long for capacity.",
   ),
   divertTo: byDefault(
     list(region),
@@ -104,7 +104,7 @@ const levels = object({
       contentType: byDefault(mediaType, "text/html; charset=utf-8", "Media type."),
       body: required(body, "Text of the page."),
     }),
-    "Page that mode `static` sends when the edge has no kept answer; absent: 503.",
+    "Page that mode `static` sends when the edge has no cached response; absent: 503.",
   ),
   steps: byDefault(
     list(
@@ -112,13 +112,13 @@ const levels = object({
         name: required(name, "Unique within the service."),
         mode: optional(
           choice("rw", "ro", "static"),
-          "`rw`: all requests. `ro`: safe methods only. `static`: kept answers, then the page. Absent: same as the level below.",
+          "`rw`: all requests. `ro`: safe methods only. `static`: cached responses, then the page. Absent: same as the level below.",
         ),
         flags: byDefault(map(flagName, flag), "{}", "Features that this level changes."),
         classes: byDefault(
           map(name, choice("serve", "queue", "refuse", "stale", "divert")),
           "{}",
-          "What happens to each class. `serve`: served. `queue`: waits instead of being refused. `refuse`: refused. `stale`: gets a kept answer. `divert`: goes to `divertTo`.",
+          "What happens to each class. `serve`: served. `queue`: waits instead of being refused. `refuse`: refused. `stale`: gets a cached response. `divert`: goes to `divertTo`.",
         ),
         saves: optional(
           { kind: "share", example: "30%" },
@@ -173,7 +173,7 @@ export const serviceKind = object({
         every: byDefault(
           duration("5s", 100),
           "5s",
-          "How often each region runs the journey through its own edge. With the default, only if it does not write.",
+          "How often each region runs the synthetic check through its own edge. With the default, only if it does not write.",
         ),
         timeout: byDefault(duration("2s"), "2s", "Time limit for all steps together; at most `every`."),
         steps: required(
@@ -192,27 +192,27 @@ export const serviceKind = object({
       }),
     ),
     "[]",
-    "Requests as a customer would send them. Every region runs them again and again, and after each change of primary the new one.",
+    "Requests as a customer would send them. Every region runs them periodically, and the new primary's region runs them after each change of primary.",
   ),
   dependsOn: optional(
     list(
       object({
         name: required(name, "Unique within the service."),
         url: required(origin("https://api.payments.example"), "Scheme, host and port, without a path."),
-        path: byDefault(httpPath, "/", "Path and query. Any status below 500 shows that it lives."),
-        every: byDefault(duration("60s", 1000), "60s", "How often each region looks."),
-        timeout: byDefault(duration("5s"), "5s", "Time limit for the answer."),
+        path: byDefault(httpPath, "/", "Path and query. Any status below 500 shows that it is up."),
+        every: byDefault(duration("60s", 1000), "60s", "How often each region checks it."),
+        timeout: byDefault(duration("5s"), "5s", "Time limit for the response."),
       }),
       1,
     ),
-    "What it needs of others, such as a payment provider. Every region looks whether its name is known, its certificate is valid, and it answers.",
+    "External dependencies, such as a payment provider. Every region checks that the DNS name of each resolves, that its certificate is valid, and that it responds.",
   ),
   rules: byDefault(
     object({
       holdMax: byDefault(
         duration("10s", 0),
         "10s",
-        "How long an edge holds a request before it answers 503 with Retry-After.",
+        "How long an edge holds a request before it returns 503 with Retry-After.",
       ),
       holdMaxCount: byDefault(
         integer(0, 1_000_000, 1000),
@@ -222,26 +222,26 @@ export const serviceKind = object({
       tryTimeout: byDefault(
         duration("2s"),
         "2s",
-        "How long an endpoint may show no sign of life before edges leave it and repeat its requests elsewhere. A request that takes longer is waited for while its endpoint answers others, or its health path.",
+        "How long an endpoint may show no sign of life before edges leave it and retry its requests elsewhere. Edges wait for a slower request while its endpoint responds to other requests, or at its health path.",
       ),
       answerTimeout: optional(
         duration("10m"),
-        "How long an answer may take to begin while its endpoint lives, then 504. Absent: 60 s, or `tryTimeout` if that is longer.",
+        "How long a response may take to begin while its endpoint is up, then 504. Absent: 60 s, or `tryTimeout` if that is longer.",
       ),
       retryBudget: byDefault(
         { kind: "share", example: "20%" },
         "20%",
-        "Most repeats, as a share of the requests.",
+        "Most retries, as a share of the requests.",
       ),
       staleMax: byDefault(
         duration("1m", 0),
         "0s",
-        "Greatest age of a kept answer that edges serve while all upstreams are unhealthy; `0s`: none.",
+        "Greatest age of a cached response that edges serve while all upstreams are unhealthy; `0s`: none.",
       ),
       ttl: byDefault(
         duration("5s", 0, 86_400_000),
         "5s",
-        "TTL of the service's names in the answers of a DnsZone.",
+        "TTL of the service's DNS records in the responses of a DnsZone.",
       ),
     }),
     "{}",

@@ -103,7 +103,7 @@ export const trafficFields = {
       pick: byDefault(
         choice("weight", "latency"),
         "weight",
-        "`weight`: by weight alone. `latency`: the edge draws two upstreams by weight and takes the one that answers sooner, counting requests under way.",
+        "`weight`: by weight alone. `latency`: the edge draws two upstreams by weight and takes the one that responds sooner, counting requests under way.",
       ),
       overprovisioning: byDefault(
         { kind: "number", min: 1, max: 10, example: 1.4 } as const,
@@ -146,7 +146,7 @@ export const trafficFields = {
       count: byDefault(
         choice("gateway", "all-5xx"),
         "gateway",
-        "What counts as a failure. `gateway`: no answer, 502 and 504. `all-5xx`: every answer from 500 on.",
+        "What counts as a failure. `gateway`: no response, 502 and 504. `all-5xx`: every status from 500 on.",
       ),
       ejection: byDefault(
         duration("500ms", 10),
@@ -164,7 +164,7 @@ export const trafficFields = {
         "Largest share of the service's upstreams that may be ejected at once; one always may.",
       ),
     }),
-    "When failed requests eject an upstream. Absent: after 3 in a row without an answer, any number of upstreams.",
+    "When failed requests eject an upstream. Absent: after 3 in a row without a response, any number of upstreams.",
   ),
   checks: optional(
     object({
@@ -178,17 +178,17 @@ export const trafficFields = {
       timeout: byDefault(
         duration("1s", 10),
         "1s",
-        "Time limit for one answer. A status from 200 to 299 passes.",
+        "Time limit for one response. A status from 200 to 299 passes.",
       ),
       healthyAfter: byDefault(
         integer(1, 100, 2),
         "2",
-        "Good answers in a row after which an upstream gets requests again.",
+        "Passed checks in a row after which an upstream gets requests again.",
       ),
       unhealthyAfter: byDefault(
         integer(1, 100, 3),
         "3",
-        "Bad answers in a row after which an upstream gets no more requests.",
+        "Failed checks in a row after which an upstream gets no more requests.",
       ),
     }),
     "Health checks by the edges themselves, in addition to what requests show. Absent: edges check ejected upstreams only.",
@@ -207,14 +207,14 @@ export const trafficFields = {
   ),
   deadline: optional(
     duration("5s", 10),
-    "Time limit for a request, including waiting, tries and repeats. The header `x-holdfast-deadline-ms` gives services the time that is left.",
+    "Time limit for a request, including waiting and all attempts. The header `x-holdfast-deadline-ms` gives services the time that is left.",
   ),
   hedge: optional(
     object({
       after: byDefault(
         share("95%"),
         "95%",
-        "The second try starts after the time in which this share of answers usually arrives.",
+        "The second try starts after the time in which this share of responses usually arrives.",
       ),
     }),
     "A second try at another upstream when the first takes longer than usual. Safe methods only, within the retry budget.",
