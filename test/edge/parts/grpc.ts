@@ -32,13 +32,11 @@ export interface Echo extends AsyncDisposable {
   isServing: boolean;
   /** Runs first in each unary call; a rejection becomes its status. */
   onUnary: (text: string, call: grpc.ServerUnaryCall<string, string>) => Promise<unknown>;
-  /** Sends GOAWAY, and waits for the calls in flight. */
-  stop(): Promise<void>;
 }
 
 /** The text `fail N` gets status N, and `hang` no response. */
-export async function startEcho(options: grpc.ServerOptions = {}, at = 0): Promise<Echo> {
-  const server = new grpc.Server(options);
+export async function startEcho(): Promise<Echo> {
+  const server = new grpc.Server();
   const trailers = () => {
     const metadata = new grpc.Metadata();
     metadata.add("detail-bin", Buffer.from([0, 255]));
@@ -94,13 +92,12 @@ export async function startEcho(options: grpc.ServerOptions = {}, at = 0): Promi
     check: (_call: unknown, respond: grpc.sendUnaryData<number>) => respond(null, echo.isServing ? 1 : 2),
   });
   const port = await new Promise<number>((resolve, reject) =>
-    server.bindAsync(`127.0.0.1:${at}`, grpc.ServerCredentials.createInsecure(), (error, bound) =>
+    server.bindAsync("127.0.0.1:0", grpc.ServerCredentials.createInsecure(), (error, bound) =>
       error ? reject(error) : resolve(bound),
     ),
   );
   const echo: Echo = {
     ...{ port, seen: [], isServing: true, onUnary: async () => undefined },
-    stop: () => new Promise((resolve) => server.tryShutdown(() => resolve())),
     [Symbol.asyncDispose]: async () => server.forceShutdown(),
   };
   return echo;

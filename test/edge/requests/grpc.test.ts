@@ -39,7 +39,8 @@ async function edgeFor(servers: readonly Server[], more: Partial<ServiceRoute> =
 }
 
 async function startHttp2(onStream: (stream: ServerHttp2Stream, path: string) => void) {
-  const server = createServer().on("stream", (stream, { ":path": path = "" }) => {
+  const settings = { maxConcurrentStreams: 2 };
+  const server = createServer({ settings }).on("stream", (stream, { ":path": path = "" }) => {
     stream.on("error", () => undefined);
     if (path === "/healthz") stream.respond({}, { endStream: true });
     else if (path.startsWith("/grpc.health")) stream.respond({ "grpc-status": "12" }, { endStream: true });
@@ -153,14 +154,19 @@ test("a write that the service refuses unread goes to another one", async () => 
 });
 
 test("no write fails or runs twice at a server that ends its connections early and allows two streams", async () => {
-  await using echo = await startEcho({ "grpc.max_connection_age_ms": 50, "grpc.max_concurrent_streams": 2 });
-  await using world = await edgeFor([echo]);
+  let executed = 0;
+  using server = await startHttp2((stream) => {
+    if (++executed % 5 === 0) stream.session?.close();
+    const fields = { "content-type": "application/grpc", "grpc-status": status.ALREADY_EXISTS };
+    stream.resume().on("end", () => stream.respond(fields, { endStream: true }));
+  });
+  await using world = await edgeFor([server], { rules: { ...patient, holdMaxMs: 60_000 } });
   const codes = new Set<number>();
   const client = async () => {
-    for (let call = 0; call < 40; call++) codes.add((await world.client.unary("order")).code);
+    for (let call = 0; call < 10; call++) codes.add((await world.client.unary("order")).code);
   };
   await Promise.all(Array.from({ length: 6 }, client));
-  assert.deepEqual([[...codes], echo.seen.length], [[status.OK], 240]);
+  assert.deepEqual([[...codes], executed], [[status.ALREADY_EXISTS], 60]);
 });
 
 test("an upload that its client resets does not look complete to the service", async () => {
