@@ -24,11 +24,22 @@ export type RecoveryEnd =
       readonly toClient: string;
       /** The client's requests that are still to be sent. */
       readonly requests: string;
+      /** Of `rolled-back`. */
+      readonly cause?: RollbackCause;
     };
+
+interface RollbackCause {
+  readonly code: "differs" | "second-failover" | "advisory-lock" | "not-recorded";
+  readonly because: string;
+}
 
 /** Each `yield` waits for more from PostgreSQL. */
 type Waiting<T> = Generator<void, T, void>;
 
+const notRecorded: RollbackCause = {
+  code: "not-recorded",
+  because: "it is too large to replay, has used COPY, or had an error in a pipeline",
+};
 const idle = wire("Z", "I");
 const run = (sql: string): string => ownStatement(sql).join("") + sync;
 const textOf = (requests: readonly Request[]): string => requests.map(({ text }) => text).join("");
@@ -86,9 +97,11 @@ export class Recovery {
     // A BEGIN alone has crashed no server, and may run any number of times.
     const isOnlyBegin =
       transaction.statements?.length === 0 && coming.map(({ kind }) => kind).join() === "begin";
-    const journal =
-      (transaction.isRetry && !isOnlyBegin) || findings.lock !== null ? null : transaction.journal;
-    return (journal === null ? null : yield* this.#replay(journal)) ?? (yield* this.#rollBack());
+    if (transaction.isRetry && !isOnlyBegin)
+      return yield* this.#rollBack({ code: "second-failover", because: "it was already replayed once" });
+    if (findings.lock !== null)
+      return yield* this.#rollBack({ code: "advisory-lock", because: `it has called ${findings.lock}` });
+    return yield* transaction.journal === null ? this.#rollBack(notRecorded) : this.#replay(transaction.journal);
   }
 
   *#check(toServer: (text: string) => void): Waiting<Findings | null> {
@@ -116,17 +129,25 @@ export class Recovery {
       : { kind: "committed", toClient, requests: "" };
   }
 
-  /** null: a response differs. */
-  *#replay(journal: readonly Request[]): Waiting<RecoveryEnd | null> {
+  *#replay(journal: readonly Request[]): Waiting<RecoveryEnd> {
     const { transaction, pending } = this.#lost;
     transaction.isRetry = true;
     this.#tracker.execution.transaction.isRetry = true;
-    for (const request of journal) if ((yield* this.#compare(request, true)) !== "") return null;
+    for (const request of journal)
+      if ((yield* this.#compare(request, true)) !== "") return yield* this.#rollBack(this.#differs(request));
     const [first, ...others] = pending;
     if (first === undefined || first.delivered.bytes === 0)
       return { kind: "replayed", toClient: "", requests: textOf(pending) };
     const toClient = yield* this.#compare(first, false);
-    return toClient === null ? null : { kind: "replayed", toClient, requests: textOf(others) };
+    if (toClient === null) return yield* this.#rollBack(this.#differs(first));
+    return { kind: "replayed", toClient, requests: textOf(others) };
+  }
+
+  /** Names the statement by its first keywords and identifiers. Its values stay out of the log. */
+  #differs({ messages }: Request): RollbackCause {
+    const statement = this.#tracker.execution.predict(messages).find((one) => one !== "sync");
+    const words = statement?.words.slice(0, 3).join(" ") ?? "";
+    return { code: "differs", because: `the response to ${words ? `"${words}"` : "a request"} differs` };
   }
 
   /** Returns what follows the part of the response that the client has; null: that part differs. */
@@ -144,7 +165,7 @@ export class Recovery {
     return digest.equals(delivered) ? rest : null;
   }
 
-  *#rollBack(): Waiting<RecoveryEnd> {
+  *#rollBack(cause: RollbackCause): Waiting<RecoveryEnd> {
     const { transaction, pending, coming } = this.#lost;
     // Without its block, the requests that a client has sent behind a failed BEGIN would commit one by one.
     const needsBlock = transaction.isInBlock || coming.some(({ kind }) => kind === "begin");
@@ -158,7 +179,7 @@ export class Recovery {
       return closed("its replay could not be rolled back");
     execution.transaction.isRetry = true;
     this.#tracker.doom = serializationFailure.toString("latin1");
-    return { kind: "rolled-back", toClient: "", requests: textOf(pending) };
+    return { kind: "rolled-back", toClient: "", requests: textOf(pending), cause };
   }
 
   /** Prepared statements outlast a rollback. One that PostgreSQL refuses by now is left out, as in a planned change. */

@@ -153,6 +153,7 @@ export class ContinuityLink {
       clearTimeout(this.#loss?.timer);
       this.#loss = null;
       this.#host.recovered(end.kind);
+      if (end.cause) announce({ event: "transaction-rolled-back", client: session.address, ...end.cause });
     }
     if (received !== undefined || end !== null) this.#awaitRest();
     if (this.#isClientPaused && !continuity.isFull) session.resumeClient();
