@@ -3,12 +3,16 @@
  *
  * - It ends exactly once: with the head of a response, as not sent, or without an answer.
  * - A small response counts only when it is complete, so that a region that dies in the middle of it costs only latency.
+ * - So does an HTML page without a length, which template engines send while they render it. It is streamed once it proves large, or
+ *   slow at a target that lives.
  */
 import type { EdgeFault } from "../../core/model/review/fault.ts";
-import type { SpanMs } from "../../core/model/time.ts";
+import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { RetryHint, TryEnd } from "../../core/traffic/repeat.ts";
+import { monotonicNow } from "../../host/monotonic.ts";
 import type { ParsedHead } from "../clients/response-head.ts";
 import type { WebSocketEnd } from "../clients/websocket.ts";
+import type { Pulse } from "./pulse.ts";
 import type { ResponseReceiver, UpstreamChannel, UpstreamRequest } from "./upstream-connection.ts";
 import type { UpstreamPool } from "./upstream-pool.ts";
 
@@ -17,6 +21,11 @@ import type { UpstreamPool } from "./upstream-pool.ts";
  * can break in the middle.
  */
 const wholeUpToBytes = 64 * 1024;
+/** The same for HTML pages without a length. An issue page of Gitea has 92 KB. */
+const pageUpToBytes = 256 * 1024;
+/** Longer: pages that stream on purpose appear later; shorter: more pages can break in the middle. */
+const pageWithinMs: SpanMs = 500;
+const pulseEveryMs: SpanMs = 25;
 /** The rest of an unwanted response is read up to this size, so that the connection can be reused. */
 const discardUpToBytes = 64 * 1024;
 
@@ -24,6 +33,8 @@ const discardUpToBytes = 64 * 1024;
 export interface AttemptTarget {
   readonly region: string;
   readonly pool: UpstreamPool;
+  /** Absent: pages are not buffered. */
+  readonly pulse?: Pulse;
 }
 
 /** The events of an attempt. `ended` is the last one; `head` is followed by chunks, and then by `finished` or `broken`. */
@@ -55,6 +66,8 @@ export class Attempt implements ResponseReceiver {
   readonly request: UpstreamRequest;
   readonly #listener: AttemptListener;
   #timer: NodeJS.Timeout;
+  /** While a page without a length is buffered. */
+  #pageTimer: NodeJS.Timeout | null = null;
   #phase: Phase = "connecting";
   #connection: UpstreamChannel | null = null;
   #head: ParsedHead | null = null;
@@ -171,11 +184,34 @@ export class Attempt implements ResponseReceiver {
     } else if (this.#isWithoutBody(status) || (contentLength !== null && contentLength <= wholeUpToBytes)) {
       this.#phase = "gathering";
       this.#head = head;
-    } else {
-      clearTimeout(this.#timer);
-      this.#phase = "streaming";
-      this.#listener.head(this, head);
-    }
+    } else if (this.request.method === "GET" && this.upstream.pulse && isPage(head)) {
+      this.#phase = "gathering";
+      this.#head = head;
+      const slowAt = monotonicNow() + pageWithinMs;
+      this.#pageTimer = setTimeout(() => this.#streamIfAlive(slowAt), pageWithinMs);
+    } else this.#stream(head);
+  }
+
+  /** A target that shows no life keeps its page buffered, so that the request can still go elsewhere. */
+  #streamIfAlive(since: InstantMs): void {
+    const { pulse } = this.upstream;
+    if (pulse?.since(since) === "answers") return void this.#stream(this.#head as ParsedHead);
+    pulse?.ask(pageWithinMs);
+    this.#pageTimer = setTimeout(() => this.#streamIfAlive(since), pulseEveryMs);
+  }
+
+  /** Passes on the head and what is buffered. False: the client is slow. */
+  #stream(head: ParsedHead): boolean {
+    const body = this.#body;
+    this.#first = this.#more = null;
+    this.#clearTimers();
+    this.#phase = "streaming";
+    this.#listener.head(this, head);
+    return body === null || this.chunk(body);
+  }
+
+  get #body(): Buffer | null {
+    return this.#more === null ? this.#first : Buffer.concat(this.#more);
   }
 
   chunk(bytes: Buffer): boolean {
@@ -184,7 +220,8 @@ export class Attempt implements ResponseReceiver {
         if (this.#first === null) this.#first = bytes;
         else if (this.#more === null) this.#more = [this.#first, bytes];
         else this.#more.push(bytes);
-        return true;
+        this.#bytes += bytes.length;
+        return this.#bytes <= pageUpToBytes || this.#stream(this.#head as ParsedHead);
       case "streaming":
         return this.#listener.chunk(this, bytes);
       case "discarding":
@@ -202,8 +239,9 @@ export class Attempt implements ResponseReceiver {
     if (phase === "streaming") this.#listener.finished(this, trailers);
     if (phase !== "gathering") return;
     const head = this.#head as ParsedHead;
-    const body = this.#more === null ? this.#first : Buffer.concat(this.#more);
+    const body = this.#body;
     if (trailers === undefined) {
+      if (this.#pageTimer !== null) head.headers.push("content-length", String(this.#bytes));
       this.#listener.whole(this, head, body);
       return;
     }
@@ -239,9 +277,25 @@ export class Attempt implements ResponseReceiver {
   }
 
   #over(): void {
-    clearTimeout(this.#timer);
+    this.#clearTimers();
     this.#phase = "over";
   }
+
+  #clearTimers(): void {
+    clearTimeout(this.#timer);
+    if (this.#pageTimer !== null) clearTimeout(this.#pageTimer);
+  }
+}
+
+/** HTML without a length. A service opts out with `X-Accel-Buffering: no`, as with nginx. */
+function isPage({ contentLength, headers }: ParsedHead): boolean {
+  const has = (name: string, value: RegExp) =>
+    headers.some(
+      (one, at) => at % 2 === 0 && one.toLowerCase() === name && value.test(headers[at + 1] ?? ""),
+    );
+  return (
+    contentLength === null && has("content-type", /^text\/html\b/i) && !has("x-accel-buffering", /^no$/i)
+  );
 }
 
 function giveUp(attempt: Attempt): void {
