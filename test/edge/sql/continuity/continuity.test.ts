@@ -222,3 +222,27 @@ test("the framer passes on every byte once, wherever the chunks end", () => {
   );
   fc.assert(property, { seed: 55, numRuns: 50 });
 });
+
+test("CONTINUITY-6: a rollback says whether a response differed, and names the statement without its values", () => {
+  const causeWith = (freeBytes: number) => {
+    const { session, exchange } = start({ freeBytes });
+    exchange(query("begin"), complete("BEGIN") + ready("T"));
+    exchange(query("select 'secret' from stock"), complete("SELECT 0") + ready("T"));
+    session.interrupt();
+    session.resume([], new Map());
+    const begun = complete("BEGIN") + ready("T");
+    const own = (tag: string, status: string) =>
+      [wire("3"), wire("1"), wire("2"), complete(tag), wire("3"), wire("3"), ready(status)].join("");
+    const replay = [begun, complete("SELECT 1") + ready("T"), wire("E", "SERROR\0C42601\0\0") + ready("E")];
+    const responses = freeBytes === 0 ? [] : [...replay, own("ROLLBACK", "I")];
+    const noFindings = wire("V", sized("<held></held>").toString("latin1")) + ready("I");
+    for (const response of [noFindings, ...responses, own("BEGIN", "T")]) session.fromServer(response);
+    const end = session.takeEnd();
+    return end?.kind === "rolled-back" ? end.cause : end;
+  };
+  assert.deepEqual(causeWith(1_000_000), {
+    code: "differs",
+    because: 'the response to "select from stock" differs',
+  });
+  assert.partialDeepStrictEqual(causeWith(0), { code: "not-recorded" });
+});
