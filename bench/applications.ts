@@ -15,6 +15,7 @@ import { join, resolve } from "node:path";
 import { prepareEnvironment } from "../src/lab/own-environment.ts";
 import { type Cause, checkWrites, judge, overlaps } from "./applications-parts/judge.ts";
 import { Run } from "./applications-parts/run.ts";
+import type { Sent } from "./applications-parts/user.ts";
 import { applications } from "./applications-parts/visits.ts";
 import { benchFlags, numberFlag, refuse } from "./parts/flags.ts";
 import { writeResults } from "./parts/results.ts";
@@ -26,7 +27,7 @@ const values = benchFlags(import.meta.url, {
   kanboard: { type: "string" },
   trac: { type: "string" },
   faults: { type: "string", default: "5" },
-  users: { type: "string", default: "3" },
+  users: { type: "string", default: "2" },
   logs: { type: "string" },
   json: { type: "string" },
 });
@@ -39,22 +40,33 @@ const usersPerRegion = numberFlag("users", values.users);
 const stop = new AbortController();
 for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => stop.abort());
 prepareEnvironment();
+const results = new Map<Name, ReturnType<typeof summarize>>();
 
 async function measure(name: Name, folder: string) {
   const location = resolve(values[name] ?? "");
   const run = await Run.start({ name, location, folder, usersPerRegion, signal: stop.signal });
   const { layout, front } = run.dev.places;
-  try {
-    for (let at = 0; at < faultCount; at++) {
-      await run.loseRegion(at % 2 === 0 ? "region-kill" : "region-freeze");
-      console.error(`${name}: ${at + 1} of ${faultCount} faults`);
-    }
-    await run.stop();
+  /** After each fault, so that an interrupted run leaves its results. */
+  const record = async () => {
+    const sent = run.users.flatMap((user) => user.sent);
     const client = await connect(run.dev.databaseUrl);
     const { rows } = await client.query({ text: applications[name].wordsQuery, rowMode: "array" });
     await client.end();
     const version = readFileSync(join(folder, "version"), "utf8").trim();
-    return { name, version, ...summarize(run, rows.flat(), readFileSync(front.accessLog, "utf8").split("\n")) };
+    const accessLog = readFileSync(front.accessLog, "utf8").split("\n");
+    const result = { version, ...summarize(run, sent, rows.flat(), accessLog) };
+    results.set(name, result);
+    writeResults(values.json, { results: Object.fromEntries(results) });
+    return result;
+  };
+  try {
+    for (let at = 0; at < faultCount; at++) {
+      await run.loseRegion(at % 2 === 0 ? "region-kill" : "region-freeze");
+      const { failures } = await record();
+      console.error(`${name}: ${at + 1} of ${faultCount} faults, ${failures.length} failed requests`);
+    }
+    await run.stop();
+    return await record();
   } finally {
     if (values.logs !== undefined) {
       for (const region of layout.regions)
@@ -65,10 +77,15 @@ async function measure(name: Name, folder: string) {
   }
 }
 
-function summarize({ users, faults, recoveries }: Run, stored: readonly string[], accessLog: readonly string[]) {
-  const sent = users.flatMap((user) => user.sent);
+function summarize(
+  { faults, recoveries }: Run,
+  sent: readonly Sent[],
+  stored: readonly string[],
+  accessLog: readonly string[],
+) {
   const failures = judge(sent, faults).map((failure) => {
-    const line = accessLog.find((one) => one.includes(`"requestId":"${failure.request.requestId}"`));
+    const id = `"requestId":"${failure.request.requestId}"`;
+    const line = accessLog.find((one) => one.includes(id) && one.endsWith("}"));
     const { status, region, tries, heldMs, outcome, code } = JSON.parse(line ?? "{}");
     return { ...failure, access: { status, region, tries, heldMs, outcome, code } };
   });
@@ -89,12 +106,9 @@ function summarize({ users, faults, recoveries }: Run, stored: readonly string[]
   return { counts, recoveries, failures, faults };
 }
 
-const results = [];
 for (const name of chosen) {
   const folder = mkdtempSync(join(tmpdir(), `holdfast-${name}-`));
   const result = await measure(name, folder).finally(() => rmSync(folder, { recursive: true, force: true }));
-  results.push(result);
-  writeResults(values.json, { results });
   console.log(`${name} ${result.version}:`, result.counts, "SQL sessions:", result.recoveries);
   for (const { cause, request, fault, access, evidence } of result.failures)
     console.log(
@@ -105,7 +119,7 @@ for (const name of chosen) {
       ].join("\n  "),
     );
 }
-const isWrong = results.some(
+const isWrong = [...results.values()].some(
   ({ counts }) => 0 < counts.lost + counts.duplicated + counts.failedReads + counts.otherFailedWrites,
 );
 process.exit(isWrong ? 1 : 0);

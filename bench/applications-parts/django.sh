@@ -1,4 +1,4 @@
-# Django's admin site in one region. $1: a Python with Django, psycopg2 and gunicorn. $2: names of the users.
+# Django's admin site in one region. $1: a Python with Django, psycopg2 and gunicorn.
 set -eu
 export DJANGO_SETTINGS_MODULE=site_settings DJANGO_SUPERUSER_PASSWORD="$USER_PASSWORD"
 if [ ! -e installed ]; then
@@ -14,7 +14,7 @@ DATABASES = {"default": {"ENGINE": "django.db.backends.postgresql", "NAME": os.e
 LOGGING = {"version": 1, "handlers": {"log": {"class": "logging.StreamHandler"}}, "root": {"handlers": ["log"]}}
 SETTINGS
   "$1" manage.py migrate --verbosity 0
-  for user in $2; do "$1" manage.py createsuperuser --noinput --username "$user" --email "$user@example.com"; done
+  "$1" manage.py createsuperuser --noinput --username staff --email staff@example.com
   touch installed
 fi
 exec "$1" -m gunicorn --bind "127.0.0.1:$PORT" --threads 4 project.wsgi

@@ -1,4 +1,4 @@
-# Gitea in one region. $1: its binary. $2: names of the users.
+# Gitea in one region. $1: its binary.
 set -eu
 # Gitea does not run as root.
 if [ "$(id -u)" = 0 ]; then
@@ -43,9 +43,7 @@ LEVEL = warn
 SETTINGS
 if [ ! -e installed ]; then
   "$1" migrate
-  for user in $2; do
-    "$1" admin user create --username "$user" --password "$USER_PASSWORD" --email "$user@example.com" --must-change-password=false
-  done
+  "$1" admin user create --username staff --password "$USER_PASSWORD" --email staff@example.com --must-change-password=false
   touch installed
 fi
 exec "$1" web

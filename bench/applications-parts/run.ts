@@ -51,7 +51,7 @@ export class Run {
     const script = fileURLToPath(new URL(`${name}.sh`, import.meta.url));
     const [port = 0] = await findFreePorts(1);
     const dev = await Dev.start({
-      command: ["env", `USER_PASSWORD=${password}`, "sh", script, location, names.join(" ")],
+      command: ["env", `USER_PASSWORD=${password}`, "sh", script, location],
       ...{ folder, port, signal, own: null, healthPath: null },
       ...{ dumps: [], requests: [], headers: {}, perSecond: 0 },
       compile(text, file) {
@@ -114,7 +114,12 @@ export class Run {
     await pause(rushMs * (1 + Math.random()), undefined, { signal });
     dev.mayEnd.add(region);
     const epoch = dev.lease?.epoch ?? 0;
-    const running = runFault({ world, observer, topology, fault, signal }, region, faultDurationMs[fault], epoch);
+    const running = runFault(
+      { world, observer, topology, fault, signal },
+      region,
+      faultDurationMs[fault],
+      epoch,
+    );
     const calm = setTimeout(() => (this.#pace = "calm"), rushMs);
     const { injection } = await running.finally(() => clearTimeout(calm));
     await dev.untilServing(region);
@@ -148,7 +153,9 @@ export class Run {
     for (const name of regions) {
       const url = `http://127.0.0.1:${world.region(name).ports.edgeAdmin}/metrics`;
       const text = await (await fetch(url)).text();
-      for (const [, outcome = "", total] of text.matchAll(/sessions_recovered_total\{.*outcome="([\w-]+)".*\} (\d+)/g))
+      for (const [, outcome = "", total] of text.matchAll(
+        /sessions_recovered_total\{.*outcome="([\w-]+)".*\} (\d+)/g,
+      ))
         this.recoveries[outcome] = (this.recoveries[outcome] ?? 0) + sign * Number(total);
     }
   }

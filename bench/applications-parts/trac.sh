@@ -1,4 +1,4 @@
-# Trac in one region. $1: the directory with trac-admin and tracd. $2: names of the users.
+# Trac in one region. $1: the directory with trac-admin and tracd.
 set -eu
 if [ ! -e installed ]; then
   "$1/tracd" --version | cut -d ' ' -f 2 >version
@@ -7,7 +7,7 @@ if [ ! -e installed ]; then
   "$1/trac-admin" project config set logging log_type stderr
   "$1/trac-admin" project config set logging log_level WARNING
   hash=$(printf %s "$USER_PASSWORD" | openssl sha1 -binary | base64)
-  for user in $2; do echo "$user:{SHA}$hash"; done >users
+  echo "staff:{SHA}$hash" >users
   touch installed
 fi
 [ -e "$REGION" ] || cp -R project "$REGION"

@@ -49,7 +49,9 @@ export class User {
     const [first] = Object.keys(fields);
     const form = formsIn(page.html, page.path).find((one) => one.fields.some(({ name }) => name === first));
     if (form === undefined) throw new Error(`${page.path} has no form with the field ${first}`);
-    const hidden = form.fields.filter(({ type }) => type === "hidden").map(({ name, value }) => [name, value]);
+    const hidden = form.fields
+      .filter(({ type }) => type === "hidden")
+      .map(({ name, value }) => [name, value]);
     const body = new URLSearchParams({ ...Object.fromEntries(hidden), ...fields }).toString();
     return this.send("POST", form.action, isRight, { headers: { "content-type": formType }, body, word });
   }

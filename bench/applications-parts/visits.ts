@@ -10,6 +10,8 @@ export interface Application {
   readonly wordsQuery: string;
 }
 
+/** The scripts create it. Each user has a session of its own. */
+const account = "staff";
 const redirectsTo = (target: RegExp) => (told: Told) =>
   300 <= told.status && told.status < 400 && target.test(told.headers.location ?? "");
 /** A complete page with `text` in it. */
@@ -22,7 +24,7 @@ const open = async (user: User, path: string, expected: RegExp) => ({
 const django: Application = {
   async logIn(user, password) {
     const page = await open(user, "/admin/login/?next=/admin/", pageWith('name="username"'));
-    await user.submit(page, { username: user.name, password }, redirectsTo(/^\/admin\/$/));
+    await user.submit(page, { username: account, password }, redirectsTo(/^\/admin\/$/));
   },
   async visit(user, word) {
     const page = await open(user, "/admin/auth/group/add/", pageWith('id="group_form"'));
@@ -39,14 +41,17 @@ const giteaTarget = ({ status, text }: Told) =>
 const gitea: Application = {
   async logIn(user, password) {
     const page = await open(user, "/user/login", pageWith('name="user_name"'));
-    await user.submit(page, { user_name: user.name, password }, redirectsTo(/^\/$/));
+    await user.submit(page, { user_name: account, password }, redirectsTo(/^\/$/));
     await user.send("POST", "/api/v1/user/repos", ({ status }) => status === 201, {
-      headers: { authorization: `Basic ${btoa(`${user.name}:${password}`)}`, "content-type": "application/json" },
-      body: JSON.stringify({ name: "notes", private: true }),
+      headers: {
+        authorization: `Basic ${btoa(`${account}:${password}`)}`,
+        "content-type": "application/json",
+      },
+      body: JSON.stringify({ name: user.name, private: true }),
     });
   },
   async visit(user, word) {
-    const page = await open(user, `/${user.name}/notes/issues/new`, pageWith('name="title"'));
+    const page = await open(user, `/${account}/${user.name}/issues/new`, pageWith('name="title"'));
     const isRight = (told: Told) => giteaTarget(told) !== undefined;
     const told = await user.submit(page, { title: word, content: "text" }, isRight, word);
     await user.read(giteaTarget(told) ?? "", pageWith(word));
@@ -84,7 +89,7 @@ const tracPageWith = (text: string) => new RegExp(`^(?!.*id="warning").*${pageWi
 
 const trac: Application = {
   async logIn(user, password) {
-    const headers = { authorization: `Basic ${btoa(`${user.name}:${password}`)}` };
+    const headers = { authorization: `Basic ${btoa(`${account}:${password}`)}` };
     await user.send("GET", "/login", redirectsTo(/./), { headers });
   },
   async visit(user, word) {
