@@ -88,6 +88,7 @@ const nextTold = z.object({
 const rolesTold = z.object({
   dataStore: z.string(),
   storedKeys: z.record(z.string(), z.string()),
+  serverKeys: z.record(z.string(), z.string()).default({}),
   isSynchronous: z.boolean().default(false),
 });
 

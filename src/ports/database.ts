@@ -5,6 +5,7 @@ import type { Epoch, Incarnation, MemberName } from "../core/model/id.ts";
 import type { MemberInspection } from "../core/model/inspection.ts";
 import type { TimelineFork } from "../core/model/record.ts";
 import type { MemberLogins } from "../core/model/secrets.ts";
+import type { RoleKeys } from "../core/model/session.ts";
 import type { SpanMs } from "../core/model/time.ts";
 import type { Address } from "../core/model/topology.ts";
 import type { KeptVersions } from "./kept-versions.ts";
@@ -165,10 +166,10 @@ export interface Database {
   /** Who logs in, and whether the database has the passwords of the agent. Waits for no operation; rejects where it does not answer. */
   logins(timeoutMs: SpanMs): Promise<Omit<MemberLogins, "member" | "dataStore">>;
   /**
-   * What this copy keeps of the passwords of roles that log in and are no administrators: role -> StoredKey (RFC 5802), in base64.
+   * What this copy keeps of the passwords of roles that log in and are no administrators: their SCRAM keys (RFC 5802).
    * Rejects when it does not say.
    */
-  storedKeys(timeoutMs: SpanMs): Promise<Readonly<Record<string, string>>>;
+  roleKeys(timeoutMs: SpanMs): Promise<RoleKeys>;
   /** The value that one statement gives, as text; empty: null, or no row. It can change nothing. Rejects when it fails. */
   answer(question: Question, timeoutMs: SpanMs): Promise<string>;
   /** Runs a checkpoint, so that the following orderly stop is quick. */

@@ -23,7 +23,9 @@ for (const [text, outlives] of [
     const ending = new AbortController();
     const told: boolean[] = [];
     const parts = {
-      members: new Map([["pg-west", { database: { storedKeys: async () => ({ app: "key" }) } }]]),
+      members: new Map([
+        ["pg-west", { database: { roleKeys: async () => ({ storedKeys: { app: "key" } }) } }],
+      ]),
       planes: {
         async tellRoles(_: string, { isSynchronous }: { readonly isSynchronous: boolean }) {
           told.push(isSynchronous);

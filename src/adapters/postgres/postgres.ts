@@ -2,6 +2,7 @@
 
 import type { Epoch, MemberName } from "../../core/model/id.ts";
 import type { MemberInspection } from "../../core/model/inspection.ts";
+import type { RoleKeys } from "../../core/model/session.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { Database, Outcome, Question, Upstream } from "../../ports/database.ts";
 import type { MemberWal } from "../../ports/member-wal.ts";
@@ -35,7 +36,7 @@ import { WarmReplicationPool } from "./replication/warm-replication-pool.ts";
 import { oneValue } from "./server/checks/user-query.ts";
 import { DeclaredObjects } from "./server/declared.ts";
 import { initializeMember } from "./server/initialize.ts";
-import { lookAtLogins, renewPasswords, storedKeysOf } from "./server/passwords.ts";
+import { lookAtLogins, renewPasswords, roleKeysOf } from "./server/passwords.ts";
 import type { Server } from "./server/server.ts";
 import { isPending } from "./server/storage/adoption.ts";
 import { DiskTrouble } from "./server/storage/disk-trouble.ts";
@@ -333,8 +334,8 @@ export class PostgresMember implements Database {
     return seen.isPrimary && !this.#declared.isCurrent() ? { ...seen, isInForce: false } : seen;
   }
 
-  storedKeys(timeoutMs: number): Promise<Readonly<Record<string, string>>> {
-    return storedKeysOf(this.#server, timeoutMs);
+  roleKeys(timeoutMs: number): Promise<RoleKeys> {
+    return roleKeysOf(this.#server, timeoutMs);
   }
 
   answer(question: Question, timeoutMs: number): Promise<string> {

@@ -112,12 +112,12 @@ export function rolesRound(
       areKnown = true;
       for (const store of dataStores) {
         const unit = store.members.map(({ name }) => members.get(name)).find((one) => one !== undefined);
-        const storedKeys = await unit?.database.storedKeys(1000).catch(() => undefined);
-        if (unit !== undefined && Object.keys(storedKeys ?? {}).length === 0) areKnown = false;
-        if (storedKeys === undefined || runtime.signal.aborted) continue;
+        const keys = await unit?.database.roleKeys(1000).catch(() => undefined);
+        if (unit !== undefined && Object.keys(keys?.storedKeys ?? {}).length === 0) areKnown = false;
+        if (keys === undefined || runtime.signal.aborted) continue;
         // Another region may not have the last rows of data that every region writes.
         const isSynchronous = store.replication === "synchronous" && !store.shared;
-        await planes.tellRoles(store.name, { storedKeys, isSynchronous }, runtime.signal);
+        await planes.tellRoles(store.name, { ...keys, isSynchronous }, runtime.signal);
       }
     },
   );

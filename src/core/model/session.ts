@@ -31,10 +31,15 @@ export interface NextPrimary {
   readonly gate: Address;
 }
 
-/** By what edges may move the sessions of a data store. */
-export interface MoveTerms {
+export interface RoleKeys {
   /** Role -> what PostgreSQL keeps of its password (RFC 5802: StoredKey), in base64. */
   readonly storedKeys: Readonly<Record<string, string>>;
+  /** Role -> its ServerKey, in base64. Agents before 0.4.0 send none. */
+  readonly serverKeys?: Readonly<Record<string, string>>;
+}
+
+/** By what edges may move the sessions of a data store. */
+export interface MoveTerms extends RoleKeys {
   /** What was acknowledged is there after the loss of a primary as well: sessions may outlive it. */
   readonly isSynchronous: boolean;
 }

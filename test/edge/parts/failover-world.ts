@@ -205,9 +205,12 @@ export class FailoverWorld implements AsyncDisposable {
     const url = new URL(this.edge.admin);
     this.#gate = new EdgeGate({ admin: { host: url.hostname, port: Number(url.port) }, token: adminToken });
     const { rows } = await this.observer.query(
-      "select split_part(split_part(rolpassword, '$', 3), ':', 1) as key from pg_authid where rolname = 'app'",
+      "select split_part(rolpassword, '$', 3) as keys from pg_authid where rolname = 'app'",
     );
-    const terms = { dataStore: "orders-db", storedKeys: { app: rows[0].key }, isSynchronous: true };
+    const [storedKeys, serverKeys] = String(rows[0].keys)
+      .split(":")
+      .map((key) => ({ app: key }));
+    const terms = { dataStore: "orders-db", storedKeys, serverKeys, isSynchronous: true };
     assert.equal((await this.edge.post("/v1/roles", terms)).status, 200);
   }
 

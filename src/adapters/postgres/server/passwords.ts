@@ -6,12 +6,14 @@
  * primary with the password that is valid there: the file's, or its previous one. The primary's agent changes the database once
  * all regions have the new file. Until then no login needs the new passwords, and from then on every region has them.
  */
+
 import { createHash, createHmac, pbkdf2, randomBytes, timingSafeEqual } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { sharingRole } from "../../../core/model/database/postgres.ts";
 import { type MemberLogins, secondOf } from "../../../core/model/secrets.ts";
+import type { RoleKeys } from "../../../core/model/session.ts";
 import { quoteBody, quoteIdentifier, quoteText } from "./quote.ts";
 import type { Server } from "./server.ts";
 import type { Prepared } from "./session.ts";
@@ -206,15 +208,14 @@ async function keysOf(password: string, salt: Buffer, count: number) {
 /** RFC 5803: `SCRAM-SHA-256$ITERATIONS:SALT$StoredKey:ServerKey`. Sessions of superusers and replication roles never move. */
 const lookAtKeys: Prepared = {
   name: "stored-keys",
-  text: `select rolname as role, split_part(split_part(rolpassword, '$', 3), ':', 1) as key from pg_authid
+  text: `select rolname as role, split_part(rolpassword, '$', 3) as keys from pg_authid
     where rolcanlogin and not rolsuper and not rolreplication and rolpassword like 'SCRAM-SHA-256$%'`,
 };
 
-/** Role -> StoredKey, base64. It is the same on a standby. */
-export async function storedKeysOf(
-  server: Server,
-  timeoutMs: number,
-): Promise<Readonly<Record<string, string>>> {
-  const rows = await server.watch<{ role: string; key: string }>(lookAtKeys, timeoutMs);
-  return Object.fromEntries(rows.map(({ role, key }) => [role, key]));
+/** They are the same on a standby. */
+export async function roleKeysOf(server: Server, timeoutMs: number): Promise<RoleKeys> {
+  const rows = await server.watch<{ role: string; keys: string }>(lookAtKeys, timeoutMs);
+  const part = (at: number) =>
+    Object.fromEntries(rows.map(({ role, keys }) => [role, keys.split(":")[at] ?? ""]));
+  return { storedKeys: part(0), serverKeys: part(1) };
 }

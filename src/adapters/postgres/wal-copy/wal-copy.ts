@@ -389,7 +389,7 @@ class WalCopyDatabase implements Database {
   readonly stopInOrder = cannot;
   readonly takeWal = cannot;
   readonly logins = tellsNothing;
-  readonly storedKeys = tellsNothing;
+  readonly roleKeys = tellsNothing;
   readonly answer = tellsNothing;
 }
 

@@ -101,7 +101,9 @@ export class Recovery {
       return yield* this.#rollBack({ code: "second-failover", because: "it was already replayed once" });
     if (findings.lock !== null)
       return yield* this.#rollBack({ code: "advisory-lock", because: `it has called ${findings.lock}` });
-    return yield* transaction.journal === null ? this.#rollBack(notRecorded) : this.#replay(transaction.journal);
+    return yield* transaction.journal === null
+      ? this.#rollBack(notRecorded)
+      : this.#replay(transaction.journal);
   }
 
   *#check(toServer: (text: string) => void): Waiting<Findings | null> {

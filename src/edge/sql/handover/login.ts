@@ -5,6 +5,9 @@
  * ClientProof = ClientKey XOR HMAC(StoredKey, AuthMessage), and H(ClientKey) = StoredKey. The password itself stays unknown.
  *
  * - LOGIN-1. A client's key is worked out when it is needed, and kept nowhere. What it is worked out of is in memory only.
+ * - LOGIN-2. A SCRAM login that loses its PostgreSQL is completed at the next one. Before the challenge it begins again, unseen by the
+ *   client. After it, the edge verifies the client's proof, logs in for it, and signs the outcome with the ServerKey. The client is let in
+ *   only after PostgreSQL has let the edge in.
  * - Only a login without a question, or by SCRAM-SHA-256, is repeated; after a new password neither the old key nor the
  *   session is of use.
  */
@@ -27,6 +30,9 @@ export interface SeenLogin {
   readonly settings: ReadonlyMap<string, string>;
 }
 
+/** LOGIN-2. How far a SCRAM login has come. `offered`: the client has the mechanisms. `challenged`: it owes its proof. */
+export type LoginStage = "offered" | "challenged" | "proven";
+
 /** Listens until PostgreSQL is ready for the client. */
 export class LoginWitness {
   readonly #server = new MessageReader();
@@ -37,11 +43,23 @@ export class LoginWitness {
   #key: Buffer | null = null;
   #isKnown = true;
   #bytes = 0;
+  /** The last message of PostgreSQL, if that was an authentication request. */
+  #asked: number | null = null;
+  #hasSentOther = false;
+
+  /** null: another PostgreSQL cannot go on from here. */
+  get stage(): LoginStage | null {
+    if (!this.#isKnown || this.#hasSentOther || this.#server.rest.length > 0) return null;
+    if (this.#asked === request.mechanisms) return "offered";
+    if (this.#asked !== request.challenge) return null;
+    return this.#proofs.length < 2 || this.#client.rest.length > 0 ? "challenged" : "proven";
+  }
 
   fromClient(bytes: Buffer): void {
     if (!this.#mayGrow(bytes)) return;
     for (const { type, body } of this.#client.read(bytes))
       if (type === "p") this.#proofs.push(body.toString("latin1"));
+      else this.#hasSentOther = true;
   }
 
   fromServer(bytes: Buffer): void {
@@ -71,6 +89,7 @@ export class LoginWitness {
   }
 
   #hear(type: string, body: Buffer): void {
+    this.#asked = type === "R" ? body.readUInt32BE(0) : null;
     if (type === "K") this.#key = Buffer.from(body);
     else if (type === "S") setTold(this.#settings, body);
     else if (type === "R") {
@@ -93,6 +112,12 @@ const xor = (a: Buffer, b: Buffer): Buffer => Buffer.from(a.map((byte, at) => by
 export function clientKeyOf(scram: NonNullable<SeenLogin["scram"]>, storedKey: Buffer): Buffer | null {
   const key = xor(scram.proof, hmac(storedKey, scram.authMessage));
   return createHash("sha256").update(key).digest().equals(storedKey) ? key : null;
+}
+
+/** LOGIN-2. The messages that tell a client that its proof was accepted. */
+export function acceptanceOf({ authMessage }: NonNullable<SeenLogin["scram"]>, serverKey: Buffer): Buffer {
+  const signature = `v=${hmac(serverKey, authMessage).toString("base64")}`;
+  return Buffer.concat([message("R", int32(request.outcome), signature), message("R", int32(request.ok))]);
 }
 
 /** Answers what PostgreSQL asks of a client that logs in. */

@@ -11,6 +11,8 @@ import { Successor, type SuccessorStep } from "./successor.ts";
 export class SessionMove {
   readonly since: InstantMs = monotonicNow();
   readonly login: SeenLogin;
+  /** LOGIN-2. For a client that is not logged in yet; null: it is. */
+  readonly acceptance: Buffer | null;
   readonly #clientKey: Buffer | null;
   readonly #remake: Remake;
   #successor: Successor | null = null;
@@ -18,7 +20,8 @@ export class SessionMove {
   #saidBytes = 0;
   #isEarly = false;
 
-  constructor(login: SeenLogin, clientKey: Buffer | null, remake: Remake) {
+  constructor(login: SeenLogin, clientKey: Buffer | null, remake: Remake, acceptance: Buffer | null = null) {
+    this.acceptance = acceptance;
     this.login = login;
     this.#clientKey = clientKey;
     this.#remake = remake;
@@ -62,8 +65,11 @@ export class SessionMove {
 
   /** For the client: what PostgreSQL tells of settings that differ from what it was told last. */
   news(settings: ReadonlyMap<string, string>): readonly Buffer[] {
-    return [...settings]
+    const changed = [...settings]
       .filter(([name, value]) => this.login.settings.get(name) !== value)
       .map(([name, value]) => message("S", `${name}\0${value}\0`));
+    const { acceptance, login } = this;
+    if (acceptance === null || login.key === null) return changed;
+    return [acceptance, ...changed, message("K", login.key), message("Z", "I")];
   }
 }

@@ -40,6 +40,8 @@ export interface SessionHost<Session> {
   recovered(outcome: RecoveryEnd["kind"]): void;
   /** What PostgreSQL keeps of the role's password (RFC 5802: StoredKey); null: not known. */
   storedKeyOf(role: string): Buffer | null;
+  /** RFC 5802: ServerKey; null: not known. */
+  serverKeyOf(role: string): Buffer | null;
   /** A session has taken the place of another, or could not, after so long. */
   moved(outcome: "moved" | "failed", tookMs: SpanMs): void;
   readonly expected: ExpectedWriter | null;

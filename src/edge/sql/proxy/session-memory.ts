@@ -2,9 +2,16 @@
  * What an edge remembers of a client's session, so that another one can take its place: how it logged in, what it held when it was asked,
  * and what it has said without an answer.
  */
+import { randomBytes } from "node:crypto";
 import type { Remake } from "../../../core/traffic/move.ts";
 import type { Piece } from "../../clients/slab.ts";
-import { clientKeyOf, LoginWitness, type SeenLogin } from "../handover/login.ts";
+import {
+  acceptanceOf,
+  clientKeyOf,
+  type LoginStage,
+  LoginWitness,
+  type SeenLogin,
+} from "../handover/login.ts";
 import { SessionMove } from "../handover/session-move.ts";
 import type { MoveOffer } from "../move-offer.ts";
 import { isTerminate, SessionFollower } from "../protocol/postgres-wire.ts";
@@ -17,6 +24,8 @@ interface LoginAgain {
 }
 
 const idle = Buffer.from("Z\0\0\0\x05I");
+/** A gate that closes every login must not keep a client forever. */
+const loginLossesMax = 3;
 
 export class SessionMemory {
   #follower = new SessionFollower();
@@ -28,6 +37,10 @@ export class SessionMemory {
   #held: MoveOffer | null = null;
   /** Its client has said that it leaves, or has gone without a word. */
   #isLeaving = false;
+  #loginLosses = 0;
+  /** What the client has received of its login, and how much of that the next PostgreSQL has not repeated yet. */
+  #told: Buffer = Buffer.alloc(0);
+  #repeated: Buffer | null = null;
 
   get isLeaving(): boolean {
     return this.#isLeaving;
@@ -82,9 +95,45 @@ export class SessionMemory {
 
   #watchLogin(witness: LoginWitness, said: Buffer): void {
     witness.fromServer(said);
+    if (witness.stage === "offered") this.#told = Buffer.concat([this.#told, said]);
     if (!this.#follower.hasStarted) return;
     this.#login = witness.seen;
     this.#witness = null;
+  }
+
+  get loginStage(): LoginStage | null {
+    return this.#witness?.stage ?? null;
+  }
+
+  /** LOGIN-2. False: the client is logged in, or its login cannot go on at another PostgreSQL. */
+  loseLogin(): boolean {
+    if (this.loginStage === null || this.#isLeaving || loginLossesMax < ++this.#loginLosses) return false;
+    this.#repeated = this.loginStage === "offered" ? this.#told : null;
+    return true;
+  }
+
+  /** LOGIN-2. Removes what the client has already received. Anything else, such as an error, is passed on. */
+  withoutRepeated(chunk: Buffer): Buffer {
+    const repeated = this.#repeated;
+    if (repeated === null) return chunk;
+    const length = Math.min(repeated.length, chunk.length);
+    const isSame = repeated.subarray(0, length).equals(chunk.subarray(0, length));
+    this.#repeated = isSame && length < repeated.length ? repeated.subarray(length) : null;
+    return isSame ? chunk.subarray(length) : chunk;
+  }
+
+  /** LOGIN-2. null: the proof is wrong, or the keys of its role are not known. */
+  moveFromProof(storedKey: Buffer | null, serverKey: Buffer | null): SessionMove | null {
+    const scram = this.#witness?.seen?.scram;
+    const clientKey = scram && storedKey && clientKeyOf(scram, storedKey);
+    if (!scram || !clientKey || serverKey === null) return null;
+    // A cancel key begins with a process ID, which is positive.
+    const key = randomBytes(8);
+    key.writeUInt8(key.readUInt8(0) & 0x7f);
+    const login = { scram, key, settings: new Map() };
+    this.#witness = null;
+    const remake = { settings: [], statements: [], unnamed: null };
+    return this.moveWith(remake, { login, clientKey }, acceptanceOf(scram, serverKey));
   }
 
   hold(offer: MoveOffer): void {
@@ -117,12 +166,12 @@ export class SessionMemory {
   }
 
   /** For a session that `Continuity` recovers: nothing that is kept here is sent again. */
-  moveWith(remake: Remake, again: LoginAgain): SessionMove {
+  moveWith(remake: Remake, again: LoginAgain, acceptance: Buffer | null = null): SessionMove {
     this.#held = null;
     this.#follower = new SessionFollower();
     this.#follower.fromServer(idle);
     this.unanswered.answered();
-    return new SessionMove(again.login, again.clientKey, remake);
+    return new SessionMove(again.login, again.clientKey, remake, acceptance);
   }
 
   /** `clientKey`: null if no question is asked. null: nobody can log in for its client. */

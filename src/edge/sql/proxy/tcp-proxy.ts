@@ -64,6 +64,7 @@ export class TcpProxy implements SessionHost<TcpSession> {
   or: readonly StoreName[];
   /** Of roles, base64. In memory alone (LOGIN-1). */
   #storedKeys: ReadonlyMap<string, string> = new Map();
+  #serverKeys: ReadonlyMap<string, string> = new Map();
   outlivesPrimary = false;
   readonly journals = { freeBytes: journalsMaxBytes };
   /** Of the last epochs. */
@@ -153,11 +154,12 @@ export class TcpProxy implements SessionHost<TcpSession> {
   }
 
   /** Those of a data store's roles: what was known before holds no longer. */
-  knowRoles({ storedKeys, isSynchronous }: MoveTerms): void {
+  knowRoles({ storedKeys, serverKeys = {}, isSynchronous }: MoveTerms): void {
     this.outlivesPrimary = isSynchronous;
     // Start-up packets are read byte by byte.
     const bytesOf = (role: string) => Buffer.from(role).toString("latin1");
     this.#storedKeys = new Map(Object.entries(storedKeys).map(([role, key]) => [bytesOf(role), key]));
+    this.#serverKeys = new Map(Object.entries(serverKeys).map(([role, key]) => [bytesOf(role), key]));
   }
 
   sessionToCancel(request: Buffer): TcpSession | null {
@@ -168,6 +170,11 @@ export class TcpProxy implements SessionHost<TcpSession> {
 
   storedKeyOf(role: string): Buffer | null {
     const key = this.#storedKeys.get(role);
+    return key === undefined ? null : Buffer.from(key, "base64");
+  }
+
+  serverKeyOf(role: string): Buffer | null {
+    const key = this.#serverKeys.get(role);
     return key === undefined ? null : Buffer.from(key, "base64");
   }
 

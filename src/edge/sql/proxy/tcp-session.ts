@@ -37,6 +37,7 @@ import {
   isAnswer,
   lossAt,
   noPrimary,
+  noSession,
   notExecuted,
   withAdvice,
 } from "../session-end.ts";
@@ -317,6 +318,9 @@ export class TcpSession implements SqlClientOwner {
   #connect(search: Search): void {
     const { config, expected, route } = this.#host;
     if (this.#continuity?.endIfWritesAreLost()) return;
+    const { loginStage } = this.#memory;
+    if (loginStage === "challenged") return this.#retryLater(search);
+    if (loginStage === "proven") return this.#finishLogin(search);
     const copy = this.#chooseCopy(search);
     const gate = copy?.gate ?? expected?.gate ?? route?.writer?.gate;
     if (!gate) return this.#retryLater(search);
@@ -332,6 +336,14 @@ export class TcpSession implements SqlClientOwner {
     // A handshake takes another round trip, and some processor time.
     const withinMs = upstream instanceof TLSSocket ? 2 * connectTimeoutMs : connectTimeoutMs;
     this.#enter({ kind: "dialing", search, at, timer: setTimeout(() => this.#lost(upstream), withinMs) });
+  }
+
+  /** LOGIN-2. */
+  #finishLogin(search: Search): void {
+    const { user } = startOf(this.#start);
+    const move = this.#memory.moveFromProof(this.#host.storedKeyOf(user), this.#host.serverKeyOf(user));
+    if (move === null) this.#refuse(search);
+    else this.#connect(this.#seek(move, search.left));
   }
 
   #chooseCopy({ left }: Search): Copy | null {
@@ -399,8 +411,10 @@ export class TcpSession implements SqlClientOwner {
     else if (upstream === this.#early?.upstream && !this.#early.hear(chunk)) this.#dropEarly();
   }
 
-  #pass(phase: Served, chunk: Buffer): void {
+  #pass(phase: Served, received: Buffer): void {
     const { at, offer } = phase;
+    const chunk = this.#memory.withoutRepeated(received);
+    if (chunk.length === 0) return;
     if (offer !== null) return this.#hearOffer(phase, Buffer.concat([offer, chunk]));
     const lostAt = lossAt(chunk);
     if (lostAt > 0) {
@@ -409,6 +423,7 @@ export class TcpSession implements SqlClientOwner {
     }
     if (lostAt === 0 && this.#outlives(at, chunk)) return this.#tellLost(at);
     const { hasStarted } = this.#memory;
+    if (!hasStarted && chunk.equals(noSession) && this.#outlives(at)) return;
     const own = this.#memory.fromServer(chunk);
     if (own.length > 0) this.#toClient(own);
     if (!hasStarted) this.#follow();
@@ -483,6 +498,10 @@ export class TcpSession implements SqlClientOwner {
 
   /** SESSIONMOVE-2. True: it waits for the next primary, or for another copy. */
   #outlives({ copy, epoch }: Place, lastWord: Buffer | null = null): boolean {
+    if (this.#memory.loseLogin()) {
+      this.#moveOn(this.#seek(null, copy));
+      return true;
+    }
     if (copy === null && !this.#host.outlivesPrimary) return false;
     return this.#continuity !== null && this.#host.hasContinuity && this.#continuity.isFollowing
       ? this.#recover(this.#continuity, epoch, lastWord)
@@ -562,6 +581,7 @@ export class TcpSession implements SqlClientOwner {
     this.#enter({ kind: "served", at, offer: null });
     for (const news of move.news(settings)) this.#client.write(news);
     this.#memory.moved(move, settings);
+    if (move.acceptance !== null) this.#follow();
     this.#sayUnanswered(at.upstream, move.saidBytes);
     at.upstream.resume();
     this.#client.resume();
