@@ -85,7 +85,7 @@ export class LabProcess {
       const child = spawn(command ?? process.execPath, rest, {
         // In a session of its own, as under a service manager, because its priority counts only within a session. Ctrl-C in a
         // terminal reaches no command of users either: the lab ends it in order.
-        detached: ["agent", "fencer", "edge"].includes(this.spec.role) || mark !== undefined,
+        detached: ["agent", "fencer", "edge", "door"].includes(this.spec.role) || mark !== undefined,
         stdio: ["ignore", log, log],
         ...(cwd !== undefined && { cwd }),
         env:

@@ -7,6 +7,9 @@ export interface Listener extends Address {
   readonly pid: number;
   /** It is in a network of its own. */
   readonly isApart: boolean;
+  /** Of its socket. */
+  readonly descriptor: string;
+  readonly inode: string;
 }
 
 /** In the order of their ports. */
@@ -19,9 +22,10 @@ export function listenersOf(mark: string): readonly Listener[] {
       const isApart = linkOf(`/proc/${pid}/ns/net`) !== here;
       return sockets.size === 0
         ? []
-        : listening(pid).flatMap(({ inode, ...one }) =>
-            sockets.has(inode) ? [{ ...one, pid, isApart }] : [],
-          );
+        : listening(pid).flatMap((one) => {
+            const descriptor = sockets.get(one.inode);
+            return descriptor === undefined ? [] : [{ ...one, pid, isApart, descriptor }];
+          });
     })
     .sort((a, b) => a.port - b.port);
 }
@@ -35,17 +39,25 @@ function isRelay(pid: number): boolean {
   }
 }
 
-/** Whether it still listens. A look leaves nothing in the log of the service, as a connection would. */
-export function isListening({ pid, port }: Listener): boolean {
-  return listening(pid).some((one) => one.port === port);
+/**
+ * Whether it still has its socket. A connection would show in the service's log, and each read of /proc/net/tcp walks the kernel's
+ * whole table of connections while all traffic of the region waits.
+ */
+export function isListening({ pid, descriptor, inode }: Listener): boolean {
+  return linkOf(`/proc/${pid}/fd/${descriptor}`) === `socket:[${inode}]`;
 }
 
-function socketsOf(pid: number): ReadonlySet<string> {
+/** Inode -> file descriptor. */
+function socketsOf(pid: number): ReadonlyMap<string, string> {
   try {
-    const links = readdirSync(`/proc/${pid}/fd`).map((fd) => linkOf(`/proc/${pid}/fd/${fd}`));
-    return new Set(links.flatMap((link) => /^socket:\[(\d+)\]$/.exec(link)?.[1] ?? []));
+    return new Map(
+      readdirSync(`/proc/${pid}/fd`).flatMap((fd) => {
+        const inode = /^socket:\[(\d+)\]$/.exec(linkOf(`/proc/${pid}/fd/${fd}`))?.[1];
+        return inode === undefined ? [] : [[inode, fd] as const];
+      }),
+    );
   } catch {
-    return new Set();
+    return new Map();
   }
 }
 
