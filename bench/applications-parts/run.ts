@@ -104,9 +104,8 @@ export class Run {
     const { dev } = this;
     const { world, observer, topology } = dev;
     const { signal } = this.#options;
-    await untilRedundant(observer, topology, 120_000, signal);
+    await Promise.all(world.layout.regions.map(({ name }) => this.#untilServes(name)));
     const region = dev.primaryRegion;
-    await this.#untilServes(region);
     const others = world.layout.regions.map(({ name }) => name).filter((name) => name !== region);
     const logged = others.map((name) => this.#eventsOf(name).length);
     await this.#countRecoveries(others, -1);
@@ -123,7 +122,7 @@ export class Run {
     const calm = setTimeout(() => (this.#pace = "calm"), rushMs);
     const { injection } = await running.finally(() => clearTimeout(calm));
     await dev.untilServing(region);
-    await this.#untilServes(region);
+    await untilRedundant(observer, topology, 120_000, signal);
     dev.mayEnd.clear();
     await this.#countRecoveries(others, 1);
     const events = others.flatMap((name, at) => this.#eventsOf(name).slice(logged[at]));
