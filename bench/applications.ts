@@ -38,7 +38,8 @@ const faultCount = numberFlag("faults", values.faults);
 const usersPerRegion = numberFlag("users", values.users);
 
 const stop = new AbortController();
-for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => stop.abort(new Error("interrupted")));
+for (const signal of ["SIGINT", "SIGTERM"] as const)
+  process.on(signal, () => stop.abort(new Error("interrupted")));
 prepareEnvironment();
 const results = new Map<Name, ReturnType<typeof summarize>>();
 
