@@ -1,34 +1,16 @@
-/**
- * Runs one drill from end to end: load, a fault, recovery, the return of the region as a standby, failback, and the verdict.
- *
- * The report is based on the responses to clients and the final content of the database (see `oracle.ts`). The agents' own
- * chronicle only adds the times of the steps.
- */
+/** The steps that all drills share: faults, planned changes of primary, and the wait for full redundancy. */
 import { randomUUID } from "node:crypto";
-import { join } from "node:path";
-import pg from "pg";
 import type { SpanMs } from "../core/model/time.ts";
 import { regionOf, type Topology } from "../core/model/topology.ts";
 import { votersOf } from "../core/model/voters.ts";
 import { monotonicNow } from "../host/monotonic.ts";
 import { dropAndRestore } from "./dropped-table.ts";
-import { type FaultName, faultDurationMs, faultTexts, type Injection, inject, pause } from "./faults.ts";
+import { type FaultName, type Injection, inject, pause } from "./faults.ts";
 import { isGrayFault, untilEvacuated } from "./gray-faults.ts";
 import { dataStoreName } from "./layout.ts";
-import { type Load, startLoad } from "./load.ts";
 import type { Place } from "./load-client.ts";
 import type { LiveStats } from "./load-stats.ts";
 import type { Observer } from "./observer.ts";
-import { type EventWindow, judgeRun } from "./oracle.ts";
-import { readOrders } from "./oracle-rows.ts";
-import {
-  composeReport,
-  type DrillReport,
-  describeMachine,
-  failbackWindow,
-  type Mark,
-  markNames,
-} from "./report.ts";
 import type { World } from "./world.ts";
 
 export interface RehearsalOptions {
@@ -46,109 +28,7 @@ export interface RehearsalOptions {
   readonly signal: AbortSignal;
 }
 
-/** Time before the fault, in which the normal rate becomes visible. */
-const baselineMs = 2000;
-/** Time after each event, which shows that the state lasts. */
-const afterMs = 1500;
-const recoveryWithinMs = 60_000;
-
-export async function rehearse(options: RehearsalOptions): Promise<DrillReport> {
-  const { world, observer, topology, fault, say, signal } = options;
-  const lease = () => {
-    const record = observer.seen.leases.get(dataStoreName);
-    if (!record) throw new Error("there is no lease record");
-    return record;
-  };
-  const regionOf = Object.fromEntries(
-    topology.dataStores.flatMap((store) => store.members.map((member) => [member.name, member.region])),
-  );
-  await untilRedundant(observer, topology, 120_000, signal);
-
-  const run = `drill-${randomUUID().slice(0, 8)}`;
-  const load = startDrillLoad(options, run);
-  try {
-    say(
-      `load: ${options.rates.orders} orders/s and ${options.rates.reads} reads/s from ${world.layout.regions.length} places`,
-    );
-    await untilAcknowledged(load, signal);
-    await pause(baselineMs, signal);
-
-    const before = lease();
-    const region = options.region ?? regionOf[before.holder] ?? "";
-    const durationMs = options.durationMs ?? faultDurationMs[fault];
-    say(`fault: ${fault} in ${region}: ${faultTexts[fault]}`);
-    const turnsBefore = observer.turns.length;
-    const { injection, endedAt, evacuatedAt } = await runFault(options, region, durationMs, before.epoch);
-    const recoveredAt =
-      observer.turns.findLast((turn) => turn.record.phase === "committed" && turn.record.epoch > before.epoch)
-        ?.at ?? null;
-
-    say(`the fault is over; waiting until ${region} is back as a standby`);
-    await untilRedundant(observer, topology, recoveryWithinMs * 2, signal);
-    const rejoinedAt = monotonicNow();
-    await pause(afterMs, signal);
-
-    const home = regionOf[before.holder] ?? region;
-    if (lease().holder !== before.holder) say(`failback: ${dataStoreName} to ${home}`);
-    const failback =
-      lease().holder === before.holder
-        ? null
-        : await requestChange(options, "failback", home, "the region is back and healthy");
-    await pause(afterMs, signal);
-
-    say("stopping the load and checking the database");
-    const history = await load.stop();
-    const stored = await readOrders(directUrl(world, lease().holder), run);
-    const windows: EventWindow[] = [
-      { name: fault, at: injection.at, until: failback?.at ?? history.stoppedAt },
-    ];
-    if (failback) windows.push({ name: failbackWindow, at: failback.at, until: failback.until });
-    const findings = judgeRun(history, stored, windows);
-    const events = describeEvents(observer, turnsBefore, injection, endedAt, region, fault, rejoinedAt);
-    return composeReport({
-      version: options.version,
-      createdAt: Date.now(),
-      seed: null,
-      fault,
-      faultText: `${region}: ${faultTexts[fault]}`,
-      faultAt: injection.at,
-      ...(evacuatedAt !== undefined && { evacuatedAt }),
-      profile: topology.profile.name,
-      // A person needs a minute to type three commands.
-      rtoMs: fault === "drop-table" ? 60_000 : (topology.services[0]?.objectives.rtoMs ?? 0),
-      rpoMs: rpoOf(topology),
-      chronicle: chronicleOf(observer, fault, before.epoch, injection.at, recoveredAt),
-      events,
-      epoch: { before: before.epoch, after: lease().epoch },
-      rejoinedAt,
-      failbackAt: failback?.at ?? null,
-      regionOf,
-      history,
-      findings,
-      machine: describeMachine(await postgresVersion(directUrl(world, lease().holder))),
-    });
-  } finally {
-    await load[Symbol.asyncDispose]();
-  }
-}
-
-function rpoOf({ dataStores: [store] }: Topology): SpanMs {
-  return store?.replication === "asynchronous" ? store.rpoMs : 0;
-}
-
-function startDrillLoad(options: RehearsalOptions, run: string): Load {
-  const { world, rates } = options;
-  return startLoad(
-    {
-      run,
-      places: placesOf(world),
-      ordersPerSecond: rates.orders,
-      readsPerSecond: rates.reads,
-      recordFile: join(world.layout.root, `${run}.json`),
-    },
-    options.onLive ? { onLive: options.onLive } : {},
-  );
-}
+export const recoveryWithinMs = 60_000;
 
 /** Each place knows all edges, its own first, as DNS would return several addresses; or it has a name and a resolver. */
 export function placesOf(world: World): Place[] {
@@ -241,7 +121,7 @@ export async function runFault(
 }
 
 /** Requests a planned change of primary, and waits until all standbys stream from the new one. */
-async function requestChange(
+export async function requestChange(
   options: Pick<RehearsalOptions, "observer" | "topology" | "signal">,
   kind: "switchover" | "failback",
   toRegion: string,
@@ -311,105 +191,4 @@ export function untilRedundant(
       }),
     signal,
   );
-}
-
-async function untilAcknowledged(load: Load, signal: AbortSignal): Promise<void> {
-  const until = monotonicNow() + 30_000;
-  while ((load.latest()?.totals.acknowledged ?? 0) < 20) {
-    if (monotonicNow() > until)
-      throw new Error("no order was acknowledged within 30 s; see the logs of the services and edges");
-    await pause(50, signal);
-  }
-}
-
-/** The marks of the incident, converted to the clock of the load. The first mark is the fault itself. */
-function chronicleOf(
-  observer: Observer,
-  fault: FaultName,
-  epochBefore: number,
-  faultAt: number,
-  recoveredAt: number | null,
-): Partial<Record<Mark, number>> {
-  const incident = [...observer.seen.incidents.values()]
-    .filter((one) => one.epoch > epochBefore && one.kind === (fault === "switchover" ? fault : "failover"))
-    .sort((a, b) => a.epoch - b.epoch)[0];
-  if (!incident || recoveredAt === null) return {};
-  const wallToMonotonic = monotonicNow() - Date.now();
-  const impactAt = incident.impactAt + wallToMonotonic;
-  const { chronicle } = incident;
-  const values = [
-    chronicle.t0Impact,
-    chronicle.t1Detected,
-    chronicle.t2Acknowledged,
-    chronicle.t3Decided,
-    chronicle.t4Fenced,
-    chronicle.t5Writable,
-    chronicle.t6Routed,
-    chronicle.t7Validated,
-    chronicle.t8Mitigated,
-  ];
-  const marks: Partial<Record<Mark, number>> = {};
-  for (const [index, mark] of markNames.entries()) {
-    const value = values[index];
-    if (value !== null && value !== undefined)
-      marks[mark] = mark === "t0" ? faultAt : Math.max(faultAt, impactAt + value);
-  }
-  return marks;
-}
-
-function describeEvents(
-  observer: Observer,
-  from: number,
-  injection: Injection,
-  endedAt: number,
-  region: string,
-  fault: string,
-  rejoinedAt: number,
-) {
-  const events = [
-    { at: injection.at, who: "drill", what: `${fault} in ${region}` },
-    { at: endedAt, who: "drill", what: "the fault is over" },
-    { at: rejoinedAt, who: "drill", what: "every standby streams again" },
-  ];
-  for (const { at, record } of observer.turns.slice(from)) {
-    const what =
-      record.phase === "committed"
-        ? record.handover
-          ? `is moving the primary to ${record.handover.to}`
-          : "is primary"
-        : record.phase === "claimed"
-          ? "is taking over"
-          : "is no longer primary";
-    events.push({ at, who: record.holder, what: `${what} (epoch ${record.epoch}): ${record.because}` });
-  }
-  for (const incident of observer.seen.incidents.values()) {
-    const impactAt = incident.impactAt + (monotonicNow() - Date.now());
-    for (const step of incident.steps)
-      if (impactAt + step.at >= injection.at)
-        events.push({
-          at: impactAt + step.at,
-          who: incident.to,
-          what: `${step.name} ${step.outcome}${step.because ? `: ${step.because}` : ""}`,
-        });
-  }
-  return events;
-}
-
-function directUrl(world: World, member: string): string {
-  const region = world.layout.regions.find((candidate) => candidate.member?.name === member);
-  if (!region) throw new Error(`no region has ${member}`);
-  return world.databaseUrl(region.ports.postgres);
-}
-
-/** The version that the server reports. */
-async function postgresVersion(url: string): Promise<string> {
-  const client = new pg.Client({ connectionString: url, connectionTimeoutMillis: 2000, query_timeout: 2000 });
-  client.on("error", () => undefined);
-  try {
-    await client.connect();
-    const { rows } = await client.query<{ server_version: string }>("SHOW server_version");
-    return rows[0]?.server_version ?? "";
-  } finally {
-    await client.end().catch(() => undefined);
-  }
 }
