@@ -10,8 +10,8 @@ import { describeSize } from "../../../core/model/primitives/describe.ts";
 import type { SpanMs, WallMs } from "../../../core/model/time.ts";
 import type { ClockReadings } from "../../../ports/clock.ts";
 import type { Objects } from "../../../ports/objects.ts";
+import { checkIndexes, readTables } from "../backup/check-restored.ts";
 import { checkPages } from "../backup/page-checksum.ts";
-import { databasesQuery, readTables } from "../backup/restore-test.ts";
 import type { ScratchServer } from "../backup/scratch-server.ts";
 import { findOsUser } from "../server/os-user.ts";
 import { makePrivateFolder } from "../server/storage/durable-file.ts";
@@ -112,55 +112,5 @@ async function checkMarks(
     });
   if (await isThere(after))
     found.push({ file: "", because: `transaction ${after} was begun after that moment, and is there` });
-  return found;
-}
-
-/**
- * amcheck's `bt_index_check`, which switches to the table's owner itself. The extension may be installed in a schema that a user controls,
- * so its function is declared again in `pg_catalog` of the copy.
- */
-const createIndexCheck = `set session_replication_role = replica;
-  create function pg_catalog.holdfast_check_index(regclass) returns void strict language c as '$libdir/amcheck', 'bt_index_check'`;
-
-const indexesPerSession = 50;
-
-/** Only where PostgreSQL's packages brought `amcheck` along. */
-async function checkIndexes(server: ScratchServer, signal: AbortSignal): Promise<readonly Damage[]> {
-  const withinMs = 6 * 3_600_000;
-  const ask = (database: string, text: string) => server.ask<"name">(database, text, withinMs, signal);
-  const [installed] = await ask(
-    "postgres",
-    "select name from pg_available_extensions where name = 'amcheck'",
-  );
-  if (!installed) return [];
-  const found: Damage[] = [];
-  for (const { datname: database } of await server.ask<"datname">(
-    "postgres",
-    databasesQuery,
-    withinMs,
-    signal,
-  )) {
-    await ask(database, createIndexCheck);
-    const indexes = await ask(
-      database,
-      `select c.oid::text as name from pg_index i join pg_class c on c.oid = indexrelid join pg_am a on a.oid = relam
-       where amname = 'btree' and relkind = 'i' and relpersistence = 'p' and indisready and indisvalid`,
-    );
-    const check = (some: typeof indexes) =>
-      ask(
-        database,
-        `select holdfast_check_index(id) from unnest('{${some.map(({ name }) => name)}}'::oid[]) as id`,
-      );
-    // A session for each index would take longer than most checks. After a failure, each of the batch is checked alone.
-    for (let at = 0; at < indexes.length; at += indexesPerSession) {
-      const batch = indexes.slice(at, at + indexesPerSession);
-      if (await check(batch).catch(() => null)) continue;
-      for (const index of batch)
-        await check([index]).catch((error: Error) => {
-          signal.throwIfAborted();
-          found.push({ file: "", because: `${database}: ${error.message}` });
-        });
-    }
-  }
   return found;
 }

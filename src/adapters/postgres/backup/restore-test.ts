@@ -17,13 +17,12 @@ import { walAlong } from "../replication/local-timeline.ts";
 import { tellProgress } from "../replication/progress.ts";
 import { findBarrier, findOsUser, type OsUser } from "../server/os-user.ts";
 import { type Binaries, findBinaries } from "../server/process/binaries.ts";
-import { quoteIdentifier } from "../server/quote.ts";
 import { refusedByMachine } from "../server/storage/damage.ts";
 import { makePrivateFolder, writeDurable } from "../server/storage/durable-file.ts";
+import { readTables } from "./check-restored.ts";
 import { copyChecked, damagesMax, isForbidden, requireRoom } from "./files.ts";
 import { type Manifest, readManifest } from "./manifest.ts";
 import { checkPages } from "./page-checksum.ts";
-import { createReader, readerRole } from "./reader.ts";
 import { ScratchServer } from "./scratch-server.ts";
 import { clearUnfinished, dataFolder, recordFile, shelfOwner, testFile, unfinishedName } from "./shelf.ts";
 
@@ -39,9 +38,6 @@ export interface TestRequest {
   readonly say: (text: string) => void;
 }
 
-/** Only counting the rows of a table takes long, and how long is unknown in advance. */
-const statementTimeoutMs = 6 * 3_600_000;
-const tablesShownMax = 1000;
 /** Room for the WAL segments that a recovery writes. */
 const recoveryBytes = 64 * 1024 * 1024;
 
@@ -168,68 +164,6 @@ async function restore(parts: Parts, signal: AbortSignal): Promise<Findings> {
 function below({ file, because }: Damage): Damage {
   return { file: `${dataFolder}/${file}`, because };
 }
-
-interface Read {
-  readonly hasChecksums: boolean;
-  readonly tables: number;
-  readonly rows: number;
-  readonly rowsOf: Readonly<Record<string, number>>;
-  readonly damages: readonly Damage[];
-}
-
-/** Reads every row of all user tables in all databases. */
-export async function readTables(server: ScratchServer, signal: AbortSignal): Promise<Read> {
-  const damages: Damage[] = [];
-  /** Returns no rows if the query fails, and records that as a damage. */
-  const ask = async <Column extends string>(
-    what: string,
-    database: string,
-    text: string,
-    user?: typeof readerRole,
-  ) => {
-    try {
-      return await server.ask<Column>(database, text, statementTimeoutMs, signal, user);
-    } catch (error) {
-      signal.throwIfAborted();
-      damages.push({ file: "", because: `${what} cannot be read: ${(error as Error).message}` });
-      return [];
-    }
-  };
-  await ask("the list of roles", "postgres", createReader);
-  const counts: Record<string, number> = {};
-  for (const { datname } of await ask<"datname">("the list of databases", "postgres", databasesQuery))
-    for (const { schema, name } of await ask<"schema" | "name">(
-      `the catalogue of ${datname}`,
-      datname,
-      tablesQuery,
-    )) {
-      const table = `${datname}.${schema}.${name}`;
-      // `only`: each child is counted on its own, and a child may be a foreign table.
-      const count = `select count(*) as rows from only ${quoteIdentifier(schema)}.${quoteIdentifier(name)}`;
-      for (const { rows } of await ask<"rows">(table, datname, count, readerRole))
-        counts[table] = Number(rows);
-    }
-  const [pages] = await ask<"checked">("the list of settings", "postgres", pagesQuery);
-  const all = Object.entries(counts);
-  return {
-    hasChecksums: pages?.checked === "true",
-    tables: all.length,
-    rows: all.reduce((sum, [, rows]) => sum + rows, 0),
-    rowsOf: Object.fromEntries(all.slice(0, tablesShownMax)),
-    damages,
-  };
-}
-
-/** Pages of another size are not checked; no package of PostgreSQL uses one. */
-const pagesQuery = `select (current_setting('data_checksums') = 'on' and current_setting('block_size') = '8192'
-  and current_setting('segment_size') = '1GB')::text as checked`;
-/** -2: a DROP DATABASE was interrupted. */
-export const databasesQuery =
-  "select datname from pg_database where datallowconn and datconnlimit <> -2 order by 1";
-const tablesQuery = `select n.nspname as schema, c.relname as name
-  from pg_class c join pg_namespace n on n.oid = c.relnamespace
-  where c.relkind in ('r', 'm') and c.relispopulated and c.relpersistence = 'p' and n.nspname !~ '^pg_' and n.nspname <> 'information_schema'
-  order by 1, 2`;
 
 /** The time of the last commit in the backup's own WAL. The time of earlier commits is unknown. */
 async function newestCommit(dataDir: string, { wal }: Manifest): Promise<string | null> {
