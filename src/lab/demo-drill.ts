@@ -13,14 +13,18 @@ import { monotonicNow } from "../host/monotonic.ts";
 import { type FaultName, faultDurationMs, faultTexts, type Injection, pause } from "./faults.ts";
 import { dataStoreName } from "./layout.ts";
 import { type Load, startLoad } from "./load.ts";
+import type { LoadHistory } from "./load-record.ts";
 import type { Observer } from "./observer.ts";
 import { type EventWindow, judgeRun } from "./oracle.ts";
 import { readOrders } from "./oracle-rows.ts";
 import {
+  leaseOf,
   placesOf,
   type RehearsalOptions,
   recoveryWithinMs,
+  regionsByMember,
   requestChange,
+  runDrill,
   runFault,
   untilRedundant,
 } from "./rehearsal.ts";
@@ -32,91 +36,79 @@ import {
   type Mark,
   markNames,
 } from "./report.ts";
-import type { World } from "./world.ts";
 
-/** Time before the fault, in which the normal rate becomes visible. */
-const baselineMs = 2000;
 /** Time after each event, which shows that the state lasts. */
 const afterMs = 1500;
 
 export async function rehearse(options: RehearsalOptions): Promise<DrillReport> {
   const { world, observer, topology, fault, say, signal } = options;
-  const lease = () => {
-    const record = observer.seen.leases.get(dataStoreName);
-    if (!record) throw new Error("there is no lease record");
-    return record;
-  };
-  const regionOf = Object.fromEntries(
-    topology.dataStores.flatMap((store) => store.members.map((member) => [member.name, member.region])),
-  );
+  const regionOf = regionsByMember(topology);
   await untilRedundant(observer, topology, 120_000, signal);
-
   const run = `drill-${randomUUID().slice(0, 8)}`;
-  const load = startDrillLoad(options, run);
-  try {
-    say(
-      `load: ${options.rates.orders} orders/s and ${options.rates.reads} reads/s from ${world.layout.regions.length} places`,
-    );
-    await untilAcknowledged(load, signal);
-    await pause(baselineMs, signal);
-
-    const before = lease();
-    const region = options.region ?? regionOf[before.holder] ?? "";
-    const durationMs = options.durationMs ?? faultDurationMs[fault];
-    say(`fault: ${fault} in ${region}: ${faultTexts[fault]}`);
-    const turnsBefore = observer.turns.length;
-    const { injection, endedAt, evacuatedAt } = await runFault(options, region, durationMs, before.epoch);
-    const recoveredAt =
-      observer.turns.findLast((turn) => turn.record.phase === "committed" && turn.record.epoch > before.epoch)
-        ?.at ?? null;
-
-    say(`the fault is over; waiting until ${region} is back as a standby`);
-    await untilRedundant(observer, topology, recoveryWithinMs * 2, signal);
-    const rejoinedAt = monotonicNow();
-    await pause(afterMs, signal);
-
-    const home = regionOf[before.holder] ?? region;
-    if (lease().holder !== before.holder) say(`failback: ${dataStoreName} to ${home}`);
-    const failback =
-      lease().holder === before.holder
-        ? null
-        : await requestChange(options, "failback", home, "the region is back and healthy");
-    await pause(afterMs, signal);
-
-    say("stopping the load and checking the database");
-    const history = await load.stop();
-    const stored = await readOrders(directUrl(world, lease().holder), run);
-    const windows: EventWindow[] = [
-      { name: fault, at: injection.at, until: failback?.at ?? history.stoppedAt },
-    ];
-    if (failback) windows.push({ name: failbackWindow, at: failback.at, until: failback.until });
-    const findings = judgeRun(history, stored, windows);
-    const events = describeEvents(observer, turnsBefore, injection, endedAt, region, fault, rejoinedAt);
-    return composeReport({
-      version: options.version,
-      createdAt: Date.now(),
-      seed: null,
-      fault,
-      faultText: `${region}: ${faultTexts[fault]}`,
-      faultAt: injection.at,
-      ...(evacuatedAt !== undefined && { evacuatedAt }),
-      profile: topology.profile.name,
-      // A person needs a minute to type three commands.
-      rtoMs: fault === "drop-table" ? 60_000 : (topology.services[0]?.objectives.rtoMs ?? 0),
-      rpoMs: rpoOf(topology),
-      chronicle: chronicleOf(observer, fault, before.epoch, injection.at, recoveredAt),
-      events,
-      epoch: { before: before.epoch, after: lease().epoch },
-      rejoinedAt,
-      failbackAt: failback?.at ?? null,
-      regionOf,
-      history,
-      findings,
-      machine: describeMachine(await postgresVersion(directUrl(world, lease().holder))),
-    });
-  } finally {
-    await load[Symbol.asyncDispose]();
-  }
+  say(
+    `load: ${options.rates.orders} orders/s and ${options.rates.reads} reads/s from ${world.layout.regions.length} places`,
+  );
+  const result = await runDrill({
+    ...options,
+    loads: [startDrillLoad(options, run)],
+    baselineMs: 2000,
+    async inject({ holder, epoch }) {
+      const region = options.region ?? regionOf[holder] ?? "";
+      say(`fault: ${fault} in ${region}: ${faultTexts[fault]}`);
+      const turnsBefore = observer.turns.length;
+      const ran = await runFault(options, region, options.durationMs ?? faultDurationMs[fault], epoch);
+      const recovery = observer.turns.findLast(
+        ({ record }) => record.phase === "committed" && epoch < record.epoch,
+      );
+      say(`the fault is over; waiting until ${region} is back as a standby`);
+      return { ...ran, region, turnsBefore, recoveredAt: recovery?.at ?? null };
+    },
+    redundantWithinMs: recoveryWithinMs * 2,
+    onNotRedundant(error) {
+      throw error;
+    },
+    afterMs,
+    async finish({ holder }) {
+      const [home = "", hasMoved] = [regionOf[holder], leaseOf(observer).holder !== holder];
+      if (hasMoved) say(`failback: ${dataStoreName} to ${home}`);
+      const failback = hasMoved
+        ? await requestChange(options, "failback", home, "the region is back and healthy")
+        : null;
+      await pause(afterMs, signal);
+      return failback;
+    },
+  });
+  const { finished: failback, epoch } = result;
+  const { injection, endedAt, evacuatedAt, region, turnsBefore, recoveredAt } = result.injected;
+  const history = result.histories[0] as LoadHistory;
+  const rejoinedAt = result.redundantAt as number;
+  const url = world.databaseUrl(result.primary.ports.postgres);
+  const windows: EventWindow[] = [
+    { name: fault, at: injection.at, until: failback?.at ?? history.stoppedAt },
+  ];
+  if (failback) windows.push({ name: failbackWindow, ...failback });
+  return composeReport({
+    version: options.version,
+    createdAt: Date.now(),
+    seed: null,
+    fault,
+    faultText: `${region}: ${faultTexts[fault]}`,
+    faultAt: injection.at,
+    ...(evacuatedAt !== undefined && { evacuatedAt }),
+    profile: topology.profile.name,
+    // An operator needs a minute to type three commands.
+    rtoMs: fault === "drop-table" ? 60_000 : (topology.services[0]?.objectives.rtoMs ?? 0),
+    rpoMs: rpoOf(topology),
+    chronicle: chronicleOf(observer, fault, epoch.before, injection.at, recoveredAt),
+    events: describeEvents(observer, turnsBefore, injection, endedAt, region, fault, rejoinedAt),
+    epoch,
+    rejoinedAt,
+    failbackAt: failback?.at ?? null,
+    regionOf,
+    history,
+    findings: judgeRun(history, await readOrders(url, run), windows),
+    machine: describeMachine(await postgresVersion(url)),
+  });
 }
 
 function rpoOf({ dataStores: [store] }: Topology): SpanMs {
@@ -135,15 +127,6 @@ function startDrillLoad(options: RehearsalOptions, run: string): Load {
     },
     options.onLive ? { onLive: options.onLive } : {},
   );
-}
-
-async function untilAcknowledged(load: Load, signal: AbortSignal): Promise<void> {
-  const until = monotonicNow() + 30_000;
-  while ((load.latest()?.totals.acknowledged ?? 0) < 20) {
-    if (monotonicNow() > until)
-      throw new Error("no order was acknowledged within 30 s; see the logs of the services and edges");
-    await pause(50, signal);
-  }
 }
 
 /** The marks of the incident, converted to the clock of the load. The first mark is the fault itself. */
@@ -217,12 +200,6 @@ function describeEvents(
         });
   }
   return events;
-}
-
-function directUrl(world: World, member: string): string {
-  const region = world.layout.regions.find((candidate) => candidate.member?.name === member);
-  if (!region) throw new Error(`no region has ${member}`);
-  return world.databaseUrl(region.ports.postgres);
 }
 
 /** The version that the server reports. */

@@ -1,5 +1,6 @@
-/** The steps that all drills share: faults, planned changes of primary, and the wait for full redundancy. */
+/** The driver of the drills of demo and lab, and its steps: faults, planned changes of primary, and the wait for full redundancy. */
 import { randomUUID } from "node:crypto";
+import type { LeaseRecord } from "../core/model/record.ts";
 import type { SpanMs } from "../core/model/time.ts";
 import { regionOf, type Topology } from "../core/model/topology.ts";
 import { votersOf } from "../core/model/voters.ts";
@@ -8,6 +9,7 @@ import { dropAndRestore } from "./dropped-table.ts";
 import { type FaultName, type Injection, inject, pause } from "./faults.ts";
 import { isGrayFault, untilEvacuated } from "./gray-faults.ts";
 import { dataStoreName } from "./layout.ts";
+import type { Load } from "./load.ts";
 import type { Place } from "./load-client.ts";
 import type { LiveStats } from "./load-stats.ts";
 import type { Observer } from "./observer.ts";
@@ -29,6 +31,83 @@ export interface RehearsalOptions {
 }
 
 export const recoveryWithinMs = 60_000;
+
+export interface Drill<Injected, Finished>
+  extends Pick<RehearsalOptions, "world" | "observer" | "topology" | "say" | "signal"> {
+  /** Already started. The driver stops them, also when it fails. */
+  readonly loads: readonly Load[];
+  /** Time before the fault, in which the normal rate becomes visible. */
+  readonly baselineMs: SpanMs;
+  /** Resolves when the fault is over. */
+  readonly inject: (before: LeaseRecord) => Promise<Injected>;
+  readonly redundantWithinMs: SpanMs;
+  /** Called if a standby does not stream by then. The drill goes on unless it throws. */
+  readonly onNotRedundant: (error: Error) => void;
+  /** Time after the recovery, which shows that the state lasts. */
+  readonly afterMs: SpanMs;
+  /** The last step under load. */
+  readonly finish: (before: LeaseRecord) => Promise<Finished>;
+}
+
+/** Runs a fault under load and waits for the recovery. The caller judges the result. */
+export async function runDrill<Injected, Finished>(drill: Drill<Injected, Finished>) {
+  const { world, observer, topology, loads, say, signal } = drill;
+  try {
+    await untilAcknowledged(loads, signal);
+    await pause(drill.baselineMs, signal);
+    const before = leaseOf(observer);
+    const injected = await drill.inject(before);
+    const redundantAt = await untilRedundant(observer, topology, drill.redundantWithinMs, signal).then(
+      monotonicNow,
+      (error: Error) => {
+        if (signal.aborted) throw error;
+        drill.onNotRedundant(error);
+        return null;
+      },
+    );
+    await pause(drill.afterMs, signal);
+    const finished = await drill.finish(before);
+    say("stopping the load and checking the database");
+    const histories = await Promise.all(loads.map((load) => load.stop()));
+    const after = leaseOf(observer);
+    const primary = world.layout.regions.find(({ member }) => member?.name === after.holder);
+    if (!primary) throw new Error(`no region has ${after.holder}`);
+    return {
+      injected,
+      redundantAt,
+      finished,
+      histories,
+      primary,
+      epoch: { before: before.epoch, after: after.epoch },
+    };
+  } finally {
+    for (const load of loads) await load[Symbol.asyncDispose]();
+  }
+}
+
+export function leaseOf(observer: Observer): LeaseRecord {
+  const record = observer.seen.leases.get(dataStoreName);
+  if (!record) throw new Error("there is no lease record");
+  return record;
+}
+
+export function regionsByMember({ dataStores }: Topology): Readonly<Record<string, string>> {
+  return Object.fromEntries(
+    dataStores.flatMap(({ members }) => members.map(({ name, region }) => [name, region])),
+  );
+}
+
+async function untilAcknowledged(loads: readonly Load[], signal: AbortSignal): Promise<void> {
+  const until = monotonicNow() + 30_000;
+  for (const load of loads)
+    while ((load.latest()?.totals.acknowledged ?? 0) < 20) {
+      if (until < monotonicNow())
+        throw new Error(
+          `clients got fewer than 20 orders acknowledged within 30 s (${JSON.stringify(load.latest()?.totals ?? "no report")}); see the logs of the services and edges`,
+        );
+      await pause(50, signal);
+    }
+}
 
 /** Each place knows all edges, its own first, as DNS would return several addresses; or it has a name and a resolver. */
 export function placesOf(world: World): Place[] {

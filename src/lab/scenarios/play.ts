@@ -8,10 +8,9 @@ import { AgentClient, operatorConnector } from "../../adapters/adapters.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import { checkHistory, type HistoryVerdict } from "../history/history.ts";
 import { type RunningWorkload, startWorkload } from "../history/workload-process.ts";
-import { dataStoreName } from "../layout.ts";
 import { type Load, startLoad } from "../load.ts";
 import { readOrders } from "../oracle-rows.ts";
-import { untilRedundant } from "../rehearsal.ts";
+import { leaseOf, regionsByMember, runDrill } from "../rehearsal.ts";
 import { type Broken, breakIt, regionOf } from "./break.ts";
 import { etcdLeader, moveEtcdLeader } from "./etcd-leader.ts";
 import { clientsFolder } from "./keep-logs.ts";
@@ -49,81 +48,55 @@ const historyForAtMostMs = 3_600_000;
 
 interface Clients {
   readonly inside: string | null;
-  readonly run: string;
   readonly load: Load;
 }
 
 export async function play(options: PlayOptions): Promise<Verdict> {
   const { lab, scenario, say, signal } = options;
   const { observer, topology, world, network } = lab;
-  const regionByMember = Object.fromEntries(
-    topology.dataStores.flatMap((store) => store.members.map((member) => [member.name, member.region])),
-  );
-  const lease = () => {
-    const record = observer.seen.leases.get(dataStoreName);
-    if (!record) throw new Error("there is no lease record");
-    return record;
+  const regionByMember = regionsByMember(topology);
+  const parts = { world, network, primaryRegion: () => regionByMember[leaseOf(observer).holder] ?? "" };
+  const leaders = async () => {
+    const { holder, epoch } = leaseOf(observer);
+    return `the primary is ${holder}, epoch ${epoch}; the leader of etcd is in ${await etcdLeader(world.layout)}`;
   };
-  const parts = { world, network, primaryRegion: () => regionByMember[lease().holder] ?? "" };
 
   await placeEtcdLeader(options, parts);
   await using machine = await MachineWatch.start(world.layout.root);
   const clients = startClients(options);
   const workload = scenario.topology.replication === "synchronous" ? startHistory(options) : null;
   try {
-    await untilAcknowledged(clients, signal);
-    await sleep(baselineMs, undefined, { signal });
-    const before = lease();
-    say(
-      `the primary is ${before.holder}, epoch ${before.epoch}; the leader of etcd is in ${await etcdLeader(world.layout)}`,
-    );
-
-    const asking = new AbortController();
-    const { statusSays } = scenario.expect;
-    const said = statusSays === null ? null : askStatus(lab, new RegExp(statusSays, "i"), asking.signal);
-    const [loadAverage = 0] = loadavg();
-    const faults = await breakAll(scenario.faults, parts, options).finally(() => asking.abort());
-    const healedAt = monotonicNow();
-    say(
-      `the faults are over: the primary is ${lease().holder}, epoch ${lease().epoch}, the leader of etcd is in ${await etcdLeader(world.layout)}; waiting until every standby streams`,
-    );
-
-    const wholeAt = await untilRedundant(
-      observer,
-      topology,
-      scenario.expect.wholeWithin + 60_000,
-      signal,
-    ).then(
-      () => monotonicNow(),
-      (error: Error) => {
-        if (signal.aborted) throw error;
-        say(error.message);
-        return null;
+    const { injected, redundantAt, finished, histories, primary, epoch } = await runDrill({
+      ...{ world, observer, topology, say, signal, baselineMs, afterMs },
+      loads: clients.map(({ load }) => load),
+      async inject() {
+        say(await leaders());
+        const asking = new AbortController();
+        const { statusSays } = scenario.expect;
+        const said = statusSays === null ? null : askStatus(lab, new RegExp(statusSays, "i"), asking.signal);
+        const [loadAverage = 0] = loadavg();
+        const faults = await breakAll(scenario.faults, parts, options).finally(() => asking.abort());
+        const healedAt = monotonicNow();
+        say(`the faults are over: ${await leaders()}; waiting until every standby streams`);
+        return { faults, healedAt, loadAverage, said };
       },
-    );
-    await sleep(afterMs, undefined, { signal });
-    const stalls = machine.longest;
-    say("stopping the clients and checking the database");
-    workload?.stop();
-    const written = await workload?.result;
-    const groups = await Promise.all(
-      clients.map(async ({ inside, load }) => ({ inside, history: await load.stop() })),
-    );
-    const after = lease();
-    const primary = world.layout.regions.find(({ member }) => member?.name === after.holder);
-    if (!primary) throw new Error(`no region has ${after.holder}`);
+      redundantWithinMs: scenario.expect.wholeWithin + 60_000,
+      onNotRedundant: ({ message }) => say(message),
+      async finish() {
+        const stalls = machine.longest;
+        workload?.stop();
+        return { stalls, written: await workload?.result };
+      },
+    });
+    const [{ faults, healedAt, loadAverage, said }, { stalls, written }] = [injected, finished];
     return judge({
-      scenario,
-      groups,
+      ...{ scenario, healedAt, epoch, loadAverage, stalls },
+      groups: histories.map((history, at) => ({ inside: clients[at]?.inside ?? null, history })),
       stored: await readOrders(world.databaseUrl(primary.ports.gate, primary.host)),
       regionOf: regionByMember,
       faultAt: Math.min(...faults.map(({ at }) => at)),
-      healedAt,
-      wholeAt,
-      epoch: { before: before.epoch, after: after.epoch },
-      loadAverage,
-      stalls,
-      statusSaid: said === null ? null : await said,
+      wholeAt: redundantAt,
+      statusSaid: await said,
       ...(scenario.expect.logSays !== undefined && { logs: logsOf(lab) }),
       asked: faults.flatMap(({ asked }) => asked ?? []),
       history: written ? withProblems(checkHistory(written.history), written.problems) : null,
@@ -131,7 +104,6 @@ export async function play(options: PlayOptions): Promise<Verdict> {
   } finally {
     workload?.stop();
     await workload?.result.catch(() => {});
-    for (const { load } of clients) await load[Symbol.asyncDispose]();
   }
 }
 
@@ -166,7 +138,6 @@ function startClients({ lab, scenario }: PlayOptions): Clients[] {
   const all: Clients[] = [
     {
       inside: null,
-      run: outside,
       load: startLoad(
         {
           run: outside,
@@ -195,7 +166,7 @@ function startClients({ lab, scenario }: PlayOptions): Clients[] {
       deadlineMs: 10_000,
       recordFile: recordFile(run),
     };
-    all.push({ inside: name, run, load: startLoad(request, { prefix }) });
+    all.push({ inside: name, load: startLoad(request, { prefix }) });
   }
   return all;
 }
@@ -219,18 +190,6 @@ function startHistory({ lab: { world, network } }: PlayOptions): RunningWorkload
 
 function withProblems(verdict: HistoryVerdict, problems: readonly string[]): HistoryVerdict {
   return { ...verdict, problems: [...verdict.problems, ...problems] };
-}
-
-async function untilAcknowledged(clients: readonly Clients[], signal: AbortSignal): Promise<void> {
-  const until = monotonicNow() + 30_000;
-  for (const { run, load } of clients)
-    while ((load.latest()?.totals.acknowledged ?? 0) < 10) {
-      if (monotonicNow() > until)
-        throw new Error(
-          `clients ${run} got fewer than 10 orders acknowledged within 30 s: ${JSON.stringify(load.latest()?.totals ?? "no report from them")}`,
-        );
-      await sleep(50, undefined, { signal });
-    }
 }
 
 type Telling = Pick<PlayOptions, "say" | "signal">;
