@@ -21,9 +21,11 @@ export interface BackupsPlace {
 }
 
 /** The backup folders of every data store that has a policy, or of the named one; null after printing the problem. */
-export function backupsOf(options: PlaceOptions): readonly BackupsPlace[] | null {
-  const topology = runningToActBy(options.topology)?.topology;
-  if (!topology) return null;
+export function backupsOf(
+  options: PlaceOptions,
+  topology: Topology,
+  mayBeEmpty = false,
+): readonly BackupsPlace[] | null {
   const names = topology.dataStores.map(({ name }) => name).join(", ") || "none";
   const { dataStore, folder } = options;
   if (dataStore !== undefined && !topology.dataStores.some(({ name }) => name === dataStore)) {
@@ -37,9 +39,9 @@ export function backupsOf(options: PlaceOptions): readonly BackupsPlace[] | null
       if (below === undefined) return [];
       return [{ topology, store, folder: join(below, store.name), policy: store.backups ?? null }];
     });
-  if (places.length > 0) return places;
+  if (places.length > 0 || mayBeEmpty) return places;
   complain(
-    `${options.topology} names no backup folder for ${dataStore ?? names}; add spec.backups to the data store, or use --folder. The agents take the backups of an archive by themselves: see "holdfast restore"`,
+    `${options.topology} names no backup folder for ${dataStore ?? names}; add spec.backups to the data store, or use --folder. The agents take the backups of an archive by themselves: see "holdfast backup list" and "holdfast backup verify"`,
     exit.invalid,
   );
   return null;
@@ -47,8 +49,9 @@ export function backupsOf(options: PlaceOptions): readonly BackupsPlace[] | null
 
 /** The backup folder of the named data store, or of the only one; null after printing the problem. */
 export function onlyBackupsOf(options: PlaceOptions): BackupsPlace | null {
-  const places = backupsOf(options);
-  if (places === null) return null;
+  const topology = runningToActBy(options.topology)?.topology;
+  const places = topology && backupsOf(options, topology);
+  if (!places) return null;
   const [first] = places;
   if (first && places.length === 1) return first;
   complain(

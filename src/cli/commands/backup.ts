@@ -8,6 +8,7 @@ import {
   findBackup,
   listBackups,
   pruneBackups,
+  readCatalogue,
   readReplicatorPassword,
   systemClock,
   takeBackup,
@@ -15,22 +16,27 @@ import {
 } from "../../adapters/adapters.ts";
 import { backupTls } from "../../agent/process/backup-tls.ts";
 import type { BackupTest, KeptBackup } from "../../core/model/database/backup.ts";
+import { severityOf } from "../../core/model/diagnostic-json.ts";
 import { describeSize, describeSpan } from "../../core/model/primitives/describe.ts";
-import type { BackupPolicy, Topology } from "../../core/model/topology.ts";
+import type { ArchivePlace, BackupPolicy, DataStore, Topology } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
 import type { Verdict } from "../../core/spec/analysis/fit.ts";
 import { fitBackups } from "../../core/spec/analysis/fit-backups.ts";
 import { backupsOf, onlyBackupsOf, type PlaceOptions, splitPath } from "../backups-of.ts";
 import { bounded } from "../bounded.ts";
-import { orComplain } from "../connect.ts";
+import { complain, orComplain } from "../connect.ts";
 import { exit, exitWith } from "../exit.ts";
 import { parseSpan } from "../input/span.ts";
 import { columns } from "../output/columns.ts";
-import { type Ink, type Paint, paintFor } from "../output/paint.ts";
+import { severityInks } from "../output/diagnostics.ts";
+import { type Paint, paintFor } from "../output/paint.ts";
 import { fromHere, secretsDir } from "../place.ts";
 import { regionsHere } from "../regions-here.ts";
+import { openHere, say } from "../restore/from-archive.ts";
+import { verify } from "../restore/verify.ts";
 import { giveTree, isRoot } from "../setup/host.ts";
 import { defaultFile } from "../topology/topology-file.ts";
+import { runningToActBy } from "../topology/topology-in-force.ts";
 
 interface TakeOptions extends PlaceOptions {
   readonly secretsDir: string;
@@ -57,9 +63,7 @@ const secretsOfHost = "/etc/holdfast/secrets";
 const nightMs = 12 * 3_600_000;
 
 export function register(program: Command): void {
-  const backup = program
-    .command("backup")
-    .description("take base backups, test them by restoring, and list them");
+  const backup = program.command("backup").description("take, test, list and verify backups");
   withPlace(backup.command("take").description("copy a data store into a new backup directory"))
     .addOption(secretsDir("directory with the agents' passwords and certificates"))
     .option(
@@ -96,23 +100,38 @@ export function register(program: Command): void {
     .addOption(timeLimit())
     .option("--json", "print the result as JSON")
     .action(test);
-  withPlace(backup.command("list").description("list backups with their age and test results"))
+  withPlace(
+    backup
+      .command("list")
+      .description("list the backups in the backup directory and in each archive destination"),
+  )
     .option("--json", "print all details as JSON, with readiness")
     .action(list);
+  withStore(
+    backup
+      .command("verify")
+      .description("read every object of the archive, and report what is missing or altered"),
+  )
+    .option("--from <place>", "archive destination; default: each one that this host reaches")
+    .addOption(timeLimit())
+    .action(verifyArchives);
 }
 
 function timeLimit(): Option {
   return new Option("--within <span>", "time limit, such as 2h").argParser(parseSpan).default(nightMs, "12h");
 }
 
-function withPlace(command: Command): Command {
+function withStore(command: Command): Command {
   return command
     .addOption(new Option("--topology <file>", "topology file").env("HOLDFAST_TOPOLOGY").default(defaultFile))
-    .option("--data-store <name>", "data store; may be omitted if there is only one")
-    .option(
-      "--folder <dir>",
-      "directory of the backups, with a subdirectory for each data store; default: DataStore.backups.folder of the topology",
-    );
+    .option("--data-store <name>", "data store; may be omitted if there is only one");
+}
+
+function withPlace(command: Command): Command {
+  return withStore(command).option(
+    "--folder <dir>",
+    "directory of the backups, with a subdirectory for each data store; default: DataStore.backups.folder of the topology",
+  );
 }
 
 async function take(options: TakeOptions): Promise<void> {
@@ -189,26 +208,88 @@ async function test(wanted: string, options: TestOptions): Promise<void> {
 }
 
 async function list(options: ListOptions): Promise<void> {
-  const places = backupsOf(options);
+  const topology = runningToActBy(options.topology)?.topology;
+  if (!topology) return;
+  const archived = options.folder === undefined ? archivedIn(topology, options.dataStore) : [];
+  const places = backupsOf(options, topology, archived.length > 0);
   if (!places) return;
   await orComplain(async () => {
     const now = Date.now();
     const all = await Promise.all(
-      places.map(async ({ topology, store, folder, policy }) => {
+      places.map(async ({ store, folder, policy }) => {
         const backups = await listBackups(folder);
         const isHere = policy === null || existsSync(folder) || (await keepsBackups(topology, policy));
         const readiness = isHere ? policy && fitBackups(policy, backups, now) : keptElsewhere(policy);
         return { dataStore: store.name, folder, readiness, backups };
       }),
     );
-    if (options.json) print({ dataStores: all });
-    else
-      for (const { dataStore, folder, readiness, backups } of all)
-        process.stdout.write(
-          `${table(`${dataStore} in ${folder}`, backups, readiness, now, paintFor(process.stdout))}\n`,
-        );
+    const archives = await Promise.all(
+      archived.flatMap((store) =>
+        (store.archive?.places ?? []).map((place) => listArchive(store, place, options)),
+      ),
+    );
+    const paint = paintFor(process.stdout);
+    const tables = [
+      ...all.map(({ dataStore, folder, readiness, backups }) =>
+        table(`${dataStore} in ${folder}`, backups, readiness, now, paint),
+      ),
+      ...archives.map(({ dataStore, place, backups, problem }) => {
+        const rows = backups.map(({ name, takenAt, bytes, member }) => [
+          name,
+          ageOf(takenAt, now),
+          describeSize(bytes),
+          member,
+        ]);
+        return `${paint("bold", `${dataStore} in the archive ${place}`)}\n${problem ? `  not read: ${problem}` : indented(rows)}`;
+      }),
+    ];
+    if (options.json) print({ dataStores: all, archives });
+    else process.stdout.write(`${tables.join("\n")}\n`);
+    // Where a backup directory exists, it alone decides the exit code, as scripts expect.
+    if (all.length === 0 && archives.every(({ backups }) => backups.length === 0))
+      exitWith(exit.objectivesNotMet);
     if (all.some(({ readiness }) => readiness?.fit === "problem")) exitWith(exit.objectivesNotMet);
   });
+}
+
+async function verifyArchives(
+  options: PlaceOptions & { readonly from?: string; readonly within: number },
+): Promise<void> {
+  const topology = runningToActBy(options.topology)?.topology;
+  if (!topology) return;
+  const { dataStore, from, within } = options;
+  const stores = archivedIn(topology, dataStore).filter(({ archive }) =>
+    archive?.places.some(({ name }) => name === (from ?? name)),
+  );
+  if (stores.length === 0)
+    return complain(
+      `${dataStore ?? "the topology"} has no archive${from ? ` destination ${from}` : ""}; see spec.archive, or test a backup directory with "holdfast backup test"`,
+      exit.invalid,
+    );
+  await bounded(within, "reading the archive", "HOLDFAST_ARCHIVE_PLACE", async (signal) => {
+    for (const store of stores) await verify(store, options, signal);
+  });
+}
+
+function archivedIn({ dataStores }: Topology, named: string | undefined): readonly DataStore[] {
+  return dataStores.filter(({ name, archive }) => archive && name === (named ?? name));
+}
+
+/** A destination that does not respond must not keep the others from being listed. */
+const listWithinMs = 30_000;
+
+async function listArchive(store: DataStore, place: ArchivePlace, options: ListOptions) {
+  const about = { dataStore: store.name, place: place.name };
+  try {
+    const catalogue = await readCatalogue(openHere(place, store, options), AbortSignal.timeout(listWithinMs));
+    return {
+      ...about,
+      backups: catalogue.backups.map(({ files: _files, pieceBytes: _size, ...backup }) => backup),
+      problem: "",
+    };
+  } catch (error) {
+    return { ...about, backups: [], problem: (error as Error).message };
+  }
 }
 
 async function keepsBackups(topology: Topology, { region }: BackupPolicy): Promise<boolean> {
@@ -249,7 +330,12 @@ function describeTest(backup: KeptBackup, result: BackupTest, paint: Paint): str
   ].join("\n");
 }
 
-const marks: Readonly<Record<Verdict["fit"], Ink>> = { ok: "green", warning: "yellow", problem: "red" };
+const ageOf = (at: number, now: number) => describeSpan(Math.max(0, now - at));
+
+function indented(rows: readonly (readonly string[])[]): string {
+  const head = ["backup", "age", "size", "from", "last test"].slice(0, rows[0]?.length);
+  return (rows.length === 0 ? "none" : columns([head, ...rows]).trimEnd()).replaceAll(/^/gm, "  ");
+}
 
 function table(
   title: string,
@@ -260,34 +346,24 @@ function table(
 ): string {
   const rows = backups.map(({ name, record, test }) => [
     name,
-    record ? describeSpan(Math.max(0, now - record.takenAt)) : "",
+    record ? ageOf(record.takenAt, now) : "",
     record ? describeSize(record.bytes) : "",
     record ? `${record.member} (${record.role})` : "backup.json cannot be read",
     !test
       ? "never tested"
-      : `${test.outcome} ${describeSpan(Math.max(0, now - test.testedAt))} ago${test.damages[0] ? `: ${test.damages[0].file || "PostgreSQL"}` : ""}`,
+      : `${test.outcome} ${ageOf(test.testedAt, now)} ago${test.damages[0] ? `: ${test.damages[0].file || "PostgreSQL"}` : ""}`,
   ]);
-  const head = ["backup", "age", "size", "from", "last test"];
   return [
     paint("bold", title),
-    ...(backups.length === 0
-      ? ["  none"]
-      : columns([head, ...rows])
-          .trimEnd()
-          .split("\n")
-          .map((line) => `  ${line}`)),
+    indented(rows),
     ...(readiness
       ? [
-          `  ${paint(marks[readiness.fit], readiness.fit)}: ${readiness.advice || `the backups meet the policy: ${readiness.fits}`}`,
+          `  ${paint(severityInks[severityOf[readiness.fit]], readiness.fit)}: ${readiness.advice || `the backups meet the policy: ${readiness.fits}`}`,
         ]
       : [
           "  the topology has no backup policy (spec.backups), so Holdfast gives no warning when backups are too old",
         ]),
   ].join("\n");
-}
-
-function say(text: string): void {
-  process.stderr.write(`${text}\n`);
 }
 
 function print(value: object): void {

@@ -25,7 +25,7 @@ import {
 import { regionOf } from "../setup/host.ts";
 import { statusOf } from "../status-of.ts";
 import { fileFor } from "../topology/topology-file.ts";
-import type { Options } from "./options.ts";
+import type { ArchiveOptions, Options } from "./options.ts";
 
 interface Chosen {
   readonly place: ReturnType<typeof openPlace>;
@@ -65,10 +65,10 @@ export const isMounted = (place: ArchivePlace, store: DataStore, here: RegionNam
   existsSync(join(place.to.path, store.name));
 
 /** null: this host was set up for no region. */
-export const regionHere = ({ topology }: Options) => regionOf(dirname(fileFor(topology)));
+export const regionHere = ({ topology }: ArchiveOptions) => regionOf(dirname(fileFor(topology)));
 
 /** Empty: this host reaches it. */
-export function whyNotHere(one: ArchivePlace, store: DataStore, options: Options): string {
+export function whyNotHere(one: ArchivePlace, store: DataStore, options: ArchiveOptions): string {
   const { name, to } = one;
   const here = regionHere(options);
   return to.kind === "folder" && here !== null && here !== to.region && !isMounted(one, store, here)
@@ -76,7 +76,7 @@ export function whyNotHere(one: ArchivePlace, store: DataStore, options: Options
     : "";
 }
 
-export function openHere(one: ArchivePlace, store: DataStore, options: Options) {
+export function openHere(one: ArchivePlace, store: DataStore, options: ArchiveOptions) {
   const because = whyNotHere(one, store, options);
   if (because !== "") throw new HoldfastError("HOLDFAST_RESTORE_IMPOSSIBLE", because);
   const outage = { ...longJob, onWait: (reason: string) => say(`retrying: ${reason}`) };

@@ -27,5 +27,8 @@ export interface Options {
   readonly within: number;
 }
 
+/** What reading an archive needs. */
+export type ArchiveOptions = Pick<Options, "topology" | "from" | "includeDeleted">;
+
 /** Where copies go. */
 export const usualFolder = "/var/lib/holdfast/restored";

@@ -1,12 +1,12 @@
-/** `holdfast restore --verify`: reads all that a restore could need, of each place that this host reaches. */
+/** `holdfast backup verify`, also `holdfast restore --verify`: reads all that a restore could need, of each place that this host reaches. */
 import { verifyArchive } from "../../adapters/adapters.ts";
 import { describeSize } from "../../core/model/primitives/describe.ts";
 import type { DataStore } from "../../core/model/topology.ts";
 import { exit, exitWith } from "../exit.ts";
 import { openHere, say, whyNotHere } from "./from-archive.ts";
-import type { Options } from "./options.ts";
+import type { ArchiveOptions } from "./options.ts";
 
-export async function verify(store: DataStore, options: Options, signal: AbortSignal): Promise<void> {
+export async function verify(store: DataStore, options: ArchiveOptions, signal: AbortSignal): Promise<void> {
   const { from } = options;
   const { places = [] } = store.archive ?? {};
   const wanted = places.filter(({ name }) => from === undefined || name === from);

@@ -14,6 +14,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
+import { archiveIn } from "../../../src/lab/dropped-table.ts";
 import { layOut } from "../../../src/lab/layout.ts";
 import { holdfast } from "../../cli/run.ts";
 
@@ -127,6 +128,37 @@ test("a host of another region says nothing of backups that it cannot see", { ti
   const run = await holdfast(["backup", "list", "--topology", join(root, "spread.yaml")]);
   assert.equal(run.code, 0, run.stdout);
   assert.match(run.stdout, /warning: run this command on the host of eu-west, which keeps them/);
+});
+
+test("a backup directory of earlier releases and an archive are listed together, and a damaged archive fails verification", async () => {
+  const home = join(root, "both");
+  const options = { root: home, profile: "fast", witness: false, store: "embedded", rtoMs: 5000 } as const;
+  mkdirSync(home);
+  const archive = archiveIn(home);
+  const run = async (withBackups: boolean, ...words: readonly string[]) => {
+    const layout = await layOut({ ...options, withBackups, archive });
+    writeFileSync(layout.topologyFile, layout.topologyText);
+    return holdfast(["backup", ...words, "--topology", layout.topologyFile]);
+  };
+  const local = lay(join(home, "backups", "orders-db"), 60_000, {});
+  const records = join(home, "archive", "orders-db", "backups");
+  mkdirSync(records, { recursive: true });
+  assert.equal((await run(false, "list")).code, 7);
+  const name = "20261122T023000Z";
+  const record = { schema: 1, name, member: "pg-west", takenAt: 1, endedAt: 2, bytes: 1 };
+  writeFileSync(
+    join(records, `${name}.json`),
+    JSON.stringify({ ...record, files: [{ name: "base.tar", sums: ["00"] }] }),
+  );
+  const both = await run(true, "list", "--json");
+  const { dataStores, archives } = JSON.parse(both.stdout);
+  assert.deepEqual([both.code, dataStores[0].backups[0].name], [0, local]);
+  assert.deepEqual(archives, [{ dataStore: "orders-db", place: "near", backups: [record], problem: "" }]);
+  const alone = await run(false, "list");
+  assert.deepEqual([alone.code, alone.stdout.includes(name)], [0, true]);
+  const verified = await run(false, "verify");
+  assert.deepEqual([verified.code, verified.stdout.includes(`base/${name}/base.tar.000001`)], [8, true]);
+  assert.equal((await run(false, "verify", "--from", "elsewhere")).code, 3);
 });
 
 test("what lies beside backups, or is half made, is none", async () => {

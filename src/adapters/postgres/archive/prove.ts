@@ -10,8 +10,7 @@ import { describeSize } from "../../../core/model/primitives/describe.ts";
 import type { SpanMs, WallMs } from "../../../core/model/time.ts";
 import type { ClockReadings } from "../../../ports/clock.ts";
 import type { Objects } from "../../../ports/objects.ts";
-import { checkIndexes, readTables } from "../backup/check-restored.ts";
-import { checkPages } from "../backup/page-checksum.ts";
+import { checkRestored } from "../backup/check-restored.ts";
 import type { ScratchServer } from "../backup/scratch-server.ts";
 import { findOsUser } from "../server/os-user.ts";
 import { makePrivateFolder } from "../server/storage/durable-file.ts";
@@ -57,28 +56,22 @@ export async function proveArchive(request: ProofRequest, signal: AbortSignal): 
         "HOLDFAST_RESTORE_IMPOSSIBLE",
         `the disk of ${folder} needs ${describeSize(needed)} of free space for a trial restore, and has ${describeSize(bavail * bsize)}`,
       );
-    const { server, copyMs, recoveryMs, walBytes } = await restoreFromArchive(
-      { ...request, plan, onProgress: () => undefined },
-      signal,
-    );
-    try {
-      const damages = [
-        ...(await checkMarks(server, request.xids, signal)),
-        ...(await checkIndexes(server, signal)),
-      ];
-      const read = await readTables(server, signal);
-      await server.stop(signal);
-      const pages = read.hasChecksums ? await checkPages(`${folder}/data`, signal) : null;
-      const others = await verifyArchive(place, () => undefined, signal, request.since, routineSample);
-      return {
-        ...{ copyMs, recoveryMs, walBytes },
-        bytes: plan.backup.bytes,
-        ...{ tables: read.tables, rows: read.rows },
-        damages: [...damages, ...read.damages, ...(pages?.damages ?? []), ...others.damages],
-      };
-    } finally {
-      await server[Symbol.asyncDispose]();
-    }
+    const {
+      server,
+      walEdits: _,
+      ...took
+    } = await restoreFromArchive({ ...request, plan, onProgress: () => undefined }, signal);
+    await using restored = server;
+    const marks = await checkMarks(restored, request.xids, signal);
+    const { tables, rows, damages } = await checkRestored(restored, `${folder}/data`, signal);
+    const others = await verifyArchive(place, () => undefined, signal, request.since, routineSample);
+    return {
+      ...took,
+      tables,
+      rows,
+      bytes: plan.backup.bytes,
+      damages: [...marks, ...damages, ...others.damages],
+    };
   } finally {
     await rm(folder, { recursive: true, force: true });
   }

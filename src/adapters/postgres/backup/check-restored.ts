@@ -1,12 +1,23 @@
 /** Verifies a restored server, whether it came from a backup directory or from an archive. */
 import type { Damage } from "../../../core/model/database/backup.ts";
 import { quoteIdentifier } from "../server/quote.ts";
+import { checkPages } from "./page-checksum.ts";
 import { createReader, readerRole } from "./reader.ts";
 import type { ScratchServer } from "./scratch-server.ts";
 
-/** Only counting the rows of a table takes long, and how long is unknown in advance. */
+/** Counting the rows of a table or checking an index takes long, and how long is unknown in advance. */
 const statementTimeoutMs = 6 * 3_600_000;
 const tablesShownMax = 1000;
+
+/** Reads every table, checks every B-tree index, stops the server and checks every page. Paths of damages are relative to `dataDir`. */
+export async function checkRestored(server: ScratchServer, dataDir: string, signal: AbortSignal) {
+  const { hasChecksums, damages, ...counts } = await readTables(server, signal);
+  // The index check needs a readable catalogue.
+  const found = damages.length > 0 ? damages : await checkIndexes(server, signal);
+  await server.stop(signal);
+  const pages = hasChecksums ? await checkPages(dataDir, signal) : null;
+  return { ...counts, pagesChecked: pages?.pages ?? null, damages: [...found, ...(pages?.damages ?? [])] };
+}
 
 interface Read {
   readonly hasChecksums: boolean;
@@ -17,7 +28,7 @@ interface Read {
 }
 
 /** Reads every row of all user tables in all databases. */
-export async function readTables(server: ScratchServer, signal: AbortSignal): Promise<Read> {
+async function readTables(server: ScratchServer, signal: AbortSignal): Promise<Read> {
   const damages: Damage[] = [];
   /** Returns no rows if the query fails, and records that as a damage. */
   const ask = async <Column extends string>(
@@ -79,9 +90,9 @@ const createIndexCheck = `set session_replication_role = replica;
 const indexesPerSession = 50;
 
 /** Only where PostgreSQL's packages brought `amcheck` along. */
-export async function checkIndexes(server: ScratchServer, signal: AbortSignal): Promise<readonly Damage[]> {
-  const withinMs = 6 * 3_600_000;
-  const ask = (database: string, text: string) => server.ask<"name">(database, text, withinMs, signal);
+async function checkIndexes(server: ScratchServer, signal: AbortSignal): Promise<readonly Damage[]> {
+  const ask = (database: string, text: string) =>
+    server.ask<"name">(database, text, statementTimeoutMs, signal);
   const [installed] = await ask(
     "postgres",
     "select name from pg_available_extensions where name = 'amcheck'",
@@ -91,7 +102,7 @@ export async function checkIndexes(server: ScratchServer, signal: AbortSignal): 
   for (const { datname: database } of await server.ask<"datname">(
     "postgres",
     databasesQuery,
-    withinMs,
+    statementTimeoutMs,
     signal,
   )) {
     await ask(database, createIndexCheck);

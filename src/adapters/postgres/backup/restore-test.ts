@@ -1,6 +1,6 @@
 /**
  * The restore test: reads a backup, compares it with its manifest, restores it into a scratch folder, recovers it with a
- * separate PostgreSQL server, reads all tables, and checks every page.
+ * separate PostgreSQL server, and checks its tables, indexes and pages.
  *
  * - A backup is recorded as passed only after it was really restored.
  * - RESTORE-2. A test that could not run is an error, and is never recorded as a failure of the backup.
@@ -19,10 +19,9 @@ import { findBarrier, findOsUser, type OsUser } from "../server/os-user.ts";
 import { type Binaries, findBinaries } from "../server/process/binaries.ts";
 import { refusedByMachine } from "../server/storage/damage.ts";
 import { makePrivateFolder, writeDurable } from "../server/storage/durable-file.ts";
-import { readTables } from "./check-restored.ts";
+import { checkRestored } from "./check-restored.ts";
 import { copyChecked, damagesMax, isForbidden, requireRoom } from "./files.ts";
 import { type Manifest, readManifest } from "./manifest.ts";
-import { checkPages } from "./page-checksum.ts";
 import { ScratchServer } from "./scratch-server.ts";
 import { clearUnfinished, dataFolder, recordFile, shelfOwner, testFile, unfinishedName } from "./shelf.ts";
 
@@ -145,24 +144,18 @@ async function restore(parts: Parts, signal: AbortSignal): Promise<Findings> {
     return { ...known, damages: [{ file: "", because: `PostgreSQL does not start from it: ${because}` }] };
   const restoreMs = Math.round(clock.now() - begin);
   say(`restored and consistent after ${restoreMs} ms; reading every table`);
-  const read = await readTables(server, signal);
-  await server.stop(signal);
-  const pages = read.hasChecksums ? await checkPages(dataDir, signal) : null;
-  const { tables, rows, rowsOf } = read;
+  const checked = await checkRestored(server, dataDir, signal);
   return {
     ...known,
+    ...checked,
     restoreMs,
-    tables,
-    rows,
-    rowsOf,
-    pagesChecked: pages?.pages ?? null,
     lastCommitAt: await newestCommit(join(backup.folder, dataFolder), manifest),
-    damages: [...read.damages, ...(pages?.damages.map(below) ?? [])].slice(0, damagesMax),
+    damages: checked.damages.slice(0, damagesMax).map(below),
   };
 }
 
 function below({ file, because }: Damage): Damage {
-  return { file: `${dataFolder}/${file}`, because };
+  return { file: file && `${dataFolder}/${file}`, because };
 }
 
 /** The time of the last commit in the backup's own WAL. The time of earlier commits is unknown. */
