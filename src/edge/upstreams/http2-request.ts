@@ -5,7 +5,12 @@
  * - HTTP2-4. A request that is given up is reset and never half-closed, so that the service cannot take a part of it for the whole.
  * - HTTP2-5. A gRPC response is complete only with its status.
  */
-import { type ClientHttp2Session, type ClientHttp2Stream, constants } from "node:http2";
+import {
+  type ClientHttp2Session,
+  type ClientHttp2Stream,
+  constants,
+  type IncomingHttpStatusHeader,
+} from "node:http2";
 import { outcomeOf } from "../../core/traffic/endpoints/grpc.ts";
 import { responseHeadText, valuesOf, without } from "../clients/fields.ts";
 import { fieldsOf } from "../clients/http2-head.ts";
@@ -49,11 +54,11 @@ export class Http2Request implements UpstreamChannel {
     }
     this.#stream = stream;
     stream
-      .on("headers", ({ ":status": status }, _flags, fields: string[]) => {
+      .on("headers", ({ ":status": status }: IncomingHttpStatusHeader, _flags: number, fields: string[]) => {
         const head = parseFields(Number(status), fields);
         if (typeof head !== "string" && head.status !== 100) this.#receiver?.interim?.(head);
       })
-      .on("response", ({ ":status": status }, flags: number, fields: string[]) =>
+      .on("response", ({ ":status": status }: IncomingHttpStatusHeader, flags: number, fields: string[]) =>
         this.#respond(parseFields(Number(status), fields), (flags & constants.NGHTTP2_FLAG_END_STREAM) !== 0),
       )
       .on("trailers", (_trailers, _flags, fields: string[]) => {
