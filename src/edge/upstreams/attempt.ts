@@ -8,11 +8,11 @@
  */
 import type { EdgeFault } from "../../core/model/review/fault.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
+import type { Waited } from "../../core/traffic/patience.ts";
 import type { RetryHint, TryEnd } from "../../core/traffic/repeat.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { ParsedHead } from "../clients/response-head.ts";
 import type { WebSocketEnd } from "../clients/websocket.ts";
-import type { Pulse } from "./pulse.ts";
 import type { ResponseReceiver, UpstreamChannel, UpstreamRequest } from "./upstream-connection.ts";
 import type { UpstreamPool } from "./upstream-pool.ts";
 
@@ -34,7 +34,7 @@ export interface AttemptTarget {
   readonly region: string;
   readonly pool: UpstreamPool;
   /** Absent: pages are not buffered. */
-  readonly pulse?: Pulse;
+  readonly pulse?: { since(then: InstantMs): Waited["target"]; ask(withinMs: SpanMs): void };
 }
 
 /** The events of an attempt. `ended` is the last one; `head` is followed by chunks, and then by `finished` or `broken`. */
