@@ -35,8 +35,8 @@ test("a package is installed only if its version is supported", () => {
   assert.equal(planFor(etcd, apt(jammy)), "manual");
   assert.equal(planFor(postgres, { manager: "dnf", offered: () => "13.22" }), "manual");
   assert.equal(planFor(postgres, null), "manual");
-  const newer = { postgresql: "19", "postgresql-17": "17.6", "postgresql-18": "18.1" };
-  assert.equal(planFor({ ...postgres, installed: ["19.1"] }, apt(newer)), "postgresql-18");
+  const newer = { postgresql: "20", "postgresql-17": "17.6", "postgresql-18": "18.1" };
+  assert.equal(planFor({ ...postgres, installed: ["20.1"] }, apt(newer)), "postgresql-18");
   assert.equal(planFor({ ...etcd, cluster: "3.5.16" }, apt({ "etcd-server": "3.4.30" })), "manual");
   assert.equal(planFor({ ...etcd, cluster: "3.4.23" }, apt({ "etcd-server": "3.5.16" })), "etcd-server");
 });

@@ -63,7 +63,7 @@ test("of a thousand services one that changed is the one that is looked at, and 
     for (const plan of plans.all) now += plan.picker.arranged;
     assert.equal(now, count + 2, "only the one that was asked for");
   } finally {
-    plans.close();
+    await plans.close();
   }
 });
 
@@ -81,7 +81,7 @@ test("upstreams live while any service stands on them, and no longer", async () 
     plans.follow(table(3, { services: { a: service([target("central", 2)]) } }));
     assert.deepEqual(urls(), ["http://127.0.0.1:2"]);
   } finally {
-    plans.close();
+    await plans.close();
   }
 });
 

@@ -1,11 +1,10 @@
 /** Health checks of one upstream, over connections of their own, so that a full pool does not look like a failure. */
 import type { CheckRules } from "../../core/model/traffic/traffic.ts";
 import { nextCheckIn } from "../../core/traffic/check.ts";
-import { healthMethod, healthRequest, whyNotServing } from "../../host/instances/grpc-health.ts";
-import { hostFieldOf } from "../../host/instances/instance-dialer.ts";
+import { whyNotServing } from "../../host/instances/grpc-health.ts";
 import { valuesOf } from "../clients/fields.ts";
 import { Attempt, type AttemptListener } from "./attempt.ts";
-import type { UpstreamRequest } from "./upstream-connection.ts";
+import { healthRequestOf } from "./health-request.ts";
 import { type UpstreamAddress, UpstreamPool } from "./upstream-pool.ts";
 
 /** Most checks at once in this process. Others wait for their next turn. */
@@ -73,14 +72,6 @@ export class HealthCheck {
     }
     if (this.#timer === timer) this.repeat(rules, healthPath, tell);
   }
-}
-
-export function healthRequestOf(address: UpstreamAddress, path: string): UpstreamRequest {
-  const headers = ["host", hostFieldOf(address)];
-  if (address.protocol !== "grpc") return { method: "GET", path, headers, body: null, bodyLength: null };
-  headers.push("content-type", "application/grpc");
-  const body = healthRequest(address.healthService ?? "");
-  return { method: "POST", path: healthMethod, headers, body, bodyLength: null, isCall: true };
 }
 
 function grpcListenerOf(

@@ -5,7 +5,7 @@
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { Waited } from "../../core/traffic/patience.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
-import { healthRequestOf } from "./health-check.ts";
+import { healthRequestOf } from "./health-request.ts";
 import { Http2Pool } from "./http2-pool.ts";
 import { type ConnectionOwner, type ResponseReceiver, UpstreamConnection } from "./upstream-connection.ts";
 import type { UpstreamAddress } from "./upstream-pool.ts";

@@ -91,7 +91,7 @@ export function hostParts(world: World, site: Site, disk: HostDisk, life: Life, 
       ...{ follow: operate("follow"), promote: operate("promote"), setQuorum: operate("set-quorum") },
       ...{ freeze: operate("freeze"), thaw: operate("thaw"), prepareStop: operate("prepare-stop") },
       ...{ stopInOrder: operate("stop-in-order"), end: operate("end"), onLost() {}, expect() {} },
-      storedKeys: async () => ({ app: "key" }),
+      roleKeys: async () => ({ storedKeys: { app: "key" } }),
       answer: async () => "",
       remember: ({ epoch, publication }: { readonly epoch: number; readonly publication: number }) =>
         ask(() => {

@@ -83,6 +83,7 @@ test("what an earlier restore has set aside does not undo the last one, which an
   const { member, stateDir, data } = interrupted(t, "in", false);
   rmSync(join(stateDir, "restored.json"));
   writeFileSync(join(data, keptFile), JSON.stringify({ request: "earlier", epoch: 17 }));
+  writeFileSync(join(data, "PG_VERSION"), "15\n");
   const control = Buffer.alloc(8192);
   control.writeBigUInt64LE(7n, 0);
   writeFileSync(join(data, "global", "pg_control"), control);
