@@ -208,5 +208,5 @@ async function underLoad(run: string, work: () => Promise<void>, isLoss = false)
   if (safeFailed > 0 || (unsafeFailed > 0 && !isLoss))
     problems.push(`${run}: ${safeFailed} and ${unsafeFailed} failed: ${JSON.stringify(failures)}`);
   for (const violation of violations) problems.push(`${run}: ${JSON.stringify(violation)}`);
-  for (const why of void_) problems.push(`${run} proves nothing: ${why}`);
+  for (const why of void_) problems.push(`${run} is inconclusive: ${why}`);
 }
