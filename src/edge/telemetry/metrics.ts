@@ -167,6 +167,7 @@ const helpTexts: Readonly<Record<string, string>> = {
   holdfast_edge_reused_total: "Cached responses served while they were fresh.",
   holdfast_edge_stale_bytes: "Memory used by cached responses.",
   holdfast_edge_breaker_open: "1: the upstream is ejected.",
+  holdfast_edge_relay_tunnels: "Connections from other regions to private instances.",
   holdfast_edge_processes: "Processes that serve clients now; all figures here are their totals.",
   holdfast_edge_process_restarts_total:
     "Processes that exited by themselves, or were killed because they did not respond.",
