@@ -38,10 +38,14 @@ export interface CheckedWriters {
     readonly terms: readonly WriterTerm[];
   };
   readonly violations: readonly Violation[];
+  /** The acknowledgements that `lateResponses` counts. */
+  readonly late: ReadonlySet<RequestRecord>;
 }
 
 /** Smallest overlap that is reported: the resolution of the record. Terms that only touch do overlap. */
 const resolutionMs = 0.001;
+
+type StoredWrite = Pick<OrderRow, "id" | "epoch" | "member">;
 
 interface OpenTerm extends WriterTerm {
   lastAckAt: InstantMs;
@@ -51,16 +55,16 @@ interface OpenTerm extends WriterTerm {
 }
 
 /**
- * `acknowledged`: requests with receipts, ordered by completion. `rows`: the orders in the final database; without them no overlap
- * can be explained as late responses.
+ * `acknowledged`: requests with receipts, ordered by completion. `rows`: the writes in the final database, which tell late
+ * responses from an overlap.
  */
 export function checkWriters(
   acknowledged: readonly RequestRecord[],
-  rows: readonly OrderRow[] = [],
+  rows: readonly StoredWrite[],
 ): CheckedWriters {
   const terms = termsOf(acknowledged);
-  const isLate = lateResponseTest(terms, rows);
-  const timely = acknowledged.filter((request) => !isLate(request));
+  const late = new Set(acknowledged.filter(lateResponseTest(terms, rows)));
+  const timely = acknowledged.filter((request) => !late.has(request));
   const overlaps = overlapsOf(termsOf(timely));
   const violations = overlaps.map(
     ({ earlier, later, ms, provenMs }): Violation => ({
@@ -94,7 +98,7 @@ export function checkWriters(
       overlapMs: Math.max(0, ...overlapsOf(terms).map(({ ms }) => ms)),
       overlapProvenMs: Math.max(0, ...overlaps.map(({ provenMs }) => provenMs)),
       overlapUnexplainedMs: Math.max(0, ...overlaps.map(({ ms }) => ms)),
-      lateResponses: acknowledged.length - timely.length,
+      lateResponses: late.size,
       terms: terms.map(({ member, epoch, firstAckAt, lastAckAt, acknowledged }) => ({
         member,
         epoch,
@@ -104,6 +108,7 @@ export function checkWriters(
       })),
     },
     violations,
+    late,
   };
 }
 
@@ -114,7 +119,7 @@ export function checkWriters(
  */
 function lateResponseTest(
   terms: readonly OpenTerm[],
-  rows: readonly OrderRow[],
+  rows: readonly StoredWrite[],
 ): (request: RequestRecord) => boolean {
   const ids = new Set(rows.map(({ id }) => id));
   const survivingTerms = new Set(rows.map(nameOf));

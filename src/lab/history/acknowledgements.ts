@@ -2,7 +2,8 @@
  * Checks the acknowledgements: never two members at the same time, and never a lower epoch than before, for one client or between
  * clients.
  *
- * For writes it does all checks of `oracle-writers.ts`, in the order in which clients got their answers. For reads, each client
+ * For writes it does all checks of `oracle-writers.ts`, in the order in which clients got their responses. An edge
+ * delivers the outcome of an in-doubt commit after the failover, which is no overlap if the final database holds the write. For reads, each client
  * must see epochs only rise, and an operation that is sent after any client has seen an epoch must not be answered in a lower
  * one. A read that the network delivers late is harmless, because its result was true at the time.
  */
@@ -11,11 +12,11 @@ import type { RequestRecord } from "../load-record.ts";
 import type { Violation } from "../oracle-evidence.ts";
 import { checkWriters } from "../oracle-writers.ts";
 import { type Checked, type Finding, type FindingKind, finding, found } from "./finding.ts";
-import { type AcknowledgedBy, mayWrite, type Operation } from "./operation.ts";
+import { type AcknowledgedBy, type History, mayWrite, type Operation } from "./operation.ts";
 
 type Acknowledged = Operation & { readonly by: AcknowledgedBy };
 
-export function checkAcknowledgements(operations: readonly Operation[]): Checked {
+export function checkAcknowledgements({ operations, stored }: History): Checked {
   const acknowledged = operations
     .flatMap((operation): Acknowledged[] => {
       const by = operation.outcome.kind === "ok" ? operation.outcome.by : null;
@@ -23,15 +24,22 @@ export function checkAcknowledgements(operations: readonly Operation[]): Checked
     })
     .sort((a, b) => a.doneAt - b.doneAt);
   return found([
-    ...writerFindings(acknowledged),
+    ...writerFindings(acknowledged, new Set(stored)),
     ...sharedEpochs(acknowledged),
     ...perClient(acknowledged),
     ...inTotal(acknowledged),
   ]);
 }
 
-function writerFindings(acknowledged: readonly Acknowledged[]): readonly Finding[] {
-  const { violations } = checkWriters(acknowledged.filter(mayWrite).map(requestOf));
+function writerFindings(
+  acknowledged: readonly Acknowledged[],
+  stored: ReadonlySet<number>,
+): readonly Finding[] {
+  const writes = acknowledged.filter(mayWrite);
+  const rows = writes.flatMap(({ number, by }) =>
+    stored.has(number) ? [{ id: String(number), ...by }] : [],
+  );
+  const { violations } = checkWriters(writes.map(requestOf), rows);
   return violations.flatMap(({ kind, because }) => {
     const ours = kindOf[kind];
     return ours === undefined ? [] : [{ kind: ours, key: "", because, witness: [] }];
@@ -58,7 +66,7 @@ function requestOf({ number, client, sentAt, doneAt, by }: Acknowledged): Reques
     region: "",
     tries: 1,
     heldMs: 0,
-    receipt: { id: "", ...by, byMember: by.member, byEpoch: by.epoch, replayed: false },
+    receipt: { id: String(number), ...by, byMember: by.member, byEpoch: by.epoch, replayed: false },
   };
 }
 

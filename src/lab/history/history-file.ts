@@ -53,6 +53,6 @@ export class HistoryRecorder {
       await finished(this.#file);
     }
     if (this.#failure !== null) throw this.#failure;
-    return { ...this.#head, operations: this.#reader.operations() };
+    return { ...this.#head, ...this.#reader.result() };
   }
 }

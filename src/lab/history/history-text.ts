@@ -4,6 +4,7 @@
  *     {"kind":"history","schema":1,"run":"r1","bank":{"opening":[100,100],"mayOverdraw":false}}
  *     {"kind":"sent","number":0,"client":2,"at":5012.25,"ask":{"kind":"append","key":"r1-l0","value":7}}
  *     {"kind":"answered","number":0,"at":5014.5,"outcome":{"kind":"ok","told":{},"by":{"member":"pg-west","epoch":3}}}
+ *     {"kind":"stored","numbers":[0]}
  *
  * The lines are written during the run, so that a recorder that dies leaves a valid history. An operation without an answer
  * counts as unknown.
@@ -18,7 +19,7 @@ import {
   objectOf,
 } from "./operation.ts";
 
-export type HistoryHead = Omit<History, "operations">;
+export type HistoryHead = Pick<History, "run" | "bank">;
 
 export type HistoryEvent =
   | {
@@ -28,7 +29,8 @@ export type HistoryEvent =
       readonly at: number;
       readonly ask: Ask;
     }
-  | { readonly kind: "answered"; readonly number: number; readonly at: number; readonly outcome: Outcome };
+  | { readonly kind: "answered"; readonly number: number; readonly at: number; readonly outcome: Outcome }
+  | { readonly kind: "stored"; readonly numbers: readonly number[] };
 
 export function headLine({ run, bank }: HistoryHead): string {
   return `${JSON.stringify({ kind: "history", schema: 1, run, bank })}\n`;
@@ -93,6 +95,7 @@ const head = z.strictObject({
 const event = z.discriminatedUnion("kind", [
   z.strictObject({ kind: z.literal("sent"), number: index, client: index, at: instant, ask }),
   z.strictObject({ kind: z.literal("answered"), number: index, at: instant, outcome }),
+  z.strictObject({ kind: z.literal("stored"), numbers: z.array(index) }),
 ]);
 
 /** Throws `BadHistory` at the first line that is invalid, by itself or after the lines before it. */
@@ -104,7 +107,7 @@ export function parseHistory(text: string): History {
   const { run, bank } = parseLine(head, lines[0] ?? "", 1);
   const reader = new EventReader();
   for (const [at, line] of lines.entries()) if (0 < at) reader.take(parseLine(event, line, at + 1), at + 1);
-  return { run, bank, operations: reader.operations() };
+  return { run, bank, ...reader.result() };
 }
 
 export class EventReader {
@@ -115,12 +118,17 @@ export class EventReader {
   readonly #freeAt = new Map<number, number>();
   readonly #objects = new Map<string, ObjectKind>();
   readonly #appended = new Set<string>();
+  #stored: readonly number[] | undefined;
 
   /** `line`: number for the error. */
   take(event: HistoryEvent, line: number): void {
     const refuse = (because: string): never => {
       throw new BadHistory(line, because);
     };
+    if (event.kind === "stored") {
+      this.#stored = event.numbers;
+      return;
+    }
     if (event.kind === "sent") {
       const { number, client, at, ask } = event;
       if (this.#operations.has(number)) refuse(`operation ${number} was sent before`);
@@ -153,8 +161,11 @@ export class EventReader {
     this.#operations.set(event.number, { ...operation, doneAt: event.at, outcome: event.outcome });
   }
 
-  operations(): readonly Operation[] {
-    return [...this.#operations.values()].sort((a, b) => a.sentAt - b.sentAt || a.number - b.number);
+  result(): Omit<History, keyof HistoryHead> {
+    const operations = [...this.#operations.values()].sort(
+      (a, b) => a.sentAt - b.sentAt || a.number - b.number,
+    );
+    return { operations, ...(this.#stored && { stored: this.#stored }) };
   }
 
   #checkAsk(ask: Ask, refuse: (because: string) => never): void {

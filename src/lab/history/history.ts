@@ -90,7 +90,7 @@ export function checkHistory(history: History, options: Partial<CheckOptions> = 
       some.length,
       [...groupBy(some, ({ ask }) => ask.key)].map(([key, ofOne]) => check[kind](key, ofOne)),
     );
-  take("acknowledgements", operations.length, [checkAcknowledgements(operations)]);
+  take("acknowledgements", operations.length, [checkAcknowledgements(history)]);
 
   const findings = all.flatMap((one) => one.findings);
   const problems = [

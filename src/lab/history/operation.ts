@@ -73,6 +73,8 @@ export interface History {
   readonly bank: BankRules;
   /** Ordered by sending. */
   readonly operations: readonly Operation[];
+  /** Numbers of the operations whose transactions the final database holds. Absent: that was not read. */
+  readonly stored?: readonly number[];
 }
 
 export type ObjectKind = "register" | "list" | "bank";

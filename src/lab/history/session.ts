@@ -8,6 +8,8 @@ import {
   beginSnapshot,
   give,
   leaderNow,
+  type Mark,
+  marked,
   openBank,
   type Row,
   type Statement,
@@ -63,22 +65,22 @@ export class Session {
   }
 
   /** The session can be used again only if the outcome is `ok`. */
-  async perform(ask: Ask): Promise<Outcome> {
+  async perform(ask: Ask, mark: Mark): Promise<Outcome> {
     try {
       const isBank = ask.kind === "transfer" || ask.kind === "balances";
       if (isBank && !this.#banks.has(ask.key)) {
-        await this.#ask(openBank(ask.key));
+        await this.query(openBank(ask.key));
         this.#banks.add(ask.key);
       }
     } catch (error) {
       return { kind: "failed", because: messageOf(error) };
     }
     this.#doubt = "";
-    return ask.kind === "transfer" ? await this.#transfer(ask) : await this.#single(ask);
+    return ask.kind === "transfer" ? await this.#transfer(ask, mark) : await this.#single(ask, mark);
   }
 
-  async prepare(statement: Statement): Promise<void> {
-    await this.#ask(statement);
+  async query({ text, values }: Statement): Promise<readonly Row[]> {
+    return (await this.#client.query(text, [...values])).rows;
   }
 
   /** Closes the socket at once, because an orderly end would wait for ever if the region is gone. */
@@ -86,26 +88,26 @@ export class Session {
     this.#socket.destroy();
   }
 
-  async #single(ask: Exclude<Ask, { kind: "transfer" }>): Promise<Outcome> {
+  async #single(ask: Exclude<Ask, { kind: "transfer" }>, mark: Mark): Promise<Outcome> {
+    const isLook = ask.kind === "read" || ask.kind === "list" || ask.kind === "balances";
     try {
-      const row = (await this.#ask(statementOf(ask)))[0];
+      const row = (await this.query(isLook ? statementOf(ask) : marked(statementOf(ask), mark)))[0];
       if (row === undefined) return { kind: "failed", because: "no epoch has begun" };
       if (this.#doubt !== "") return { kind: "unknown", because: this.#doubt };
       return { kind: "ok", told: toldFrom(ask, row), by: acknowledgedBy(row) };
     } catch (error) {
-      const isLook = ask.kind === "read" || ask.kind === "list" || ask.kind === "balances";
       return { kind: isLook || isRolledBack(error) ? "failed" : "unknown", because: messageOf(error) };
     }
   }
 
-  async #transfer(ask: Extract<Ask, { kind: "transfer" }>): Promise<Outcome> {
+  async #transfer(ask: Extract<Ask, { kind: "transfer" }>, mark: Mark): Promise<Outcome> {
     let row: Row | undefined;
     let done = false;
     try {
       await this.#client.query(beginSnapshot);
-      row = (await this.#ask(leaderNow))[0];
-      done = (await this.#ask(take(ask))).length === 1;
-      if (done) await this.#ask(give(ask));
+      row = (await this.query(marked(leaderNow, mark)))[0];
+      done = (await this.query(take(ask))).length === 1;
+      if (done) await this.query(give(ask));
       if (row === undefined) throw new Error("no epoch has begun");
     } catch (error) {
       // No COMMIT was sent, so the transaction cannot take effect.
@@ -118,10 +120,6 @@ export class Session {
     }
     if (this.#doubt !== "") return { kind: "unknown", because: this.#doubt };
     return { kind: "ok", told: { done }, by: acknowledgedBy(row) };
-  }
-
-  async #ask({ text, values }: Statement): Promise<readonly Row[]> {
-    return (await this.#client.query(text, [...values])).rows;
   }
 }
 

@@ -18,6 +18,7 @@ export type Row = Readonly<Record<string, unknown>>;
 export const schema = `
   CREATE TABLE IF NOT EXISTS history_registers (key text PRIMARY KEY, value bigint NOT NULL);
   CREATE TABLE IF NOT EXISTS history_lists (key text PRIMARY KEY, elements bigint[] NOT NULL);
+  CREATE TABLE IF NOT EXISTS history_writes (run text, number integer);
   CREATE TABLE IF NOT EXISTS history_accounts (
     key text, account integer, balance bigint NOT NULL, PRIMARY KEY (key, account))`;
 
@@ -70,6 +71,25 @@ export function statementOf(ask: Exclude<Ask, { kind: "transfer" }>): Statement 
   }
 }
 
+/** Identifies an operation in the database. */
+export interface Mark {
+  readonly run: string;
+  readonly number: number;
+}
+
+/** Makes a statement that begins with `WITH` also record its operation, since later writes hide its other effects. */
+export function marked({ text, values }: Statement, { run, number }: Mark): Statement {
+  const insert = `INSERT INTO history_writes VALUES ($${values.length + 1}, $${values.length + 2})`;
+  return {
+    text: `WITH marked AS (${insert}),${text.slice("WITH".length)}`,
+    values: [...values, run, number],
+  };
+}
+
+export function marksOf(run: string): Statement {
+  return { text: "SELECT number FROM history_writes WHERE run = $1 ORDER BY number", values: [run] };
+}
+
 export function toldFrom(ask: Ask, row: Row): Told {
   switch (ask.kind) {
     case "read":
@@ -98,7 +118,7 @@ export function openBank(key: string): Statement {
   };
 }
 
-export const leaderNow: Statement = { text: "SELECT epoch, member FROM holdfast.epoch", values: [] };
+export const leaderNow: Statement = { text: `WITH ${leader} SELECT epoch, member FROM leader`, values: [] };
 export const beginSnapshot = "BEGIN ISOLATION LEVEL REPEATABLE READ";
 
 export function take(ask: Extract<Ask, { kind: "transfer" }>): Statement {

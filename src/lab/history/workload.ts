@@ -6,7 +6,7 @@ import { accounts, Choice, openingBalance } from "./choice.ts";
 import { HistoryRecorder } from "./history-file.ts";
 import type { Ask, History, ObjectKind, Outcome } from "./operation.ts";
 import { Session, type SessionTimes } from "./session.ts";
-import { schema } from "./statements.ts";
+import { marksOf, schema } from "./statements.ts";
 
 export interface WorkloadOptions extends SessionTimes {
   /** Name of the run, unique in the database: prefix of every key. Letters, digits and dashes. */
@@ -71,7 +71,9 @@ export async function runWorkload(
   run.until = monotonicNow() + options.forMs;
   const clients = Array.from({ length: options.clients }, (_, number) => new Client(number, run));
   await Promise.all(clients.map((client) => client.work()));
-  const unseen = await new Client(options.clients, run).lookAtAll(monotonicNow() + options.settleMs);
+  const [last, deadline] = [new Client(options.clients, run), monotonicNow() + options.settleMs];
+  await last.readMarks(deadline);
+  const unseen = await last.lookAtAll(deadline);
   const history = await recorder.end();
   const problems = unseen.length === 0 ? [] : [`could not look at ${unseen.join(", ")} in the end`];
   return { history, problems };
@@ -117,6 +119,16 @@ class Client {
     this.#end();
   }
 
+  /** Records which writes the database holds. It tries until the deadline. */
+  async readMarks(deadline: number): Promise<void> {
+    const { recorder, options } = this.#run;
+    while (monotonicNow() < deadline) {
+      const session = await this.#connect();
+      const rows = await session?.query(marksOf(options.run)).catch(() => this.#end());
+      if (rows) return recorder.take({ kind: "stored", numbers: rows.map(({ number }) => Number(number)) });
+    }
+  }
+
   /** Reads each object once with success, until the deadline. Returns the objects that are left. */
   async lookAtAll(deadline: number): Promise<readonly string[]> {
     const left = looks(this.#run.choice.keys);
@@ -131,10 +143,10 @@ class Client {
   }
 
   async #ask(session: Session, ask: Ask): Promise<Outcome> {
-    const { recorder } = this.#run;
+    const { recorder, options } = this.#run;
     const number = this.#run.sent++;
     recorder.take({ kind: "sent", number, client: this.#number, at: monotonicNow(), ask });
-    const outcome = await session.perform(ask);
+    const outcome = await session.perform(ask, { run: options.run, number });
     recorder.take({ kind: "answered", number, at: monotonicNow(), outcome });
     // The session may lead to a member that is no longer the writer.
     if (outcome.kind !== "ok") this.#end();
@@ -177,7 +189,7 @@ async function prepareTables(options: WorkloadOptions): Promise<void> {
     let session: Session | null = null;
     try {
       session = await Session.open(place, options);
-      await session.prepare({
+      await session.query({
         text: `DO $do$ BEGIN PERFORM pg_advisory_xact_lock(hashtext('history-schema')); ${schema}; END $do$`,
         values: [],
       });

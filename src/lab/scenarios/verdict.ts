@@ -5,7 +5,8 @@
  *   outside.
  * - JUDGED-2. The network may deliver an answer after the first answer of the next primary, although it was sent in time. So two
  *   facts prove two writers: a request that was *sent* after a later term had already acknowledged, and a late acknowledgement to
- *   a client in the member's own region, which no network delays.
+ *   a client in the member's own region, which no network delays. The second does not count if the next primary holds the write: it
+ *   committed before the promotion, and an edge resolved the in-doubt commit afterwards.
  * - The write gap and the failed requests are those of clients outside, because clients inside an isolated region can
  *   only wait.
  */
@@ -16,7 +17,7 @@ import type { LoadHistory, RequestRecord } from "../load-record.ts";
 import { type Findings, judgeRun } from "../oracle.ts";
 import type { StoredOrders } from "../oracle-evidence.ts";
 import { lostAge } from "../oracle-orders.ts";
-import { checkWriters, type WriterTerm } from "../oracle-writers.ts";
+import { type CheckedWriters, checkWriters, type WriterTerm } from "../oracle-writers.ts";
 import type { Objective } from "../report.ts";
 import { type Asked, nameOf } from "./ask.ts";
 import type { Stall, Stalls } from "./machine-watch.ts";
@@ -98,11 +99,11 @@ export function judge(evidence: Evidence): Verdict {
   const largest = (ms: (one: Findings) => number) => Math.max(0, ...outside.map(ms));
   const requests = groups.flatMap(({ history }) => history.requests);
   const acknowledged = requests.filter(({ receipt }) => receipt !== null).sort((a, b) => a.doneAt - b.doneAt);
-  const writers = checkWriters(acknowledged);
+  const writers = checkWriters(acknowledged, stored.orders);
   const [window] = outside.map(({ windows }) => windows[0]);
   const resumedAfterMs = window?.resumedAfterMs ?? null;
-  const oldPrimaryAcksMs = lastOfOldPrimary(evidence);
-  const overlap = proveOverlap(evidence, writers.writers.overlapProvenMs, writers.writers.terms);
+  const oldPrimaryAcksMs = lastOfOldPrimary(evidence, writers.late);
+  const overlap = proveOverlap(evidence, writers);
   const wholeAfterMs = evidence.wholeAt === null ? null : evidence.wholeAt - evidence.healedAt;
   const changes = epoch.after - epoch.before;
   const { history, asked } = evidence;
@@ -277,17 +278,13 @@ export function judge(evidence: Evidence): Verdict {
 }
 
 /** JUDGED-2: the longest proven overlap of two writers; 0: none. */
-export function proveOverlap(
-  { groups, regionOf }: Pick<Evidence, "groups" | "regionOf">,
-  sentMs: SpanMs,
-  terms: readonly WriterTerm[],
-): SpanMs {
-  let longest = sentMs;
+function proveOverlap({ groups, regionOf }: Evidence, { writers, late }: CheckedWriters): SpanMs {
+  let longest = writers.overlapProvenMs;
   for (const { inside, history } of groups) {
     if (inside === null) continue;
-    for (const { receipt, doneAt, region } of history.requests) {
+    for (const { receipt, doneAt, region } of history.requests.filter((one) => !late.has(one))) {
       if (receipt === null || region !== inside || regionOf[receipt.byMember] !== inside) continue;
-      for (const later of terms)
+      for (const later of writers.terms)
         if (later.epoch > receipt.byEpoch) longest = Math.max(longest, doneAt - later.firstAckAt);
     }
   }
@@ -298,10 +295,13 @@ export function proveOverlap(
  * JUDGED-2: the old primary's last acknowledgement, by what clients in its region received and by when others sent their
  * requests; null: none after the fault.
  */
-function lastOfOldPrimary({ groups, regionOf, epoch, faultAt }: Evidence): SpanMs | null {
+function lastOfOldPrimary(
+  { groups, regionOf, epoch, faultAt }: Evidence,
+  late: CheckedWriters["late"],
+): SpanMs | null {
   let last = faultAt;
   for (const { inside, history } of groups)
-    for (const { receipt, doneAt, lastTryAt, region } of history.requests) {
+    for (const { receipt, doneAt, lastTryAt, region } of history.requests.filter((one) => !late.has(one))) {
       if (receipt === null || receipt.byEpoch > epoch.before) continue;
       const isDirect = inside !== null && region === inside && regionOf[receipt.byMember] === inside;
       last = Math.max(last, isDirect ? doneAt : lastTryAt);

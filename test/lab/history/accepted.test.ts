@@ -164,6 +164,16 @@ for (const { name, story, bank } of good)
     assert.equal(verdict.verdict, "valid", JSON.stringify(verdict, null, 2));
   });
 
+test("the late outcome of an in-doubt commit is valid only if the final database holds the write", () => {
+  const history = historyOf(`
+    a 0-40 write r 1 : ok west@1
+    c 0-10 write r 2 : ok west@1
+    b 15-30 write r 3 : ok north@2
+    b 50-60 read r : 3 north@2`);
+  assert.deepEqual(checkHistory({ ...history, stored: [0, 1, 2] }).found, {});
+  assert.deepEqual(checkHistory({ ...history, stored: [1, 2] }).found, { overlap: 1, "epoch-went-down": 1 });
+});
+
 test("a history without an acknowledged write is unknown, not valid", () => {
   for (const story of ["", "a 0-10 read r : null", "a 0-10 write r 1 : ?\nb 20-30 read r : null"]) {
     const verdict = checkHistory(historyOf(story));

@@ -112,6 +112,7 @@ function evidence(
 }
 
 const requests = good.map((said, number) => order(number, said));
+const inDoubt = order(0, { sentAt: 11_300, doneAt: 12_600, member: "pg-west", epoch: 1 });
 const missedIn = (verdict: ReturnType<typeof judge>) =>
   verdict.checks.filter(({ met }) => !met).map(({ id }) => id);
 
@@ -144,6 +145,10 @@ test("a run in which everything went as it must is accepted, and measured", () =
   assert.equal(verdict.figures.writeGapMs, 1500);
   assert.equal(verdict.figures.oldPrimaryAcksMs, 990);
   assert.equal(verdict.figures.newPrimaryAcksMs, 2500);
+});
+
+test("the late outcome of an in-doubt commit is no second writer if the next primary holds the order", () => {
+  assert.deepEqual(missedIn(judge(evidence(requests, [inDoubt]))), []);
 });
 
 test("what the machine itself did is told beside the figures, a long stall with its moment", () => {
@@ -226,8 +231,8 @@ for (const [what, changed, missed] of [
     "old-primary",
   ],
   [
-    "an acknowledgement to its own region after the next primary's first",
-    () => evidence(requests, [order(0, { sentAt: 11_300, doneAt: 12_600, member: "pg-west", epoch: 1 })]),
+    "an acknowledgement to its own region after the next primary's first, of an order that the next lacks",
+    () => evidence(requests, [inDoubt], { stored: evidence(requests).stored }),
     "overlap",
   ],
   [

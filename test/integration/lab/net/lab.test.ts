@@ -67,7 +67,11 @@ test("a region vanishes: nothing is lost and another one leads; what is not met 
     assert.equal(code, 7, stderr);
     const { played } = JSON.parse(readFileSync(json, "utf8")) as { played: Played[] };
     const checks = new Map(played[0]?.verdict?.checks.map((check) => [check.id, check]));
-    for (const id of always) assert.equal(checks.get(id)?.met, true, `${id}: ${stdout}`);
+    assert.deepEqual(
+      always.filter((id) => checks.get(id)?.met !== true),
+      [],
+      stdout,
+    );
     assert.equal(checks.get("write-gap")?.met, false);
     assert.match(stdout, /✗ Longest time without writes[\s\S]*longest stall of this machine/);
     assert.ok(stderr.includes(`logs and recordings are in ${join(logs, "mine")}`), stderr);
