@@ -47,7 +47,7 @@ const graceMs: SpanMs = 2000;
 /** Faulty requests in 10 s with which a missing evacuation counts against Holdfast. */
 const enoughRequests = 40;
 /** These brakes often hold only until the comparison has more samples. */
-const passingBrakes: readonly string[] = ["one-client", "one-route", "database"];
+const passingBrakes: readonly string[] = ["one-client", "one-route", "database", "backlog"];
 /** These brakes would also hold in a real failure, however long ago the last move was. */
 const lastingBrakes: readonly string[] = ["sovereignty", "capacity", "surge"];
 

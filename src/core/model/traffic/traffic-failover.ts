@@ -98,6 +98,7 @@ export type Brake =
   | "one-route"
   | "database"
   | "surge"
+  | "backlog"
   | "sovereignty"
   | "capacity"
   | "other-region"

@@ -26,7 +26,7 @@ export function tellResults({ responses, failed, meanMs }: ClientResults): strin
 }
 
 /** These wake nobody: the other users are served well, or the change of primary has its own alert. */
-const quiet: readonly string[] = ["one-client", "one-route", "database"];
+const quiet: readonly string[] = ["one-client", "one-route", "database", "backlog"];
 
 function ofHeld({ service, region, brake, evidence, because }: HeldEvacuation): Diagnostic {
   const isQuiet = quiet.includes(brake);

@@ -17,11 +17,13 @@ import {
   type AutomaticDrain,
   type Brake,
   type EvacuationCause,
+  type RequestSample,
   type ResponseTotals,
   type ServiceTraffic,
   type TrafficFailoverRules,
   totalsOverMs,
 } from "../../model/traffic/traffic-failover.ts";
+import { mayHaveBacklog } from "./backlog.ts";
 import { compareRegion, toLeave, toRollBack } from "./compare.ts";
 
 /** Why a region is worse than another. */
@@ -77,9 +79,14 @@ export function decideEvacuation(facts: RegionFacts, brakes: () => BrakeFacts): 
   return brake && because ? { kind: "hold", finding, brake, because } : { kind: "evacuate", finding };
 }
 
-function findingOf({ traffic, region, rules, databaseCalmMs }: RegionFacts): Finding | null {
-  // What happened without a primary says nothing about a region.
-  const samples = (traffic?.samples ?? []).filter(({ ageMs }) => ageMs < databaseCalmMs - settleMs);
+/** What happened without a primary says nothing about a region. */
+function calmSamplesOf({ traffic, databaseCalmMs }: RegionFacts): readonly RequestSample[] {
+  return (traffic?.samples ?? []).filter(({ ageMs }) => ageMs < databaseCalmMs - settleMs);
+}
+
+function findingOf(facts: RegionFacts): Finding | null {
+  const { traffic, region, rules } = facts;
+  const samples = calmSamplesOf(facts);
   if (samples.length === 0) return null;
   const comparesLatency = hasSlowed(traffic, region);
   const found = compareRegion({ samples, region, rules, strictness: toLeave, comparesLatency });
@@ -111,15 +118,22 @@ function totalsIn(traffic: ServiceTraffic | null, region: RegionName): ResponseT
 
 function brakeOn(
   { source, cause }: Finding,
-  { region, rules, mode, traffic, databaseCalmMs }: RegionFacts,
+  regionFacts: RegionFacts,
   facts: BrakeFacts,
 ): readonly [Brake, string] | null {
+  const { region, rules, mode, traffic, databaseCalmMs } = regionFacts;
+  const samples = calmSamplesOf(regionFacts);
   const { otherRegion, operatorOrder } = facts;
   const holdDown = describeSpan(rules.holdDownMs);
   const { responses, failed } = totalsIn(traffic, region);
   if (source === "one-client") return [source, "one client causes it, and the others are served well"];
   if (source === "one-route") return [source, "one route causes it, and the others are served well"];
   if (databaseCalmMs < settleMs) return ["database", "a data store of the service is changing its primary"];
+  if (mayHaveBacklog(samples, region, rules.slowdown))
+    return [
+      "backlog",
+      "requests hung in every region within the last minute, and this one may still have a backlog",
+    ];
   // EVACUATE-3
   if (operatorOrder === "stands") return ["operator", "an operator's drain or canary is in force there"];
   if (operatorOrder === "ended") return ["operator", `an operator ended a drain within the last ${holdDown}`];

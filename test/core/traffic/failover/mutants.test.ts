@@ -25,6 +25,8 @@ const mutants: readonly (readonly [string, string, string, string])[] = [
   ["suspicion", "if (!fails && !isSlow) return;", "", "healthy regions"],
   ["sampler", "suspicion.accept(now)", "void 0", "a slow release"],
   ["sampler", "if (!this.rules.enabled) return null;", "", "turned off"],
+  ["evacuation", "mayHaveBacklog(samples, region, rules.slowdown)", "false", "a backlog after"],
+  ["backlog", "periodsMin = 2", "periodsMin = 1", "a region that hangs"],
   ["surge", "2 * usual.perSecond", "20 * usual.perSecond", "ten busy minutes in one"],
   ["evacuation", "ageMs < databaseCalmMs - settleMs", "true", "a database failover"],
   ["evacuation", "traffic?.slowed.includes(region) ?? false", "true", "a region that was always slower"],

@@ -18,6 +18,14 @@ const hangs =
   (request: Request, usualMs: number, random: Random) =>
     when(request) && random.chance(share) ? 30_000 : usualMs;
 
+/** Requests wait for a lock until `endS`. Then each region works off its backlog, and `west` needs `backlogS` longer. */
+const locked =
+  (endS: number, backlogS: number, when = (_: Request) => true) =>
+  (request: Request, usualMs: number) => {
+    const waitMs = (endS + (request.region === "west" ? backlogS : 0) - request.t) * 1000;
+    return request.t >= 0 && when(request) ? usualMs + Math.min(10_000, Math.max(0, waitMs)) : usualMs;
+  };
+
 const leavesWithin = (seconds: number) => (outcome: Outcome) => {
   assert.equal(outcome.orders[0]?.percent, 100);
   assert.ok((outcome.orders[0]?.t ?? 0) <= seconds, `left after ${outcome.orders[0]?.t} s`);
@@ -90,6 +98,20 @@ export const scenarios: Readonly<Record<string, Expectation>> = {
     latency: (one, usualMs) =>
       one.t < 0 || one.client % 4 !== 0 ? usualMs : isSick(one) || one.client % 8 === 0 ? 2000 : 1e6,
     check: stays(),
+  },
+  "a backlog after a lock moves nothing": { seconds: 60, latency: locked(14, 25), check: stays("backlog") },
+  "a backlog of writes after a long lock moves nothing": {
+    ...{ seconds: 120, latency: locked(70, 25, ({ client }) => client % 4 === 0) },
+    check: stays("backlog"),
+  },
+  "a region that does not recover after a lock is left": {
+    ...{ seconds: 100, latency: locked(15, 1000) },
+    check: leavesWithin(80),
+  },
+  "a region that hangs is left although the other starts cold": {
+    seconds: 30,
+    latency: (one, usualMs) => (isSick(one) ? 3000 : 0 <= one.t && one.t < 4 ? 2000 : usualMs),
+    check: leavesWithin(15),
   },
   "a quiet region that stops responding is left, and stays away for the hold-down": {
     ...{ seconds: 100, rate: () => 1.5, latency: (one, usualMs) => (isSick(one) ? 1e6 : 8 * usualMs) },
