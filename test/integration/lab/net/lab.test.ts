@@ -56,7 +56,7 @@ test("a region vanishes: nothing is lost and another one leads; what is not met 
     const scenario = {
       name: "mine",
       about: "The region of the primary vanishes, and nobody may notice: nobody can.",
-      faults: [{ fault: "blackhole", at: "primary", for: "6s" }],
+      faults: [{ fault: "blackhole", at: "primary", for: "12s" }],
       expect: { promotion: "required", leaderChangesMax: 9, writeGapMax: "1ms", safeFailedMax: 9999 },
     };
     // YAML takes JSON.
