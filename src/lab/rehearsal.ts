@@ -207,13 +207,14 @@ export async function requestChange(
   why: string,
 ): Promise<{ at: number; until: number }> {
   const { observer, signal } = options;
-  const record = observer.seen.leases.get(dataStoreName);
+  const dataStore = options.topology.dataStores[0]?.name ?? "";
+  const record = observer.seen.leases.get(dataStore);
   const id = `${kind}-${randomUUID().slice(0, 8)}`;
   const at = monotonicNow();
   await observer.submit({
     id,
     kind,
-    dataStore: dataStoreName,
+    dataStore,
     toRegion,
     ifEpoch: record?.epoch ?? 0,
     by: "drill",

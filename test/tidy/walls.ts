@@ -158,6 +158,9 @@ const doors: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     fastify: "types alone, for services that have it",
     hono: "types alone, for services that have it",
   },
+  "src/lab/dev/sql-transactions.ts": {
+    "src/edge/sql/continuity/statement.ts": "`holdfast dev` classifies statements as the edge does",
+  },
   "src/lab/reaper.ts": {
     "src/adapters/postgres/server/process/terminate.ts":
       "it must start in an instant, and the list loads every adapter",

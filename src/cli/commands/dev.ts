@@ -40,6 +40,7 @@ const keys: Readonly<Record<string, DevFault>> = {
   e: "region-errors",
   s: "region-slow",
   d: "disk-hang",
+  w: "switchover",
 };
 const portsFrom = 8080;
 
@@ -55,7 +56,7 @@ export function register(program: Command): void {
     .addOption(
       new Option(
         "--fault <name>",
-        "with --once or --check: what happens to the region of the primary. region-kill: everything in it dies, and starts again after 8 s. region-freeze: it stands still for 8 s. link-slow: its database is 80 ms away from the other regions for 8 s. region-errors, region-slow: your service there fails, or takes 500 ms longer, while its health check passes. disk-hang: the volume of its database hangs for 20 s (needs root)",
+        "with --once or --check: what happens to the region of the primary. region-kill: everything in it dies, and starts again after 8 s. region-freeze: it stands still for 8 s. link-slow: its database is 80 ms away from the other regions for 8 s. region-errors, region-slow: your service there fails, or takes 500 ms longer, while its health check passes. disk-hang: the volume of its database hangs for 20 s (needs root). switchover: the primary moves to another region in a planned way",
       )
         .choices(Object.values(keys))
         .default("region-kill"),
@@ -191,7 +192,7 @@ async function live(dev: Dev, say: (text: string) => void, stop: AbortController
   const { signal } = stop;
   const hint = () =>
     say(
-      `press k to kill ${dev.primaryRegion}, f to freeze it, l for a slow link to its database, e for errors there, s for slow responses, ${dev.options.withDisks ? "d to hang its disk, " : ""}q to quit`,
+      `press k to kill ${dev.primaryRegion}, f to freeze it, l for a slow link to its database, e for errors there, s for slow responses, w for a switchover, ${dev.options.withDisks ? "d to hang its disk, " : ""}q to quit`,
     );
   let isBusy = false;
   const press = async (key: string) => {

@@ -9,6 +9,7 @@ import { type DevFault, drill } from "./drill.ts";
 import { unloggedTables } from "./marked-rows.ts";
 import { isGood, type Route } from "./routes.ts";
 import { isWrite, routeOf, type Shape } from "./shape.ts";
+import { jobFindings } from "./sql-findings.ts";
 import type { Finding, Verdict } from "./verdict.ts";
 import { Visitor } from "./visitor.ts";
 
@@ -34,11 +35,13 @@ const endWithinMs = 10_000;
 const goesOnMs = 3000;
 /** More questions in a row make a route as slow as a far region. */
 const waitsMax = 5;
+/** Shows jobs that run every few seconds, such as the polling of a scheduler. */
+const idleMs = 5000;
 
 export async function checkContract(dev: Dev, fault: DevFault): Promise<Verdict> {
   const { say } = dev.options;
   const { routes, refused, uploads } = await dev.routes();
-  say("looking at health, keys, sessions, files and speed");
+  say("looking at health, keys, sessions, files, jobs and speed");
   const [other = ""] = dev.places.layout.regions
     .map(({ name }) => name)
     .filter((name) => name !== dev.primaryRegion);
@@ -66,6 +69,7 @@ export async function checkContract(dev: Dev, fault: DevFault): Promise<Verdict>
       }),
     ...(await sessions(dev, routes)),
     ...files(dev),
+    ...(await jobs(dev)),
     ...(health === null
       ? [
           hurt(
@@ -222,17 +226,29 @@ function watchHealth(dev: Dev, path: string): { stop(): readonly Finding[] } {
   };
 }
 
+async function jobs(dev: Dev): Promise<readonly Finding[]> {
+  const before = await dev.sqlSnapshot();
+  await sleep(idleMs, undefined, { signal: dev.options.signal });
+  return jobFindings(before, await dev.sqlSnapshot(), idleMs);
+}
+
+/** An instance may accept an unknown cookie as an anonymous session, so a cookie that stays proves nothing. */
+const sessionsUnchecked = note(
+  null,
+  "not checked: logins. Sessions in an instance's memory are unprotected, and their users are logged out when its region is lost. Keep sessions in the database, or in a signed cookie",
+);
+
 /** A cookie that another instance replaces stands for something that only the first one knows. */
 async function sessions(dev: Dev, routes: readonly Route[]): Promise<readonly Finding[]> {
   const [first, second] = dev.places.layout.regions.map(({ ports }) => ports.service);
   const page = routes.find(({ shape, isEndless }) => !isWrite(shape) && !isEndless);
-  if (!page || first === undefined || second === undefined) return [];
+  if (!page || first === undefined || second === undefined) return [sessionsUnchecked];
   const here = new Visitor(first, 0, dev.options.headers);
   const there = new Visitor(second, 0, dev.options.headers);
   try {
     await here.ask(page.shape);
     const given = new Map(here.cookies);
-    if (given.size === 0) return [];
+    if (given.size === 0) return [sessionsUnchecked];
     await here.ask(page.shape);
     for (const [name, value] of given) there.cookies.set(name, value);
     await there.ask(page.shape);
@@ -240,7 +256,7 @@ async function sessions(dev: Dev, routes: readonly Route[]): Promise<readonly Fi
       ([name, value]) => here.cookies.get(name) === value && there.cookies.get(name) !== value,
     );
     return lost.length === 0
-      ? [{ kind: "good", route: null, text: "its cookies are known in every region" }]
+      ? [sessionsUnchecked]
       : [
           hurt(
             `the cookie ${lost.map(([name]) => name).join(", ")} of one region is unknown in another: users are logged out when theirs is lost. Keep sessions in the database, or in a signed cookie`,
@@ -277,7 +293,13 @@ function files(dev: Dev): readonly Finding[] {
     }
   };
   walk(folder);
-  if (found.length === 0) return [];
+  if (found.length === 0)
+    return [
+      note(
+        null,
+        "not checked: files outside the service's directory, and in its temporary and cache directories. Local files are unprotected: Holdfast replicates none",
+      ),
+    ];
   const shown = `${found.slice(0, 3).join(", ")}${found.length > 3 ? `, and ${found.length - 3} more` : ""}`;
   return [
     hurt(

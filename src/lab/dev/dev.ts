@@ -30,6 +30,7 @@ import { type Prepared, prepare, processesOf } from "./processes.ts";
 import { type Found, findRoutes, firstWithinMs, type Route } from "./routes.ts";
 import { ServiceLog } from "./service-log.ts";
 import { isWrite, type Shape } from "./shape.ts";
+import type { SqlSnapshot } from "./sql-findings.ts";
 import { lookAround } from "./surroundings.ts";
 import type { Story } from "./verdict.ts";
 import { Visitor } from "./visitor.ts";
@@ -237,6 +238,12 @@ export class Dev {
   async asksDatabase(): Promise<boolean> {
     const states = await Promise.all(this.places.layout.regions.map(({ name }) => this.doorState(name)));
     return states.some((state) => 0 < (state?.sessions ?? 0));
+  }
+
+  async sqlSnapshot(): Promise<SqlSnapshot> {
+    const names = this.places.layout.regions.map(({ name }) => name);
+    const states = await Promise.all(names.map((name) => this.doorState(name)));
+    return new Map(names.map((name, at) => [name, states[at]?.transactions ?? []]));
   }
 
   async doorState(region: string): Promise<DoorState | undefined> {

@@ -15,6 +15,7 @@ import type { SpanMs } from "../../core/model/time.ts";
 import { grayFaults, isGrayFault, noGrayFault } from "../gray-faults.ts";
 import { isListening, type Listener, listenersOf } from "./listeners.ts";
 import { dial, joinSockets, serveRelay } from "./relay.ts";
+import { SqlTransactions, type TransactionKind } from "./sql-transactions.ts";
 import { SqlWaits } from "./sql-waits.ts";
 
 export interface DoorConfig {
@@ -38,6 +39,7 @@ export interface DoorState {
   /** Sessions of the service at its database, so far. */
   readonly sessions: number;
   readonly waits: number;
+  readonly transactions: readonly TransactionKind[];
 }
 
 /** A service may open the port of its debugger or its reloader first. */
@@ -56,6 +58,7 @@ export class Door {
   #sessions = 0;
   #fault: { readonly fails: boolean; readonly delayMs: SpanMs } = noGrayFault;
   readonly #open = new Set<SqlWaits>();
+  readonly #transactions = new SqlTransactions();
   #endedWaits = 0;
 
   constructor(config: DoorConfig) {
@@ -90,7 +93,7 @@ export class Door {
 
   get state(): DoorState {
     const waits = [...this.#open].reduce((sum, { count }) => sum + count, this.#endedWaits);
-    return { service: this.#place, sessions: this.#sessions, waits };
+    return { service: this.#place, sessions: this.#sessions, waits, transactions: this.#transactions.kinds };
   }
 
   /** Looks until the service listens, and again whenever it has moved. */
@@ -208,6 +211,7 @@ export class Door {
     });
     joinSockets(client, edge);
     client.once("data", (chunk: Buffer) => waits.asked(chunk));
+    client.on("data", this.#transactions.session());
     edge.on("data", (chunk: Buffer) => waits.answered(chunk));
     edge.once("close", () => {
       this.#open.delete(waits);

@@ -7,6 +7,7 @@ import { runFault, untilRedundant } from "../rehearsal.ts";
 import { type Dev, DevError, makeRun } from "./dev.ts";
 import { guestsSince } from "./guests.ts";
 import { countRows, wordsOf } from "./marked-rows.ts";
+import { transactionFindings } from "./sql-findings.ts";
 import { Traffic } from "./traffic.ts";
 import { judge, type Story, type Verdict } from "./verdict.ts";
 import { Visitor } from "./visitor.ts";
@@ -26,6 +27,7 @@ const actions = {
   "region-kill": "killing everything",
   "region-freeze": "freezing everything",
   "disk-hang": "freezing the volume of the database",
+  switchover: "a switchover of the primary",
 } as const;
 
 export async function drill(dev: Dev, fault: DevFault): Promise<Verdict> {
@@ -43,6 +45,7 @@ export async function drill(dev: Dev, fault: DevFault): Promise<Verdict> {
   const epoch = dev.lease?.epoch ?? 0;
   const { word, pattern } = wordsOf(makeRun());
   dev.brief(true);
+  const sqlBefore = await dev.sqlSnapshot();
   const beganAt = monotonicNow();
   // Only a region's own edge judges its latency, and the edge in front belongs to no region.
   const local =
@@ -79,7 +82,7 @@ export async function drill(dev: Dev, fault: DevFault): Promise<Verdict> {
       }
     } else {
       say(`${actions[fault]} in ${region}`);
-      if (fault !== "disk-hang") dev.mayEnd.add(region);
+      if (fault !== "disk-hang" && fault !== "switchover") dev.mayEnd.add(region);
       const { injection } = await runFault(
         { world, observer, topology, fault, signal },
         region,
@@ -87,7 +90,7 @@ export async function drill(dev: Dev, fault: DevFault): Promise<Verdict> {
         epoch,
       );
       faultAt = injection.at;
-      say(`${region} is back; waiting until it has caught up`);
+      if (fault !== "switchover") say(`${region} is back; waiting until it has caught up`);
       await untilRedundant(observer, topology, 120_000, signal);
       await dev.untilServing(region);
     }
@@ -98,6 +101,9 @@ export async function drill(dev: Dev, fault: DevFault): Promise<Verdict> {
     );
     if (isGrayFault(fault)) await observer.removeDrain(region, topology.services[0]?.name ?? "");
     const keepsData = await dev.asksDatabase();
+    const isContinuityOn = [...topology.dataStores, ...(options.own?.dataStores ?? [])].every(
+      ({ replication, sessionContinuity }) => replication === "synchronous" && sessionContinuity !== false,
+    );
     return judge({
       fault,
       region,
@@ -111,6 +117,7 @@ export async function drill(dev: Dev, fault: DevFault): Promise<Verdict> {
       rows: await countRows(dev.databaseUrls, pattern),
       ended: dev.ended,
       keepsData,
+      transactions: transactionFindings(sqlBefore, await dev.sqlSnapshot(), isContinuityOn),
       troubles: dev.troubles,
     });
   } finally {

@@ -7,7 +7,7 @@ import { isWrite } from "./shape.ts";
 import type { Visit } from "./traffic.ts";
 
 export interface Story {
-  readonly fault: "region-kill" | "region-freeze" | "link-slow" | "disk-hang" | GrayFault;
+  readonly fault: "region-kill" | "region-freeze" | "link-slow" | "disk-hang" | "switchover" | GrayFault;
   /** Only of a gray fault: when the traffic had left the region; null: it did not. */
   readonly evacuatedAfterMs?: number | null;
   /** Where it happened. */
@@ -28,6 +28,8 @@ export interface Story {
   readonly keepsData: boolean;
   /** Region -> the first error that the service printed there after the fault. */
   readonly troubles: ReadonlyMap<string, string>;
+  /** What a failover would do to the transactions that the service has sent. Absent: nothing is known. */
+  readonly transactions?: readonly Finding[];
   /** Instances that ended although their region lived. */
   readonly ended: readonly { readonly region: string; readonly how: string; readonly lastWords: string }[];
 }
@@ -65,6 +67,7 @@ export function judge(told: Story): Verdict {
     ...(story.keepsData ? [] : [elsewhere]),
     ...rowFindings(during, story),
     ...summary(during, story),
+    ...(story.transactions ?? []),
   ];
   const survived = during.length > 0 && findings.every(({ kind }) => kind !== "hurt");
   const what = {
@@ -72,6 +75,7 @@ export function judge(told: Story): Verdict {
     "region-freeze": "the standstill of",
     "link-slow": "a slow link to",
     "disk-hang": "a hung disk in",
+    switchover: "a switchover from",
     "region-errors": "errors in",
     "region-slow": "slow responses in",
   }[fault];
