@@ -12,11 +12,12 @@ set -eu
 # chromium: the console; prometheus, prometheus-alertmanager: alert rules and notifications
 # pgbouncer, python3-psycopg2, golang-go, golang-github-lib-pq-dev: SQL clients and the services of the guide
 # patroni, python3-etcd: adoption from Patroni; zsh, fish: shell completion; nginx, wrk: benchmarks
+# redis-server: the Valkey recipe, which also runs with Redis
 # seaweedfs (an S3 server) and age come from conda-forge, if micromamba is installed
 # --peers: also what the benchmarks compare Holdfast with
 parts="etcd-server etcd-client postgresql haproxy nginx wrk openssl git systemd man-db iproute2 nftables util-linux perl-base libfaketime"
 parts="$parts knot knot-dnsutils bind9 bind9-dnsutils unbound chromium prometheus-alertmanager prometheus pgbouncer python3-psycopg2 patroni python3-etcd tcpdump caddy zsh fish"
-parts="$parts golang-go golang-github-lib-pq-dev"
+parts="$parts golang-go golang-github-lib-pq-dev redis-server"
 
 if [ "${1:-}" = --peers ]; then
   parts="$parts postgresql-15 pg-auto-failover-cli postgresql-15-auto-failover"

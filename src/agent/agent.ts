@@ -9,6 +9,7 @@ import { speaks } from "../core/model/formats.ts";
 import type { MemberName, RegionName } from "../core/model/id.ts";
 import { livingOf } from "../core/model/life.ts";
 import { lookEveryMs } from "../core/model/profile.ts";
+import type { Remark } from "../core/model/remark.ts";
 import type { CheckView } from "../core/model/review/checks.ts";
 import type { StatusView } from "../core/model/status.ts";
 import type { Topology } from "../core/model/topology.ts";
@@ -37,6 +38,7 @@ import { expireOrders, type OrderTimes, ordersOf } from "./orders/orders.ts";
 import type { AgentParts, MemberParts } from "./parts.ts";
 import { type Planning, startPlanning } from "./planning.ts";
 import { createReaders } from "./readers.ts";
+import { startSingletons } from "./singletons/singletons.ts";
 import { wasHeard } from "./status/served-by.ts";
 import { withProblems } from "./status/service-view.ts";
 import { shownStatus } from "./status/view.ts";
@@ -167,11 +169,13 @@ export function startAgent(options: AgentOptions): Agent {
     },
   });
   const readers = createReaders(topology, parts);
+  const singletons = startSingletons(runtime, { topology, region, parts, state: controller.state });
   const performer = createPerformer({
     parts: { ...parts, log: logOfEpochs(parts.log, region, () => controller.state()) },
     topology,
     self: region,
     readers,
+    singletons: singletons.supervisors,
     tell: controller.tell,
     lookAt: (member) => loops.get(member)?.wake(),
     onReplaced() {
@@ -264,7 +268,7 @@ export function startAgent(options: AgentOptions): Agent {
       name,
       unit,
       { everyMs: lookEveryMs, calmEveryMs: isSynchronous(topology, name) ? calmEveryMs : lookEveryMs },
-      controller.tell,
+      (event) => controller.tell(withRemarks(event, singletons.remarksOn(name))),
       runtime,
     );
     loops.set(name, loop);
@@ -350,6 +354,12 @@ export function startAgent(options: AgentOptions): Agent {
       await Promise.allSettled([watching, probing, runtime.idle()]);
     },
   };
+}
+
+/** Adds remarks to an inspection. They reach the status of every region through the agent's record. */
+function withRemarks(event: AgentEventBody, more: readonly Remark[]): AgentEventBody {
+  if (event.kind !== "member-inspected" || more.length === 0) return event;
+  return { ...event, seen: { ...event.seen, remarks: [...(event.seen.remarks ?? []), ...more] } };
 }
 
 function sayRival(rival: Exclude<Rival, null>, region: RegionName): string {

@@ -12,6 +12,7 @@ import {
   type Endpoint,
   type Member,
   type Topology,
+  tcpRoutesAt,
   tendsZone,
 } from "../core/model/topology.ts";
 import { edgesTendedIn, votersOf } from "../core/model/voters.ts";
@@ -50,6 +51,7 @@ export function hostsOf({ regions, dataStores, services, edges, store }: Topolog
   const addresses = [
     ...regions.flatMap(({ agent }) => agent ?? []),
     ...dataStores.flatMap(({ members }) => members.flatMap(({ address, gate }) => [address, gate])),
+    ...dataStores.flatMap(({ tcpRoutes = [] }) => tcpRoutes.flatMap(({ targets }) => Object.values(targets))),
     ...edges.flatMap(({ http, admin, tcp, tcpReads = {} }) => [
       ...(http ? [http] : []),
       admin,
@@ -258,7 +260,9 @@ function sqlOf(topology: Topology, edge: Edge): object {
         target: member.address,
       })),
   );
-  return { tcp, tcpReads: readsOf(topology, edge), gates };
+  const routes = tcpRoutesAt(topology, name);
+  // An older edge refuses a field that it does not know, and JSON leaves out what is undefined.
+  return { tcp, tcpReads: readsOf(topology, edge), gates, tcpRoutes: routes.length > 0 ? routes : undefined };
 }
 
 /** Members in its own region first, then in the order of preference. */

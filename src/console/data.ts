@@ -93,7 +93,7 @@ function Member(props: {
   return html`<tr>
     <th><${Mark} tone=${isHeard ? toneOf(member, store) : "quiet"} /> ${name}<br /><span class="quiet">${region}</span></th>
     <td>${!isHeard && member.state !== "unknown" ? `was ${member.state}` : role === "primary" ? html`<b>primary</b>` : member === store.walCopy ? `gets ${streaming ? "" : "no "}WAL` : streaming ? "standby, streaming" : member.state}
-      ${remarks.map(({ text }) => html`<br /><span class="warn-text">${text}</span>`)}</td>
+      ${remarks.map(({ params, text }) => html`<br /><span class=${params.variant === "healthy" ? "" : "warn-text"}>${text}</span>`)}</td>
     <td class="n" data-name=${behind && "behind"}>${behind}${replayLagMs > 1_000 && html`<br /><span class="quiet">replay ${describeSpan(replayLagMs)}</span>`}</td>
     <td class="n" data-name=${freePercent === null ? null : "disk free"}>${freePercent === null ? "" : `${freePercent} %`}</td>
     <td class="act">${

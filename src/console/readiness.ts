@@ -23,7 +23,7 @@ function markOf({ grade, text }: Forecast): VNode {
 export function Readiness(): VNode | null {
   const { answer, problem } = useAnswer<ReadinessView>("/v1/readiness");
   if (answer === null) return null;
-  const { grade, forecasts, findings, assumptions, standbys } = answer;
+  const { grade, forecasts, findings, assumptions, standbys, unprotected = [] } = answer;
   return html`<${Card} title="Are you ready?">
     <p class="lead"><${Mark} tone=${tones[grade]} title=${grade} /> ${gradeText(answer)}</p>
     ${problem && html`<p class="bad" role="alert">This is what the agent said last: ${problem}</p>`}
@@ -37,6 +37,10 @@ export function Readiness(): VNode | null {
           html`<li key=${key}><${Mark} tone=${tones[own]} title=${own} /><div class="cause">${text}
             ${advice.startsWith("holdfast ") ? html`<br /><${Command} line=${advice} />` : advice && html`<br />${advice}`}</div></li>`,
       )}</ul>`
+    }
+    ${
+      unprotected.length > 0 &&
+      html`<p class="quiet">Not protected, and not checked: ${unprotected.map(({ text }) => text).join("; ")}.</p>`
     }
     <details class="more"><summary>Assumptions, growth and standby modes</summary>
       <ul class="conditions">${assumptions.map(

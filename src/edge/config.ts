@@ -102,6 +102,17 @@ const edgeConfig = z.strictObject({
       }),
     )
     .default({}),
+  /** Listeners that pass bytes to the target in the region of a data store's primary. */
+  tcpRoutes: z
+    .array(
+      z.strictObject({
+        name: z.string().min(1),
+        dataStore: z.string().min(1),
+        listen: address,
+        targets: z.record(z.string(), address),
+      }),
+    )
+    .default([]),
   gates: z
     .array(
       z.strictObject({

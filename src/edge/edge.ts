@@ -23,9 +23,10 @@ import { type GateConfig, MemberGate } from "./sql/gate/gate.ts";
 import { MemberGates } from "./sql/gate/member-gates.ts";
 import { TableHolder } from "./table/table-holder.ts";
 import { Trust } from "./table/trust.ts";
+import { TcpRoutes } from "./tcp-routes/tcp-routes.ts";
 import { LogSink } from "./telemetry/log-sink.ts";
 import { Metrics } from "./telemetry/metrics.ts";
-import { announce } from "./telemetry/own-log.ts";
+import { announce, complain } from "./telemetry/own-log.ts";
 
 export interface RunningEdge extends ServingAddresses {
   readonly admin: Address;
@@ -84,6 +85,12 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
     return gate;
   });
 
+  const routes = new TcpRoutes(
+    config.tcpHoldMaxMs,
+    metrics,
+    (member) => gates.byMember.get(member)?.writers.verdict() === "cut",
+  );
+
   const epochs = new Map<string, number>();
   /** With the ids of the change of primary, which the logs and spans of agents have too. */
   const tellWriters = ({ stores }: RoutingTable): void => {
@@ -103,6 +110,7 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
     tellWriters(table);
     // Sessions to the old writer end before any request reaches the new one (SAFE-4).
     for (const gate of gates.byMember.values()) tellGate(gate, table);
+    routes.follow(table);
     front.follow(table, bytes);
     relay.follow(table);
     names?.follow(table);
@@ -117,8 +125,12 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
   const live =
     file === null
       ? null
-      : new LiveConfig(file, started, async ({ tcp, tcpReads, gates: wanted }) => {
-          const troubles = [await front.changeSql({ tcp, tcpReads }), ...(await gates.change(wanted))];
+      : new LiveConfig(file, started, async ({ tcp, tcpReads, tcpRoutes, gates: wanted }) => {
+          const troubles = [
+            await front.changeSql({ tcp, tcpReads }),
+            ...(await gates.change(wanted)),
+            ...(await routes.change(tcpRoutes)),
+          ];
           return troubles.filter((trouble) => trouble !== "").join("; ");
         });
 
@@ -189,6 +201,7 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
     live?.close();
     await orders.close();
     await exporter?.close(metricsEndWithinMs);
+    routes.close();
     await front.close();
     sqlTls?.close();
     await lines?.end(logEndsWithinMs);
@@ -206,6 +219,8 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
       ...(names && { dns: await names.listen() }),
       gates: await gates.listen(),
     };
+    // A route whose port is taken must not cost the region its gates. With a file, the edge tries again every second.
+    for (const trouble of await routes.change(config.tcpRoutes)) complain(trouble);
     live?.start();
     void orders.start();
     return { ...addresses, reload, close };

@@ -8,7 +8,7 @@ import { type EdgeConfig, readConfig } from "./config.ts";
 import { announce } from "./telemetry/own-log.ts";
 
 /** Taken without a restart. */
-const liveFields = ["tcp", "tcpReads", "gates"] as const satisfies readonly (keyof EdgeConfig)[];
+const liveFields = ["tcp", "tcpReads", "tcpRoutes", "gates"] as const satisfies readonly (keyof EdgeConfig)[];
 export type LiveFields = Pick<EdgeConfig, (typeof liveFields)[number]>;
 
 const lookEveryMs = 1000;

@@ -1,5 +1,5 @@
 /**
- * The fencer: a small process beside the PostgreSQL members of a region. It kills a member with all its processes if the
+ * The fencer: a small process beside the PostgreSQL members of a region. It kills a member with all its processes and singletons if the
  * agent's keepalives stop, and works while the agent is stopped, frozen or dead.
  *
  *     node src/fencer/main.ts --config FILE.json
@@ -14,6 +14,7 @@ import { HoldfastError } from "../core/model/error-code.ts";
 import { version } from "../core/model/version.ts";
 import { monotonicNow } from "../host/monotonic.ts";
 import { comeFirst } from "../host/priority.ts";
+import { findSingletons, killSingletons } from "../host/singleton-processes.ts";
 import { type FencerConfig, readFencerFile } from "./config.ts";
 import { createLog } from "./log.ts";
 import { MemberFencer } from "./member-fencer.ts";
@@ -80,7 +81,14 @@ async function guardMember(config: FencerConfig, boot: string): Promise<Guarded>
   const fencer = new MemberFencer(
     {
       now: monotonicNow,
-      end: async (signal) => (await endTree(config, signal)).ended,
+      async end(signal) {
+        // At the same time, so that a process that hangs in its disk does not keep the others alive.
+        const [tree, singletons] = await Promise.all([
+          endTree(config, signal),
+          killSingletons(config.dataDir, signal),
+        ]);
+        return tree.ended + singletons;
+      },
       memory,
       log: createLog(config),
       boot,
@@ -89,7 +97,9 @@ async function guardMember(config: FencerConfig, boot: string): Promise<Guarded>
     kept,
     config.graceMs,
   );
-  return { fencer, socket: await openSocket(config.socket, fencer) };
+  const seesSingleton = (name: string) =>
+    findSingletons(config.dataDir).some(({ singleton }) => singleton === name);
+  return { fencer, socket: await openSocket(config.socket, fencer, seesSingleton) };
 }
 
 /** Combines the members for the watchdog, which restarts the host if one of them cannot be killed. */

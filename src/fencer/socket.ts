@@ -4,6 +4,7 @@ import { connect, createServer, type Server, type Socket } from "node:net";
 import { dirname, join } from "node:path";
 import { type FencerReply, lineBytesMax, parseQuestion } from "../adapters/fencer/wire.ts";
 import { HoldfastError } from "../core/model/error-code.ts";
+import { fencerReads } from "../core/model/formats.ts";
 import { version } from "../core/model/version.ts";
 import type { Answer, MemberFencer } from "./member-fencer.ts";
 
@@ -19,13 +20,14 @@ export async function refuseASecond(path: string): Promise<void> {
 export async function openSocket(
   path: string,
   fencer: MemberFencer,
+  seesSingleton: (name: string) => boolean,
 ): Promise<{ close: () => Promise<void> }> {
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
   const sockets = new Set<Socket>();
   const server = createServer((socket) => {
     sockets.add(socket);
     socket.on("close", () => sockets.delete(socket));
-    serve(socket, fencer);
+    serve(socket, { fencer, seesSingleton });
   });
   server.maxConnections = connectionsMax;
   // Binds a temporary name and links it: of two fencers that start together, only one gets the final name.
@@ -105,7 +107,12 @@ function alreadyRunning(path: string): HoldfastError {
   );
 }
 
-function serve(socket: Socket, fencer: MemberFencer): void {
+interface Guard {
+  readonly fencer: MemberFencer;
+  readonly seesSingleton: (name: string) => boolean;
+}
+
+function serve(socket: Socket, guard: Guard): void {
   let rest = "";
   socket.setEncoding("utf8");
   socket.on("error", () => socket.destroy());
@@ -114,36 +121,52 @@ function serve(socket: Socket, fencer: MemberFencer): void {
     for (let end = rest.indexOf("\n"); 0 <= end; end = rest.indexOf("\n")) {
       const line = rest.slice(0, end);
       rest = rest.slice(end + 1);
-      void answer(line, socket, fencer);
+      void answer(line, socket, guard);
     }
     if (lineBytesMax < rest.length) socket.destroy();
   });
 }
 
-async function answer(line: string, socket: Socket, fencer: MemberFencer): Promise<void> {
+async function answer(line: string, socket: Socket, guard: Guard): Promise<void> {
   const question = parseQuestion(line);
   if (question === null) {
     socket.destroy();
     return;
   }
-  const { done, because } = await answerOf(question, fencer);
+  const { done, because } = await answerOf(question, guard);
   // Disconnects a client that does not read its answers.
   if (waitingBytesMax < socket.writableLength) socket.destroy();
   if (socket.destroyed) return;
-  const { firedEpoch: burntEpoch, ...rest } = fencer.state();
-  const reply: FencerReply = { id: question.id, done, because, version, state: { ...rest, burntEpoch } };
+  const { firedEpoch: burntEpoch, ...rest } = guard.fencer.state();
+  const reply: FencerReply = {
+    id: question.id,
+    done,
+    because,
+    version,
+    reads: fencerReads,
+    state: { ...rest, burntEpoch },
+  };
   socket.write(`${JSON.stringify(reply)}\n`);
 }
 
 async function answerOf(
   question: NonNullable<ReturnType<typeof parseQuestion>>,
-  fencer: MemberFencer,
+  { fencer, seesSingleton }: Guard,
 ): Promise<Answer> {
   switch (question.ask) {
     case "pet": // The word for a keepalive on the wire, since 0.1.0.
       return fencer.keepAlive(question);
     case "disarm":
       return fencer.disarm(question);
+    case "guards": {
+      const isSeen = seesSingleton(question.name);
+      const { armed, epoch } = fencer.state();
+      if (!armed || epoch !== question.epoch)
+        return { done: false, because: `the fencer is not armed for epoch ${question.epoch}` };
+      const because =
+        "the fencer cannot see its process: run the fencer as the same user as the agent, in the same PID namespace";
+      return { done: isSeen, because: isSeen ? "" : because };
+    }
     case "state":
       return { done: true, because: "" };
     case "unknown":

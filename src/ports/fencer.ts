@@ -5,6 +5,8 @@ import type { InstantMs, SpanMs } from "../core/model/time.ts";
 export interface FencerState {
   /** Version of Holdfast. */
   readonly version: string;
+  /** Its capabilities (`core/model/formats.ts`). */
+  readonly reads: readonly string[];
   readonly armed: boolean;
   readonly epoch: Epoch;
   readonly deadline: InstantMs;
@@ -20,6 +22,8 @@ export interface Fencer {
   keepAlive(request: { readonly epoch: Epoch; readonly deadline: InstantMs }): Promise<boolean>;
   /** Disarms the fencer, for a member without a lease. Refused for a lower epoch than the armed one. */
   disarm(request: { readonly epoch: Epoch }): Promise<boolean>;
+  /** Why the fencer would not kill the existing process of this singleton at the deadline of this epoch; empty: it would (SINGLETON-1). */
+  whyUnguarded(request: { readonly epoch: Epoch; readonly name: string }): Promise<string>;
   state(timeoutMs: SpanMs): Promise<FencerState>;
   close(): Promise<void>;
 }

@@ -52,13 +52,21 @@ export class FencerClient implements Fencer {
     return reply.done;
   }
 
+  async whyUnguarded(request: { readonly epoch: Epoch; readonly name: string }): Promise<string> {
+    const { version, reads } = await this.state(this.#timeoutMs);
+    if (!reads.includes("singletons"))
+      return `the fencer has version ${version}, which does not kill singletons: upgrade and restart it while its member is a standby`;
+    return (await this.#ask({ ask: "guards", ...request }, this.#timeoutMs)).because;
+  }
+
   async state(timeoutMs: SpanMs): Promise<FencerState> {
-    const { state, version = firstVersion } = await this.#ask({ ask: "state" }, timeoutMs);
+    const { state, version = firstVersion, reads = [] } = await this.#ask({ ask: "state" }, timeoutMs);
     const { burntEpoch: firedEpoch, ...known } = state;
     return {
       ...known,
       firedEpoch,
       version,
+      reads,
       deadline: state.deadline ?? (state.armed ? NEVER : Number.NEGATIVE_INFINITY),
     };
   }

@@ -6,6 +6,8 @@
 export type FencerQuestion =
   | { readonly id: number; readonly ask: "pet"; readonly epoch: number; readonly deadline: number }
   | { readonly id: number; readonly ask: "disarm"; readonly epoch: number }
+  /** Whether the fencer is armed for the epoch and sees the singleton. Only for a fencer that lists `singletons` in `reads`. */
+  | { readonly id: number; readonly ask: "guards"; readonly epoch: number; readonly name: string }
   | { readonly id: number; readonly ask: "state" };
 
 /** A request that only a newer version knows; the fencer answers with a refusal and keeps the connection. */
@@ -22,6 +24,8 @@ export interface FencerReply {
   readonly because: string;
   /** Version of Holdfast. Absent: 0.1.0. */
   readonly version?: string;
+  /** Its capabilities (`core/model/formats.ts`). Absent: before 0.4.0. */
+  readonly reads?: readonly string[];
   /** State of the fencer after the request. */
   readonly state: {
     readonly armed: boolean;
@@ -46,9 +50,10 @@ export function parseQuestion(line: string): FencerQuestion | UnknownQuestion | 
     return null;
   }
   if (typeof value !== "object" || value === null) return null;
-  const { id, ask, epoch, deadline } = value as Record<string, unknown>;
+  const { id, ask, epoch, deadline, name } = value as Record<string, unknown>;
   if (!isCount(id)) return null;
   if (ask === "state") return { id, ask };
+  if (ask === "guards") return isCount(epoch) && typeof name === "string" ? { id, ask, epoch, name } : null;
   if (typeof ask === "string" && ask !== "pet" && ask !== "disarm") return { id, ask: "unknown" };
   if (!isCount(epoch)) return null;
   if (ask === "disarm") return { id, ask, epoch };

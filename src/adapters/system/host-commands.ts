@@ -1,5 +1,5 @@
 /**
- * Commands that plans may run on this host: each has a name in a file that only its owner can change, and none runs as root.
+ * Commands that plans, hooks and singletons may run on this host: each has a name in a file that only its owner can change, and none runs as root.
  *
  * ```yaml
  * stop-import:
@@ -25,7 +25,7 @@ const commandsFile = z.record(
   }),
 );
 
-interface Allowed {
+export interface AllowedCommand {
   readonly program: string;
   readonly args: readonly string[];
   /** null: the agent's own. */
@@ -40,18 +40,18 @@ const endWithinMs = 5000;
 export function openHostCommands(file: string): HostCommands {
   return {
     whyNot(name) {
-      const found = find(file, name);
+      const found = findCommand(file, name);
       return typeof found === "string" ? found : "";
     },
     run: async (name, told, signal) => {
-      const found = find(file, name);
+      const found = findCommand(file, name);
       return typeof found === "string" ? { kind: "failed", because: found } : await run(found, told, signal);
     },
   };
 }
 
 /** A sentence: why it is not allowed. */
-function find(file: string, name: string): Allowed | string {
+export function findCommand(file: string, name: string): AllowedCommand | string {
   try {
     const text = readTextIfAny(file);
     if (text === null) return `this host allows no commands: there is no ${file}`;
@@ -85,26 +85,33 @@ function accountFor(wanted: string | undefined, own: number): Account | null | s
   return own === 0 ? account : null;
 }
 
-function run(
-  { program, args, account }: Allowed,
-  told: Readonly<Record<string, string>>,
-  signal: AbortSignal,
-): Promise<CommandOutcome> {
+/** The user, directory and environment of a command. `told`: of its environment, `key` as HOLDFAST_KEY. */
+export function spawnOptions({ account }: AllowedCommand, told: Readonly<Record<string, string>>) {
   const variables = Object.fromEntries(
     Object.entries(told).map(([name, value]) => [`HOLDFAST_${name.toUpperCase()}`, value]),
   );
+  return {
+    cwd: "/",
+    // A session of its own, which can be killed as a whole.
+    detached: true,
+    env: {
+      PATH: "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
+      LANG: "C.UTF-8",
+      ...variables,
+    },
+    ...(account && { uid: account.uid, gid: account.gid }),
+  };
+}
+
+function run(
+  command: AllowedCommand,
+  told: Readonly<Record<string, string>>,
+  signal: AbortSignal,
+): Promise<CommandOutcome> {
   return new Promise((resolve) => {
-    const child = spawn(program, args, {
-      cwd: "/",
-      // A group of its own, which can be ended as a whole.
-      detached: true,
+    const child = spawn(command.program, command.args, {
+      ...spawnOptions(command, told),
       stdio: ["ignore", "pipe", "pipe"],
-      env: {
-        PATH: "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
-        LANG: "C.UTF-8",
-        ...variables,
-      },
-      ...(account && { uid: account.uid, gid: account.gid }),
     });
     let said = "";
     const hear = (part: Buffer) => {

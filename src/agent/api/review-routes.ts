@@ -195,6 +195,10 @@ export const readinessAnswer = z.looseObject({
       }),
     )
     .describe("what each region is ready for"),
+  unprotected: z
+    .array(z.looseObject({ key: text, text, advice: text }))
+    .optional()
+    .describe("state that Holdfast neither replicates nor observes, and that no grade covers"),
   basis: z
     .looseObject({ version: text, topology: text, peakRps: z.number(), bytes: z.number() })
     .describe(

@@ -148,7 +148,7 @@ export function neighboursRound(
     if (planes.ahead() > 0) tell({ kind: "table-applied", generation: planes.ahead() });
     for (const [name, { fencer }] of members) {
       const state = await fencer.state(250).catch(() => null);
-      if (state) fencers[`fencer ${name}`] = { version: state.version, reads: [] };
+      if (state) fencers[`fencer ${name}`] = { version: state.version, reads: state.reads };
     }
     const spoken = Object.entries(planes.spoken()).map(([name, speaks]) => {
       const fields = awaits[name.replace(/^edge /, "")];

@@ -7,6 +7,7 @@ import { nearestEntrance } from "../../core/model/journey.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import type { AgentParts, MemberParts } from "../parts.ts";
 import type { Readers } from "../readers.ts";
+import type { Supervisor } from "../singletons/supervisor.ts";
 import { graceMs, inTime, runOp } from "./member-op.ts";
 import { createStoreWrites } from "./store-writes.ts";
 
@@ -28,6 +29,7 @@ export interface PerformerOptions {
   readonly topology: Topology;
   readonly self: string;
   readonly readers: Pick<Readers, "end">;
+  readonly singletons: ReadonlyMap<MemberName, Pick<Supervisor, "stop" | "kill">>;
   readonly tell: (event: AgentEventBody) => void;
   /** Called when an operation has changed a member, so that it is inspected at once. */
   readonly lookAt: (member: MemberName) => void;
@@ -36,7 +38,7 @@ export interface PerformerOptions {
 }
 
 export function createPerformer(options: PerformerOptions): Performer {
-  const { parts, topology, self, readers, tell, lookAt } = options;
+  const { parts, topology, self, readers, singletons, tell, lookAt } = options;
   const stopping = new AbortController();
   const underWay = new Set<Promise<unknown>>();
   const answers = new Map<number, (answer: { promised: boolean; because: string }) => void>();
@@ -61,6 +63,23 @@ export function createPerformer(options: PerformerOptions): Performer {
     parts.clock.timeout(timeoutMs, stopping.signal, ...others);
 
   const { swap, reply, publish } = createStoreWrites(parts, tell, within, options.onReplaced);
+
+  /** SINGLETON-2: an operation after which the lease is vacated succeeds only when the member's singletons are gone too. */
+  const runWithSingletons = async (
+    unit: MemberParts,
+    name: MemberName,
+    op: MemberOp,
+    signal: AbortSignal,
+  ) => {
+    const supervisor = singletons.get(name);
+    // Before writes are held, so that a worker can finish its job.
+    if (op.kind === "prepare-stop") await supervisor?.stop();
+    const [outcome] = await Promise.all([
+      runOp(parts, unit, name, op, signal, (text) => parts.log("info", text, { member: name })),
+      op.kind === "end" || op.kind === "stop-in-order" ? supervisor?.kill(signal) : undefined,
+    ]);
+    return outcome;
+  };
 
   const member = async (id: number, name: MemberName, op: MemberOp, timeoutMs: number) => {
     const unit = parts.members.get(name);
@@ -96,9 +115,7 @@ export function createPerformer(options: PerformerOptions): Performer {
         else
           outcome = await inTime(
             parts.clock,
-            runOp(parts, unit, name, op, within(timeoutMs, lane.signal), (text) =>
-              parts.log("info", text, { member: name }),
-            ),
+            runWithSingletons(unit, name, op, within(timeoutMs, lane.signal)),
             op,
             timeoutMs + graceMs,
             lane.signal,
@@ -223,6 +240,7 @@ export function createPerformer(options: PerformerOptions): Performer {
         return guard("fencer", command.member, async (unit) => {
           armed.delete(command.member);
           disarmed.delete(command.member);
+          await singletons.get(command.member)?.kill(within(fencerAnswersWithinMs)); // SINGLETON-2
           if (await unit.fencer.disarm({ epoch: command.epoch })) disarmed.add(command.member);
         });
       case "gate":

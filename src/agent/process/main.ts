@@ -10,6 +10,7 @@ import {
   findLacks,
   lackingFolders,
   lackingKeys,
+  openHostCommands,
   SecretsFolder,
   sealOf,
   systemClock,
@@ -72,6 +73,15 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
       : [
           `${region} was a witness, and a member needs the passwords: copy postgres.json, roles.json and passwords.key into ${secrets.folder} from a host with a database`,
         ];
+  const lackingCommands = ({ dataStores }: Topology) =>
+    dataStores
+      .filter(({ members }) => members.some((member) => member.region === region))
+      .flatMap(({ singletons = [], onRoleChange = [] }) => [
+        ...singletons.map(({ name }) => name),
+        ...onRoleChange,
+      ])
+      .map((name) => [name, openHostCommands(options.commandsFile).whyNot(name)])
+      .flatMap(([name, because]) => (because ? [`${region} cannot run ${name}: ${because}`] : []));
   const [unfit] = lackingPasswords(inForce.topology);
   if (unfit !== undefined) throw new HoldfastError("HOLDFAST_SECRET_INVALID", unfit);
   const trust = await AgentTrust.open(inForce.topology, region, secrets, log);
@@ -105,7 +115,10 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
         settings: options.pgSettings,
       });
       const ofArchives = [...(await lackingFolders(next, region)), ...lackingKeys(next, region)];
-      return { refused: [...refused, ...lackingPasswords(next)], missing: [...missing, ...ofArchives] };
+      return {
+        refused: [...refused, ...lackingPasswords(next)],
+        missing: [...missing, ...ofArchives, ...lackingCommands(next)],
+      };
     },
     healthProblems: () => life.agent.healthProblems,
     runningSteps: () => life.agent.planning.runs?.runningSteps() ?? "",

@@ -13,6 +13,7 @@ import type { AgentTrust } from "./trust.ts";
 const noFencer: Fencer = {
   keepAlive: () => Promise.resolve(true),
   disarm: () => Promise.resolve(true),
+  whyUnguarded: () => Promise.resolve("a copy of the WAL has no fencer"),
   state: () => Promise.reject(new Error("a copy of the WAL has no fencer")),
   close: () => Promise.resolve(),
 };

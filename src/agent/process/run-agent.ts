@@ -1,5 +1,5 @@
 /** Assembles an agent for one topology: the adapter for each port, and the order in which all parts start and stop. */
-
+import { join } from "node:path";
 import {
   digest,
   type FileJournal,
@@ -9,6 +9,7 @@ import {
   openChannel,
   openHostCommands,
   openPlace,
+  openSingletons,
   openStore,
   PeersClient,
   type SecretsFolder,
@@ -56,7 +57,7 @@ export interface RunAgentOptions {
   readonly region: string;
   readonly stateDir: string;
   readonly secretsDir: string;
-  /** Commands that plans may run here. */
+  /** Commands that plans, hooks and singletons may run here. */
   readonly commandsFile: string;
   readonly pgBin: string | undefined;
   readonly pgUser: string | undefined;
@@ -135,6 +136,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
     : null;
   const alarmLinks = createAlarmLinks(topology.name, () => secrets.tokens);
   const channels = new Map((topology.notifiers ?? []).map(({ name, to }) => [name, openChannel(to)]));
+  const commands = openHostCommands(options.commandsFile);
   const parts: AgentParts = {
     ...(spans && { spans: (span) => spans.push(span) }),
     clock: systemClock,
@@ -158,10 +160,19 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
     awaiting: () => awaitedByEdges({ topology, region, stateDir: options.stateDir }),
     plans: {
       keep: (view, pages) => keepPlans(options.stateDir, view, pages),
-      commands: openHostCommands(options.commandsFile),
+      commands,
       seal: sealOf(secrets),
       note: people.access.note,
       marks: openRunMarks(options.stateDir),
+    },
+    singletons: {
+      commands,
+      of: ({ dataDir }) =>
+        openSingletons({
+          commandsFile: options.commandsFile,
+          directory: join(options.stateDir, "singletons"),
+          dataDir,
+        }),
     },
     journal,
     secrets,

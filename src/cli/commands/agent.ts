@@ -38,7 +38,10 @@ export function register(program: Command): void {
       ),
     )
     .addOption(
-      new Option("--commands <file>", "commands that plans may run on this host, by name")
+      new Option(
+        "--commands <file>",
+        "commands that plans, hooks and singletons may run on this host, by name",
+      )
         .env("HOLDFAST_COMMANDS")
         .argParser(fromHere)
         .default("/etc/holdfast/commands.yaml"),

@@ -86,6 +86,10 @@ function readinessText(view: ReadinessView, since: Since, paint: Paint): string 
         ? `${"".padEnd(9)} ${text}`
         : `${paint(inks[grade], grade.padEnd(9))} ${text}`,
     ),
+    ...section(
+      "Not protected, and not checked",
+      (view.unprotected ?? []).map(({ text, advice }) => `${text}: ${advice}`),
+    ),
     ...section("Taken for granted", assumptionLines(assumptions)),
     ...section(
       "What regions are ready for",

@@ -65,8 +65,8 @@ function memberRow(
     notes: [
       ...replayLag(member),
       ...(behind.length > 0 ? [`has the writes of ${behind.join(", ")}`] : []),
-      ...memberDiagnostics(member).map(({ severity, text }) =>
-        paint(severity === "error" ? "red" : "yellow", text),
+      ...memberDiagnostics(member).map(({ severity, text, params }) =>
+        params.variant === "healthy" ? text : paint(severity === "error" ? "red" : "yellow", text),
       ),
     ],
   };

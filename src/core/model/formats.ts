@@ -30,13 +30,23 @@ export const formats = {
   archives: "agents take turns at archiving, and tell one another how far they are",
   instances: "an endpoint may have several instances, discovered or private ones, and speak HTTP/2",
   faults: "agents and edges inject the fault of a live drill, and every agent stops it in time",
+  singletons: "a topology may have singletons, role-change hooks and TCP routes",
 } as const;
 
 /** Forms that edges read too: an agent says that it reads one when each edge does to which it hands tables. */
-const ofTables: ReadonlySet<string> = new Set<FormatName>(["open-tables", "versions", "faults", "instances"]);
+const ofTables: ReadonlySet<string> = new Set<FormatName>([
+  "open-tables",
+  "versions",
+  "faults",
+  "instances",
+  "singletons",
+]);
 
 /** Forms that need fencers of a later version than 0.1.0, which refuse a longer lease than they were started with. */
 const ofFencers: ReadonlySet<string> = new Set<FormatName>(["topologies"]);
+
+/** Forms that every fencer of the host must list. */
+export const fencerReads: readonly FormatName[] = ["singletons"];
 
 /** Said of a host, not of a version: only while its agent and its edges have certificates. */
 const ofHosts: ReadonlySet<string> = new Set<FormatName>(["encrypted"]);
@@ -76,7 +86,9 @@ export function toldOfVersions(
   const isEarly = Object.entries(neighbours).some(
     ([name, { version }]) => name.startsWith("fencer ") && version === firstVersion,
   );
+  const fencers = Object.entries(neighbours).filter(([name]) => name.startsWith("fencer "));
   const isRead = (name: string) =>
+    (!fencerReads.some((one) => one === name) || fencers.every(([, { reads }]) => reads.includes(name))) &&
     (!ofHosts.has(name) || neighbours[ownCertificates]?.reads.includes(name) === true) &&
     ((!ofTables.has(name) && !ofHosts.has(name)) ||
       edges.every((edge) => neighbours[`edge ${edge}`]?.reads.includes(name) === true)) &&

@@ -131,12 +131,41 @@ export interface DataStore extends PostgresWishes {
   readonly archive?: ArchivePolicy;
   /** Absent: none. */
   readonly walCopy?: WalCopy;
+  /** Commands that run only on the host of the primary. Absent: none. */
+  readonly singletons?: readonly Singleton[];
+  /** Commands that each member's host runs when the primary changes. Absent: none. */
+  readonly onRoleChange?: readonly string[];
+  /** Absent: none. */
+  readonly tcpRoutes?: readonly TcpRoute[];
   /** By name: what plans ask of its data at their end. Absent: nothing. */
   readonly checks?: Readonly<Record<string, DataCheck>>;
   /** It is one region's part of a data store that every region writes. Absent: one member at a time writes. */
   readonly shared?: SharedPart;
   /** In the order of preference; the first is made the first primary. */
   readonly members: readonly Member[];
+}
+
+export interface Singleton {
+  /** Of the command in the allow list of each host. */
+  readonly name: string;
+  /** Between SIGTERM and SIGKILL in a planned stop. */
+  readonly stopTimeoutMs: SpanMs;
+}
+
+/** Listeners at edges that lead to a server in the region of the primary. */
+export interface TcpRoute {
+  readonly name: string;
+  readonly listen: Readonly<Record<EdgeName, Address>>;
+  readonly targets: Readonly<Record<RegionName, Address>>;
+}
+
+/** The TCP routes for which an edge listens. */
+export function tcpRoutesAt({ dataStores }: Pick<Topology, "dataStores">, edge: EdgeName) {
+  return dataStores.flatMap(({ name: dataStore, tcpRoutes = [] }) =>
+    tcpRoutes.flatMap(({ name, listen, targets }) =>
+      Object.hasOwn(listen, edge) ? [{ name, dataStore, listen: listen[edge] as Address, targets }] : [],
+    ),
+  );
 }
 
 /** Keeps the newest WAL in a region without a member, and counts among those that commits wait for. It never leads. */

@@ -18,6 +18,7 @@ import { conditionsOf } from "./conditions.ts";
 import { extentsOf, peakDemand } from "./demand.ts";
 import { changesOf, type ForecastFacts, grayFailures, isLed, lossOf, outsideLosses } from "./forecasts.ts";
 import { type StandbyFacts, standbysOf } from "./standbys.ts";
+import { unprotectedIn } from "./unprotected.ts";
 import { isHurting } from "./verdict.ts";
 
 export interface ReadinessFacts extends Omit<ForecastFacts & AssumedFacts & StandbyFacts, "extents"> {
@@ -66,6 +67,7 @@ export function readinessOf(given: ReadinessFacts): ReadinessView {
     findings: [...ordered(wrong), ...ordered(found)].map(readinessJson),
     assumptions,
     standbys: standbys.map(({ standby }) => standby),
+    unprotected: unprotectedIn(topology),
     basis: {
       ...{ version, topology: topology.digest },
       ...{ peakRps: peakDemand(facts.demand, now), bytes: facts.extents.at(-1)?.bytes ?? 0 },

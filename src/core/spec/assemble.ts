@@ -19,6 +19,7 @@ import { assembleArchive } from "./fields/archive.ts";
 import { assembleDnsZone } from "./fields/dns-zone.ts";
 import { assembleServing } from "./fields/edge.ts";
 import { assembleEndpoints } from "./fields/endpoints.ts";
+import { assembleFollowPrimary } from "./fields/follow-primary.ts";
 import { assembleNotifier } from "./fields/notification.ts";
 import { assemblePostgres } from "./fields/postgres.ts";
 import { assembleTraffic } from "./fields/traffic.ts";
@@ -116,6 +117,9 @@ function dataStore(
     archive,
     walCopy,
     checks,
+    singletons,
+    onRoleChange,
+    tcpRoutes,
     members,
     writes,
     tables,
@@ -152,6 +156,7 @@ function dataStore(
       },
     }),
     ...(checks && Object.keys(checks).length > 0 && { checks }),
+    ...assembleFollowPrimary({ singletons, onRoleChange, tcpRoutes }),
     ...assemblePostgres(postgres),
     members: members.map(({ standbyOf, ...member }) => ({
       ...member,

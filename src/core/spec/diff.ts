@@ -151,6 +151,10 @@ function beware(kind: Change["kind"], steps: Steps, before: string | null, after
     return "nothing is archived from then on; what its places have stays there";
   if (room === "dataStores" && part === "archive" && kind !== "added")
     return "what a former place has stays there, and a new one begins with a base backup";
+  if (room === "dataStores" && (part === "singletons" || part === "onRoleChange") && kind !== "removed")
+    return "hosts run these commands as their /etc/holdfast/commands.yaml defines them";
+  if (room === "dataStores" && part === "tcpRoutes" && kind !== "added")
+    return "edges close the connections whose listener or target changes";
   if (room === "dataStores" && (part === "settings" || part === "preload"))
     return 'settings that need a restart of PostgreSQL wait for "holdfast restart"; for a raised limit such as max_connections, standbys restart by themselves';
   if (room === "dataStores" && (part === "roles" || part === "databases") && onlyWhenMade.has(field ?? ""))

@@ -16,6 +16,7 @@ import { sharedFields } from "./fields/active-active.ts";
 import { archiveKind } from "./fields/archive.ts";
 import { dnsZoneKind } from "./fields/dns-zone.ts";
 import { servingFields } from "./fields/edge.ts";
+import { followPrimaryFields } from "./fields/follow-primary.ts";
 import { notificationKind, url } from "./fields/notification.ts";
 import { postgresFields } from "./fields/postgres.ts";
 import { serviceKind } from "./fields/service.ts";
@@ -290,6 +291,7 @@ const dataStoreKind = object({
     "Keeps the newest WAL in one more region. With two members, commits then still wait for a second copy of the WAL while one member is down. Absent: none.",
   ),
   checks: dataChecks,
+  ...followPrimaryFields,
   ...sharedFields,
   ...postgresFields,
   members: required(

@@ -2,7 +2,7 @@
 
 import type { MemberName, RegionName } from "../model/id.ts";
 import { describeSpan } from "../model/primitives/describe.ts";
-import { type Edge, type Topology, tendsZone } from "../model/topology.ts";
+import { type Edge, type Topology, tcpRoutesAt, tendsZone } from "../model/topology.ts";
 import { votersOf } from "../model/voters.ts";
 import { lint } from "./analysis/lint.ts";
 import { assumptionsFor, recoveryFrom } from "./analysis/recovery.ts";
@@ -183,7 +183,7 @@ function edgePart(topology: Topology, { tcp, tcpReads = {}, ...edge }: Edge): un
   const hasAgent = hasGates && votersOf(topology).includes(edge.region);
   return {
     edge,
-    ...(!hasAgent && { tcp, tcpReads, gates, copies }),
+    ...(!hasAgent && { tcp, tcpReads, gates, copies, routes: tcpRoutesAt(topology, edge.name) }),
     zones,
     ...(zones.length > 0 && { others: topology.edges.map(({ name, http, tls }) => ({ name, http, tls })) }),
   };

@@ -54,6 +54,12 @@ export function beginRollout(
       "HOLDFAST_REQUEST_CONFLICT",
       'several instances per region, discover, private and protocol need version 0.4 of every agent and edge: "holdfast status" shows which is older or silent',
     );
+  const followsPrimary = next.dataStores.some((one) => one.singletons ?? one.onRoleChange ?? one.tcpRoutes);
+  if (followsPrimary && !everyAgentReads(number === 0 ? state : withoutAwaited(state), "singletons"))
+    return problem(
+      "HOLDFAST_REQUEST_CONFLICT",
+      'singletons, onRoleChange and tcpRoutes need version 0.4.0 of every agent, edge and fencer: "holdfast status" shows which to upgrade',
+    );
   const agents = agentsOf(state, clock.now());
   const silentMs = 2 * Math.max(topology.profile.leaseMs, next.profile.leaseMs);
   const alive = votersOf(topology).filter((name) => (agents[name]?.silentForMs ?? silentMs) < silentMs);

@@ -42,6 +42,14 @@ test("a form of tables counts only where every edge beside the agent reads it, t
   assert.deepEqual(toldOfVersions(own, same, ["a"]).reads, own.reads);
 });
 
+test("an agent lists singletons only if its edges and fencers do", () => {
+  const own = { version: "2", reads: ["singletons"] };
+  const older = { version: "1", reads: [] };
+  const readsWith = (edge: typeof own, fencer: typeof own) =>
+    toldOfVersions(own, { "edge a": edge, "fencer pg-west": fencer }, ["a"]).reads;
+  assert.deepEqual([readsWith(own, own), readsWith(older, own), readsWith(own, older)], [own.reads, [], []]);
+});
+
 test("the reference lists each format capability, with its release", () => {
   const page = readFileSync(new URL("../../../docs/reference/state-and-formats.md", import.meta.url), "utf8");
   const rows = [...page.matchAll(/^\| `([a-z0-9-]+)` \| \d+\.\d+\.\d+ \|/gm)].map((row) => row[1]);

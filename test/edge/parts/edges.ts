@@ -34,6 +34,7 @@ export function edgeConfig(stateDir: string, more: Partial<EdgeConfig> = {}): Ed
     admin: anyPort,
     tcp: {},
     tcpReads: {},
+    tcpRoutes: [],
     gates: [],
     stateDir,
     names: [],

@@ -60,12 +60,13 @@ function agentOf(
 ) {
   const clock = { ...systemClock, at: 100_000, now: () => clock.at, wall: () => clock.at };
   const seen = (name: string) => {
-    const record = agentRecord(name, { reads: Object.keys(formats), topology: topology.digest });
+    const record = agentRecord(name, { reads: agent.reads, topology: topology.digest });
     return [name, { record, revision: 1, seenAt: clock.at, aliveSince: 0 }] as const;
   };
   const agent = {
     clock,
     storeSeenAt: clock.at,
+    reads: Object.keys(formats),
     changes: 0,
     isFull: false,
     whyNoStore: "",
@@ -151,6 +152,25 @@ test("a cluster that was released may be removed: nobody leads it any more", asy
   };
   assert.match(await apply("committed"), /pg-west is the primary .* would be removed/);
   assert.equal(await apply("released"), "answered");
+});
+
+test("a topology with a singleton is refused while an agent cannot read it", async () => {
+  const text = newText.replace(/^ {2}members:/m, "  singletons: [{ run: cron }]\n$&");
+  const apply = async (unread: string) => {
+    const { agent, rollout } = agentOf(1, ["west", "central"]);
+    agent.reads = agent.reads.filter((name) => name !== unread);
+    const body = {
+      act: "apply",
+      text,
+      after: topology.digest,
+      confirmWithinMs: 0,
+      by: "ann",
+      why: "",
+    } as const;
+    return [(await rollout.change(body, AbortSignal.timeout(5000))).kind, agent.written.length];
+  };
+  assert.deepEqual(await apply("singletons"), ["refused", 0]);
+  assert.deepEqual(await apply(""), ["answered", 1]);
 });
 
 test("it keeps its topology while the control store is silent, since its successor could not renew a lease", async () => {

@@ -102,8 +102,10 @@ export function hostParts(world: World, site: Site, disk: HostDisk, life: Life, 
     fencer: {
       keepAlive: ({ epoch, deadline }) => ask(() => fencer.keepAlive(epoch, deadline)),
       disarm: ({ epoch }) => ask(() => fencer.disarm(epoch)),
+      whyUnguarded: async () => "the simulator has no singletons",
       state: () =>
         ask(() => ({
+          reads: [],
           ...{ version: speaks.version, armed: fencer.kind === "armed", epoch: fencer.epoch },
           ...{ deadline: fencer.deadlineMs, firedEpoch: fencer.firedEpoch, fired: 0, lastFiring: "" },
         })),

@@ -30,6 +30,8 @@ export interface ReadinessView {
   /** What the topology takes for granted, as far as it was measured. */
   readonly assumptions: readonly Assumption[];
   readonly standbys: readonly StandbyView[];
+  /** What no grade covers. Absent: an agent before 0.4.0 says this. */
+  readonly unprotected?: readonly Unprotected[];
   /** What all of it was judged for. */
   readonly basis: {
     readonly version: string;
@@ -40,6 +42,13 @@ export interface ReadinessView {
     /** Of all data stores. */
     readonly bytes: number;
   };
+}
+
+/** State that Holdfast neither replicates nor observes. */
+export interface Unprotected {
+  readonly key: string;
+  readonly text: string;
+  readonly advice: string;
 }
 
 /** What a region is ready for. */

@@ -41,7 +41,8 @@ export function takenTwice(drafts: Drafts): Collisions {
     if (!collide(listener) && seen.get(port)?.push(listener) === undefined) seen.set(port, [listener]);
   }
   // Two services may share an ingress, but none may use a listener of Holdfast.
-  for (const endpoint of endpointsOf(drafts, machines)) collide(endpoint);
+  for (const endpoint of [...endpointsOf(drafts, machines), ...routeTargetsOf(drafts, machines)])
+    collide(endpoint);
   return found;
 }
 
@@ -72,11 +73,13 @@ export function addressesIn(drafts: Drafts): readonly Pick<Listener, "draft" | "
 /** All addresses on which Holdfast or its PostgreSQL listens. */
 function listenersOf(drafts: Drafts, machines: Machines): readonly Listener[] {
   const all: Listener[] = [];
-  const add = (draft: Draft<KindName>, region: string | undefined, listeners: readonly Written[]) => {
-    const machine = machines.of(
-      region,
-      listeners.map(([, address]) => address?.host),
-    );
+  const add = (
+    draft: Draft<KindName>,
+    region: string | undefined,
+    listeners: readonly Written[],
+    otherHosts: readonly (string | undefined)[] = [],
+  ) => {
+    const machine = machines.of(region, [...listeners.map(([, address]) => address?.host), ...otherHosts]);
     for (const [path, address] of listeners) {
       const { host, port } = address ?? {};
       if (host !== undefined && port !== undefined)
@@ -107,6 +110,12 @@ function listenersOf(drafts: Drafts, machines: Machines): readonly Listener[] {
       ...(dns?.also ?? []).map((address, at): Written => [["spec", "dns", "also", at], address]),
     ]);
   }
+  for (const draft of drafts.DataStore)
+    for (const [index, route] of (draft.spec.tcpRoutes ?? []).entries())
+      for (const [name, address] of Object.entries(route?.listen ?? {})) {
+        const { region, admin } = drafts.Edge.find((edge) => edge.name === name)?.spec ?? {};
+        add(draft, region, [[["spec", "tcpRoutes", index, "listen", name], address]], [admin?.host]);
+      }
   for (const draft of drafts.Router)
     add(draft, draft.spec.region, [[["spec", "plane", "haproxy", "http"], draft.spec.plane?.http]]);
   return all;
@@ -122,5 +131,19 @@ function endpointsOf(drafts: Drafts, machines: Machines): readonly Listener[] {
       const machine = machines.of(endpoint?.region, [address.host]);
       return [{ draft, path: ["spec", "endpoints", index, "url"], address, machine }];
     }),
+  );
+}
+
+/** A target that is a listener of an edge would connect the route to itself. */
+function routeTargetsOf(drafts: Drafts, machines: Machines): readonly Listener[] {
+  return drafts.DataStore.flatMap((draft) =>
+    (draft.spec.tcpRoutes ?? []).flatMap((route, index) =>
+      Object.entries(route?.targets ?? {}).flatMap(([region, target]): readonly Listener[] => {
+        const { host, port } = target ?? {};
+        if (host === undefined || port === undefined) return [];
+        const path = ["spec", "tcpRoutes", index, "targets", region];
+        return [{ draft, path, address: { host, port }, machine: machines.of(region, [host]) }];
+      }),
+    ),
   );
 }

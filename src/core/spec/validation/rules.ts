@@ -11,6 +11,7 @@ import { dnsBreaches } from "./dns-rules.ts";
 import { doubles } from "./duplicates.ts";
 import { servingBreaches } from "./edge-rules.ts";
 import { endpointBreaches } from "./endpoint-rules.ts";
+import { followPrimaryBreaches } from "./follow-primary-rules.ts";
 import { takenTwice } from "./listeners.ts";
 import { isThere, mayServe } from "./may-serve.ts";
 import { postgresBreaches } from "./postgres-rules.ts";
@@ -26,6 +27,7 @@ export function breaches(drafts: Drafts, baseDir: string): readonly Breach[] {
     ...placements(drafts),
     ...archiveBreaches(drafts),
     ...walCopyBreaches(drafts),
+    ...followPrimaryBreaches(drafts),
     ...standbyBreaches(drafts),
     ...postgresBreaches(drafts),
     ...sharedBreaches(drafts),

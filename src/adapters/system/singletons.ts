@@ -1,0 +1,133 @@
+/** Runs the singletons of a member as processes of this host, from the same allow list as the commands of plans. */
+import { type ChildProcess, spawn } from "node:child_process";
+import { once } from "node:events";
+import { copyFile, mkdir, open, rm, stat, truncate, writeFile } from "node:fs/promises";
+import { getPriority, setPriority } from "node:os";
+import { dirname, join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import {
+  findSingletons,
+  killSingletons,
+  markerDescriptor,
+  markerName,
+  signalProcess,
+} from "../../host/singleton-processes.ts";
+import type { Singletons } from "../../ports/singletons.ts";
+import { type AllowedCommand, findCommand, spawnOptions } from "./host-commands.ts";
+
+/**
+ * The session leader. It runs the command only after a line on its input, and exits if the agent dies before that (SINGLETON-1). After
+ * the command it stops itself instead of exiting, so that leftover processes can still be found by their session.
+ */
+const leaderScript = `read -r _ || exit
+trap : TERM
+"$@" </dev/null
+echo "holdfast: the command exited with status $?"
+while :; do kill -STOP $$; done`;
+
+const logBytesMax = 16 * 2 ** 20;
+const killWithinMs = 2000;
+const pollMs = 50;
+
+export interface SingletonPlace {
+  readonly commandsFile: string;
+  /** For the log files. */
+  readonly directory: string;
+  /** Of the member. */
+  readonly dataDir: string;
+}
+
+export function openSingletons({ commandsFile, directory, dataDir }: SingletonPlace): Singletons {
+  const logFile = (name: string) => join(directory, `${name}.log`);
+  const workersOf = (name: string) =>
+    findSingletons(dataDir).filter(({ singleton, isLeader }) => singleton === name && !isLeader);
+  return {
+    logFile,
+    list() {
+      const states = new Map<string, "running" | "exited">();
+      for (const { singleton, isLeader, isStopped } of findSingletons(dataDir))
+        if (isLeader && !isStopped) states.set(singleton, "running");
+        else if (!states.has(singleton)) states.set(singleton, "exited");
+      return states;
+    },
+    async start(name, variables, whyNot) {
+      if (process.platform !== "linux") return "singletons need Linux";
+      const command = findCommand(commandsFile, name);
+      if (typeof command === "string") return command;
+      let leader: ChildProcess | undefined;
+      try {
+        const marker = join(directory, markerName(dataDir, name));
+        leader = await spawnLeader(command, variables, logFile(name), marker);
+        const because = await whyNot();
+        if (because === "") leader.stdin?.write("\n");
+        return because;
+      } catch (error) {
+        return (error as Error).message;
+      } finally {
+        leader?.stdin?.end();
+      }
+    },
+    async stop(name, timeoutMs) {
+      const killAt = performance.now() + timeoutMs;
+      for (const { pid } of workersOf(name)) signalProcess(pid, "SIGTERM");
+      while (performance.now() < killAt && workersOf(name).length > 0) await sleep(pollMs);
+      await killSingletons(dataDir, AbortSignal.timeout(killWithinMs), name);
+    },
+    async kill(signal) {
+      await killSingletons(dataDir, signal);
+    },
+    async rotateLog(name) {
+      const file = logFile(name);
+      try {
+        if ((await stat(file)).size <= logBytesMax) return;
+        // The command keeps the file open, so it cannot be renamed.
+        await copyFile(file, `${file}.1`).catch(() => undefined);
+        await truncate(file);
+      } catch {
+        // There is no log yet.
+      }
+    },
+  };
+}
+
+async function spawnLeader(
+  command: AllowedCommand,
+  variables: Readonly<Record<string, string>>,
+  logFile: string,
+  markerFile: string,
+): Promise<ChildProcess> {
+  await mkdir(dirname(logFile), { recursive: true, mode: 0o700 });
+  await using log = await open(logFile, "a", 0o600);
+  await writeFile(markerFile, "", { mode: 0o600 });
+  // The fencer must not take the agent for a singleton, so this process never has the marker under the marker's number.
+  await using first = await open(markerFile, "r");
+  await using second = await open(markerFile, "r");
+  const marker = first.fd === markerDescriptor ? second : first;
+  await (marker === first ? second : first).close();
+  await rm(markerFile);
+  const unused = Array<"ignore">(markerDescriptor - 3).fill("ignore");
+  const leader = spawn(
+    "/bin/sh",
+    ["-c", leaderScript, "holdfast-singleton", command.program, ...command.args],
+    {
+      ...spawnOptions(command, variables),
+      stdio: ["pipe", log.fd, log.fd, ...unused, marker.fd],
+    },
+  );
+  await once(leader, "spawn");
+  leader.stdin?.on("error", () => undefined); // The fencer may kill it at any time.
+  leader.unref();
+  await dropPrivileges(leader.pid ?? 0);
+  return leader;
+}
+
+/** The command must not inherit the agent's CPU priority, or its protection from the OOM killer. */
+async function dropPrivileges(pid: number): Promise<void> {
+  try {
+    await writeFile(`/proc/${pid}/oom_score_adj`, "0").finally(() =>
+      setPriority(pid, Math.max(0, getPriority())),
+    );
+  } catch {
+    // The agent has no privileges to pass on.
+  }
+}

@@ -1,0 +1,48 @@
+/**
+ * What follows the primary on an agent's host: whether its singletons run, and which role its hooks are told.
+ *
+ * SINGLETON-1. A singleton starts only while its member holds a committed lease, and only after the armed fencer has confirmed that it
+ *     sees the process. The fencer kills it at the member's deadline.
+ * SINGLETON-2. The agent vacates a lease, or disarms the fencer, only after the member's singletons are gone.
+ */
+import type { Epoch } from "../../model/id.ts";
+import type { Member } from "../../model/topology.ts";
+import type { DataStoreState } from "../state.ts";
+
+type Facts = Pick<DataStoreState, "dataStore" | "member" | "lease" | "tenure" | "local">;
+
+export type SingletonOrder =
+  | { readonly kind: "run"; readonly epoch: Epoch }
+  /** Neither start nor stop: the fencer's deadline decides. So singletons survive a restart of their agent, as PostgreSQL does. */
+  | { readonly kind: "keep" }
+  | { readonly kind: "stop" };
+
+export function singletonOrder({ lease, tenure, local }: Facts): SingletonOrder {
+  if (lease === null) return { kind: "keep" };
+  if (!tenure || tenure.over || tenure.change || lease.record.phase !== "committed") return { kind: "stop" };
+  if (local.sight?.state !== "primary" || tenure.frozen === "lease") return { kind: "keep" };
+  return { kind: "run", epoch: tenure.epoch };
+}
+
+export interface HookRole {
+  /** `demoted`: this member has lost its lease, and its agent knows no successor. */
+  readonly role: "primary" | "standby" | "demoted";
+  readonly epoch: Epoch;
+  /** null: with `demoted`. */
+  readonly primary: Member | null;
+}
+
+/** null: no role is known, as during a failover between two other members. */
+export function hookRole({ dataStore, member, lease, tenure, local }: Facts): HookRole | null {
+  if (lease === null) return null;
+  const { phase, holder, epoch } = lease.record;
+  const demoted = { role: "demoted", epoch: lease.record.primary?.epoch ?? epoch, primary: null } as const;
+  if (phase === "claimed" || phase === "vacant")
+    return lease.record.primary?.member === member ? demoted : null;
+  const primary = dataStore.members.find(({ name }) => name === holder);
+  if (phase !== "committed" || !primary) return null;
+  if (holder !== member) return { role: "standby", epoch, primary };
+  if (tenure?.over) return demoted;
+  // After a reboot the record may still name this member.
+  return tenure && local.sight?.state === "primary" ? { role: "primary", epoch, primary } : null;
+}

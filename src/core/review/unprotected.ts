@@ -1,0 +1,30 @@
+/** State that Holdfast neither replicates nor observes, so that no grade of readiness covers it. */
+import type { Unprotected } from "../model/review/readiness.ts";
+import type { Topology } from "../model/topology.ts";
+
+export function unprotectedIn({ dataStores }: Pick<Topology, "dataStores">): readonly Unprotected[] {
+  const singletons = dataStores.flatMap((store) => (store.singletons ?? []).map(({ name }) => name));
+  const routes = dataStores.flatMap((store) => (store.tcpRoutes ?? []).map(({ name }) => ({ name, store })));
+  return [
+    {
+      key: "local-files",
+      text: "files that a service writes to its own disk are lost with its region",
+      advice: "keep them in the database or in a replicated bucket",
+    },
+    {
+      key: "in-memory-sessions",
+      text: "sessions in a service's memory are lost with its region",
+      advice: "keep them in the database or in a signed cookie",
+    },
+    {
+      key: "duplicated-jobs",
+      text: `scheduled jobs${singletons.length > 0 ? ` other than ${singletons.join(", ")}` : ""} run once in every region that has them`,
+      advice: "list them under singletons of a DataStore",
+    },
+    ...routes.map(({ name, store }) => ({
+      key: `tcp-route/${store.name}/${name}`,
+      text: `the servers behind the TCP route ${name} can lose writes when the primary of ${store.name} changes`,
+      advice: "monitor their health and replication lag yourself",
+    })),
+  ];
+}

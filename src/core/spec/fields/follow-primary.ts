@@ -1,0 +1,70 @@
+/** The fields of a data store for what follows its primary: singletons, role-change hooks and TCP routes. */
+import type { DataStore } from "../../model/topology.ts";
+import {
+  byDefault,
+  duration,
+  list,
+  map,
+  object,
+  optional,
+  required,
+  type ValueOf,
+} from "../decoding/shape.ts";
+
+const name = { kind: "name" } as const;
+
+/** A switchover allows 30 s for stopping singletons and for a checkpoint (`machine/switchover.ts`). */
+const stopTimeoutMaxMs = 20_000;
+
+export const followPrimaryFields = {
+  singletons: optional(
+    list(
+      object({
+        run: required(name, "Name of the command in `/etc/holdfast/commands.yaml` of each member's host."),
+        stopTimeout: byDefault(
+          duration("10s", 0, stopTimeoutMaxMs),
+          "10s",
+          "Time between SIGTERM and SIGKILL in a planned stop, at most 20 s. A switchover waits for it while writes continue. When the lease is lost, the command gets SIGKILL at once.",
+        ),
+      }),
+    ),
+    "Commands that run only on the host of the primary, such as a scheduler. The agent restarts them when they exit, and the fencer kills them before the lease expires. Absent: none.",
+  ),
+  onRoleChange: optional(
+    list(name),
+    "Names of commands in `/etc/holdfast/commands.yaml` that each member's host runs when the primary changes, and when its agent starts. They must be idempotent, and are retried until they succeed. Absent: none.",
+  ),
+  tcpRoutes: optional(
+    list(
+      object({
+        name: required(name, "Unique within the data store."),
+        listen: required(
+          map({ kind: "reference", to: "Edge" }, { kind: "address", example: "10.1.0.8:6380" }),
+          "Where each edge accepts the clients of this route.",
+        ),
+        targets: required(
+          map({ kind: "reference", to: "Region" }, { kind: "address", example: "10.1.0.6:6379" }),
+          "The server in each region that can have the primary.",
+        ),
+      }),
+    ),
+    "TCP listeners at the edges that lead to a server in the region of the primary, such as Valkey. Absent: none.",
+  ),
+} as const;
+
+const following = object(followPrimaryFields);
+
+/** Leaves out each field that is absent or empty. */
+export function assembleFollowPrimary({
+  singletons,
+  onRoleChange,
+  tcpRoutes,
+}: ValueOf<typeof following>): Pick<DataStore, "singletons" | "onRoleChange" | "tcpRoutes"> {
+  return {
+    ...(singletons?.length && {
+      singletons: singletons.map(({ run, stopTimeout }) => ({ name: run, stopTimeoutMs: stopTimeout })),
+    }),
+    ...(onRoleChange?.length && { onRoleChange }),
+    ...(tcpRoutes?.length && { tcpRoutes }),
+  };
+}

@@ -1,0 +1,17 @@
+/** Where a TCP route that follows a primary sends its connections. */
+import type { MemberName, RegionName } from "../model/id.ts";
+import type { StoreRoute } from "../model/routing.ts";
+import type { Address } from "../model/topology.ts";
+
+/**
+ * null: hold the connections, since the primary is changing or there is none. `isFenced`: this edge runs the member's gate, and that is
+ * closed. An edge whose agent is dead gets no new table, and would otherwise keep writing to the server of a former primary.
+ */
+export function tcpRouteTarget(
+  targets: Readonly<Record<RegionName, Address>>,
+  store: StoreRoute | undefined,
+  isFenced: (member: MemberName) => boolean,
+): Address | null {
+  if (!store?.writer || store.changing || isFenced(store.writer.member)) return null;
+  return targets[store.writer.region] ?? null;
+}

@@ -1,0 +1,24 @@
+/** Port to the singleton processes of one member. They outlive the agent, so every call inspects the host. */
+import type { SpanMs } from "../core/model/time.ts";
+
+export interface Singletons {
+  /** `exited`: the command has exited, and `stop` must remove what it left behind. */
+  list(): ReadonlyMap<string, "running" | "exited">;
+  /**
+   * Creates the process, asks `whyNot`, and runs the command only if that resolves with an empty text. Resolves with the reason why the
+   * command was not started; empty: it was. `variables`: of its environment, `key` as HOLDFAST_KEY.
+   */
+  start(
+    name: string,
+    variables: Readonly<Record<string, string>>,
+    whyNot: () => Promise<string>,
+  ): Promise<string>;
+  /** Sends SIGTERM, and SIGKILL after `timeoutMs`. Resolves when no process is left, and rejects if one cannot be killed. */
+  stop(name: string, timeoutMs: SpanMs): Promise<void>;
+  /** Sends SIGKILL to all. Resolves when no process is left, and rejects if the signal aborts first. */
+  kill(signal: AbortSignal): Promise<void>;
+  /** The file with the command's output. */
+  logFile(name: string): string;
+  /** Rotates that file if it has grown too large. Never rejects. */
+  rotateLog(name: string): Promise<void>;
+}

@@ -1,0 +1,240 @@
+/** A singleton and the Valkey recipe in three regions of real processes. Uses Valkey if it is on the PATH, and Redis otherwise. */
+import assert from "node:assert/strict";
+import { type ChildProcess, execFile, spawn } from "node:child_process";
+import {
+  chmodSync,
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { after, before, describe, test } from "node:test";
+import { promisify } from "node:util";
+import { findFreePorts, openStore } from "../../../src/adapters/adapters.ts";
+import type { StatusView } from "../../../src/core/model/status.ts";
+import type { Topology } from "../../../src/core/model/topology.ts";
+import { findSingletons, killSingletons } from "../../../src/host/singleton-processes.ts";
+import { layOut } from "../../../src/lab/layout.ts";
+import { Observer } from "../../../src/lab/observer.ts";
+import { untilRedundant } from "../../../src/lab/rehearsal.ts";
+import type { World } from "../../../src/lab/world.ts";
+import { eventually } from "../../lab/demo-process.ts";
+import { compile, newWorld } from "../../lab/world.ts";
+
+const server = ["valkey-server", "redis-server"]
+  .flatMap((name) => (process.env.PATH ?? "").split(":").map((directory) => join(directory, name)))
+  .find((file) => existsSync(file));
+const recipe = (name: string) => new URL(`../../../examples/valkey/${name}`, import.meta.url);
+const run = promisify(execFile);
+
+/** Writes its epoch every 50 ms, and needs a second to finish after SIGTERM. */
+const ticker = (file: string) => `trap 'left=20' TERM
+while [ "$left" != 0 ]; do echo $HOLDFAST_EPOCH >>${file}; sleep 0.05; left=\${left:+$((left - 1))}; done
+echo $HOLDFAST_EPOCH finished >>${file}`;
+
+describe("a singleton and Valkey follow the primary", {
+  skip: !server && "there is no redis-server here",
+}, () => {
+  const root = mkdtempSync(join(tmpdir(), "hf-"));
+  const ticksFile = join(root, "ticks");
+  const valkeys = new Map<string, { port: number; routePort: number; child?: ChildProcess }>();
+  let world: World;
+  let observer: Observer;
+  let topology: Topology;
+
+  const ask = async (port: number | undefined, ...command: string[]) => {
+    const cli = (server ?? "").replace(/server$/, "cli");
+    const reply = await run(cli, ["-p", String(port), ...command], { timeout: 20_000 }).catch(() => null);
+    return reply?.stdout.trim();
+  };
+  const direct = (region: string, ...command: string[]) => ask(valkeys.get(region)?.port, ...command);
+  const routed = (region: string, ...command: string[]) => ask(valkeys.get(region)?.routePort, ...command);
+  const lease = () => observer.seen.leases.get("orders-db");
+  const primary = () =>
+    world.layout.regions.find(({ member }) => member?.name === lease()?.holder)?.name ?? "";
+  const others = (region: string) => [...valkeys.keys()].filter((name) => name !== region);
+  const ticks = () => readFileSync(ticksFile, "utf8").split("\n").filter(Boolean);
+  const processesIn = (region: string) => findSingletons(world.region(region).member?.dataDir ?? "");
+
+  async function untilTicking(afterEpoch: number): Promise<void> {
+    await eventually(`a singleton after epoch ${afterEpoch}`, 60_000, () => {
+      const { phase, epoch = 0 } = lease() ?? {};
+      return phase === "committed" && afterEpoch < epoch && ticks().includes(String(epoch));
+    });
+    const epochs = ticks().map((line) => Number.parseInt(line, 10));
+    assert.deepEqual(
+      epochs,
+      epochs.toSorted((a, b) => a - b),
+      "a singleton ran after its successor had started",
+    );
+    assert.deepEqual(others(primary()).flatMap(processesIn), []);
+  }
+
+  /** Writes through a standby's edge, and waits until every Valkey has the write. */
+  async function replicate(key: string): Promise<void> {
+    const [far = ""] = others(primary());
+    await eventually(
+      `a write of ${key}`,
+      30_000,
+      async () => (await routed(far, "SET", key, "yes")) === "OK",
+    );
+    for (const region of valkeys.keys())
+      await eventually(
+        `${key} in ${region}`,
+        30_000,
+        async () => (await direct(region, "GET", key)) === "yes",
+      );
+    assert.match((await direct(primary(), "ROLE")) ?? "", /^master/);
+    await untilRedundant(observer, topology, 100_000, AbortSignal.timeout(100_000));
+  }
+
+  before(
+    async () => {
+      chmodSync(root, 0o755);
+      writeFileSync(ticksFile, "");
+      chmodSync(ticksFile, 0o666);
+      const plain = await layOut({
+        root,
+        profile: "balanced",
+        witness: false,
+        store: "embedded",
+        rtoMs: 10_000,
+      });
+      const taken = plain.regions.flatMap(({ ports }) => Object.values(ports));
+      const ports = (await findFreePorts(40)).filter((port) => !taken.includes(port));
+      for (const { name } of plain.regions) {
+        const [port = 0, routePort = 0] = ports.splice(0, 2);
+        const directory = join(root, `valkey-${name}`);
+        mkdirSync(directory);
+        copyFileSync(recipe("valkey.conf"), join(directory, "valkey.conf"));
+        const args = ["valkey.conf", "--bind", "127.0.0.1", "--port", String(port)];
+        valkeys.set(name, {
+          port,
+          routePort,
+          child: spawn(server ?? "", args, { cwd: directory, stdio: "ignore" }),
+        });
+      }
+      const all = [...valkeys];
+      const route = {
+        name: "valkey",
+        listen: Object.fromEntries(
+          all.map(([name, { routePort }]) => [`edge-${name}`, `127.0.0.1:${routePort}`]),
+        ),
+        targets: Object.fromEntries(all.map(([name, { port }]) => [name, `127.0.0.1:${port}`])),
+      };
+      const fields = `singletons: [{ run: ticker }]\n  onRoleChange: [valkey-role]\n  tcpRoutes: [${JSON.stringify(route)}]`;
+      const topologyText = plain.topologyText.replace(/^ {2}members:/m, `  ${fields}\n$&`);
+      const layout = { ...plain, topologyText };
+      topology = compile(layout);
+
+      // All regions share this host, and so one allow list.
+      const hook = join(root, "valkey-role.sh");
+      copyFileSync(recipe("valkey-role.sh"), hook);
+      const localPort = `case $HOLDFAST_REGION in ${all.map(([name, { port }]) => `${name}) port=${port};;`).join(" ")} esac`;
+      const addresses = Object.entries(route.targets).map((pair) => pair.join("="));
+      const as = process.getuid?.() === 0 && { as: "nobody" };
+      const commands = {
+        ticker: { run: ["/bin/sh", "-c", ticker(ticksFile)], ...as },
+        "valkey-role": {
+          run: [
+            "/bin/sh",
+            "-c",
+            `${localPort}; PATH=${dirname(server ?? "")}:$PATH exec ${hook} $port ${addresses.join(" ")}`,
+          ],
+          ...as,
+        },
+      };
+      process.env.HOLDFAST_COMMANDS = join(root, "commands.yaml");
+      writeFileSync(process.env.HOLDFAST_COMMANDS, JSON.stringify(commands), { mode: 0o644 });
+
+      world = newWorld(layout);
+      await world.start(AbortSignal.timeout(180_000));
+      observer = new Observer(await openStore(topology, layout.secretsDir, 2000));
+    },
+    { timeout: 200_000 },
+  );
+
+  after(
+    async () => {
+      await observer?.close();
+      await world?.close();
+      for (const { member } of world?.layout.regions ?? [])
+        await killSingletons(member?.dataDir ?? "", AbortSignal.timeout(5000));
+      for (const { child } of valkeys.values()) child?.kill("SIGKILL");
+      rmSync(root, { recursive: true, force: true, maxRetries: 10, retryDelay: 100 });
+    },
+    { timeout: 60_000 },
+  );
+
+  test("the singleton runs only beside the primary, and every region's status says so", async (t) => {
+    t.diagnostic((await run(server ?? "", ["--version"])).stdout.trim());
+    await untilTicking(0);
+    await replicate("first");
+    const { secretsDir } = world.layout;
+    const agent = `http://127.0.0.1:${world.region(others(primary())[0] ?? "").ports.agent}`;
+    const token = readFileSync(join(secretsDir, "token"), "utf8").trim();
+    const response = await fetch(`${agent}/v1/status`, { headers: { authorization: `Bearer ${token}` } });
+    const { dataStores } = (await response.json()) as StatusView;
+    const shown = dataStores[0]?.members.flatMap(({ region, remarks = [] }) =>
+      remarks.filter(({ key }) => /^(singleton|hook)-/.test(key)).map(({ key, code }) => [region, key, code]),
+    );
+    assert.deepEqual(shown, [[primary(), "singleton-ticker", "healthy"]]);
+  });
+
+  test("in a switchover the singleton finishes before its successor starts, and Valkey keeps its data", async () => {
+    const [epoch, to = ""] = [lease()?.epoch ?? 0, others(primary())[0]];
+    await observer.submit({
+      ...{ id: "switchover-1", kind: "switchover", dataStore: "orders-db", toRegion: to, ifEpoch: epoch },
+      ...{ by: "test", why: "a test", at: Date.now() },
+    });
+    await untilTicking(epoch);
+    assert.equal(primary(), to);
+    assert.ok(ticks().includes(`${epoch} finished`));
+    await replicate("second");
+    assert.equal(await routed(to, "GET", "first"), "yes");
+  });
+
+  test("the fencer kills the singleton of a frozen agent, and a write that Valkey had not replicated is lost", async () => {
+    const [epoch, old] = [lease()?.epoch ?? 0, primary()];
+    // A password that the replicas lack stands for a broken link.
+    for (const region of others(old)) await direct(region, "CONFIG", "SET", "masterauth", "wrong");
+    await direct(old, "CLIENT", "KILL", "TYPE", "replica");
+    assert.equal(await routed(old, "SET", "unreplicated", "yes"), "OK");
+    world.one(old, "agent").signal("SIGSTOP");
+    await untilTicking(epoch);
+    for (const region of others(old)) await direct(region, "CONFIG", "SET", "masterauth", "");
+    world.one(old, "agent").signal("SIGCONT");
+    await replicate("third");
+    for (const region of valkeys.keys())
+      assert.deepEqual(
+        [await routed(region, "GET", "second"), await direct(region, "GET", "unreplicated")],
+        ["yes", ""],
+      );
+    await untilTicking(epoch);
+  });
+
+  test("the fencer kills the singleton of a killed agent, and its Valkey returns as a replica", async () => {
+    const [epoch, old] = [lease()?.epoch ?? 0, primary()];
+    const startAgain = world.one(old, "agent").stop();
+    await untilTicking(epoch);
+    // Its edge still has the old routing table.
+    assert.notEqual(await routed(old, "SET", "stale", "yes"), "OK");
+    assert.equal(await direct(old, "GET", "stale"), "");
+    startAgain();
+    await replicate("fourth");
+    assert.match((await direct(old, "ROLE")) ?? "", /^slave/);
+    await untilTicking(epoch);
+  });
+
+  test("the agent kills the singleton when PostgreSQL crashes", async () => {
+    const [epoch, old] = [lease()?.epoch ?? 0, primary()];
+    await world.endPostgres(old);
+    await untilTicking(epoch);
+    await replicate("fifth");
+  });
+});
