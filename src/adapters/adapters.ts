@@ -108,7 +108,7 @@ export { HostTrust } from "./system/host-trust.ts";
 export { FileJournal } from "./system/journal.ts";
 export { createLogger } from "./system/logger.ts";
 export { operatorConnector } from "./system/operator.ts";
-export { openSingletons } from "./system/singletons.ts";
+export { openSingletons, whyNoSingleton } from "./system/singletons.ts";
 export {
   isTlsRequired,
   leafFileOf,

@@ -78,14 +78,16 @@ interface Guarded {
 
 async function guardMember(config: FencerConfig, boot: string): Promise<Guarded> {
   const { memory, kept } = await FencerStateFile.open(config.stateFile);
+  // A singleton is older than this process, or runs only after `seesSingleton` (SINGLETON-1). Without any, fencing needs no search.
+  let hasSingletons = findSingletons(config.dataDir).length > 0;
   const fencer = new MemberFencer(
     {
       now: monotonicNow,
       async end(signal) {
-        // At the same time, so that a process that hangs in its disk does not keep the others alive.
-        const [tree, singletons] = await Promise.all([
+        // Singletons are stopped first: they have no gate, and the search for PostgreSQL reads a disk that may hang.
+        const [singletons, tree] = await Promise.all([
+          hasSingletons ? killSingletons(config.dataDir, signal) : 0,
           endTree(config, signal),
-          killSingletons(config.dataDir, signal),
         ]);
         return tree.ended + singletons;
       },
@@ -97,8 +99,10 @@ async function guardMember(config: FencerConfig, boot: string): Promise<Guarded>
     kept,
     config.graceMs,
   );
-  const seesSingleton = (name: string) =>
-    findSingletons(config.dataDir).some(({ singleton }) => singleton === name);
+  const seesSingleton = (name: string) => {
+    hasSingletons = true;
+    return findSingletons(config.dataDir).some(({ singleton }) => singleton === name);
+  };
   return { fencer, socket: await openSocket(config.socket, fencer, seesSingleton) };
 }
 

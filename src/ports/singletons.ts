@@ -2,6 +2,8 @@
 import type { SpanMs } from "../core/model/time.ts";
 
 export interface Singletons {
+  /** Why this host does not allow the command as a singleton; empty: it does. */
+  whyNotAllowed(name: string): string;
   /** `exited`: the command has exited, and `stop` must remove what it left behind. */
   list(): ReadonlyMap<string, "running" | "exited">;
   /**

@@ -30,6 +30,8 @@ export interface AllowedCommand {
   readonly args: readonly string[];
   /** null: the agent's own. */
   readonly account: Account | null;
+  /** The file names the user with `as`. */
+  readonly namesUser: boolean;
 }
 
 /** Of its output, for people. */
@@ -66,7 +68,7 @@ export function findCommand(file: string, name: string): AllowedCommand | string
     const account = accountFor(command.as, own);
     if (typeof account === "string") return `${name} in ${file}: ${account}`;
     accessSync(program, constants.X_OK);
-    return { program, args, account };
+    return { program, args, account, namesUser: command.as !== undefined };
   } catch (error) {
     const why =
       error instanceof z.ZodError

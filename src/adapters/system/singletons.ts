@@ -43,6 +43,7 @@ export function openSingletons({ commandsFile, directory, dataDir }: SingletonPl
     findSingletons(dataDir).filter(({ singleton, isLeader }) => singleton === name && !isLeader);
   return {
     logFile,
+    whyNotAllowed: (name) => whyNoSingleton(commandsFile, name),
     list() {
       const states = new Map<string, "running" | "exited">();
       for (const { singleton, isLeader, isStopped } of findSingletons(dataDir))
@@ -51,8 +52,7 @@ export function openSingletons({ commandsFile, directory, dataDir }: SingletonPl
       return states;
     },
     async start(name, variables, whyNot) {
-      if (process.platform !== "linux") return "singletons need Linux";
-      const command = findCommand(commandsFile, name);
+      const command = findSingleton(commandsFile, name);
       if (typeof command === "string") return command;
       let leader: ChildProcess | undefined;
       try {
@@ -88,6 +88,20 @@ export function openSingletons({ commandsFile, directory, dataDir }: SingletonPl
       }
     },
   };
+}
+
+/** Why this host does not allow the command as a singleton; empty: it does. */
+export function whyNoSingleton(commandsFile: string, name: string): string {
+  const found = findSingleton(commandsFile, name);
+  return typeof found === "string" ? found : "";
+}
+
+/** A singleton is often application code, so it never gets the agent's account, with its secrets and the database, by default. */
+function findSingleton(commandsFile: string, name: string): AllowedCommand | string {
+  if (process.platform !== "linux") return "singletons need Linux";
+  const command = findCommand(commandsFile, name);
+  if (typeof command === "string" || command.namesUser) return command;
+  return `${name} in ${commandsFile} would run as the agent's user, which can read Holdfast's secrets and the database's files: to allow that for a singleton, name this user with "as:"`;
 }
 
 async function spawnLeader(

@@ -14,6 +14,7 @@ import {
   SecretsFolder,
   sealOf,
   systemClock,
+  whyNoSingleton,
 } from "../../adapters/adapters.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { Topology } from "../../core/model/topology.ts";
@@ -77,10 +78,9 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
     dataStores
       .filter(({ members }) => members.some((member) => member.region === region))
       .flatMap(({ singletons = [], onRoleChange = [] }) => [
-        ...singletons.map(({ name }) => name),
-        ...onRoleChange,
+        ...singletons.map(({ name }) => [name, whyNoSingleton(options.commandsFile, name)]),
+        ...onRoleChange.map((name) => [name, openHostCommands(options.commandsFile).whyNot(name)]),
       ])
-      .map((name) => [name, openHostCommands(options.commandsFile).whyNot(name)])
       .flatMap(([name, because]) => (because ? [`${region} cannot run ${name}: ${because}`] : []));
   const [unfit] = lackingPasswords(inForce.topology);
   if (unfit !== undefined) throw new HoldfastError("HOLDFAST_SECRET_INVALID", unfit);

@@ -37,7 +37,8 @@ export function startSingletons(
   for (const { name: dataStore, members, singletons = [], onRoleChange = [] } of topology.dataStores) {
     const member = members.find((one) => one.region === region);
     if (!member || !host) continue;
-    const facts = () => options.state().dataStores[dataStore];
+    // Until the store is loaded, a restarted agent has the lease but no tenure, and would stop the singletons of its own primary.
+    const facts = () => (options.state().storeLoaded ? options.state().dataStores[dataStore] : undefined);
     const common = { variables: { data_store: dataStore, region }, clock, log, signal };
     const supervisor = createSupervisor({
       ...common,
@@ -47,7 +48,6 @@ export function startSingletons(
         const known = facts();
         return known ? singletonOrder(known) : { kind: "keep" };
       },
-      whyNotAllowed: (name) => host.commands.whyNot(name),
       whyUnguarded: async (name, epoch) =>
         (await parts.members.get(member.name)?.fencer.whyUnguarded({ name, epoch })) ??
         `${member.name} is not open`,

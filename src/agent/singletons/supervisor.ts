@@ -15,8 +15,6 @@ export interface SupervisorOptions {
   readonly order: () => SingletonOrder;
   /** Why the fencer would not kill the process in time; empty: it would. */
   readonly whyUnguarded: (name: string, epoch: Epoch) => Promise<string>;
-  /** Why this host does not allow the command; empty: it does. */
-  readonly whyNotAllowed: (name: string) => string;
   readonly variables: Readonly<Record<string, string>>;
   readonly clock: Clock;
   readonly log: Log;
@@ -95,7 +93,7 @@ export function createSupervisor(options: SupervisorOptions): Supervisor {
     const order = options.order();
     if (allowListAt + allowListEveryMs <= clock.now()) {
       allowListAt = clock.now();
-      notAllowed = new Map(singletons.map(({ name }) => [name, options.whyNotAllowed(name)]));
+      notAllowed = new Map(singletons.map(({ name }) => [name, processes.whyNotAllowed(name)]));
     }
     if (isUnused() || (order.kind === "stop" && found?.size === 0)) return failures.clear();
     found = processes.list();

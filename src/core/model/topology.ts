@@ -152,7 +152,7 @@ export interface Singleton {
   readonly stopTimeoutMs: SpanMs;
 }
 
-/** Listeners at edges that lead to a server in the region of the primary. */
+/** Listeners at edges that forward to a server in the region of the primary. */
 export interface TcpRoute {
   readonly name: string;
   readonly listen: Readonly<Record<EdgeName, Address>>;

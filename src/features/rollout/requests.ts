@@ -54,8 +54,11 @@ export function beginRollout(
       "HOLDFAST_REQUEST_CONFLICT",
       'several instances per region, discover, private and protocol need version 0.4 of every agent and edge: "holdfast status" shows which is older or silent',
     );
-  const followsPrimary = next.dataStores.some((one) => one.singletons ?? one.onRoleChange ?? one.tcpRoutes);
-  if (followsPrimary && !everyAgentReads(number === 0 ? state : withoutAwaited(state), "singletons"))
+  if (
+    hasSingletons(next) &&
+    !hasSingletons(topology) &&
+    !everyAgentReads(withoutAwaited(state), "singletons")
+  )
     return problem(
       "HOLDFAST_REQUEST_CONFLICT",
       'singletons, onRoleChange and tcpRoutes need version 0.4.0 of every agent, edge and fencer: "holdfast status" shows which to upgrade',
@@ -85,6 +88,11 @@ export function beginRollout(
     confirmedBy: "",
     ended: null,
   };
+}
+
+/** Or hooks or TCP routes, which share their capability. */
+function hasSingletons({ dataStores }: Topology): boolean {
+  return dataStores.some((one) => one.singletons ?? one.onRoleChange ?? one.tcpRoutes);
 }
 
 function hasInstances({ services }: Topology): boolean {

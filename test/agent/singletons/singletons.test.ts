@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { tmpdir, userInfo } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import {
@@ -27,9 +27,9 @@ function newHost(t: TestContext, script: string) {
   const commandsFile = join(root, "commands.yaml");
   const job = {
     run: ["/bin/sh", "-c", `cd ${root}; ${script}`],
-    ...(process.getuid?.() === 0 && { as: "nobody" }),
+    as: process.getuid?.() === 0 ? "nobody" : userInfo().username,
   };
-  writeFileSync(commandsFile, JSON.stringify({ job }), { mode: 0o644 });
+  writeFileSync(commandsFile, JSON.stringify({ job, "no-user": { run: job.run } }), { mode: 0o644 });
   const dataDir = join(root, "data");
   const processes = openSingletons({ commandsFile, directory: join(root, "singletons"), dataDir });
   t.after(async () => {
@@ -53,7 +53,6 @@ function newHost(t: TestContext, script: string) {
       processes,
       order: () => state.order,
       whyUnguarded: async () => "",
-      whyNotAllowed: (name) => commands.whyNot(name),
       ...more,
     });
   const until = (file: string, count = 1) => eventually(file, 20_000, () => count <= lines(file).length);
@@ -68,7 +67,7 @@ function isAlive(pid: string): boolean {
   }
 }
 
-test("the fencer admits a singleton only while it is armed, and kills all of its processes at the deadline", async (t) => {
+test("the fencer admits a singleton only while it is armed, and kills all of its processes at the deadline, also after its own restart", async (t) => {
   const host = newHost(
     t,
     // An orphan without the marker, a child in its own session without it, and a daemon that keeps it.
@@ -84,7 +83,8 @@ test("the fencer admits a singleton only while it is armed, and kills all of its
     stateFile: join(host.root, "fencer.state"),
   };
   writeFileSync(join(host.root, "fencer.json"), JSON.stringify(config));
-  const child = spawn(process.execPath, fencerArguments(join(host.root, "fencer.json")));
+  const startFencer = () => spawn(process.execPath, fencerArguments(join(host.root, "fencer.json")));
+  let child = startFencer();
   const fencer = new FencerClient({ socketPath: socket, timeoutMs: 10_000 });
   t.after(async () => {
     child.kill("SIGKILL");
@@ -104,6 +104,12 @@ test("the fencer admits a singleton only while it is armed, and kills all of its
   assert.equal(await start(1), "");
   await host.until("pids", 4);
   assert.deepEqual(host.lines("pids").map(isAlive), [true, true, true, true]);
+
+  // A restarted fencer is never told about the running singleton.
+  child.kill("SIGKILL");
+  await once(child, "exit");
+  child = startFencer();
+  await once(child.stdout, "data");
 
   // Only a later epoch can have an earlier deadline.
   await eventually("a short deadline", 20_000, async () => {
@@ -193,6 +199,8 @@ test("a singleton does not start if a switchover begins while the fencer is aske
 test("a command that the host does not allow never starts, and a standby reports it", async (t) => {
   const host = newHost(t, "true");
   assert.match(await host.processes.start("other", {}, async () => ""), /has no command other/);
+  // Neither as root, nor as the agent's user by default.
+  assert.match(await host.processes.start("no-user", {}, async () => ""), /as:/);
   host.state.order = { kind: "stop" };
   const supervisor = host.supervise({ singletons: [{ name: "other", stopTimeoutMs: 0 }] });
   await supervisor.look();

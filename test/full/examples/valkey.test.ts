@@ -11,7 +11,7 @@ import {
   rmSync,
   writeFileSync,
 } from "node:fs";
-import { tmpdir } from "node:os";
+import { tmpdir, userInfo } from "node:os";
 import { dirname, join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { promisify } from "node:util";
@@ -137,16 +137,16 @@ describe("a singleton and Valkey follow the primary", {
       copyFileSync(recipe("valkey-role.sh"), hook);
       const localPort = `case $HOLDFAST_REGION in ${all.map(([name, { port }]) => `${name}) port=${port};;`).join(" ")} esac`;
       const addresses = Object.entries(route.targets).map((pair) => pair.join("="));
-      const as = process.getuid?.() === 0 && { as: "nobody" };
+      const as = process.getuid?.() === 0 ? "nobody" : userInfo().username;
       const commands = {
-        ticker: { run: ["/bin/sh", "-c", ticker(ticksFile)], ...as },
+        ticker: { run: ["/bin/sh", "-c", ticker(ticksFile)], as },
         "valkey-role": {
           run: [
             "/bin/sh",
             "-c",
             `${localPort}; PATH=${dirname(server ?? "")}:$PATH exec ${hook} $port ${addresses.join(" ")}`,
           ],
-          ...as,
+          as,
         },
       };
       process.env.HOLDFAST_COMMANDS = join(root, "commands.yaml");

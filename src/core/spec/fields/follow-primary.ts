@@ -48,7 +48,7 @@ export const followPrimaryFields = {
         ),
       }),
     ),
-    "TCP listeners at the edges that lead to a server in the region of the primary, such as Valkey. Absent: none.",
+    "TCP listeners at the edges that forward to a server in the region of the primary, such as Valkey. Absent: none.",
   ),
 } as const;
 
