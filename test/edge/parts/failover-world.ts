@@ -71,6 +71,7 @@ export class FailoverWorld implements AsyncDisposable {
     await once(this.#link.listen(0, host), "listening");
     this.observer = await this.#startServer(1);
     await this.observer.query("create role app login password 'secret'; grant all on schema public to app");
+    await this.observer.query("create role other login password 'secret' in role app");
     await this.observer.query("alter database template1 is_template false");
     await this.observer.query("drop database template1");
     await this.#startEdge();
@@ -205,11 +206,11 @@ export class FailoverWorld implements AsyncDisposable {
     const url = new URL(this.edge.admin);
     this.#gate = new EdgeGate({ admin: { host: url.hostname, port: Number(url.port) }, token: adminToken });
     const { rows } = await this.observer.query(
-      "select split_part(rolpassword, '$', 3) as keys from pg_authid where rolname = 'app'",
+      "select rolname, split_part(rolpassword, '$', 3) as keys from pg_authid where rolname in ('app', 'other')",
     );
-    const [storedKeys, serverKeys] = String(rows[0].keys)
-      .split(":")
-      .map((key) => ({ app: key }));
+    const [storedKeys, serverKeys] = [0, 1].map((at) =>
+      Object.fromEntries(rows.map(({ rolname, keys }) => [rolname, keys.split(":")[at]])),
+    );
     const terms = { dataStore: "orders-db", storedKeys, serverKeys, isSynchronous: true };
     assert.equal((await this.edge.post("/v1/roles", terms)).status, 200);
   }

@@ -6,9 +6,11 @@ import type { TimelineFork } from "../../../core/model/record.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import type { Remake } from "../../../core/traffic/move.ts";
 import { cancelled } from "../session-end.ts";
+import { Execution } from "./execution.ts";
 import { assess, type Interruption, type Obstacle } from "./interruption.ts";
 import { Recovery, type RecoveryEnd } from "./recovery.ts";
 import { RequestQueue } from "./request.ts";
+import type { SequenceUse } from "./sequence-values.ts";
 import { type Restore, SessionState } from "./session-state.ts";
 import { Tracker, type TrackerOutput } from "./tracker.ts";
 import type { JournalBudget } from "./transaction.ts";
@@ -16,6 +18,7 @@ import { stringAt, uint32At, wire } from "./wire.ts";
 
 export interface ContinuityOwner {
   readonly budget: JournalBudget;
+  readonly sequenceUse: SequenceUse;
   /** Whether the session could go on at another primary. If not, tickets would be of no use. */
   isProtected(): boolean;
   now(): InstantMs;
@@ -120,6 +123,9 @@ export class Continuity {
     if (this.#recovery !== null) return this.#advance(this.#recovery, chunk);
     const tracker = this.#tracker;
     tracker.fromServer(chunk);
+    const { asks, mayRecord } = this.#owner.sequenceUse;
+    if (asks !== null && mayRecord === null && tracker.isIdle && this.#owner.isProtected())
+      return tracker.testRecording();
     if ((tracker.execution.state.isKnown && !this.#needsFirstReport) || !tracker.isIdle) return;
     const now = this.#owner.now();
     if (now < this.#reportAt || !this.#owner.isProtected()) return;
@@ -173,8 +179,10 @@ export class Continuity {
     return this.#tracker.execution.state.restore;
   }
 
-  /** A new session has what `interrupt` returned. `forks`: see `TicketFacts`. `parameters`: as it has reported them. */
+  /** A new session has taken over: in a planned change, or with what `interrupt` returned. `forks`: see `TicketFacts`. `parameters`: as it has reported them. */
   resume(forks: readonly TimelineFork[] | null, parameters: ReadonlyMap<string, string>): void {
+    const { sequences } = this.#tracker.execution.state;
+    if (sequences !== null) sequences.isCarried = true;
     if (this.#lost === null) return;
     for (const [name, value] of parameters)
       if ((this.#parameters.get(name) ?? value) !== value) this.#aside(wire("S", `${name}\0${value}\0`));
@@ -214,7 +222,7 @@ export class Continuity {
       aside: (text) => this.#aside(text),
       takesTickets: () => this.#owner.isProtected(),
     };
-    return new Tracker(state, this.#owner.budget, output);
+    return new Tracker(new Execution(state, this.#owner.budget, this.#owner.sequenceUse), output);
   }
 
   /** The client has already received the notices of a replay. */

@@ -1,7 +1,8 @@
 /** Applies the messages that PostgreSQL has completed to the session's state and its transaction, and predicts what others will execute. */
 import { boundStatement, type ClientMessage, nameAt } from "./request.ts";
+import type { SequenceUse } from "./sequence-values.ts";
 import type { SessionState } from "./session-state.ts";
-import { opaque, type Statement } from "./statement.ts";
+import { isValueQuery, opaque, type Statement } from "./statement.ts";
 import { type JournalBudget, Transaction } from "./transaction.ts";
 import { bind, execute, parse, wire } from "./wire.ts";
 
@@ -42,13 +43,15 @@ class ByName<T> {
 
 export class Execution {
   readonly state: SessionState;
+  readonly sequenceUse: SequenceUse;
   readonly #budget: JournalBudget;
   readonly #portals = new ByName<Portal>();
   transaction: Transaction;
   /** Statements of the current Query that have completed. */
   #completed = 0;
 
-  constructor(state: SessionState, budget: JournalBudget) {
+  constructor(state: SessionState, budget: JournalBudget, sequenceUse: SequenceUse) {
+    this.sequenceUse = sequenceUse;
     this.state = state;
     this.#budget = budget;
     this.transaction = new Transaction(budget);
@@ -123,12 +126,14 @@ export class Execution {
     const { transaction, state } = this;
     this.#completed = 0;
     if (type === "Q") state.prepare("");
-    else if (type === "F") state.isKnown = false;
+    else if (type === "F") this.#ran(opaque);
     transaction.isInBlock = status !== "I";
     transaction.isAborted = status === "E";
     if (transaction.isInBlock) return;
     if (!transaction.hasUndone) for (const [key, command] of transaction.settings) state.set(key, command);
     else if (transaction.hasCommitted && transaction.settings.length > 0) state.isKnown = false;
+    if (transaction.hasUndone) state.sequences = null;
+    else if (transaction.sequences !== "unchanged") state.sequences = transaction.sequences;
     state.endTransaction();
     this.#portals.clear();
     transaction.dropJournal();
@@ -139,6 +144,8 @@ export class Execution {
     const { kind, words } = statement;
     this.transaction.ran(statement);
     if (kind === "opaque") this.state.isKnown = false;
+    if (isValueQuery(statement) && this.sequenceUse.asks !== "currval")
+      this.sequenceUse.asks = statement.name === "currval" ? "currval" : "lastval";
     if (kind === "write" || kind === "utility") this.state.addWord(anyWrite);
     for (const word of words) this.state.addWord(word);
   }

@@ -123,6 +123,12 @@ export class Recovery {
         return closed("the settings of its transaction cannot be made again");
     }
     yield* this.#prepareAgain([]);
+    // CONTINUITY-7.
+    if (transaction.sequences !== "unchanged")
+      this.#tracker.execution.state.sequences = transaction.sequences && {
+        ...transaction.sequences,
+        isCarried: true,
+      };
     if (response !== null) return { kind: "committed", toClient: response + idle, requests: "" };
     // The client's own request commits an empty transaction, so the response has the form that it expects.
     const toClient = (yield* this.#ask(run("begin"))) && (yield* this.#ask(textOf(pending)));

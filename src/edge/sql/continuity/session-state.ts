@@ -11,6 +11,13 @@ import { closeStatement, ownName, stringAt, sync, uint32At } from "./wire.ts";
 /** What a new session needs. `commands`: messages that repeat the settings made since the report. */
 export type Restore = Remake & { readonly commands?: string };
 
+export interface SequenceValues {
+  /** Of `currval`, by the OID of the sequence. `lastval` has the key 0. */
+  readonly values: Map<string, string>;
+  /** An earlier session has recorded them, so PostgreSQL does not have them. */
+  isCarried: boolean;
+}
+
 /** Drivers keep up to 1000 prepared statements. */
 const entriesMax = 1200;
 const bytesMax = 1024 * 1024;
@@ -31,6 +38,8 @@ export class SessionState {
   readonly words = new Set<string>();
   /** False: the session may have state that is not listed here, until the next report. */
   isKnown = true;
+  /** CONTINUITY-7. When the open transaction began; null: not known. */
+  sequences: SequenceValues | null = null;
 
   /** The gate has queried the session between two transactions. */
   report(remake: Remake): void {
@@ -101,6 +110,7 @@ export class SessionState {
     for (const [key, command] of this.#settings) state.set(key, command);
     for (const [name, parse] of new Map([...this.#prepared, ...this.#replaced])) state.prepare(name, parse);
     state.isKnown = this.isKnown;
+    state.sequences = this.sequences;
     state.endTransaction();
     return state;
   }

@@ -31,8 +31,9 @@ export type StatementKind =
 
 export interface Statement {
   readonly kind: StatementKind;
+  /** Of a `valueQuery`: its function. */
   readonly name: string;
-  /** Of a setting: its text. */
+  /** Of a setting or a `valueQuery`: its text. */
   readonly sql: string;
   /** Keywords and identifiers. */
   readonly words: readonly string[];
@@ -63,9 +64,23 @@ const kinds = new Map<string, StatementKind>([
 /** NAMEDATALEN - 1: PostgreSQL truncates longer names. */
 export const nameMaxBytes = 63;
 
+const argument = String.raw`\s*(?:'[^'\\]*'|\$\d)(?:::\w+)?\s*`;
+const sequence = String.raw`${argument}|\s*(?:pg_catalog\.)?pg_get_serial_sequence\s*\(${argument},${argument}\)\s*`;
+/** How drivers ask for the ID of the last insert. Groups: the call, the sequence, the rest. */
+export const valueQuery = new RegExp(
+  String.raw`^\s*select\s+((?:pg_catalog\.)?(?:lastval\s*\(\s*\)|currval\s*\((${sequence})\)))((?:::\w+)?(?:\s+as\s+(?:\w+|"\w+"))?[\s;]*)$`,
+  "i",
+);
+
+export function isValueQuery({ kind, name }: Statement): boolean {
+  return kind === "call" && name !== "";
+}
+
 export function classify(sql: string): readonly Statement[] {
   const statements = tokenize(sql)?.map((one) => {
     const statement = classifyOne(one.tokens);
+    const asked = statement.kind === "call" ? valueQuery.exec(one.sql) : null;
+    if (asked) return { ...statement, name: asked[2] === undefined ? "lastval" : "currval", sql: one.sql };
     return statement.kind === "setting" ? { ...statement, sql: one.sql } : statement;
   }) ?? [opaque];
   // The body of a function may contain semicolons and END, so nothing in such a text is trusted.

@@ -4,6 +4,9 @@ import type { ClientMessage, Request } from "./request.ts";
 export type Role =
   | "client"
   | "ticket"
+  /** Records the values of `lastval` and `currval`, or tests whether the role may. */
+  | "sequences"
+  | "sequences-test"
   /** Another message of the edge. */
   | "own"
   /** A message of the edge that fails. The client receives `error` instead of PostgreSQL's. */
@@ -14,6 +17,8 @@ export interface Step {
   readonly role: Role;
   /** null: the client does not wait for it. */
   readonly request: Request | null;
+  /** How many CopyDone and CopyFail messages were sent before it. */
+  readonly copyEnds: number;
 }
 
 export class Steps {
@@ -21,6 +26,15 @@ export class Steps {
   #at = 0;
   /** After an error in the extended protocol, PostgreSQL ignores all messages up to a Sync. */
   #isSkipping = false;
+  #copyEnds = 0;
+  /** PostgreSQL reads the next message as part of a COPY in the extended protocol, and ignores a Sync. */
+  #isCopying = false;
+  /** Since that COPY began. */
+  #hasIgnoredSync = false;
+
+  get isSkipping(): boolean {
+    return this.#isSkipping;
+  }
 
   get first(): Step | undefined {
     return this.#steps[this.#at];
@@ -31,10 +45,38 @@ export class Steps {
   }
 
   add(message: ClientMessage, role: Role, request: Request | null): void {
-    if (message.type === "S") this.#isSkipping = false;
-    if (this.#isSkipping || !"PBDECSQF".includes(message.type)) return;
-    this.#steps.push({ message, role, request });
+    const { type } = message;
+    if (type === "c" || type === "f") {
+      this.#copyEnds++;
+      this.#isCopying = false;
+    } else if (type === "S" && this.#isCopying) {
+      this.#hasIgnoredSync = true;
+      return;
+    } else if (type === "S") this.#isSkipping = false;
+    if (this.#isSkipping || !"PBDECSQF".includes(type)) return;
+    this.#steps.push({ message, role, request, copyEnds: this.#copyEnds });
     if (request !== null) request.open++;
+  }
+
+  /** The first step has begun a COPY FROM STDIN. Removes the Syncs that PostgreSQL ignores, and returns their requests. */
+  beginCopy(): readonly (Request | null)[] {
+    const { all } = this;
+    const copyEnds = this.first?.copyEnds;
+    const isIgnored = (step: Step) => step.copyEnds === copyEnds && step.message.type === "S";
+    const requests = all.filter(isIgnored).map(({ request }) => request);
+    for (const request of requests) if (request !== null) request.open--;
+    this.#steps = all.filter((step) => !isIgnored(step));
+    this.#at = 0;
+    this.#isCopying = copyEnds === this.#copyEnds;
+    this.#hasIgnoredSync = requests.length > 0;
+    return requests;
+  }
+
+  /** The first step has completed or failed. True: it was a COPY with a Sync inside. */
+  endCopy(): boolean {
+    const hasIgnoredSync = this.#hasIgnoredSync;
+    this.#isCopying = this.#hasIgnoredSync = false;
+    return hasIgnoredSync;
   }
 
   shift(): void {

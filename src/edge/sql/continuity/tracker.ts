@@ -6,15 +6,17 @@
  * - CONTINUITY-2. In a transaction block the ticket is taken together with the first write. If that was not possible, it is taken before
  *   the COMMIT. The ticket query precedes a simple query: behind one that fails, it would add a second error to the server's log.
  * - CONTINUITY-3. A request is changed only while no other request is in flight, since only then is the transaction's state certain.
- *   Reads are never changed. A write that is sent right behind a BEGIN waits for its response: if the BEGIN failed, the write would commit.
+ *   Reads are never changed, except by CONTINUITY-7. A write that is sent right behind a BEGIN waits for its response: if the BEGIN failed,
+ *   the write would commit.
+ * - CONTINUITY-8. PostgreSQL ignores a Sync during a COPY, but responds to one that it reads after the COPY has failed. So after such a
+ *   failure a message of the edge precedes the next request, and each surplus ReadyForQuery before its response is passed on.
  */
-import { Execution } from "./execution.ts";
+import type { Execution } from "./execution.ts";
 import { type ClientMessage, clientMessage, type Request, RequestQueue } from "./request.ts";
-import type { SessionState } from "./session-state.ts";
+import { addValue, keepsValues, recording, substitute } from "./sequence-values.ts";
 import type { Statement } from "./statement.ts";
 import { type Role, type Step, Steps } from "./steps.ts";
 import { ticketIn, ticketQuery, ticketQueryIfWritten } from "./ticket.ts";
-import type { JournalBudget } from "./transaction.ts";
 import {
   closeStatement,
   Framer,
@@ -51,7 +53,7 @@ interface Guard {
 
 /** A longer response is passed on before the commit, all but its end. */
 const heldMaxBytes = 64 * 1024;
-/** A pipeline with more than this in flight is not followed any further. */
+/** With more in flight, the rest of a pipeline waits. This exceeds what the buffers of a direct connection hold. */
 const pendingMaxBytes = 8 * 1024 * 1024;
 /** The gate reports the session's state after it has seen this text. An older gate ignores it. */
 export const reportRequest = "holdfast: report the session";
@@ -62,6 +64,7 @@ const ticketIfWritten = own(ownStatement(ticketQueryIfWritten));
 const ticketInBlock = own([wire("Q", `${ticketQuery}\0`)]);
 /** In the extended protocol, so that PostgreSQL skips the client's query if one of them fails. */
 const beginWithTicket = own([...ownStatement("begin"), ...ownStatement(ticketQuery).slice(1)]);
+const barrier = own([closeStatement(ownName), sync]);
 const commitMessage = clientMessage(wire("Q", "commit\0"));
 const rollbackMessages = own(ownStatement("rollback"));
 /** A syntax error. PostgreSQL aborts the transaction, and skips all messages up to the next Sync. */
@@ -103,15 +106,20 @@ export class Tracker {
   #pendingBytes = 0;
   /** The beginning of a long message of the client was not sent, so its rest is not either. */
   #dropsTail = false;
+  /** The next request waits until less is in flight. */
+  #isPipelineFull = false;
+  /** CONTINUITY-8. Whether a surplus ReadyForQuery may arrive. */
+  #surplus: "none" | "possible" | "until-barrier" = "none";
 
-  constructor(state: SessionState, budget: JournalBudget, output: TrackerOutput) {
-    this.execution = new Execution(state, budget);
+  constructor(execution: Execution, output: TrackerOutput) {
+    this.execution = execution;
     this.#output = output;
   }
 
   /** A request, or the Sync of one, waits for a response of PostgreSQL. */
   get isWaiting(): boolean {
     if (this.#awaitsBegin && this.#isInStep && this.pending.size > 0) return true;
+    if (this.#isPipelineFull && this.#isInStep && pendingMaxBytes < this.#pendingBytes) return true;
     return this.#isChecking || (this.#guard !== null && (this.#guard.isSimple || !this.#guard.isCommitSent));
   }
 
@@ -151,6 +159,12 @@ export class Tracker {
     this.#send(reportMessages, "own", null);
   }
 
+  /** Only while it is idle, where a failure harms no transaction of the client. */
+  testRecording(): void {
+    this.#send(recording.test, "sequences-test", null);
+    this.#send([syncMessage], "own", null);
+  }
+
   /** Completes an autocommit write in the extended protocol, with or without its ticket. */
   sendSync(): void {
     const guard = this.#guard;
@@ -170,22 +184,32 @@ export class Tracker {
     for (let request = this.queue.next; request !== undefined && !this.isWaiting; request = this.queue.next) {
       this.#awaitsBegin = mayAwaitBegin && this.#isWriteBehindBegin(request);
       if (this.#awaitsBegin) return;
+      this.#isPipelineFull =
+        pendingMaxBytes < this.#pendingBytes && this.#isInStep && isStatementMessage(request);
+      // PostgreSQL buffers its responses until a Sync or Flush.
+      if (this.#isPipelineFull) return this.#output.toServer(flush);
+      if (this.#surplus === "possible" && isStatementMessage(request)) this.#sendBarrier();
       const isAlone = this.pending.size === 0 && this.#isInStep && !this.#hasFailed;
       const statements = isAlone ? this.#statementsOf(request) : [];
       const takesTicket = statements.length > 0 && this.doom === null && this.#wantsTicket(request);
-      if (takesTicket && this.#mustCheckBefore(statements)) {
-        this.#isChecking = true;
-        this.#send(ticketIfWritten, "ticket", null);
-        this.#send([syncMessage], "own", null);
-        return;
-      }
+      if (this.#checkBeforeCommit(statements, takesTicket)) return;
       this.queue.take();
       if (this.#dropsTail && request.messages.length === 0) continue;
       this.#dropsTail = false;
       if (this.doom !== null) this.#sendDoomed(request, statements);
-      else if (!takesTicket || !this.#sendWithTicket(request, statements)) this.#sendAsItIs(request);
-      if (request.open > 0) this.#await(request);
+      else if (!takesTicket || !this.#sendWithTicket(request, statements))
+        this.#sendPlain(request, statements);
+      if (request.open === 0) continue;
+      this.pending.add(request);
+      this.#pendingBytes += request.text.length;
     }
+  }
+
+  /** CONTINUITY-8. */
+  #sendBarrier(): void {
+    this.#surplus = "until-barrier";
+    if (this.steps.isSkipping) this.#isInStep = false;
+    if (this.#isInStep) this.#send(barrier, "own", null);
   }
 
   /** CONTINUITY-3. pgjdbc sends both at once in its simple mode. */
@@ -195,15 +219,6 @@ export class Tracker {
     if (before === undefined || !"SQ".includes(before.messages.at(-1)?.type ?? "-")) return false;
     const kindsOf = (one: Request) => this.#statementsOf(one).map(({ kind }) => kind);
     return kindsOf(before).join() === "begin" && kindsOf(request).includes("write");
-  }
-
-  #await(request: Request): void {
-    this.pending.add(request);
-    this.#pendingBytes += request.text.length;
-    if (this.#pendingBytes <= pendingMaxBytes || this.steps.all.some(({ role }) => role !== "client")) return;
-    this.#isInStep = false;
-    this.pending.clear();
-    while (this.steps.first !== undefined) this.steps.shift();
   }
 
   #statementsOf(request: Request): readonly Statement[] {
@@ -219,10 +234,25 @@ export class Tracker {
     return isComplete && isRepeatable && isOfUse && this.#mayTakeTickets && this.#output.takesTickets();
   }
 
-  /** CONTINUITY-2. */
-  #mustCheckBefore(statements: readonly Statement[]): boolean {
-    const { isInBlock, unchecked } = this.execution.transaction;
-    return isInBlock && unchecked !== "read" && statements.length === 1 && statements[0]?.kind === "commit";
+  /** CONTINUITY-2, CONTINUITY-7. True: the request is a COMMIT, and waits for queries of the edge. */
+  #checkBeforeCommit(statements: readonly Statement[], takesTicket: boolean): boolean {
+    const { isInBlock, isAborted, unchecked, ticket, sequences } = this.execution.transaction;
+    if (!isInBlock || statements.length !== 1 || statements[0]?.kind !== "commit") return false;
+    const needsTicket = takesTicket && unchecked !== "read";
+    const mayHaveWritten = needsTicket || (ticket !== null && !isAborted && this.doom === null);
+    const needsValues = mayHaveWritten && sequences === null && this.#recording.length > 0;
+    if (!needsTicket && !needsValues) return false;
+    this.#isChecking = true;
+    if (needsTicket) this.#send(ticketIfWritten, "ticket", null);
+    if (needsValues) this.#send(this.#recording, "sequences", null);
+    this.#send([syncMessage], "own", null);
+    return true;
+  }
+
+  /** CONTINUITY-7. */
+  get #recording(): readonly ClientMessage[] {
+    const { asks, mayRecord } = this.execution.sequenceUse;
+    return asks !== null && mayRecord ? recording[asks] : [];
   }
 
   /** False: the request is not a write that the ticket query can follow. */
@@ -248,8 +278,26 @@ export class Tracker {
     this.#send(request.messages.slice(0, -1), "client", request);
     this.#send(ticketIfWritten, "ticket", request);
     if (isInBlock) this.#send([syncMessage], "client", request);
-    else this.#output.toServer(flush);
+    else {
+      this.#send(this.#recording, "sequences", request);
+      this.#output.toServer(flush);
+    }
     return true;
+  }
+
+  /** CONTINUITY-7. `statements`: none unless the request is alone. */
+  #sendPlain(request: Request, statements: readonly Statement[]): void {
+    const { state, transaction } = this.execution;
+    const { sequences } = state;
+    const isCarried =
+      sequences?.isCarried && sequences.values.size > 0 && transaction.sequences === "unchanged";
+    if (!isCarried || !request.isRepeatable || statements.length === 0 || !statements.every(keepsValues))
+      return this.#sendAsItIs(request);
+    for (const { message, before, text } of substitute(request.messages, state, sequences)) {
+      this.#send(before, "own", request);
+      this.#output.toServer(text);
+      this.steps.add(message, "client", request);
+    }
   }
 
   #sendAsItIs(request: Request): void {
@@ -286,12 +334,11 @@ export class Tracker {
   #fromServer(type: string, text: string, piece: Piece): void {
     if (piece === "tail") return this.#tail?.(text);
     const step = this.steps.first;
-    const isAside = type === "N" || type === "A" || type === "S";
+    if (step?.role === "sequences" && this.#isInStep && this.#record(type, text)) return;
+    const isAside = type === "N" || type === "A" || type === "S" || this.#isSurplus(type, step);
     const isFatal = type === "E" && /\0V(?:FATAL|PANIC)\0/.test(text);
-    // In the extended protocol PostgreSQL ignores the Syncs that it reads during a COPY, and how many those are is not known.
-    const isCopy = (type === "G" && step?.message.type !== "Q") || type === "W";
     const isUnexpected = step === undefined || (type === "Z" && !"SQF".includes(step.message.type));
-    if (!isAside && (isFatal || isCopy || isUnexpected)) this.#isInStep = false;
+    if (!isAside && (isFatal || type === "W" || isUnexpected)) this.#isInStep = false;
     if (isAside || step === undefined || !this.#isInStep) {
       this.#tail = (rest) => this.#output.aside(rest);
       return this.#output.aside(text);
@@ -302,19 +349,38 @@ export class Tracker {
     else this.#responded(step, type, text);
   }
 
+  /** CONTINUITY-7. True: the message is a value. BindComplete precedes the values. */
+  #record(type: string, text: string): boolean {
+    const { transaction } = this.execution;
+    if (type === "2") transaction.sequences = { values: new Map(), isCarried: false };
+    const { sequences } = transaction;
+    return type === "N" && sequences !== null && sequences !== "unchanged" && addValue(sequences, text);
+  }
+
+  /** CONTINUITY-8. */
+  #isSurplus(type: string, step: Step | undefined): boolean {
+    if (this.#surplus === "none") return false;
+    const isAtBarrier = step?.request === null && step.message.type === "C";
+    if (isAtBarrier && type === "3") this.#surplus = "none";
+    return type === "Z" && (isAtBarrier || step === undefined);
+  }
+
   #responded(step: Step, type: string, text: string): void {
     const { role, message } = step;
     const { execution } = this;
     if (role === "client") this.#deliver(step, text, type === "C");
     else if (role === "ticket" && type === "D") execution.transaction.ticket = ticketIn(text);
+    if (type === "G") execution.transaction.dropJournal();
     if (message.type === "Q") {
       if (type === "C" && role === "client") execution.completedInQuery(message, text);
-      else if (type === "G") execution.transaction.dropJournal();
       return;
     }
+    if (type === "G") for (const request of this.steps.beginCopy()) this.#settle(request);
     if (!"123TnCIs".includes(type) || message.type === "F") return;
     if (role === "client") execution.completed(message, text);
     else if (role === "ticket" && type === "C") execution.transaction.checked();
+    else if (role === "sequences-test" && type === "C") execution.sequenceUse.mayRecord = true;
+    this.steps.endCopy();
     this.steps.shift();
     if (this.steps.first === undefined) this.sendSync();
     this.#settle(step.request);
@@ -323,7 +389,11 @@ export class Tracker {
   #failed(step: Step, text: string): void {
     const { role, request, message } = step;
     if (role === "client") this.execution.failed(message);
-    else if (role !== "own") this.execution.transaction.hasUndone = true;
+    else if (role !== "own" && role !== "sequences-test") this.execution.transaction.hasUndone = true;
+    // Class 42: the role may not use PL/pgSQL, or the database does not have it.
+    if (role === "sequences-test" || (role === "sequences" && text.includes("\0C42")))
+      this.execution.sequenceUse.mayRecord = false;
+    const hasIgnoredSync = this.steps.endCopy();
     // The role may not call the functions of the ticket query.
     if (role === "ticket" && text.includes("\0C42501\0")) this.#mayTakeTickets = false;
     if (request !== null) {
@@ -339,6 +409,10 @@ export class Tracker {
     else if (role === "ticket") this.#ticketError = text;
     if (!"SQF".includes(message.type)) for (const skipped of this.steps.skipToSync()) this.#settle(skipped);
     this.sendSync();
+    if (!hasIgnoredSync) return;
+    // CONTINUITY-8. It is too late for a barrier if the client has sent its next request.
+    this.#surplus = "possible";
+    if (this.steps.all.some(({ message: next }) => next.type !== "S")) this.#isInStep = false;
   }
 
   /** Whether it is a whole request with at most one statement, which is no COMMIT. */
@@ -363,6 +437,10 @@ export class Tracker {
       if (this.steps.first !== undefined) return;
       // After an error this rolls the edge's block back.
       guard.isCommitSent = true;
+      if (text[5] === "T" && this.#recording.length > 0) {
+        this.#send(this.#recording, "sequences", request);
+        this.#send([syncMessage], "own", request);
+      }
       return this.#send([commitMessage], "own", request);
     }
     if (guard === null) this.#deliver(step, text);
@@ -395,4 +473,9 @@ export class Tracker {
     this.#output.toClient(guard.held);
     guard.held = "";
   }
+}
+
+/** False for Sync, Flush, COPY data and the rest of a long message: PostgreSQL may need these to respond to what is in flight. */
+function isStatementMessage({ messages }: Request): boolean {
+  return "PBDECQF".includes(messages[0]?.type ?? "-");
 }

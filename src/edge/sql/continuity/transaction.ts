@@ -1,5 +1,7 @@
 /** What the edge knows of a session's current transaction: all that happened since PostgreSQL was last idle. */
 import type { Request } from "./request.ts";
+import { keepsValues } from "./sequence-values.ts";
+import type { SequenceValues } from "./session-state.ts";
 import type { Statement } from "./statement.ts";
 import type { Ticket } from "./ticket.ts";
 
@@ -40,6 +42,8 @@ export class Transaction {
   uncheckedFrom = 0;
   /** null: there were too many. */
   statements: Statement[] | null = [];
+  /** CONTINUITY-7. null: not known. */
+  sequences: SequenceValues | "unchanged" | null = "unchanged";
   /** Session settings, which take effect if it commits. */
   settings: (readonly [key: string, command: string])[] = [];
 
@@ -80,6 +84,7 @@ export class Transaction {
     const { kind } = statement;
     if (this.statements?.length === statementsMax) this.statements = null;
     this.statements?.push(statement);
+    if (!keepsValues(statement)) this.sequences = null;
     if (kind === "write" || kind === "utility" || this.statements === null) this.unchecked = "write";
     else if (kind === "call" && this.unchecked === "read") this.unchecked = "call";
   }

@@ -18,8 +18,8 @@
  * - SESSION-8. Before a planned change a session is asked what it holds, once it has nothing under way, and its edge learns how another
  *   one can take its place (OFFER-1). Nothing of its client is passed on meanwhile, nor while its edge may be leaving (INTERVIEW-3). If that
  *   stays, so does the session.
- * - SESSION-9. A session that goes on for another one does not know the values of `currval` and `lastval`. Who asks for one learns that the
- *   session ends, and not that there is none.
+ * - SESSION-9. A session that replaces another one does not have its values of `currval` and `lastval`. If a client asks for one that its edge
+ *   has not recorded (CONTINUITY-7), it learns that the session ends, and not that there is no value.
  */
 import { connect, type Socket } from "node:net";
 import type { RegionName } from "../../../core/model/id.ts";

@@ -5,6 +5,7 @@ import type { Remake } from "../../../core/traffic/move.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import { announce } from "../../telemetry/own-log.ts";
 import { Continuity } from "../continuity/continuity.ts";
+import type { SequenceUse } from "../continuity/sequence-values.ts";
 import type { Restore } from "../continuity/session-state.ts";
 import { notExecuted, rolledBack } from "../session-end.ts";
 import type { SessionHost } from "./session-host.ts";
@@ -12,6 +13,7 @@ import type { SessionHost } from "./session-host.ts";
 export interface LinkedSession {
   /** Of the client. */
   readonly address: string;
+  readonly sequenceUse: SequenceUse;
   /** Whether the edge can log in for the client. */
   mayLogInAgain(): boolean;
   /** `bytes`: the same as `text`. */
@@ -53,6 +55,7 @@ export class ContinuityLink {
     this.#host = host;
     this.#continuity = new Continuity({
       budget: host.journals,
+      sequenceUse: session.sequenceUse,
       isProtected: () => host.hasContinuity && host.outlivesPrimary && session.mayLogInAgain(),
       now: monotonicNow,
     });
@@ -127,9 +130,8 @@ export class ContinuityLink {
 
   /** A new session has taken the place of another. `parameters`: as it has reported them. */
   resume(parameters: ReadonlyMap<string, string>): void {
-    if (this.#loss === null) return;
-    this.#continuity.resume(this.#host.forksSince(this.#loss.epoch), parameters);
-    this.#flush();
+    this.#continuity.resume(this.#loss && this.#host.forksSince(this.#loss.epoch), parameters);
+    if (this.#loss !== null) this.#flush();
   }
 
   giveUp(because: string): void {

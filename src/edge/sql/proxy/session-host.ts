@@ -5,6 +5,7 @@ import type { StoreRoute } from "../../../core/model/routing.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import type { Address } from "../../../core/model/topology.ts";
 import type { RecoveryEnd } from "../continuity/recovery.ts";
+import type { SequenceUse } from "../continuity/sequence-values.ts";
 import type { JournalBudget } from "../continuity/transaction.ts";
 import type { GateDialer } from "../gate-dialer.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
@@ -35,6 +36,8 @@ export interface SessionHost<Session> {
   /** Whether sessions are followed, so that they can go on after a failover in the middle of their work (ADR 0055). */
   readonly hasContinuity: boolean;
   readonly journals: JournalBudget;
+  /** Shared by the sessions of a role and database that have logged in. */
+  sequenceUseOf(role: string, database: string): SequenceUse;
   /** The promotions after `epoch` up to the route's, in order; null: not all are known. */
   forksSince(epoch: Epoch): readonly TimelineFork[] | null;
   recovered(outcome: RecoveryEnd["kind"]): void;

@@ -15,6 +15,7 @@ import { reset } from "../../clients/reset.ts";
 import { listen } from "../../listen.ts";
 import type { Metrics } from "../../telemetry/metrics.ts";
 import type { RecoveryEnd } from "../continuity/recovery.ts";
+import type { SequenceUse } from "../continuity/sequence-values.ts";
 import { journalsMaxBytes } from "../continuity/transaction.ts";
 import { EdgeHeartbeat } from "../edge-heartbeat.ts";
 import type { GateDialer } from "../gate-dialer.ts";
@@ -33,6 +34,7 @@ const movesMax = 50;
 const movesEveryMs = 1000;
 /** More failovers than fit into the time that a session waits. */
 const forksMax = 16;
+const sequenceUsesMax = 10_000;
 
 export interface TcpProxyConfig {
   readonly store: string;
@@ -67,6 +69,7 @@ export class TcpProxy implements SessionHost<TcpSession> {
   #serverKeys: ReadonlyMap<string, string> = new Map();
   outlivesPrimary = false;
   readonly journals = { freeBytes: journalsMaxBytes };
+  readonly #sequenceUses = new Map<string, SequenceUse>();
   /** Of the last epochs. */
   readonly #forks = new Map<Epoch, TimelineFork>();
   #goingOver: NodeJS.Timeout | null = null;
@@ -176,6 +179,13 @@ export class TcpProxy implements SessionHost<TcpSession> {
   serverKeyOf(role: string): Buffer | null {
     const key = this.#serverKeys.get(role);
     return key === undefined ? null : Buffer.from(key, "base64");
+  }
+
+  sequenceUseOf(role: string, database: string): SequenceUse {
+    const key = `${role}\0${database}`;
+    const use = this.#sequenceUses.get(key) ?? { asks: null, mayRecord: null };
+    if (this.#sequenceUses.size < sequenceUsesMax) this.#sequenceUses.set(key, use);
+    return use;
   }
 
   /** The first one goes alone: where TLS does not get through, the others stay in plain text, and are served. */

@@ -37,6 +37,7 @@ import {
   isAnswer,
   lossAt,
   noPrimary,
+  noSequence,
   noSession,
   notExecuted,
   withAdvice,
@@ -422,6 +423,8 @@ export class TcpSession implements SqlClientOwner {
       return this.#fromUpstream(at.upstream, chunk.subarray(lostAt));
     }
     if (lostAt === 0 && this.#outlives(at, chunk)) return this.#tellLost(at);
+    if (chunk.at(-1) === 0 && noSequence.equals(chunk.subarray(-noSequence.length)))
+      this.#tellNotMoved("it asked for lastval or currval, and the value is not known");
     const { hasStarted } = this.#memory;
     if (!hasStarted && chunk.equals(noSession) && this.#outlives(at)) return;
     const own = this.#memory.fromServer(chunk);
@@ -438,14 +441,15 @@ export class TcpSession implements SqlClientOwner {
   /** Begins to follow a session whose state is known: it is new, or its gate has just reported it. */
   #follow(): void {
     if (this.#continuity !== null || !this.#host.hasContinuity || !this.#memory.isQuiet) return;
-    const { user, isReplication } = startOf(this.#start);
-    if (!isReplication) this.#continuity = new ContinuityLink(this.#linked(user), this.#host);
+    const { user, database, isReplication } = startOf(this.#start);
+    if (!isReplication) this.#continuity = new ContinuityLink(this.#linked(user, database), this.#host);
   }
 
-  #linked(user: string): LinkedSession {
+  #linked(user: string, database: string): LinkedSession {
     const upstream = () => (this.#phase.kind === "served" ? this.#phase.at.upstream : null);
     return {
       address: this.#place.address,
+      sequenceUse: this.#host.sequenceUseOf(user, database),
       mayLogInAgain: () => this.#memory.mayLogInAgain(this.#host.storedKeyOf(user) !== null),
       toServer: (bytes, text) => this.#toServer(bytes, text),
       toClient: (text) => void (this.#client.writeText(text) || upstream()?.pause()),
@@ -513,6 +517,8 @@ export class TcpSession implements SqlClientOwner {
     // An error that PostgreSQL has ended the session with is no failover.
     if (this.#memory.isAtEnd && !this.#isRecovering) return false;
     const again = this.#memory.loginAgain(this.#start, this.#storedKeyOf);
+    if (again === null && !this.#memory.isLeaving)
+      this.#tellNotMoved("the edge cannot log in for its client");
     const restore = again && continuity.interrupt(epoch, lastWord);
     if (again === null || restore === null) return false;
     this.#moveOn(this.#seek(this.#memory.moveWith(restore, again), null));
@@ -561,7 +567,7 @@ export class TcpSession implements SqlClientOwner {
       case "failed":
         // EARLY-2: what a standby refuses, a primary may allow.
         if (step.mayTryAgain || move.isEarly) return this.#lost(at.upstream);
-        announce({ event: "session-not-moved", client: this.#place.address, because: step.because });
+        this.#tellNotMoved(step.because);
         return this.#refuse(search);
       case "ready": {
         const goOn = () => this.#goOn(at, move, step.settings, step.rest);
@@ -607,6 +613,10 @@ export class TcpSession implements SqlClientOwner {
     this.#host.copies?.refused(at.copy, monotonicNow());
     // There is another, or the primary.
     this.#connect(phase.search);
+  }
+
+  #tellNotMoved(because: string): void {
+    announce({ event: "session-not-moved", client: this.#place.address, because });
   }
 
   /** Of a copy nobody needs to know. */

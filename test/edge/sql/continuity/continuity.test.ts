@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { Continuity } from "../../../../src/edge/sql/continuity/continuity.ts";
+import type { SequenceUse } from "../../../../src/edge/sql/continuity/sequence-values.ts";
 import {
   bind,
   execute,
@@ -34,7 +35,13 @@ const inserted = wire("1") + wire("2") + complete("INSERT 0 1");
 function start({ freeBytes = 1_000_000, isProtected = true } = {}) {
   const budget = { freeBytes };
   const clock = { now: 0 };
-  const session = new Continuity({ budget, isProtected: () => isProtected, now: () => clock.now });
+  const sequenceUse: SequenceUse = { asks: null, mayRecord: null };
+  const session = new Continuity({
+    budget,
+    sequenceUse,
+    isProtected: () => isProtected,
+    now: () => clock.now,
+  });
   /** Returns what PostgreSQL was sent. */
   const exchange = (request: string, response: string) => {
     session.fromClient(request);
@@ -42,7 +49,7 @@ function start({ freeBytes = 1_000_000, isProtected = true } = {}) {
     session.takeForClient();
     return session.takeForServer();
   };
-  return { session, exchange, budget, clock };
+  return { session, exchange, budget, clock, sequenceUse };
 }
 
 test("CONTINUITY-1: an autocommit write commits after its ticket has arrived, and is acknowledged after its commit", () => {
@@ -181,6 +188,74 @@ test("UNLISTEN leaves a session recoverable, unless its last report would make t
     exchange(query("unlisten *"), complete("UNLISTEN") + ready("I"));
     assert.equal("because" in session.interrupt(), statements.length > 0);
   }
+});
+
+test("CONTINUITY-7: values are recorded only after a client has asked for one, and if its role may", () => {
+  for (const [response, mayRecord] of [
+    [ticketResponse(""), true],
+    [wire("3") + wire("1") + wire("2") + wire("E", "SERROR\0C42501\0\0"), false],
+  ] as const) {
+    const { session, exchange } = start();
+    assert.equal(typesOf(exchange(query("select lastval()"), complete("SELECT 1") + ready("I"))), "QCPBECCS");
+    session.fromServer(response + ready("I"));
+    assert.equal(session.takeForClient(), "");
+    assert.equal(exchange(insert, "").includes("lastval"), mayRecord);
+  }
+});
+
+test("CONTINUITY-7: a recorded value replaces lastval only in a later session, and only until the next statement", () => {
+  const { session, exchange, sequenceUse } = start();
+  Object.assign(sequenceUse, { asks: "lastval", mayRecord: true });
+  const value = wire("N", "SINFO\0Mholdfast sequence 0 9007199254740993\0\0");
+  session.fromClient(insert);
+  session.fromServer(inserted + ticketResponse(ticketRow) + ticketResponse(value) + ready("I"));
+  assert.equal(session.takeForClient(), inserted + ready("I"));
+  session.takeForServer();
+  const [asks, responds] = [query("select lastval()"), complete("SELECT 1") + ready("I")];
+  assert.equal(exchange(asks, responds), asks);
+  session.resume(null, new Map());
+  assert.match(exchange(asks, responds), /9007199254740993/);
+  exchange(query("table a_view"), responds);
+  assert.equal(exchange(asks, responds), asks);
+});
+
+const copy = parse("", "copy t from stdin") + bind("", "") + execute("") + sync;
+const copyBegun = wire("1") + wire("2") + wire("G", "\0\0\0");
+
+test("a session is recoverable after a COPY in the extended protocol, and not during it", () => {
+  const { session, exchange } = start();
+  exchange(copy, copyBegun);
+  exchange(wire("d", "1\n") + sync, "");
+  assert.ok("because" in session.interrupt());
+  exchange(wire("c") + sync, complete("COPY 1"));
+  assert.ok("because" in session.interrupt());
+  session.fromServer(ready("I"));
+  assert.ok(!("because" in session.interrupt()));
+});
+
+test("CONTINUITY-8: a surplus ReadyForQuery after a failed COPY is not taken for the response to the next request", () => {
+  for (const surplus of ["", ready("I")]) {
+    const { session, exchange } = start();
+    exchange(copy, copyBegun);
+    exchange(wire("c") + sync, wire("E", "SERROR\0CP0001\0\0") + ready("I"));
+    session.fromClient(query("set app.a = 1"));
+    session.fromServer(surplus + wire("3") + ready("I") + complete("SET") + ready("I"));
+    assert.equal(session.takeForClient(), surplus + complete("SET") + ready("I"));
+    const restore = session.interrupt();
+    assert.ok("commands" in restore && restore.commands?.includes("set app.a = 1"));
+  }
+});
+
+test("a long pipeline waits while 8 MB are in flight, and the session is recoverable after it", () => {
+  const { session } = start();
+  const long = parse("", `select 1 -- ${"x".repeat(wholeMaxBytes)}`);
+  session.fromClient(long.repeat(40) + sync);
+  assert.equal(typesOf(session.takeForServer()), `${"P".repeat(32)}H`);
+  assert.ok(session.isFull);
+  session.fromServer(wire("1").repeat(32));
+  assert.equal(typesOf(session.takeForServer()), `${"P".repeat(8)}S`);
+  session.fromServer(wire("1").repeat(8) + ready("I"));
+  assert.ok(!("because" in session.interrupt()));
 });
 
 test("open transactions never take more than the budget, and return what they took", () => {

@@ -186,19 +186,21 @@ async function play(
 }
 
 const budget = { freeBytes: 1_000_000 };
-const continuity = () => new Continuity({ budget, isProtected: () => true, now: () => 0 });
+const continuity = (asks: "currval" | null = null) =>
+  new Continuity({ budget, sequenceUse: { asks, mayRecord: true }, isProtected: () => true, now: () => 0 });
 
 test("a conversation is the same through Continuity, with and without the loss of its connection", async () => {
   let survived = 0;
   const property = fc.asyncProperty(
     conversation,
     fc.array(fc.nat(80), { minLength: 3, maxLength: 3 }),
-    async (turns, losses) => {
+    fc.constantFrom(null, "currval" as const),
+    async (turns, losses, asks) => {
       const whole = [...turns, ...ending];
       const direct = await play(whole, null);
-      assert.deepEqual(await play(whole, continuity()), direct);
+      assert.deepEqual(await play(whole, continuity(asks)), direct);
       for (const losesAt of losses) {
-        const outcome = await play(whole, continuity(), losesAt);
+        const outcome = await play(whole, continuity(asks), losesAt);
         if (outcome.heard === null || outcome.heard.some((text) => text.includes("\0C40001\0"))) continue;
         assert.deepEqual(outcome, direct);
         survived++;

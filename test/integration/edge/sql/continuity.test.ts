@@ -27,7 +27,7 @@ const send = (client: Client, sql: Sql) =>
 
 /** Sends messages past the driver, and waits for ReadyForQuery. */
 async function sendRaw({ connection }: Client, messages: string): Promise<void> {
-  const types = ["parseComplete", "commandComplete"];
+  const types = ["parseComplete", "commandComplete", "copyInResponse", "errorMessage"];
   const listeners = types.map((type) => connection.listeners(type));
   for (const type of types) connection.removeAllListeners(type);
   const ready = once(connection, "readyForQuery", { signal: AbortSignal.timeout(60_000) });
@@ -39,7 +39,7 @@ async function sendRaw({ connection }: Client, messages: string): Promise<void> 
 
 interface Case {
   /** Completed before the failover. */
-  readonly before?: readonly Sql[];
+  readonly before?: readonly (Sql | { readonly raw: string })[];
   /** In flight: `replicated` and `lost` wait for the standby in their commit, `blocked` waits for a lock. */
   readonly inFlight?: readonly [how: "replicated" | "lost" | "blocked", sql: Sql, outcome: string | RegExp];
   readonly after?: readonly (readonly [sql: Sql, outcome: string])[];
@@ -52,7 +52,79 @@ const isUsable = ["select 1", "1"] as const;
 const isClosed = ["select 1", "closed"] as const;
 const prepared: Sql = ["select $1::int + 1", [1], "plus one"];
 
+/** Each case has a table of its own, whose first ID is 7. */
+const sequenced = ["plain", "named", "kept", "lost", "block", "open", "stale", "undone"];
+const row = (table: string) => `insert into ids_${table} default values`;
+const currval = (table: string): Sql => ["SELECT CURRVAL($1)", [`ids_${table}_id_seq`], "current"];
+const copy = parse("", "copy notes (tag) from stdin") + bind("", "") + execute("") + sync;
+
+/** These use a role of their own, because the edge records sequence values only for a role that has asked for one. */
+const sequenceCases: Readonly<Record<string, Case>> = {
+  "lastval and currval return the ID of an insert before the failover": {
+    before: [row("plain")],
+    after: [
+      ["SELECT LASTVAL()", "7"],
+      [["select lastval()::int as id", [], "last"], "7"],
+      ["select currval(pg_get_serial_sequence('ids_plain', 'id'));", "7"],
+      [`${row("plain")}; select lastval() > 7`, "true"],
+      ["select currval('ids_plain_id_seq') = lastval()", "true"],
+    ],
+  },
+  "currval in a statement that was prepared before the failover": {
+    before: [row("named"), currval("named"), [row("named"), [], "add"], "deallocate add"],
+    after: [
+      [currval("named"), "8"],
+      [currval("plain"), "closed"],
+    ],
+  },
+  "lastval after an insert whose commit reached the standby": {
+    inFlight: ["replicated", [row("kept"), [], "add"], "INSERT"],
+    after: [["select lastval()", "7"]],
+  },
+  "lastval after an insert that ran again is that of its row": {
+    before: [row("lost")],
+    inFlight: ["lost", row("lost"), "INSERT"],
+    after: [
+      ["select currval('ids_lost_id_seq')", "40"],
+      ["select max(id) from ids_lost", "40"],
+    ],
+  },
+  "lastval after a transaction block is that of its last insert": {
+    before: ["begin", row("block"), row("block"), "commit"],
+    after: [["select lastval()", "8"]],
+  },
+  "a replay reads the same lastval": {
+    before: [row("open"), "begin", "select lastval()"],
+    after: [["commit", "COMMIT"]],
+  },
+  "lastval is never older than the last nextval": {
+    before: [row("stale"), "select nextval('ids_stale_id_seq')"],
+    after: [["select lastval()", "closed"]],
+  },
+  "lastval of a rolled-back insert is not kept": {
+    before: [row("undone"), "begin", row("undone"), "rollback"],
+    after: [["select lastval()", "closed"]],
+  },
+};
+
 const cases: Readonly<Record<string, Case>> = {
+  ...sequenceCases,
+  "a session continues right after a COPY in the extended protocol": {
+    before: ["set app.a = 'copied'", { raw: copy + wire("d", "before\n") + wire("c") + sync }],
+    after: [["show app.a", "copied"]],
+    rows: ["before", 1],
+  },
+  "a session continues right after a COPY that failed": {
+    before: [{ raw: copy + wire("f", "given up\0") + sync }, "set app.a = 'failed'"],
+    after: [["show app.a", "failed"]],
+  },
+  "a session continues right after a pipeline of 12 MB": {
+    before: [
+      { raw: (parse("", `set app.a = 'long' -- ${"x".repeat(200_000)}`) + bind("", "")).repeat(60) + sync },
+      "set app.a = 'piped'",
+    ],
+    after: [["show app.a", "piped"]],
+  },
   "a session that was just used keeps its settings and prepared statements": {
     before: [
       "set app.tenant = 6",
@@ -274,6 +346,7 @@ before(async () => {
   await world.start(isThorough ? 18 : undefined);
   await world.observer.query(`set role app;
     create table notes (id bigserial primary key, tag text not null);
+    ${sequenced.map((name) => `create table ids_${name} (id int generated always as identity (start 7));`).join("")}
     create table ruled (n int);
     create rule answer as on insert to ruled do instead select 7;
     create table locked (n int);
@@ -341,9 +414,8 @@ describe("without a failover", () => {
 
   test("a COPY in the extended protocol may contain a Flush", async () => {
     const client = await world.connect();
-    client.connection.removeAllListeners("copyInResponse");
-    const copy = parse("", "copy notes (tag) from stdin") + bind("", "") + execute("");
-    await sendRaw(client, copy + flush + wire("d", "copied\n") + flush + wire("c") + sync);
+    const data = flush + wire("d", "copied\n") + flush + wire("c");
+    await sendRaw(client, copy.slice(0, -sync.length) + data + sync);
     assert.equal(await send(client, "select count(*) from notes where tag = 'copied'"), "1");
     await client.end();
   });
@@ -399,12 +471,18 @@ describe("in a failover", () => {
   }
 
   before(async () => {
+    const asking = await world.connect({ user: "other" });
+    for (const sql of [note("first"), "select currval('notes_id_seq')", "select 1"]) await send(asking, sql);
+    await asking.end();
     await Promise.all(
-      Object.values(cases).map(async (one) => sessions.set(one, { client: await world.connect() })),
+      Object.entries(cases).map(async ([name, one]) =>
+        sessions.set(one, { client: await world.connect(name in sequenceCases ? { user: "other" } : {}) }),
+      ),
     );
     await Promise.all(
       [...sessions].map(async ([one, { client }]) => {
-        for (const sql of one.before ?? []) await send(client, sql);
+        for (const sql of one.before ?? [])
+          await (typeof sql === "object" && "raw" in sql ? sendRaw(client, sql.raw) : send(client, sql));
       }),
     );
     // With DO the transaction is not replayed, so its lock ends with the primary.
@@ -418,7 +496,7 @@ describe("in a failover", () => {
     await begin("lost", "SyncRep", waiting);
     await world.failOver();
     // Each verdict waits for a standby: those of the commits in flight.
-    await world.untilTrue("select count(*) >= 7 from pg_stat_activity where wait_event = 'SyncRep'");
+    await world.untilTrue("select count(*) >= 9 from pg_stat_activity where wait_event = 'SyncRep'");
     await world.addStandby();
   });
 

@@ -1,0 +1,108 @@
+/**
+ * Carries the values of `lastval` and `currval` to the next session. PostgreSQL cannot set them without changing the sequence.
+ *
+ * - CONTINUITY-7. The edge records the values before a write commits. They are valid until the session runs a statement that may call
+ *   `nextval`. While they are, a query of the next session that only asks for one of them receives the recorded value.
+ * - Recording costs PostgreSQL a DO block for each write, so it begins when a client of the same role and database has asked for a value.
+ */
+import { boundStatement, type ClientMessage, clientMessage, nameAt } from "./request.ts";
+import type { SequenceValues, SessionState } from "./session-state.ts";
+import { isValueQuery, type Statement, valueQuery } from "./statement.ts";
+import { closeStatement, ownName, ownStatement, stringAt, wire } from "./wire.ts";
+
+/** What an edge has learned about the clients of one role and database. */
+export interface SequenceUse {
+  /** `currval`: or both. null: no client has asked for a value. */
+  asks: "lastval" | "currval" | null;
+  /** Whether the role may run PL/pgSQL; null: not tested yet. */
+  mayRecord: boolean | null;
+}
+
+/** Both functions fail if they have no value, which must not abort the client's transaction. A client always receives INFO. */
+const tell = (oid: string, call: string): string =>
+  `begin raise info 'holdfast sequence % %', ${oid}, pg_catalog.${call}; exception when others then null; end;`;
+/** `nextval` locks a sequence until the end of the transaction. */
+const usedSequences =
+  "select relation from pg_catalog.pg_lock_status() join pg_catalog.pg_sequence on seqrelid operator(pg_catalog.=) relation " +
+  "where pid operator(pg_catalog.=) pg_catalog.pg_backend_pid()";
+const block = (body: string): readonly ClientMessage[] =>
+  ownStatement(`do /* holdfast sequence values */ $$ declare one pg_catalog.oid; begin ${body} end $$`).map(
+    (text) => clientMessage(text),
+  );
+
+/** The messages that record the values, and those that test whether a role may. */
+export const recording = {
+  lastval: block(tell("0", "lastval()")),
+  currval: block(
+    `${tell("0", "lastval()")} for one in ${usedSequences} loop ${tell("one", "currval(one)")} end loop;`,
+  ),
+  test: block(""),
+} as const;
+
+/** Adds the value in a notice of `recording`. False: it is another notice. */
+export function addValue({ values }: SequenceValues, notice: string): boolean {
+  const [, oid, value] = /\0Mholdfast sequence (\d+) (-?\d+)\0/.exec(notice) ?? [];
+  if (oid !== undefined && value !== undefined) values.set(oid, value);
+  return oid !== undefined;
+}
+
+/** Whether it certainly calls no `nextval`. For COMMIT, see `hasNoDeferredTrigger`. */
+export function keepsValues(statement: Statement): boolean {
+  const { kind } = statement;
+  return kind === "begin" || kind === "commit" || kind === "deallocate" || isValueQuery(statement);
+}
+
+/** Such a trigger runs at the commit, after the values were recorded. Those of foreign keys are internal, and only read. */
+const hasNoDeferredTrigger =
+  "not exists (select from pg_catalog.pg_trigger where tgdeferrable and not tgisinternal)";
+
+/** The same query with the same columns. Without a recorded value it fails like the original (SESSION-9). */
+function withValues(sql: string, { values }: SequenceValues): string {
+  const [, call = "", sequence, rest = ""] = valueQuery.exec(sql) ?? [];
+  const oid = sequence === undefined ? "0" : `(${sequence})::pg_catalog.regclass`;
+  const cases = [...values].map(
+    ([key, value]) =>
+      `when ${oid}::pg_catalog.oid operator(pg_catalog.=) '${key}' and ${hasNoDeferredTrigger} then '${value}' `,
+  );
+  const name = sequence === undefined ? "lastval" : "currval";
+  return `select (select case ${cases.join("")}else ${call} end as ${name})${rest}`;
+}
+
+interface Substitution {
+  readonly message: ClientMessage;
+  /** Messages of the edge that precede it. */
+  readonly before: readonly ClientMessage[];
+  /** Sent in place of the client's message. */
+  readonly text: string;
+}
+
+/** For each message of a request that `keepsValues`. A Bind gets a statement of the edge, so the client's prepared statement stays as it is. */
+export function substitute(
+  messages: readonly ClientMessage[],
+  state: SessionState,
+  carried: SequenceValues,
+): readonly Substitution[] {
+  const parsed = new Map<string, ClientMessage>();
+  return messages.map((message) => {
+    const { type, text } = message;
+    if (type === "P") parsed.set(nameAt(text, 5), message);
+    const name = type === "B" ? boundStatement(text) : null;
+    const source = name === null ? message : (parsed.get(name) ?? state.prepared(name));
+    const [statement, second] = source?.statements ?? [];
+    if (type === "P" || !source || !statement || second || !isValueQuery(statement))
+      return { message, before: [], text };
+    const sql = withValues(statement.sql, carried);
+    if (type === "Q") return { message, before: [], text: wire("Q", `${sql}\0`) };
+    const parse = wire("P", `${ownName}\0${sql}${afterTwoStrings(source.text)}`);
+    return {
+      message,
+      before: [closeStatement(ownName), parse].map((one) => clientMessage(one)),
+      text: wire("B", `${stringAt(text, 5)}\0${ownName}${afterTwoStrings(text)}`),
+    };
+  });
+}
+
+/** Of a Parse or Bind, from the zero byte that ends its second string. */
+function afterTwoStrings(message: string): string {
+  return message.slice(message.indexOf("\0", message.indexOf("\0", 5) + 1));
+}
