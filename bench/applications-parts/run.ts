@@ -28,6 +28,7 @@ const thinkMs = 2000;
 /** Users do not pause for one to two times this before a fault, so that each has a request in flight. */
 const rushMs = 1500;
 const regionCount = 3;
+const addressCount = 200;
 
 export class Run {
   readonly dev: Dev;
@@ -77,9 +78,14 @@ export class Run {
 
   /** The edge picks a user's region by client address. Tries addresses until each region has its share. */
   async #spread(names: readonly string[]): Promise<readonly User[]> {
-    for (let number = 0; this.users.length < names.length; number++) {
-      if (number === 200) throw new Error("the edge does not route to every region");
-      const user = new User(names[this.users.length] ?? "", this.dev.places.front.http, number);
+    const until = monotonicNow() + 120_000;
+    for (let tries = 0; this.users.length < names.length; tries++) {
+      const found = this.users.map(({ region }) => region).join(", ");
+      if (until < monotonicNow())
+        throw new Error(`the edge does not route to every region, only to ${found}`);
+      // A region that has just started gets no traffic yet.
+      if (addressCount <= tries) await pause(100, undefined, { signal: this.#options.signal });
+      const user = new User(names[this.users.length] ?? "", this.dev.places.front.http, tries % addressCount);
       await user.send("GET", "/robots.txt", ({ status }) => status < 500);
       const others = this.users.filter(({ region }) => region === user.region);
       if (others.length < this.#options.usersPerRegion) this.users.push(user);
