@@ -55,7 +55,7 @@ test("nobody there is an error at once, and a fencer that comes later is found b
     assert.equal(await client.keepAlive({ epoch: 1, deadline: 1 }), true);
     // A fencer of 0.1.0 does not say so.
     const { burntEpoch: firedEpoch, ...rest } = state;
-    assert.deepEqual(await client.state(1000), { ...rest, firedEpoch, version: "0.1.0" });
+    assert.deepEqual(await client.state(1000), { ...rest, firedEpoch, version: "0.1.0", reads: [] });
     await fencer.end();
     await assert.rejects(client.state(1000), { code: "HOLDFAST_FENCER_UNREACHABLE" });
   }
