@@ -20,7 +20,7 @@ const hangs =
 
 /** Requests wait for a lock until `endS`. Then each region works off its backlog, and `west` needs `backlogS` longer. */
 const locked =
-  (endS: number, backlogS: number, when = (_: Request) => true) =>
+  (endS: number, backlogS: number, when: (request: Request) => boolean = () => true) =>
   (request: Request, usualMs: number) => {
     const waitMs = (endS + (request.region === "west" ? backlogS : 0) - request.t) * 1000;
     return request.t >= 0 && when(request) ? usualMs + Math.min(10_000, Math.max(0, waitMs)) : usualMs;
