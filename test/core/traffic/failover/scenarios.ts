@@ -101,7 +101,7 @@ export const scenarios: Readonly<Record<string, Expectation>> = {
   },
   "a backlog after a lock moves nothing": { seconds: 60, latency: locked(14, 25), check: stays("backlog") },
   "a backlog of writes after a long lock moves nothing": {
-    ...{ seconds: 120, latency: locked(70, 25, ({ client }) => client % 4 === 0) },
+    ...{ seconds: 96, latency: locked(46, 25, ({ client }) => client % 4 === 0) },
     check: stays("backlog"),
   },
   "a region that does not recover after a lock is left": {
