@@ -58,7 +58,8 @@ function problemsIn({ text, place }: Example): readonly string[] {
   }
   if (/^ {2}run: \[/m.test(text)) {
     const file = join(folder, "commands.yaml");
-    writeFileSync(file, text);
+    // The reader installs their own script there.
+    writeFileSync(file, text.replace(/\/usr\/local\/bin\/[\w.-]+/g, "/bin/sh"));
     const commands = openHostCommands(file);
     // The user that an example names is looked for last, and is not here.
     return [...text.matchAll(/^([\w-]+):/gm)].flatMap(([, name = ""]) => {
