@@ -64,7 +64,7 @@ function problemsIn({ text, place }: Example): readonly string[] {
     // The user that an example names is looked for last, and is not here.
     return [...text.matchAll(/^([\w-]+):/gm)].flatMap(([, name = ""]) => {
       const because = commands.whyNot(name);
-      return /has no user/.test(because) ? [] : [because];
+      return because === "" || /has no user/.test(because) ? [] : [because];
     });
   }
   return readText(text, place).documents.flatMap((document) => {
