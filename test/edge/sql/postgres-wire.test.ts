@@ -180,3 +180,11 @@ test("what belongs to a log-in is told from all that may come with it", () => {
   for (const other of [Buffer.concat([proof, query("commit")]), query("commit"), proof.subarray(0, -1)])
     assert.equal(tellsWhoItIs(other), false, other.toString("latin1"));
 });
+
+test("a client that sends Terminate during its query has left, also after the response", () => {
+  const follower = new SessionFollower();
+  follower.fromServer(greeting[1]);
+  follower.fromClient(Buffer.concat([query("select pg_sleep(2)"), message("X")]));
+  follower.fromServer(Buffer.concat([done("SELECT 1"), ready("I")]));
+  assert.deepEqual([follower.isAtEnd, follower.isAnswered], [true, false]);
+});

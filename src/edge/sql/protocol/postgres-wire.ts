@@ -144,6 +144,8 @@ export class SessionFollower {
   #syncsAfterCopy: number | null = null;
   /** The server told an error and was not ready again, or the client took its leave: nothing needs to follow. */
   #isAtEnd = false;
+  /** The server may still respond to what the client sent before its Terminate. */
+  #hasTerminated = false;
 
   /** The server has been ready once: the client is in. */
   get hasStarted(): boolean {
@@ -248,7 +250,8 @@ export class SessionFollower {
       if (this.#started && 0 < this.#syncs) this.#syncs--;
       else if (this.#started && 0 < this.#queries) this.#queries--;
       this.#started = true;
-      this.#isAtEnd = this.#isCopying = false;
+      this.#isAtEnd = this.#hasTerminated;
+      this.#isCopying = false;
       this.#syncsAfterCopy = null;
       this.#inTransaction = first !== IDLE;
     } else if (type === ERROR) this.#isAtEnd = this.#hasFailed = true;
@@ -285,7 +288,7 @@ export class SessionFollower {
         this.#syncsAfterCopy = 0;
         return;
       case TERMINATE:
-        this.#isAtEnd = true;
+        this.#isAtEnd = this.#hasTerminated = true;
         return;
       default:
         // Parse, Bind, Execute, ...: answered when a Sync comes.
