@@ -6,8 +6,8 @@ about: >
 faults:
   - { fault: pages-damaged, at: eu-west, for: 15s }
   - { fault: request, kind: reseed, to: eu-west, ends: refused, because: is the primary, after: 8s, for: 10s }
-  - { fault: request, kind: switchover, to: eu-central, ends: succeeded, because: pg-central leads, after: 15s, for: 20s }
-  - { fault: request, kind: reseed, to: eu-west, ends: succeeded, because: made anew, after: 25s, for: 20s }
+  - { fault: request, kind: switchover, to: eu-central, ends: succeeded, because: pg-central is primary, after: 15s, for: 20s }
+  - { fault: request, kind: reseed, to: eu-west, ends: succeeded, because: was replaced, after: 25s, for: 20s }
 expect:
   promotion: required
   leaderChangesMax: 1

@@ -6,7 +6,7 @@ about: >
 faults:
   - { fault: pages-damaged, at: eu-central, for: 25s }
   - { fault: region-kill, at: eu-west, after: 12s, for: 10s }
-  - { fault: request, kind: reseed, to: eu-central, ends: succeeded, because: made anew, after: 25s, for: 20s }
+  - { fault: request, kind: reseed, to: eu-central, ends: succeeded, because: was replaced, after: 25s, for: 20s }
 expect:
   promotion: required
   leaderChangesMax: 1

@@ -5,8 +5,8 @@ about: >
   nobody is promoted, and it is made anew when a person asks.
 faults:
   - { fault: pages-damaged, at: eu-central, for: 15s }
-  - { fault: request, kind: reseed, to: eu-north, ends: refused, because: not known to be damaged, after: 9s, for: 10s }
-  - { fault: request, kind: reseed, to: eu-central, ends: succeeded, because: made anew, after: 15s, for: 20s }
+  - { fault: request, kind: reseed, to: eu-north, ends: refused, because: knows of no damage, after: 9s, for: 10s }
+  - { fault: request, kind: reseed, to: eu-central, ends: succeeded, because: was replaced, after: 15s, for: 20s }
 expect:
   promotion: forbidden
   leaderChangesMax: 0

@@ -67,7 +67,7 @@ export function endMaintenance({ dataStores }: StatusView, region: string, drain
   return {
     title: `End the maintenance of ${region}`,
     effect: html`<p>${region} gets requests again.
-      ${moving.length > 0 && html` name))} again => name))} again: writes wait for a moment. ${keptBy(...moving)}`}</p>`,
+      ${moving.length > 0 && html` It becomes the primary region of ${describeNames(moving.map(({ name }) => name))} again: writes wait for a moment. ${keptBy(...moving)}`}</p>`,
     verb: "End",
     isReasonNeeded: false,
     command: () => `holdfast maintenance ${region} --end`,
