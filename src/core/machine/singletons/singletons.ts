@@ -1,5 +1,5 @@
 /**
- * What follows the primary on an agent's host: whether its singletons run, and which role its hooks are told.
+ * What follows the primary on an agent's host: whether its singletons run, and which role its hooks receive.
  *
  * SINGLETON-1. A singleton starts only while its member holds a committed lease, and only after the armed fencer has confirmed that it
  *     sees the process. The fencer kills it at the member's deadline.
