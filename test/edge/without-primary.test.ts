@@ -12,8 +12,12 @@ import { patient, service, signed, table, target } from "./parts/tables.ts";
 async function startWorld(rules: Partial<ServiceRoute["rules"]> = {}) {
   const state = folder();
   const fault = { status: 500, health: 200, requests: 0, isChunked: false };
+  const waiting: (() => void)[] = [];
+  let checks = 0;
   const origin = await startOrigin(({ url }, response) => {
-    if (url !== "/healthz") fault.requests++;
+    if (url === "/healthz") checks++;
+    else fault.requests++;
+    if (url === "/waits" && fault.requests === 1) return void waiting.push(() => response.end("first try"));
     response.statusCode = url === "/healthz" ? fault.health : fault.status;
     if (fault.isChunked) response.write("a page");
     response.end();
@@ -31,12 +35,19 @@ async function startWorld(rules: Partial<ServiceRoute["rules"]> = {}) {
   return {
     fault,
     edge,
+    /** Lets the edge look at the request for "/waits" several times: each look sends a health check. */
+    async looks(count: number) {
+      const before = checks;
+      await until(async () => before + count <= checks || 1 < fault.requests, "it has looked", 30_000);
+    },
+    respond: () => waiting.pop()?.(),
     async lead(epoch: number, more: Partial<RoutingTable> = {}) {
       const port = epoch === 1 ? 1 : (gate.address() as AddressInfo).port;
       const db = {
         epoch,
         writer: { member: "pg", region: "central", gate: { host: "127.0.0.1", port } },
         changing: false,
+        history: { intactSince: 0 },
       };
       await edge.apply(signed(table(++generation, { epoch, services: { orders }, stores: { db }, ...more })));
     },
@@ -66,6 +77,28 @@ test("GETs that got a 500 without a primary wait for the next one, also with a c
   Object.assign(world.fault, { status: 200, isChunked: false });
   await world.lead(2);
   assert.deepEqual([await first, await second, world.fault.requests], ["200", "200", 4]);
+});
+
+test("a GET whose SQL session waits for the next primary is not sent a second time", async () => {
+  await using world = await startWorld({ tryTimeoutMs: 400 });
+  await world.lead(1);
+  world.fault.status = 200;
+  await world.ask("/.holdfast/servez");
+  const page = world.ask("/waits");
+  await world.looks(4);
+  await world.lead(2);
+  world.respond();
+  assert.deepEqual([await page, world.fault.requests], ["200 first try", 1]);
+});
+
+test("a GET that still hangs after the failover is retried", async () => {
+  await using world = await startWorld({ tryTimeoutMs: 400 });
+  await world.lead(1);
+  world.fault.status = 200;
+  const page = world.ask("/waits");
+  await world.looks(3);
+  await world.lead(2);
+  assert.deepEqual([await page, world.fault.requests], ["200", 2]);
 });
 
 test("a 500 is passed on while there is a primary, for a POST, and without hold time", async () => {

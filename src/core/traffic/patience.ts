@@ -22,6 +22,11 @@ export interface Waited {
   readonly isElsewhere: boolean;
   /** The primary that the service needs does not answer. */
   readonly isWriterGone: boolean;
+  /**
+   * Present while the service's SQL sessions wait for the next primary. `isBesidePrimary`: the target is in the lost primary's region,
+   * where a frozen host still accepts connections.
+   */
+  readonly failover?: { readonly isBesidePrimary: boolean } | undefined;
   /** The target fails others too. */
   readonly isEjected: boolean;
 }
@@ -47,13 +52,16 @@ export function lookEveryMs({ tryTimeoutMs }: ServiceRules): SpanMs {
 }
 
 export function afterLook(rules: ServiceRules, waited: Waited): Patience {
-  const { quietMs, target, mayRepeat } = waited;
+  const { quietMs, target, mayRepeat, failover } = waited;
   const everyMs = lookEveryMs(rules);
   if (!isOverdue(rules, quietMs))
     return { kind: "wait", forMs: Math.min(everyMs, rules.tryTimeoutMs - quietMs) };
   const mostMs = answerWithinMs(rules);
   if (mostMs <= quietMs) return { kind: "too-slow", afterMs: mostMs };
   const forMs = Math.min(everyMs, mostMs - quietMs);
+  // An abandoned try would complete too: it occupies a worker, and may consume a one-time message.
+  if (failover && (target === "answers" || (target === "accepts" && !failover.isBesidePrimary)))
+    return { kind: "wait", forMs };
   if (mayRepeat && waited.isWriterGone) return { kind: "leave", isTargets: target !== "answers" };
   if (target === "answers") return { kind: "wait", forMs };
   if (mayRepeat && (waited.isElsewhere || target === "silent")) return { kind: "leave", isTargets: true };

@@ -37,6 +37,16 @@ export function waitsForPrimary({ world, plan }: ExchangeScope): boolean {
   return !isEvacuated || outForMs <= rules.holdMaxMs / 2;
 }
 
+/** Whether the service's SQL sessions are waiting for the next primary, or have only just continued there. */
+export function sessionsAwaitFailover(scope: ExchangeScope): boolean {
+  const { world, plan } = scope;
+  const { dataStores, rules } = plan.route;
+  const continued = dataStores.filter((name) => plan.table.stores[name]?.history !== undefined);
+  world.writers.suspect(continued);
+  if (world.writers.isFailing(continued)) return waitsForPrimary(scope);
+  return world.outages.touched(continued, monotonicNow() - rules.tryTimeoutMs);
+}
+
 /** Takes the retry from the budget if there was an outage during the try that began at `since`. */
 export function takeRetryForPrimary({ world, plan }: ExchangeScope, since: InstantMs): boolean {
   if (!world.outages.touched(plan.route.dataStores, since)) return false;

@@ -4,16 +4,17 @@
  */
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { toldLeft, tryWithin } from "../../core/traffic/deadline.ts";
-import { isOverdue } from "../../core/traffic/patience.ts";
+import { isOverdue, type Waited } from "../../core/traffic/patience.ts";
 import { afterValue } from "../../core/traffic/percentile.ts";
 import { afterTry, type RepeatableRequest, type TryEnd } from "../../core/traffic/repeat.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { Attempt, AttemptListener } from "../upstreams/attempt.ts";
 import type { TargetPicker } from "../upstreams/target-picker.ts";
 import type { Upstream } from "../upstreams/upstream.ts";
-import { mayRepeatNow, timeLeftMs } from "./allowance.ts";
+import { holdLeftMs, mayRepeatNow, timeLeftMs } from "./allowance.ts";
 import { type ExchangeScope, isPlainRead, isStream } from "./exchange-world.ts";
 import type { OutgoingRequest } from "./outgoing-request.ts";
+import { sessionsAwaitFailover } from "./primary-retry.ts";
 import type { RequestAccounting } from "./request-accounting.ts";
 import { Try } from "./try.ts";
 
@@ -183,6 +184,7 @@ export class Tries {
     if (one.isWrite && !hasHadItsTime) world.writers.suspect(dataStores);
     const patience = one.look({
       mayRepeat: this.#mayRepeat,
+      failover: this.#failoverOf(one),
       isElsewhere: hasHadItsTime && this.#isElsewhere,
       isWriterGone: hasHadItsTime && (one.isWrite ? this.isOfWriter(one) : this.#hangsOnWriter(one)),
     });
@@ -202,7 +204,17 @@ export class Tries {
 
   /** A service that reads from its primary hangs when that is gone. What waits on purpose does not. */
   #hangsOnWriter(one: Try): boolean {
-    return !one.isLeisurely && this.#of.world.writers.isFailing(this.#of.plan.route.dataStores);
+    const { world, plan } = this.#of;
+    return !one.isLeisurely && (one.hasAwaitedFailover || world.writers.isFailing(plan.route.dataStores));
+  }
+
+  /** The failover that a read waits for, within the hold time. */
+  #failoverOf(one: Try): Waited["failover"] {
+    if (one.isWrite || (one.isLeisurely && !one.hasAwaitedFailover)) return undefined;
+    if (holdLeftMs(this.#of.plan, this.#account.arrivedAt) <= 0) return undefined;
+    if (!sessionsAwaitFailover(this.#of)) return undefined;
+    one.hasAwaitedFailover ||= this.#of.world.writers.isFailing(this.#of.plan.route.dataStores);
+    return { isBesidePrimary: one.beganBesidePrimary };
   }
 
   /** EXCHANGE-8. Asked after each try that was lost. */

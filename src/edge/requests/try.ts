@@ -26,6 +26,10 @@ export interface TryKind {
 export class Try extends Attempt {
   readonly at: Upstream;
   readonly isWrite: boolean;
+  /** The try was kept while its primary was gone. If it outlasts the failover, it hangs on the old primary. */
+  hasAwaitedFailover = false;
+  /** The routing table when the try began. */
+  readonly #table: ServicePlan["table"];
   readonly #plan: ServicePlan;
   readonly #holdQueue: HoldQueue;
   readonly #isRepeat: boolean;
@@ -57,6 +61,7 @@ export class Try extends Attempt {
   ) {
     super(upstream, request, Math.min(withinMs, lookEveryMs(plan.route.rules)), listener);
     this.#plan = plan;
+    this.#table = plan.table;
     this.#holdQueue = holdQueue;
     this.at = upstream;
     this.#isRepeat = isRepeat;
@@ -167,6 +172,12 @@ export class Try extends Attempt {
     if (this.isWrite) this.#plan.writes.ended(this);
     if (isFailing || !this.#isAside) this.learn(true);
     if (isFailing) this.at.failed();
+  }
+
+  get beganBesidePrimary(): boolean {
+    return this.#plan.route.dataStores.some(
+      (name) => this.#table.stores[name]?.writer?.region === this.at.region,
+    );
   }
 
   get elapsedMs(): SpanMs {

@@ -33,6 +33,10 @@ test("a silent target is left after tryTimeout, a slow answer is waited for up t
     // The write may be lost with the primary, and has to reach the next one.
     [{ isWriterGone: true }, "leave"],
     [{ isWriterGone: true, mayRepeat: false }, "wait"],
+    [{ isWriterGone: true, failover: { isBesidePrimary: true } }, "wait"],
+    [{ isWriterGone: true, failover: { isBesidePrimary: true }, target: "accepts" }, "leave"],
+    [{ isWriterGone: true, failover: { isBesidePrimary: false }, target: "accepts" }, "wait"],
+    [{ isWriterGone: true, failover: { isBesidePrimary: false }, target: "silent" }, "leave"],
     // Who has one worker answers nobody else meanwhile.
     [{ target: "accepts", isElsewhere: false }, "doubt"],
     [{ target: "accepts", mayRepeat: false, quietMs: 59_999 }, "doubt"],
