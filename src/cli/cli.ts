@@ -42,7 +42,9 @@ program.configureHelp({ formatHelp: () => overview(program.description()) });
 nameVersion(program.commands);
 guardRepeatedOptions(program);
 program.hook("preAction", async (_program, command) => {
-  const hasFolders = command.options.some(({ long }) => long === "--state-dir" || long === "--secrets-dir");
+  const hasFolders = command.options.some(({ long }) =>
+    /^--(state-dir|secrets-dir|topology)$/.test(long ?? ""),
+  );
   // Loaded only then: other commands must start quickly.
   if (hasFolders) (await import("./topology/host-directories.ts")).takeHostFolders(command);
 });

@@ -2,6 +2,7 @@
 import type { Server as HttpServer } from "node:http";
 import type { AddressInfo, Server } from "node:net";
 import type { Address } from "../core/model/topology.ts";
+import { localHost } from "../host/network/nat.ts";
 
 export class ListenError extends Error {
   override readonly name = "ListenError";
@@ -12,7 +13,7 @@ export class ListenError extends Error {
 export function listen(server: Server, address: Address, what: string): Promise<Address> {
   return new Promise((resolve, reject) => {
     const fail = (error: NodeJS.ErrnoException): void => {
-      const where = `${address.host}:${address.port}`;
+      const where = `${localHost(address.host)}:${address.port}`;
       const why =
         error.code === "EADDRINUSE"
           ? "another process uses this port; stop it, or choose another port"
@@ -21,7 +22,7 @@ export function listen(server: Server, address: Address, what: string): Promise<
     };
     server.once("error", fail);
     // 4096, because all clients reconnect at once after a failover. The kernel's own limit (somaxconn) applies too.
-    server.listen({ host: address.host, port: address.port, backlog: 4096 }, () => {
+    server.listen({ host: localHost(address.host), port: address.port, backlog: 4096 }, () => {
       server.off("error", fail);
       resolve({ host: address.host, port: (server.address() as AddressInfo).port });
     });

@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { version } from "../core/model/version.ts";
 import { keepNames, namesFile } from "../host/network/dns-cache.ts";
+import { connectLocally } from "../host/network/nat.ts";
 import { comeFirst } from "../host/priority.ts";
 import { readConfig } from "./config.ts";
 import { ConfigError } from "./config-error.ts";
@@ -20,6 +21,7 @@ async function start(): Promise<RunningEdge> {
   if (values.config === undefined) throw new ConfigError("the option --config FILE.json is required");
   const config = readConfig(values.config);
   setUpLog(config.region, config.log ?? "text");
+  connectLocally();
   keepNames(join(config.stateDir, namesFile), config.names);
   if (config.gates.length > 0) comeFirst(besideMember);
   const few = tooFewFiles(config.connectionsMax);

@@ -20,9 +20,12 @@ export async function holdfast(
     readonly env?: NodeJS.ProcessEnv;
     readonly timeoutMs?: number;
     readonly interruptAt?: string;
+    /** What to run instead of this checkout's command. */
+    readonly command?: readonly string[];
   } = {},
 ): Promise<Run> {
-  const child = spawn(process.execPath, [cli, ...args], {
+  const [program = "", ...first] = options.command ?? [process.execPath, cli];
+  const child = spawn(program, [...first, ...args], {
     cwd: options.cwd,
     env: { ...process.env, NO_COLOR: undefined, FORCE_COLOR: undefined, ...options.env },
     // A command that hangs fails its test, and leaves nothing behind.

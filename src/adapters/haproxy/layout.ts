@@ -10,6 +10,7 @@ import type { Target } from "../../core/model/routing.ts";
 import type { Address } from "../../core/model/topology.ts";
 import { type InstanceSource, serverNameOf } from "../../core/model/traffic/instances.ts";
 import { answerWithinMs } from "../../core/model/traffic/rules.ts";
+import { localHost } from "../../host/network/nat.ts";
 
 export interface HaproxyLayout {
   /** Named in every response. */
@@ -96,7 +97,7 @@ defaults
   retries 3
 
 frontend http
-  bind ${layout.bind.host}:${layout.bind.port}
+  bind ${localHost(layout.bind.host)}:${layout.bind.port}
   option forwardfor
   unique-id-format %[uuid()]
   http-request set-var(txn.service) ${serviceExpression(layout)}

@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { defaultDatabase, defaultRole } from "../../core/model/database/postgres.ts";
 import type { Member } from "../../core/model/topology.ts";
+import { peerNetworks } from "../../host/network/nat.ts";
 import type { Database } from "../../ports/database.ts";
 import { DatabaseError } from "./database-error.ts";
 import type { OpenRequest } from "./open-request.ts";
@@ -72,7 +73,7 @@ export async function openMember(request: OpenRequest, asked?: Programs): Promis
     socketDir: socketFolder(file.stateDir, member),
     database: request.database ?? defaultDatabase,
     appRole: request.appRole ?? defaultRole,
-    replicationFrom: request.replicationFrom ?? [],
+    replicationFrom: request.replicationFrom ?? peerNetworks(),
     overrides,
     ...(request.memoryBytes !== undefined && { sized: sizedFor(request.memoryBytes) }),
   };

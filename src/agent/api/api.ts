@@ -15,6 +15,7 @@ import { whyNotOther } from "../../core/people/rules.ts";
 import type { RunOutcome } from "../../features/plans/requests.ts";
 import type { Rollout } from "../../features/rollout/controller.ts";
 import { topologyBytesMax } from "../../features/rollout/record.ts";
+import { localHost } from "../../host/network/nat.ts";
 import { serveBoth } from "../../host/trust/serve-both.ts";
 import { problem, problemResponse, type RequestErrorCode } from "../../runtime/problem.ts";
 import type { Access, PeopleHandlers } from "../people/handlers.ts";
@@ -340,7 +341,7 @@ function isOneOf(tokens: readonly string[], given: string): boolean {
 }
 
 function bind(server: Server, address: Address): Promise<void> {
-  const { host, port } = address;
+  const [host, port] = [localHost(address.host), address.port];
   return new Promise((resolve, reject) => {
     server.once("error", (error: NodeJS.ErrnoException) => {
       const why = error.code === "EADDRINUSE" ? "another process listens there" : error.message;

@@ -21,6 +21,7 @@ import {
   type Trace,
 } from "../../core/observe/links.ts";
 import { readAs } from "../../host/files/read-as.ts";
+import { localHost } from "../../host/network/nat.ts";
 import type { Clock } from "../../ports/clock.ts";
 
 export interface BeaconsOptions {
@@ -79,7 +80,7 @@ export class Beacons {
     this.#socket = socket;
     socket.on("error", (error) => complain(error.message));
     socket.on("message", (bytes) => this.#hear(bytes));
-    socket.bind({ address: at.host, port: at.port }, () => {
+    socket.bind({ address: localHost(at.host), port: at.port }, () => {
       this.#timer = setInterval(() => this.#send(), beaconEveryMs);
     });
   }

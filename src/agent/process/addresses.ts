@@ -3,6 +3,7 @@ import { lookup } from "node:dns/promises";
 import { networkInterfaces } from "node:os";
 import type { Topology } from "../../core/model/topology.ts";
 import { isLocal } from "../../core/spec/decoding/units.ts";
+import { localHost } from "../../host/network/nat.ts";
 
 /** IPv4 first; without loopback. */
 export function ownAddresses(): readonly string[] {
@@ -22,7 +23,7 @@ export async function hiddenNames(
   hosts: Iterable<string>,
   resolve: typeof addressesOf = addressesOf,
 ): Promise<readonly HiddenName[]> {
-  const names = [...new Set(hosts)].filter((host) => !isLocal(host));
+  const names = [...new Set(hosts)].filter((host) => !isLocal(host) && localHost(host) === host);
   const found = await Promise.all(
     names.map(async (host) => (await resolve(host)).filter(isLocal).map((address) => ({ host, address }))),
   );

@@ -21,6 +21,7 @@ import type { HoldfastError } from "../../core/model/error-code.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import type { DataStore, Member } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
+import { connectLocally } from "../../host/network/nat.ts";
 import type { ArchiveOutcome, BackUpOrder, ProveOrder, RestoreOrder } from "../../ports/archive-tasks.ts";
 import type { TaskAnswer, TaskInput } from "./archive-task.ts";
 import { backupTls } from "./backup-tls.ts";
@@ -150,4 +151,5 @@ async function perform(order: TaskInput["order"], input: TaskInput): Promise<Arc
   }
 }
 
+connectLocally();
 await main();

@@ -6,6 +6,7 @@ import { fromHere } from "../place.ts";
 import { hostOptions } from "../setup/host.ts";
 import type { GivenInit } from "../setup/init.ts";
 import { isPort, parseEndpoints, parseName, parseRegion } from "../setup/questions.ts";
+import { networkOptions } from "../topology/host-network.ts";
 
 export function register(program: Command): void {
   program
@@ -53,6 +54,8 @@ export function register(program: Command): void {
     .addOption(hostOptions.stateDir())
     .addOption(hostOptions.user())
     .addOption(hostOptions.install())
+    .addOption(networkOptions.listen())
+    .addOption(networkOptions.peerNetworks())
     .option("--no-start", "write the files only")
     .action(async (options: GivenInit) => {
       const { init } = await import("../setup/init.ts");

@@ -3,6 +3,7 @@ import type { Command } from "commander";
 import { orComplain } from "../connect.ts";
 import { hostOptions } from "../setup/host.ts";
 import type { GivenJoin } from "../setup/join.ts";
+import { networkOptions } from "../topology/host-network.ts";
 
 export function register(program: Command): void {
   program
@@ -13,6 +14,8 @@ export function register(program: Command): void {
     .addOption(hostOptions.stateDir())
     .addOption(hostOptions.user())
     .addOption(hostOptions.install())
+    .addOption(networkOptions.listen())
+    .addOption(networkOptions.peerNetworks())
     .option("--no-start", "write the files only")
     .option("--try", "measure whether this host fits, and change nothing: the invitation stays valid")
     .action(async (token: string, options: GivenJoin & { readonly try?: boolean }) => {

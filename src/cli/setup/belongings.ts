@@ -101,6 +101,7 @@ export function belongingsOf(host: HostFolders, topology: Topology | null, regio
     files.region,
     files.etcd,
     files.hardened,
+    files.network,
     join(configDir, "joining"),
     // The certificates of another etcd are a person's.
     ...ours(files.secrets, "secrets").filter(

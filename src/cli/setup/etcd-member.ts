@@ -17,10 +17,13 @@ import {
 import type { OwnMember } from "../../agent/process/own-member.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { Topology } from "../../core/model/topology.ts";
+import { formatAddress } from "../../core/spec/decoding/units.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
+import { localHost, peerNetworks } from "../../host/network/nat.ts";
 import { etcdTlsSettings } from "./etcd-certificates.ts";
 import { filesIn, type HostFolders } from "./host.ts";
 import { whyInLog } from "./last-complaint.ts";
+import { etcdVersionOf } from "./programs.ts";
 
 /** Another host may be joining at the same time. */
 const addWithinMs = 60_000;
@@ -104,15 +107,15 @@ async function withCluster(
 }
 
 function writeSettings(path: string, own: OwnMember, all: InitialMembers, state: InitialState): void {
-  const listen = (url: string) => (isIP(new URL(url).hostname.replace(/^\[|\]$/g, "")) ? url : anywhere(url));
   const lines = [
     "# This host's member of etcd, the control store of Holdfast. etcd reads these settings from its environment.",
     `ETCD_NAME=${own.name}`,
-    `ETCD_LISTEN_CLIENT_URLS=${listen(own.client)}`,
+    `ETCD_LISTEN_CLIENT_URLS=${listenUrl(own.client)}`,
     `ETCD_ADVERTISE_CLIENT_URLS=${own.client}`,
-    `ETCD_LISTEN_PEER_URLS=${listen(own.peer)}`,
+    `ETCD_LISTEN_PEER_URLS=${listenUrl(own.peer)}`,
     `ETCD_INITIAL_ADVERTISE_PEER_URLS=${own.peer}`,
     ...etcdTlsSettings(filesIn(dirname(path)).secrets, own.client),
+    ...peerSourceSettings(),
     "ETCD_LOGGER=zap",
     firstStart(all, state),
   ];
@@ -120,7 +123,15 @@ function writeSettings(path: string, own: OwnMember, all: InitialMembers, state:
 }
 
 /** etcd listens on addresses only, not on names. */
-function anywhere(url: string): string {
-  const { protocol, port } = new URL(url);
-  return `${protocol}//0.0.0.0:${port}`;
+function listenUrl(advertised: string): string {
+  const { protocol, hostname, port } = new URL(advertised);
+  const host = localHost(hostname.replace(/^\[|\]$/g, ""));
+  return `${protocol}//${formatAddress({ host: isIP(host) ? host : "0.0.0.0", port: Number(port || 2379) })}`;
+}
+
+/** A peer behind source NAT cannot have its source address in its certificate. It still needs one from the cluster's own CA. */
+function peerSourceSettings(): readonly string[] {
+  if (peerNetworks().length === 0) return [];
+  const isExperimental = /^3\.[45]\./.test(etcdVersionOf("etcd") ?? "");
+  return [`ETCD_${isExperimental ? "EXPERIMENTAL_" : ""}PEER_SKIP_CLIENT_SAN_VERIFICATION=true`];
 }

@@ -9,6 +9,7 @@ import { readAccounts } from "../../host/accounts.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { readEnvironment } from "../../host/files/text-file.ts";
 import { fromHere } from "../place.ts";
+import { networkFile, saveHostNetwork } from "../topology/host-network.ts";
 
 export interface HostFolders {
   readonly configDir: string;
@@ -61,6 +62,7 @@ export function filesIn(configDir: string) {
     topology: join(configDir, "holdfast.yaml"),
     region: join(configDir, "region"),
     etcd: join(configDir, "etcd"),
+    network: networkFile(configDir),
     hardened: join(configDir, "hardened"),
     secrets: join(configDir, "secrets"),
     token: join(configDir, "secrets", "token"),
@@ -80,6 +82,7 @@ export function regionOf(configDir: string): string | null {
 /** With the state folder, where commands find the topology that was applied. */
 export function writeRegion({ configDir, stateDir }: HostFolders, region: string): void {
   replaceFile(filesIn(configDir).region, `REGION=${region}\nHOLDFAST_STATE_DIR="${stateDir}"\n`, 0o644);
+  saveHostNetwork(configDir);
 }
 
 export const isRoot = () => process.getuid?.() === 0;

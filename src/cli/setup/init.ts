@@ -11,6 +11,7 @@ import { votersOf } from "../../core/model/voters.ts";
 import { formatAddress } from "../../core/spec/decoding/units.ts";
 import { type StarterRegion, starterText } from "../../core/spec/starter.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
+import { localHost } from "../../host/network/nat.ts";
 import { loadOrMakeToken } from "../../host/token.ts";
 import { passwordsKeyFile } from "../../host/witness-secrets.ts";
 import { complain } from "../connect.ts";
@@ -93,7 +94,7 @@ export async function init(given: GivenInit): Promise<void> {
   const region = regionOf(configDir) ?? given.here ?? (await regionHere(topology));
   if (region === null || !topology.regions.some(({ name }) => name === region))
     return complain(
-      `none of the regions is this host, which has ${ownAddresses().join(", ") || "no address"}: name its region with --here`,
+      `none of the regions is this host, which has ${ownAddresses().join(", ") || "no address"}: name its region with --here, or behind NAT add --listen ADVERTISED=LOCAL`,
       exit.usage,
     );
   const isOurEtcd = kit
@@ -194,6 +195,7 @@ async function regionHere({ regions }: Topology): Promise<string | null> {
   const own = new Set(["127.0.0.1", "::1", ...ownAddresses()]);
   for (const { name, agent } of regions) {
     if (agent === undefined) continue;
+    if (localHost(agent.host) !== agent.host) return name;
     const resolved = await lookup(agent.host, { all: true }).catch(() => []);
     if (resolved.some(({ address }) => own.has(address) || address === "127.0.1.1")) return name;
   }

@@ -45,11 +45,13 @@ export async function findPostgres(): Promise<string | Need> {
 export function findEtcd(cluster?: string): string | Need {
   const path = findProgram("etcd");
   if (path === null) return { program: "etcd", installed: [], cluster };
-  const version = /^etcd Version: (\S+)/m.exec(outputOf(path, "--version"))?.[1];
+  const version = etcdVersionOf(path);
   if (version === undefined) return `etcd in ${path}`;
   const need = { program: "etcd", installed: [version], cluster } as const;
   return fits(need, version) ? `etcd ${version} in ${path}` : need;
 }
+
+export const etcdVersionOf = (path: string) => /^etcd Version: (\S+)/m.exec(outputOf(path, "--version"))?.[1];
 
 /** null: the distribution is not known. */
 export function findPackages(): Packages | null {

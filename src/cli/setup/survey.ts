@@ -9,6 +9,7 @@ import type { OwnMember } from "../../agent/process/own-member.ts";
 import { membersIn } from "../../agent/units.ts";
 import type { Address, Topology } from "../../core/model/topology.ts";
 import { formatAddress } from "../../core/spec/decoding/units.ts";
+import { localHost } from "../../host/network/nat.ts";
 import { findClosedFolder, findProgram } from "../systemd-units.ts";
 import { type HostOptions, isRoot } from "./host.ts";
 import { findEtcd, findPackages, findPostgres, remedyFor } from "./programs.ts";
@@ -137,9 +138,11 @@ async function findTaken(
 
 function whyElsewhere({ regions }: Topology, region: string, host: string): string {
   const own = ownAddresses();
+  if (localHost(host) !== host)
+    return `cannot listen on ${localHost(host)}: this host has ${own.join(", ") || "no address"}; correct --listen`;
   const here = regions.find(({ agent }) => agent !== undefined && own.includes(agent.host));
   return here === undefined
-    ? `${host} is no address of this host, which has ${own.join(", ") || "none"}: run this command on the host of ${region}, or give ${region} another address`
+    ? `${host} is no address of this host, which has ${own.join(", ") || "none"}: run this command on the host of ${region}, or give ${region} another address. Behind NAT, add --listen ${host}=${own[0] ?? "0.0.0.0"}`
     : `this command is for the host of ${region}, ${host}; this is the host of ${here.name}, ${here.agent?.host}, which has a command of its own`;
 }
 
@@ -147,7 +150,7 @@ function whyUnusable({ host, port }: Address): Promise<string> {
   return new Promise((resolve) => {
     const server = createServer();
     server.once("error", ({ code = "" }: NodeJS.ErrnoException) => resolve(code));
-    server.listen(port, host, () => server.close(() => resolve("")));
+    server.listen(port, localHost(host), () => server.close(() => resolve("")));
   });
 }
 

@@ -3,6 +3,7 @@ import { statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import type { Command } from "commander";
 import { readEnvironment } from "../../host/files/text-file.ts";
+import { loadHostNetwork } from "./host-network.ts";
 import { defaultFile, fileFor } from "./topology-file.ts";
 
 /** The state folder that was noted beside the topology in `configDir`; null: none was. */
@@ -21,13 +22,18 @@ function noteIn(configDir: string): Readonly<Record<string, string | undefined>>
   }
 }
 
-/** Gives the options for folders that nobody has set the values of the host whose topology or configuration the command has. */
+/** Applies the directories and NAT settings of the host whose topology or configuration the command uses. Options take precedence. */
 export function takeHostFolders(command: Command): void {
   const options = command.opts<{ topology?: string; configDir?: string }>();
   // `doctor` and `trust` take the topology as their argument.
   const at = command.registeredArguments.findIndex(({ defaultValue }) => defaultValue === defaultFile);
   const { topology = command.processedArgs[at] as string | undefined, configDir: given } = options;
   const configDir = given ?? (topology === undefined ? null : dirname(resolve(fileFor(topology))));
+  try {
+    loadHostNetwork(configDir ?? dirname(resolve(fileFor(defaultFile))));
+  } catch (error) {
+    command.error(`error: ${(error as Error).message}`);
+  }
   const stateDir = configDir && notedStateDir(configDir);
   if (!configDir || !stateDir) return;
   for (const [name, folder] of Object.entries({ stateDir, secretsDir: join(configDir, "secrets") }))

@@ -3,6 +3,7 @@ import { createSocket, type Socket } from "node:dgram";
 import { type LookupOneOptions, lookup } from "node:dns";
 import { isIP } from "node:net";
 import type { Address } from "../../core/model/topology.ts";
+import { localHost } from "../../host/network/nat.ts";
 import { ListenError } from "../listen.ts";
 import { type AnswerDatagram, type DatagramBatches, openBatches } from "./datagram-batches.ts";
 
@@ -10,7 +11,8 @@ import { type AnswerDatagram, type DatagramBatches, openBatches } from "./datagr
 const bufferBytes = 2 * 1024 * 1024;
 
 export function listenForDatagrams(at: Address, answer: AnswerDatagram): Promise<Socket> {
-  const type = at.host.includes(":") ? "udp6" : "udp4";
+  const host = localHost(at.host);
+  const type = host.includes(":") ? "udp6" : "udp4";
   const socket = createSocket({ type, lookup: lookUpNames });
   let batches: DatagramBatches | null = null;
   socket.on("message", (bytes, { port, address }) => {
@@ -22,7 +24,7 @@ export function listenForDatagrams(at: Address, answer: AnswerDatagram): Promise
     const fail = (error: Error) =>
       reject(new ListenError(`cannot listen on UDP ${at.host}:${at.port} for DNS: ${error.message}`));
     socket.once("error", fail);
-    socket.bind({ address: at.host, port: at.port }, () => {
+    socket.bind({ address: host, port: at.port }, () => {
       socket.off("error", fail);
       // The client is gone, or the queue is full. Clients repeat their queries.
       socket.on("error", () => undefined);

@@ -4,6 +4,7 @@ import { writeNotify, writeSet } from "../../core/dns/message.ts";
 import { signMessage, type TsigKey } from "../../core/dns/tsig.ts";
 import { soaOf, type Zone } from "../../core/dns/zone.ts";
 import type { Address } from "../../core/model/topology.ts";
+import { localHost } from "../../host/network/nat.ts";
 import { hmac } from "./keys.ts";
 
 /** A secondary that misses all of these checks by itself after a minute, as the SOA record says. */
@@ -18,7 +19,7 @@ export class Notifier {
 
   /** `from`: where the edge listens. Secondaries refuse a NOTIFY that does not come from their primary. */
   constructor(from: string) {
-    this.#from = from;
+    this.#from = localHost(from);
   }
 
   tell(zone: Zone, to: Address, key: TsigKey): void {

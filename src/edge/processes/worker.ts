@@ -7,6 +7,7 @@
 import { join } from "node:path";
 import { version } from "../../core/model/version.ts";
 import { keepNames, namesFile } from "../../host/network/dns-cache.ts";
+import { connectLocally } from "../../host/network/nat.ts";
 import { Credentials } from "../../host/trust/credentials.ts";
 import { LiveTrust } from "../../host/trust/live-trust.ts";
 import type { SqlTls } from "../sql/protocol/sql-tls.ts";
@@ -75,6 +76,7 @@ async function obey(message: ToWorker): Promise<void> {
 }
 
 async function begin({ config, part, table }: ToWorker & { kind: "begin" }): Promise<void> {
+  connectLocally();
   keepNames(join(config.stateDir, namesFile), config.names);
   setUpLog(config.region, config.log ?? "text");
   const { accessLog } = config;

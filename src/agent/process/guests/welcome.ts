@@ -15,6 +15,7 @@ import type { RegionName } from "../../../core/model/id.ts";
 import type { Address, Topology } from "../../../core/model/topology.ts";
 import { version } from "../../../core/model/version.ts";
 import { formatAddress } from "../../../core/spec/decoding/units.ts";
+import { localHost } from "../../../host/network/nat.ts";
 import type { Log } from "../../../runtime/log.ts";
 import { bindToData } from "../etcd-settings.ts";
 import { hasOwnEtcd, ownMember } from "../own-member.ts";
@@ -133,7 +134,7 @@ async function listen(host: Host, address: Address): Promise<Server> {
   Object.assign(server, { headersTimeout: 5000, requestTimeout: 10_000, maxConnections: 16 });
   await new Promise<void>((resolve, reject) => {
     // Stays for later errors, which must not end the agent.
-    server.on("error", reject).listen(address.port, address.host, resolve);
+    server.on("error", reject).listen(address.port, localHost(address.host), resolve);
   });
   return server;
 }

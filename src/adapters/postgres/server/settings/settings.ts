@@ -11,6 +11,7 @@ import {
 import type { Epoch, MemberName } from "../../../../core/model/id.ts";
 import { secondOf } from "../../../../core/model/secrets.ts";
 import type { Address, DataStore, Member } from "../../../../core/model/topology.ts";
+import { localHost } from "../../../../host/network/nat.ts";
 import type { Upstream } from "../../../../ports/database.ts";
 import { type CoupledSettings, configured, type TooLow } from "../coupled-settings.ts";
 import type { AdoptedSettings } from "../storage/adopted-settings.ts";
@@ -30,9 +31,11 @@ export const keptSettings: Settings = {
   update_process_title: "on",
 };
 
+const listenAddresses = (host: string, found: FoundAddresses) => (found.get(host) ?? [host]).join(",");
+
 /** Settings that Holdfast's guarantees depend on. They cannot be changed (`given-settings.ts` says why). */
 const fixed = (place: ConfPlace, found: FoundAddresses): Settings => ({
-  listen_addresses: (found.get(place.member.address.host) ?? [place.member.address.host]).join(","),
+  listen_addresses: listenAddresses(localHost(place.member.address.host), found),
   port: String(place.member.address.port),
   unix_socket_directories: place.socketDir,
   unix_socket_permissions: "0700",
