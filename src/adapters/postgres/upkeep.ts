@@ -8,7 +8,7 @@ import type { Inspector } from "./inspect.ts";
 import type { Operations } from "./operations.ts";
 import { letReplayGo, raiseSettings } from "./replication/replay.ts";
 import { copySlots } from "./replication/slot-copies.ts";
-import { completeCanary } from "./server/canary.ts";
+import { completeCanary, repairReplicator } from "./server/canary.ts";
 import type { Server } from "./server/server.ts";
 import type { RoleSettings } from "./server/settings/settings.ts";
 import { withSlot } from "./server/settings/slot-settings.ts";
@@ -31,6 +31,7 @@ export class Upkeep {
   readonly #copyOfOld: CopyOfOld;
   readonly #operations: Operations;
   #settling: NodeJS.Timeout | undefined;
+  #repairedEpoch: Epoch = 0;
 
   constructor(
     server: Server,
@@ -48,6 +49,7 @@ export class Upkeep {
 
   /** To be called after each look, while no operation is under way. */
   tend(seen: MemberInspection): void {
+    if (seen.state === "primary" && this.#repairedEpoch < seen.epoch) this.#repair(seen.epoch);
     if (this.#copyOfOld.isDue) this.#tendCopy();
     if (this.#inspector.toRaise !== "") this.#raiseSettings();
     if (this.#inspector.settings.changed !== null) this.#restoreSettings();
@@ -68,6 +70,15 @@ export class Upkeep {
       this.#inspector.settings.lookSoon();
       return {};
     });
+  }
+
+  /** Once per epoch, after the first commits of a new primary. */
+  #repair(epoch: Epoch): void {
+    this.#repairedEpoch = epoch;
+    const retry = () => {
+      this.#repairedEpoch = 0;
+    };
+    setTimeout(() => void repairReplicator(this.#server).catch(retry), settleAfterMs).unref();
   }
 
   /** What people may set stays as it is. */

@@ -15,7 +15,7 @@ export const createReader = `do ${quoteBody(`
       raise 'the role name ${readerRole} is reserved for Holdfast';
     end if;
     create role ${readerRole} login bypassrls in role pg_read_all_data;
-    alter role ${readerRole} set session_preload_libraries from current;
+    alter role ${readerRole} set session_preload_libraries = plpgsql;
     if 170000 <= current_setting('server_version_num')::int then alter role ${readerRole} set event_triggers = off; end if;
   end`)};
   do ${quoteBody(`

@@ -27,6 +27,7 @@ export function rewindSource(
     dbname: database,
     connect_timeout: "3",
     application_name: "holdfast-rewind",
+    options: "-c local_preload_libraries=",
     ...noticesSilence,
     ...(tls && clientTls(tls)),
   });

@@ -15,13 +15,29 @@ import type { Session } from "./session.ts";
 import { adoptedDatabase } from "./storage/adopted-settings.ts";
 
 /**
- * What pg_rewind needs on its source: functions in the database that it connects to, and a login without the settings that people make
- * for all roles. Those of an agent's session are empty (`agentOptions`), which no literal can say: PostgreSQL stores '' as the library "".
+ * Overrides libraries that users preload for all roles. The list cannot be empty, because pg_dumpall writes an empty list as invalid SQL, so
+ * it names a library that every server has. Each connection clears `local_preload_libraries` itself.
  */
+const withoutPreloads = `
+  alter role replicator set session_preload_libraries = plpgsql;
+  alter role replicator reset local_preload_libraries;`;
+
+/** On a primary: replaces the empty lists that earlier releases stored. */
+export async function repairReplicator(server: Server): Promise<void> {
+  const session = server.openSession("holdfast-repair");
+  const isBroken = `select from pg_roles
+    where rolname = 'replicator' and rolconfig && '{session_preload_libraries=,local_preload_libraries=}'`;
+  try {
+    if ((await session.query(isBroken, [], 5000)).length > 0) await session.query(withoutPreloads, [], 5000);
+  } finally {
+    session.close();
+  }
+}
+
+/** What pg_rewind needs on its source: functions in the database that it connects to, and a login without the settings of all roles. */
 const forRewind = `
   alter role replicator set role from current;
-  alter role replicator set session_preload_libraries from current;
-  alter role replicator set local_preload_libraries from current;
+  ${withoutPreloads}
   grant execute on function pg_ls_dir(text, boolean, boolean) to replicator;
   grant execute on function pg_stat_file(text, boolean) to replicator;
   grant execute on function pg_read_binary_file(text) to replicator;

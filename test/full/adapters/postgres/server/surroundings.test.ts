@@ -29,6 +29,7 @@ const settings = [
   "alter role all set bytea_output = escape",
   "alter role all set datestyle = 'German'",
   "alter role all set session_preload_libraries = 'missing_here'",
+  "alter role all set local_preload_libraries = 'missing_here'",
   "alter role all set role = app",
 ];
 
