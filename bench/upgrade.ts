@@ -3,8 +3,8 @@
  *
  *     npm run bench -- upgrade --from v0.1.0 [--store etcd] [--profile balanced] [--one-way] [--folder FOLDER]
  *
- * The new version's `holdfast upgrade` says which region is next. Then one is drained and opened again, so that the older version finds
- * records that it does not know, and while versions are mixed a drain must be refused.
+ * The new version's `holdfast upgrade` says which region is next. Then the primary's region goes through maintenance, so that
+ * the older version finds records of the new one, and once more while versions are mixed. Beside 0.1.0 a drain must be refused instead.
  *
  * `--profile none` has a file without a lease profile, which each version fills in with its own default.
  *
@@ -14,11 +14,13 @@
  * region of the primary is lost while versions are mixed. Exits 1 when a request failed that may be repeated, when any failed
  * outside of that loss, when an acknowledged order is lost or doubled, or when `holdfast status` does not show the mixture.
  */
+
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { digest } from "../src/adapters/adapters.ts";
+import { firstVersion } from "../src/core/model/version.ts";
 import { compileTopology } from "../src/core/spec/spec.ts";
 import { layOut, type RegionLayout } from "../src/lab/layout.ts";
 import { startLoad } from "../src/lab/load.ts";
@@ -90,13 +92,13 @@ try {
       problems.push(`${last.name} is to be upgraded last, but ${leading.name} leads`);
     await bring(last, now);
     await expectMixed(false);
-    await expectCode(0, "drain", third.name, "--reason", "bench:upgrade");
-    await expectCode(0, "undrain", third.name);
+    await maintain();
   });
   if (!values["one-way"]) {
     await underLoad("back", async () => {
       await bring(second, before);
       await expectMixed(true);
+      if (before.version !== firstVersion) return await maintain();
       await expectCode(5, "drain", third.name, "--reason", "bench:upgrade");
     });
     await lose();
@@ -142,6 +144,15 @@ async function nextRegion(): Promise<RegionLayout> {
   const found = layout.regions.find(({ name }) => output.includes(`"next": "${name}"`));
   if (code !== 0 || !found) throw new Error(`holdfast upgrade names no region: ${output}`);
   return found;
+}
+
+async function maintain(): Promise<void> {
+  const { name } = system.primary;
+  await expectCode(0, "maintenance", name, "--begin", "--reason", "upgrade", "--grace", "1s");
+  if (system.primary.name === name) problems.push(`${name} is in maintenance, and still has the primary`);
+  await expectCode(0, "maintenance", name, "--end");
+  await system.untilRedundant();
+  if (system.primary.name !== name) problems.push(`the primary has not returned to ${name}`);
 }
 
 async function expectCode(expected: number, command: string, ...args: readonly string[]): Promise<void> {
