@@ -59,7 +59,12 @@ export function startPlanning(runtime: Runtime, options: Options): Planning {
   const losses = createLossWatch(topology, parts.clock);
   const shared = { region, boot, state, view, ordering, measurements, expand, digest: parts.digest };
   const runs: Runs | null = parts.plans
-    ? startRuns(runtime, { ...shared, ...parts.plans, due: () => losses(state()) })
+    ? startRuns(runtime, {
+        ...shared,
+        ...parts.plans,
+        due: () => losses(state()),
+        whyNoDrain: (name, order) => whyNoDrain(state(), name, order),
+      })
     : null;
   let underWay: ReturnType<typeof checkPlans> | null = null;
   const check = () => {

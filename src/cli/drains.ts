@@ -1,14 +1,13 @@
 /** What `drain`, `undrain` and `maintenance` share: an order for a region, followed until the data planes have it. */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import { describeSpan, formatDuration } from "../core/model/primitives/describe.ts";
 import type { DrainBody, DrainView, StatusView } from "../core/model/status.ts";
-import { type DrainRecord, drainName } from "../core/model/traffic/drain.ts";
+import { type DrainOrder, type DrainRecord, drainName } from "../core/model/traffic/drain.ts";
+import { routedWithinMs } from "../features/plans/decisions/maintenance.ts";
 import { userName } from "../host/accounts.ts";
 import { type Connection, orNotYet } from "./connect.ts";
 import { firstOf } from "./output/rows.ts";
-
-/** A table is published and applied in milliseconds; a store that elects takes a second or two. */
-const routedWithinMs = 15_000;
 
 export function order(
   connection: Connection,
@@ -27,7 +26,12 @@ export interface Routed {
 }
 
 /** Waits until all data planes follow the order, for a while. */
-export async function untilRouted(connection: Connection, record: DrainRecord): Promise<Routed> {
+export async function untilRouted(
+  connection: Connection,
+  record: Pick<DrainRecord, "region" | "service"> & {
+    readonly order: Pick<DrainOrder, "number" | "percent">;
+  },
+): Promise<Routed> {
   const { number, percent } = record.order;
   let routed: Routed = { view: null, late: [] };
   for (const until = Date.now() + routedWithinMs; Date.now() < until; await sleep(50)) {

@@ -1,4 +1,5 @@
-/** Takes a region out of everything, so that its hosts can be switched off, and brings all of it back. */
+/** Starts and follows the plans of `holdfast maintenance`, and waits until hosts may be switched off, or are back. */
+
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Need } from "../core/model/needed.ts";
@@ -6,13 +7,24 @@ import {
   awaitedThere,
   isAlive,
   ledIn,
+  maintenanceOf,
   needsFor,
   servedThere,
   whyNotBack,
-  whyNowhere,
 } from "../core/model/needed.ts";
 import { lostByChange } from "../core/model/planned-change.ts";
-import type { DrainView, StatusView } from "../core/model/status.ts";
+import type { RequestBody, StatusView } from "../core/model/status.ts";
+import {
+  agentsRunMaintenance,
+  drainOrder,
+  type MaintenanceAct,
+  type MaintenanceRequest,
+  type MaintenanceStep,
+  maintenanceNames,
+  maintenanceSteps,
+  movedWithinMs,
+  whyNoMaintenance,
+} from "../features/plans/decisions/maintenance.ts";
 import { userName } from "../host/accounts.ts";
 import { type Connection, orNotYet } from "./connect.ts";
 import { order, tellLate, untilRouted } from "./drains.ts";
@@ -42,39 +54,30 @@ export interface Maintenance {
 }
 
 export async function beginMaintenance(asked: Maintenance): Promise<MaintenanceOutcome> {
-  const { connection, region, why, alone, say } = asked;
-  const first = await connection.ask((client) => client.status());
-  const nowhere = whyNowhere(first, region);
-  if (nowhere !== "") return { kind: "refused", because: `${nowhere}. Nothing was changed` };
-  for (const store of ledIn(first, region)) for (const text of lostByChange(store)) say(`note: ${text}`);
-  const record = await order(connection, region, {
-    percent: 100,
-    why,
-    maintenance: true,
-    ...(alone && { alone }),
-  });
-  const routed = await untilRouted(connection, record);
-  const { view } = routed;
-  // Its own edges may be dead, and are switched off anyway.
-  const late = tellLate({ view, late: routed.late.filter((name) => name !== region) });
-  if (view === null || late !== "")
-    return {
-      kind: "unknown",
-      because: `${region} is to be drained, but ${late}; then run the same command again`,
-    };
-  const drainedAt = performance.now();
+  const { region, alone, say } = asked;
+  const request = { direction: "leave", region, alone } as const;
+  const view = await afterEarlierRun(asked);
+  const refusal = whyNoMaintenance(view, request);
+  if (refusal !== "") return { kind: "refused", because: refusal };
+  for (const store of ledIn(view, region)) for (const text of lostByChange(store)) say(`note: ${text}`);
+  const finish = await startPlan(asked, view, request);
   const servesNobody = isWitness(view, region);
-  if (!servesNobody) say(`${region} gets no new requests`);
-  for (const { name } of ledIn(view, region)) {
-    say(`handing over ${name}`);
-    const refused = await move(connection, { kind: "switchover", dataStore: name, toRegion: null }, why);
-    if (refused !== "")
-      return {
-        kind: "refused",
-        because: `${refused}; ${region} stays drained: fix it, and run the same command again`,
-      };
+  let drainedAt = 0;
+  for (const step of maintenanceSteps(view, request)) {
+    if (step.act.kind === "switchover") {
+      say(`handing over ${step.act.dataStore}`);
+      const failure = await finish(step);
+      const because = `${failure}; ${region} stays drained: fix it, and run the same command again`;
+      if (failure !== "") return { kind: "refused", because };
+    } else {
+      const late = await finish(step);
+      const because = `${region} is to be drained, but ${late}; then run the same command again`;
+      if (late !== "") return { kind: "unknown", because };
+      drainedAt = performance.now();
+      if (!servesNobody) say(`${region} gets no new requests`);
+    }
   }
-  const left = await untilUnneeded(asked);
+  const left = await waitOut(asked, (now) => remainingNeeds(now, asked));
   const store = await asked.storeNeeds();
   const because = [...left.map((need) => need.because), ...(store === "" ? [] : [store])];
   const helpsAlone = because.length > 0 && store === "" && left.every(({ isCopy }) => isCopy);
@@ -93,92 +96,118 @@ export async function endMaintenance(
   keepPrimaries: boolean,
 ): Promise<MaintenanceOutcome> {
   const { connection, region, say } = asked;
-  const first = await connection.ask((client) => client.status());
-  const drain = maintenanceOf(first, region);
-  if (drain === null) return { kind: "refused", because: `${region} is not in maintenance` };
-  const missing = await untilBack(asked);
-  if (missing !== "") return { kind: "refused", because: `${missing}; ${region} stays in maintenance` };
+  const request = { direction: "return", region, keepPrimaries } as const;
+  const drain = maintenanceOf(await afterEarlierRun(asked), region);
+  if (!drain) return { kind: "refused", because: `${region} is not in maintenance` };
+  const [missing] = await waitOut(asked, (now) => [whyNotBack(now, region)].filter(Boolean).map(passing));
+  if (missing) return { kind: "refused", because: `${missing.because}; ${region} stays in maintenance` };
   say(`${region} is back`);
-  // Commits wait for no copy in a region in maintenance, so it can lead only afterwards.
-  const record = await order(connection, region, { percent: 0, maintenance: true });
-  const late = tellLate(await untilRouted(connection, record));
-  if (!isWitness(first, region)) say(`${region} gets requests again${late && `, but ${late}`}`);
-  for (const dataStore of keepPrimaries ? [] : (drain.maintenance?.led ?? [])) {
-    const now = await connection.ask((client) => client.status());
-    const store = now.dataStores.find(({ name }) => name === dataStore);
-    if (!store || store.primary?.region === region) continue;
-    for (const text of lostByChange(store)) say(`note: ${text}`);
-    say(`handing ${dataStore} back`);
-    const refused = await move(connection, { kind: "failback", dataStore, toRegion: region }, drain.why);
-    if (refused !== "")
-      return {
-        kind: "failed",
-        because: `${refused}; try again with: holdfast failback ${dataStore} --to ${region}`,
-      };
+  const view = await connection.ask((client) => client.status());
+  const finish = await startPlan({ ...asked, why: drain.why }, view, request);
+  for (const step of maintenanceSteps(view, request)) {
+    if (step.act.kind === "failback") {
+      const { dataStore } = step.act;
+      const stores = view.dataStores.filter(({ name }) => name === dataStore);
+      for (const text of stores.flatMap(lostByChange)) say(`note: ${text}`);
+      say(`handing ${dataStore} back`);
+      const failure = await finish(step);
+      const because = `${failure}; try again with: holdfast failback ${dataStore} --to ${region}`;
+      if (failure !== "") return { kind: "failed", because };
+    } else {
+      const failure = await finish(step);
+      if (failure !== "") return { kind: "unknown", because: `${failure}; run the same command again` };
+      const undrained = { region, service: null, order: { number: 0, percent: 0 } };
+      const late = tellLate(await untilRouted(connection, undrained));
+      if (!isWitness(view, region)) say(`${region} gets requests again${late && `, but ${late}`}`);
+    }
   }
   return { kind: "done", text: `the maintenance of ${region} has ended` };
+}
+
+/** The status, once the run of an interrupted command has finished. */
+async function afterEarlierRun(asked: Maintenance): Promise<StatusView> {
+  const names = Object.values(maintenanceNames(asked.region));
+  const running = ({ runs = [] }: StatusView) =>
+    runs.flatMap(({ plan }) => (names.includes(plan) ? [passing(`the plan "${plan}" is running`)] : []));
+  const view = await asked.connection.ask((client) => client.status());
+  if (running(view).length === 0) return view;
+  await waitOut(asked, running);
+  return await asked.connection.ask((client) => client.status());
+}
+
+/** Returns a function that resolves when a step is over: with why it has failed, or empty. */
+async function startPlan(asked: Maintenance, view: StatusView, request: MaintenanceRequest) {
+  const { connection, why } = asked;
+  if (!agentsRunMaintenance(view)) return ({ act }: MaintenanceStep) => sendOrder(asked, act);
+  const { direction, region, ...maintenance } = request;
+  const body = { plan: `${direction} ${region}`, maintenance, by: userName(), why };
+  const key = randomUUID();
+  let run = await connection.ask((client) => client.startRun(body, key));
+  return async ({ id, act }: MaintenanceStep) => {
+    let shown = "";
+    for (
+      const until = performance.now() + 2 * movedWithinMs;
+      performance.now() < until;
+      await sleep(everyMs)
+    ) {
+      run = (await orNotYet(connection.ask((client) => client.run(run.id)))) ?? run;
+      // The run has no step for a primary that has moved meanwhile.
+      if ((run.steps.find((step) => step.id === id)?.state ?? "done") === "done") return "";
+      if (run.ended) return `${run.ended.because}${act.kind === "drain" ? ': see "holdfast routers"' : ""}`;
+      const { requests = [] } = (await orNotYet(connection.ask((client) => client.status()))) ?? {};
+      const detail = requests.find(({ kind, status }) => kind === act.kind && status === "pending")?.detail;
+      if (detail && detail !== shown) process.stderr.write(`${detail}\n`);
+      shown = detail ?? shown;
+    }
+    return `its plan is still running: see "holdfast plan runs ${run.id}"`;
+  };
+}
+
+/** Performs a step beside agents of earlier releases. Empty: it is done. */
+async function sendOrder({ connection, region, why }: Maintenance, act: MaintenanceAct): Promise<string> {
+  if ("dataStore" in act) return await move(connection, act, why);
+  const record = await order(connection, region, drainOrder(act, userName(), why));
+  if (act.kind === "undrain") return "";
+  const { view, late } = await untilRouted(connection, record);
+  // Its own edges may be dead, and are switched off anyway.
+  return tellLate({ view, late: late.filter((name) => name !== region) });
 }
 
 function isWitness({ regions }: StatusView, region: string): boolean {
   return regions.some((one) => one.name === region && one.isWitness === true);
 }
 
-export function maintenanceOf({ regions }: StatusView, region: string): DrainView | null {
-  const drains = regions.find(({ name }) => name === region)?.drains ?? [];
-  return drains.find(({ maintenance }) => maintenance !== undefined) ?? null;
-}
-
-type Move = {
-  readonly kind: "switchover" | "failback";
-  readonly dataStore: string;
-  readonly toRegion: string | null;
-};
+type Move = Pick<RequestBody, "kind" | "dataStore" | "toRegion">;
 
 /** Empty: it is done. */
 export async function move(connection: Connection, wish: Move, why: string): Promise<string> {
-  const body = { ...wish, ifEpoch: 0, by: userName(), why };
+  const { kind, dataStore, toRegion } = wish;
+  const body = { kind, dataStore, toRegion, ifEpoch: 0, by: userName(), why };
   const key = randomUUID();
   const asked = await connection.ask((client) => client.submit(body, key));
   const { status, detail } = await follow(connection, asked);
-  return status === "succeeded" ? "" : `the ${wish.kind} of ${wish.dataStore} is ${status}: ${detail}`;
+  return status === "succeeded" ? "" : `the ${kind} of ${dataStore} is ${status}: ${detail}`;
 }
 
-/** What still needs the region: nothing, or what does not end in time. */
-async function untilUnneeded({
-  connection,
-  region,
-  alone,
-  timeoutMs,
-  say,
-}: Maintenance): Promise<readonly Need[]> {
+function remainingNeeds(view: StatusView, { region, alone }: Maintenance): readonly Need[] {
+  const lacking = needsFor(view, region).filter(({ isCopy }) => !(alone && isCopy));
+  return [
+    ...(lacking.length === 0 ? awaitedThere(view, region) : lacking),
+    ...servedThere(view, region).map((service) => passing(`no other region can serve ${service}`)),
+  ];
+}
+
+const passing = (because: string): Need => ({ because, isLasting: false });
+
+/** Polls the status until no need is left that may pass, or until the timeout. Returns the remaining needs. */
+async function waitOut(asked: Maintenance, needsIn: (view: StatusView) => readonly Need[]) {
   let told = "";
-  for (const until = performance.now() + timeoutMs; ; await sleep(everyMs)) {
-    const view = await orNotYet(connection.ask((client) => client.status()));
-    if (view === null && performance.now() < until) continue;
-    if (view === null) return [{ because: "no agent answers", isLasting: false }];
-    const staying = servedThere(view, region);
-    const lacking = needsFor(view, region).filter(({ isCopy }) => !(alone && isCopy));
-    const needs = [
-      ...lacking,
-      ...(lacking.length === 0 ? awaitedThere(view, region) : []),
-      ...staying.map((service) => ({ because: `no other region can serve ${service}`, isLasting: false })),
-    ];
-    if (needs.length === 0 || until < performance.now() || needs.every(({ isLasting }) => isLasting))
-      return needs;
+  for (const until = performance.now() + asked.timeoutMs; ; await sleep(everyMs)) {
+    const view = await orNotYet(asked.connection.ask((client) => client.status()));
+    const needs = view === null ? [passing("no agent answers")] : needsIn(view);
+    if (until < performance.now() || needs.every(({ isLasting }) => isLasting)) return needs;
     const text = needs.map(({ because }) => because).join("; ");
-    if (text !== told) say(`waiting: ${text}`);
+    if (text !== told) asked.say(`waiting: ${text}`);
     told = text;
-  }
-}
-
-/** Why the region cannot take part again; empty: it can. */
-async function untilBack({ connection, region, timeoutMs, say }: Maintenance): Promise<string> {
-  let told = "";
-  for (const until = performance.now() + timeoutMs; ; await sleep(everyMs)) {
-    const view = await orNotYet(connection.ask((client) => client.status()));
-    const missing = view === null ? "no agent answers" : whyNotBack(view, region);
-    if (missing === "" || until < performance.now()) return missing;
-    if (missing !== told) say(`waiting: ${missing}`);
-    told = missing;
   }
 }

@@ -1,9 +1,20 @@
 /** Frees a region of requests and primaries, so that its hosts can be switched off, and brings it back: as `holdfast maintenance` does. */
+
 import type { VNode } from "preact";
-import { awaitedThere, ledIn, needsFor, whyNotBack, whyNowhere } from "../core/model/needed.ts";
+import { awaitedThere, ledIn, needsFor } from "../core/model/needed.ts";
 import { describeNames } from "../core/model/primitives/describe.ts";
 import type { RequestRecord } from "../core/model/record.ts";
+import type { RunView } from "../core/model/run.ts";
 import type { DrainView, RegionView, StatusView } from "../core/model/status.ts";
+import {
+  agentsRunMaintenance,
+  drainOrder,
+  type MaintenanceAct,
+  type MaintenanceRequest,
+  maintenanceSteps,
+  movedWithinMs,
+  whyNoMaintenance,
+} from "../features/plans/decisions/maintenance.ts";
 import { type Act, followed } from "./act.ts";
 import { keptBy } from "./acts.ts";
 import { ask, send } from "./ask.ts";
@@ -24,13 +35,7 @@ export function beginMaintenance(view: StatusView, region: string): Act {
     verb: "Begin",
     command: (why) => `holdfast maintenance ${region} --begin --reason ${quoted(why)}`,
     run: async ({ by, why }) => {
-      // A failover may have come in between.
-      const now = await ask<StatusView>("/v1/status");
-      const nowhere = whyNowhere(now, region);
-      if (nowhere !== "") throw new Error(nowhere);
-      await order(region, 100, by, why);
-      for (const { name: dataStore } of ledIn(now, region))
-        await move({ kind: "switchover", dataStore, toRegion: null }, by, why);
+      await runPlan({ direction: "leave", region }, by, why);
       return `${region} gets no new requests, and has no primary.`;
     },
   };
@@ -50,7 +55,7 @@ export function goOnAlone(view: StatusView, region: string, drain: DrainView): A
     verb: "Go on without it",
     command: (why) => `holdfast maintenance ${region} --begin --alone --reason ${quoted(why)}`,
     run: async ({ by, why }) => {
-      await order(region, 100, by, why, true);
+      await runPlan({ direction: "leave", region, alone: true }, by, why);
       for (let tries = 1; tries <= triesMax; tries++) {
         if (awaitedThere(await ask<StatusView>("/v1/status"), region).length === 0)
           return `Writes wait for no copy in ${region}: its hosts may be switched off.`;
@@ -72,35 +77,37 @@ export function endMaintenance({ dataStores }: StatusView, region: string, drain
     isReasonNeeded: false,
     command: () => `holdfast maintenance ${region} --end`,
     run: async ({ by }) => {
-      const now = await ask<StatusView>("/v1/status");
-      const missing = whyNotBack(now, region);
-      if (missing !== "") throw new Error(`${missing}: ${region} stays in maintenance`);
-      // Commits wait for no copy in a region in maintenance, so it can lead only afterwards.
-      await order(region, 0, by, drain.why);
-      const kept = ledIn(now, region).map(({ name }) => name);
-      for (const dataStore of led.filter((name) => !kept.includes(name)))
-        await move({ kind: "failback", dataStore, toRegion: region }, by, drain.why);
+      await runPlan({ direction: "return", region }, by, drain.why);
       return `The maintenance of ${region} has ended.`;
     },
   };
 }
 
-async function order(region: string, percent: number, by: string, why: string, alone = false): Promise<void> {
-  const body = { service: null, percent, forMs: 0, by, why, maintenance: true, ...(alone && { alone }) };
-  await send("PUT", `/v1/drains/${region}`, body);
+async function runPlan(request: MaintenanceRequest, by: string, why: string): Promise<void> {
+  // A failover may have happened since the dialog was opened.
+  const view = await ask<StatusView>("/v1/status");
+  const refusal = whyNoMaintenance(view, request);
+  if (refusal !== "") throw new Error(refusal);
+  if (!agentsRunMaintenance(view)) {
+    for (const { act } of maintenanceSteps(view, request)) await sendOrder(act, by, why);
+    return;
+  }
+  const { direction, region, ...maintenance } = request;
+  let run = await send<RunView>("POST", "/v1/runs", { plan: `${direction} ${region}`, maintenance, by, why });
+  for (let waitedMs = 0; !run.ended && waitedMs < run.steps.length * movedWithinMs; waitedMs += 500) {
+    await pause(500);
+    run = await ask<RunView>(`/v1/runs/${run.id}`);
+  }
+  if (run.ended?.how !== "done") throw new Error(run.ended?.because ?? "it is still running: see Plans");
 }
 
-interface Move {
-  readonly kind: "switchover" | "failback";
-  readonly dataStore: string;
-  readonly toRegion: string | null;
-}
-
-async function move(wish: Move, by: string, why: string): Promise<void> {
-  const body = { ...wish, ifEpoch: 0, by, why };
+/** Performs a step beside agents of earlier releases. */
+async function sendOrder(act: MaintenanceAct, by: string, why: string): Promise<void> {
+  if (!("dataStore" in act)) return await send("PUT", `/v1/drains/${act.region}`, drainOrder(act, by, why));
+  const { kind, dataStore, toRegion } = act;
+  const body = { kind, dataStore, toRegion, ifEpoch: 0, by, why };
   const { status, detail } = await followed(await send<RequestRecord>("POST", "/v1/requests", body));
-  if (status !== "succeeded")
-    throw new Error(`the ${wish.kind} of ${wish.dataStore} is ${status}: ${detail}`);
+  if (status !== "succeeded") throw new Error(`the ${kind} of ${dataStore} is ${status}: ${detail}`);
 }
 
 /** Whether its hosts may be switched off, as far as agents know. */

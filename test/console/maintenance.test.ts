@@ -14,11 +14,11 @@ interface Act {
 
 const member = { role: "standby", streaming: false, region: "west", name: "pg-west" };
 const store = { name: "orders", primary: { member: "pg-west", region: "west" }, members: [member] };
-const region = { name: "west", agentAlive: true, sees: {} };
+const region = { name: "west", agentAlive: true, sees: {}, version: "0.3.0" };
 const view = { ...statusView, dataStores: [store], regions: [region] } as unknown as StatusView;
 const drain = { by: "lead", why: "new memory", maintenance: { led: ["orders"] } } as unknown as DrainView;
 
-test("requests leave before the primaries do, and a region whose copy does not stream stays out", async (t) => {
+test("beside older agents, requests leave before the primaries do, and a region whose copy does not stream stays out", async (t) => {
   // A browser has it.
   Object.defineProperty(globalThis, "sessionStorage", { value: { getItem: () => "" }, configurable: true });
   const { beginMaintenance, endMaintenance } = (await import(
@@ -39,15 +39,20 @@ test("requests leave before the primaries do, and a region whose copy does not s
   await beginMaintenance(view, "west").run(given);
   assert.deepEqual(sent.splice(0), ["PUT /v1/drains/west 100 true", "POST /v1/requests switchover"]);
 
+  const regions = [{ ...region, drains: [drain] }];
+  status = { ...view, regions } as unknown as StatusView;
   const end = endMaintenance(view, "west", drain);
-  await assert.rejects(end.run(given), /pg-west does not stream yet: west stays in maintenance/);
+  await assert.rejects(end.run(given), /pg-west does not stream yet; west stays in maintenance/);
   assert.deepEqual(sent, []);
-  status = { ...view, dataStores: [] };
+  status = {
+    ...status,
+    dataStores: [{ ...store, primary: { region: "east" }, members: [] }],
+  } as unknown as StatusView;
   await end.run(given);
   assert.deepEqual(sent.splice(0), ["PUT /v1/drains/west 0 true", "POST /v1/requests failback to west"]);
 
   // It has never left: its switchover was refused.
-  status = { ...view, dataStores: [{ ...store, members: [] }] } as unknown as StatusView;
+  status = { ...status, dataStores: [{ ...store, members: [] }] } as unknown as StatusView;
   await end.run(given);
   assert.deepEqual(sent, ["PUT /v1/drains/west 0 true"]);
 });
@@ -58,19 +63,19 @@ test("writes go on without the last copy only once a person allows it, and commi
   };
   const copy = { role: "standby", streaming: true, region: "west", name: "pg-west" };
   const led = { ...store, primary: { member: "pg-east", region: "east" }, members: [copy] };
-  const regions = ["west", "east", "witness"].map((name) => ({ ...region, name }));
+  const regions = ["west", "east", "witness"].map((name) => ({ ...region, name, version: "0.4.0" }));
   const waiting = (standbys: readonly string[]) =>
     ({
       ...view,
       regions,
       dataStores: [{ ...led, durable: { acknowledgements: standbys.length, standbys } }],
     }) as unknown as StatusView;
-  const answers = [waiting(["pg-west"]), waiting([])];
+  const answers = [waiting(["pg-west"]), waiting(["pg-west"]), waiting([])];
   const sent: unknown[] = [];
   t.mock.method(globalThis, "fetch", async (path: string, { body }: RequestInit) => {
     if (path === "/v1/status") return Response.json(answers.shift());
-    sent.push(JSON.parse(body as string).alone);
-    return Response.json({});
+    sent.push(JSON.parse(body as string).maintenance.alone);
+    return Response.json({ ended: { how: "done" } });
   });
   const act = goOnAlone(waiting(["pg-west"]), "west", drain);
   assert.match(

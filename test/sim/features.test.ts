@@ -3,11 +3,12 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { isThorough } from "../thorough.ts";
 import { crashRun, type Stage } from "./agents/crash-run.ts";
-import { planRun, restoreInPlace, rollout } from "./agents/scenarios.ts";
+import { maintenance, planRun, restoreInPlace, rollout } from "./agents/scenarios.ts";
 
 const scenarios = {
   "a restore in place": restoreInPlace,
   "a plan run": planRun,
+  maintenance,
   "a rollout": (stage: Stage) => rollout(stage, false),
   "the rollback of a broken topology": (stage: Stage) => rollout(stage, true),
 };
@@ -16,7 +17,10 @@ for (const [name, scenario] of Object.entries(scenarios))
   test(`${name} finishes correctly, whichever step its agent is killed at`, async (context) => {
     let runs = 0;
     for (let seed = 1; seed <= (isThorough ? 3 : 1); seed++)
-      for (let killAt = 0, steps = 0; killAt <= steps; killAt++, runs++) {
+      for (let killAt = 0, steps = 0; killAt <= steps; killAt++) {
+        // The scenario of a plan run covers every step of the runner.
+        if (!isThorough && scenario === maintenance && killAt > 0 && killAt % 7 !== 1) continue;
+        runs++;
         const run = await crashRun(scenario, seed, killAt);
         assert.equal(run.violation, null, `seed ${seed}, step ${killAt}:\n${run.story.join("\n")}`);
         if (killAt === 0) steps = run.steps;

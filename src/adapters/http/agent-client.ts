@@ -163,6 +163,8 @@ export class AgentClient {
   /** The newest first. */
   readonly runs = () => this.#call<readonly RunView[]>("GET", "/v1/runs");
 
+  readonly run = (id: string) => this.#call<RunView>("GET", `/v1/runs/${encodeURIComponent(id)}`);
+
   /** Started once with the same `idempotencyKey`. */
   readonly startRun = (body: RunBody, idempotencyKey: string) =>
     this.#call<RunView>("POST", "/v1/runs", body, { "idempotency-key": idempotencyKey });

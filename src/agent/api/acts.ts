@@ -61,8 +61,12 @@ export function actOf(
       };
     }
     case "startRun": {
-      const [, of] = (body as RunBody).plan.split(" ");
-      return { act, on: of ? { region: of } : {}, did: `start the plan ${(body as RunBody).plan}` };
+      const { plan, maintenance } = body as RunBody;
+      const [first, of] = plan.split(" ");
+      const did = maintenance
+        ? `${first === "return" ? "end of " : ""}maintenance`
+        : `start the plan ${plan}`;
+      return { act, on: of ? { region: of } : {}, did };
     }
     case "answerRun": {
       const { answer, step } = body as AnswerBody;

@@ -5,7 +5,7 @@ import type { LevelBody, StatusView } from "../../core/model/status.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { judgeGuardrails, type PlannedAct } from "../../core/people/guardrails.ts";
 import { answered } from "../../features/plans/decisions/answers.ts";
-import { type ExpandedPlan, inCase } from "../../features/plans/decisions/expand.ts";
+import { type Expand, inCase } from "../../features/plans/decisions/expand.ts";
 import { caseOf } from "../../features/plans/decisions/view.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Guard } from "./access.ts";
@@ -15,8 +15,7 @@ interface Options {
   readonly topology: Topology;
   readonly view: () => StatusView;
   readonly clock: Pick<Clock, "wall">;
-  /** null: there is no such plan. */
-  readonly expand: (name: string) => ExpandedPlan | null;
+  readonly expand: Expand;
   readonly runs: () => readonly Run[];
 }
 
@@ -42,8 +41,8 @@ export function createGuard({ topology, view, clock, expand, runs }: Options): G
 }
 
 /** Those that the run would have: nobody hands over for a region that is lost. */
-function stepsOf({ plan, now }: RunBody, expand: Options["expand"], view: StatusView): readonly PlanStep[] {
-  const found = expand(plan);
+function stepsOf({ plan, now, maintenance }: RunBody, expand: Expand, view: StatusView): readonly PlanStep[] {
+  const found = expand(plan, maintenance);
   return found === null ? [] : inCase(found.steps, now ?? caseOf(view, found.region));
 }
 

@@ -50,6 +50,10 @@ export function isInMaintenance({ drains = [] }: Pick<RegionView, "drains">): bo
   return drains.some(({ maintenance }) => maintenance !== undefined);
 }
 
+export function maintenanceOf({ regions }: Pick<StatusView, "regions">, region: RegionName) {
+  return regions.find(({ name }) => name === region)?.drains?.find(({ maintenance }) => maintenance);
+}
+
 /** Nobody takes its writes; of data that every region writes: no region does. */
 export function isUnserved(store: DataStoreView, { dataStores }: Pick<StatusView, "dataStores">): boolean {
   const parts =

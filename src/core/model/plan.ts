@@ -34,6 +34,16 @@ export interface DrainAct {
   readonly percent?: number;
   /** They go to this version of the service in the same region. Absent: to other regions. */
   readonly version?: string;
+  /** It begins or finishes maintenance. Absent: an ordinary drain. */
+  readonly maintenance?: { readonly alone: boolean };
+}
+
+/** The flags of `holdfast maintenance`. */
+export interface MaintenanceOptions {
+  /** Primaries elsewhere may continue without a standby. */
+  readonly alone?: boolean | undefined;
+  /** The primaries that left at the beginning stay where they are. */
+  readonly keepPrimaries?: boolean | undefined;
 }
 
 /** What Holdfast cannot do by itself. */
@@ -120,8 +130,8 @@ export interface PlanStep {
   readonly until?: Condition;
   /** What takes it back, besides what is known of its act. */
   readonly undo?: OutsideAct;
-  /** When it fails, the whole run is taken back. Absent: a person is asked. */
-  readonly otherwise?: "undo";
+  /** When it fails, the whole run is rolled back, or stopped. Absent: an operator is asked. */
+  readonly otherwise?: "undo" | "stop";
 }
 
 /** What people write: `kind: Plan` of the topology. `region` null: the one that the plan is run for. */

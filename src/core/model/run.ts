@@ -1,6 +1,6 @@
 /** Plans that are carried out: the record that agents carry on, and what people see and answer. */
 import type { RegionName } from "./id.ts";
-import type { PlanCase, PlanStep, PlanStepView } from "./plan.ts";
+import type { MaintenanceOptions, PlanCase, PlanStep, PlanStepView } from "./plan.ts";
 import type { WallMs } from "./time.ts";
 
 /** A run as agents think of it. In the control store, key `run/ID`, it is signed (`features/plans/record.ts`). */
@@ -77,6 +77,8 @@ export interface RunBody {
   readonly plan: string;
   /** Absent: what is the case now. */
   readonly now?: PlanCase | undefined;
+  /** Turns `leave` and `return` into the plans that begin and finish maintenance. */
+  readonly maintenance?: MaintenanceOptions | undefined;
   readonly by: string;
   readonly why: string;
 }

@@ -13,7 +13,7 @@ import type { Topology } from "../../core/model/topology.ts";
 import { majorityOf, votersOf } from "../../core/model/voters.ts";
 import { type IncidentRecord, measured } from "../../core/review/incident.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
-import { type ExpandedPlan, expandPlan, planNames } from "./decisions/expand.ts";
+import { type Expand, expandMaintenance, expandPlan, planNames } from "./decisions/expand.ts";
 import { planMarkdown } from "./decisions/page.ts";
 import type { PlanFacts } from "./decisions/region-plans.ts";
 import { wasAlreadyDone } from "./decisions/run.ts";
@@ -36,8 +36,7 @@ export interface Plans {
   view(): PlansView;
   /** What plans are computed from now. */
   facts(): PlanFacts;
-  /** null: there is none of this name. */
-  expand(name: string): ExpandedPlan | null;
+  readonly expand: Expand;
 }
 
 const pastEveryMs = 300_000;
@@ -107,7 +106,9 @@ export function startCatalog({ clock, every }: Runtime, options: PlansOptions): 
   });
 
   const facts = () => factsOf(options.view());
-  return { view, facts, expand: (name) => expandPlan(facts(), name) };
+  const expand: Expand = (name, maintenance) =>
+    maintenance ? expandMaintenance(facts(), name, maintenance) : expandPlan(facts(), name);
+  return { view, facts, expand };
 }
 
 /** Until customers were served again, not until the last step. */

@@ -8,21 +8,18 @@ import { startController } from "../../runtime/controller.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { createDueStarts, type DuePlan } from "./after-failover.ts";
 import { type ControllerFacts, decideRun, type StepTask, type StoredRun } from "./decisions/controller.ts";
-import type { ExpandedPlan } from "./decisions/expand.ts";
 import type { Effect } from "./decisions/run.ts";
 import { type EffectParts, performTask, whyNotHere } from "./effects.ts";
 import type { Measurements } from "./measurements.ts";
 import { type RecordParts, watchRuns } from "./record.ts";
-import { createRunRequests, type RunRequests } from "./requests.ts";
+import { createRunRequests, type RequestParts, type RunRequests } from "./requests.ts";
 
-export interface RunsOptions extends RecordParts, Omit<EffectParts, "clock"> {
+export interface RunsOptions extends RecordParts, Omit<EffectParts, "clock">, RequestParts {
   readonly region: RegionName;
   readonly boot: string;
   readonly measurements: Pick<Measurements, "whyNot" | "isHopeless">;
   /** Plans that start by themselves now. */
   readonly due: () => readonly DuePlan[];
-  /** null: there is no such plan. */
-  readonly expand: (name: string) => ExpandedPlan | null;
 }
 
 export interface Runs extends RunRequests {
@@ -41,7 +38,7 @@ export function startRuns(runtime: Runtime, options: RunsOptions): Runs {
   const { region, boot, state, view, measurements } = options;
   const { clock, log } = runtime;
   const records = watchRuns(runtime, options);
-  const requests = createRunRequests(runtime, { ...options, records });
+  const requests = createRunRequests(runtime, records, options);
   const startDue = createDueStarts(runtime, { due: options.due, all: records.all, start: requests.start });
   const effects = { ...options, clock };
   /** `RUN/STEP` -> its state, and when this agent first saw that. */

@@ -1,11 +1,11 @@
 /** Does what a step says: an order of Holdfast as people give it, a command that this host allows, or a request. */
+
 import { once } from "node:events";
 import type { AgentState } from "../../core/machine/state.ts";
 import { withoutLogin } from "../../core/model/address.ts";
 import type { PlanStep, StepAct } from "../../core/model/plan.ts";
 import type { Run } from "../../core/model/run.ts";
-import type { StatusView } from "../../core/model/status.ts";
-import { type DrainBody, type LevelBody, type RequestBody, wholeDrain } from "../../core/model/status.ts";
+import type { DrainBody, LevelBody, RequestBody, StatusView } from "../../core/model/status.ts";
 import { sayWhy, wasNeverSent } from "../../host/network/failure.ts";
 import { answerText } from "../../host/network/response-text.ts";
 import { readToken } from "../../host/token.ts";
@@ -15,6 +15,7 @@ import type { HostCommands } from "../../ports/host-commands.ts";
 import type { Refused } from "../../runtime/problem.ts";
 import { retry, sleep } from "../../runtime/waiting.ts";
 import type { StepTask } from "./decisions/controller.ts";
+import { drainOrder, movedWithinMs } from "./decisions/maintenance.ts";
 import { isDrained, whyNotDone } from "./decisions/measure.ts";
 import { alreadyDone, type Effect, isRepeatable } from "./decisions/run.ts";
 
@@ -102,7 +103,8 @@ export async function perform(parts: EffectParts, run: Run, step: PlanStep, key:
   const signal = clock.timeout(step.withinMs ?? 600_000);
   // Who approves a failover is seldom the person who has started the plan.
   const approval = run.answers.findLast((given) => given.step === step.id && given.answer === "approve");
-  const by = `${approval?.by ?? run.by} (plan ${run.plan})`;
+  const isMaintenance = run.steps.some((one) => "maintenance" in one.act);
+  const by = isMaintenance ? run.by : `${approval?.by ?? run.by} (plan ${run.plan})`;
   const why = run.why || run.plan;
   try {
     switch (act.kind) {
@@ -110,14 +112,7 @@ export async function perform(parts: EffectParts, run: Run, step: PlanStep, key:
       case "undrain": {
         // Nothing is left to order: the edges may still have to follow.
         if (act.kind === "undrain" && !isDrained(act, parts.view())) return { kind: "done", ...alreadyDone };
-        const body = {
-          ...wholeDrain,
-          percent: act.kind === "drain" ? (act.percent ?? 100) : 0,
-          service: act.service ?? null,
-          ...(act.kind === "drain" && act.version !== undefined && { version: act.version }),
-          by,
-          why,
-        };
+        const body = drainOrder(act, by, why);
         return await ordered(clock, () => ordering.drain(act.region, body, clock.timeout(stepMs)));
       }
       case "degrade": {
@@ -127,7 +122,7 @@ export async function perform(parts: EffectParts, run: Run, step: PlanStep, key:
       case "switchover":
       case "failback":
       case "approve":
-        return await change(parts, act, { by, why }, key, signal);
+        return await change(parts, act, { by, why }, key, signal, isMaintenance);
       case "command": {
         const region = act.about ?? run.region ?? "";
         const told = { run: run.id, plan: run.plan, step: step.id, key, region };
@@ -179,19 +174,21 @@ function change(
   said: { readonly by: string; readonly why: string },
   key: string,
   signal: AbortSignal,
+  isRefusalFinal: boolean,
 ): Promise<Effect> {
+  const epoch = () => state().dataStores[act.dataStore]?.lease?.record.epoch;
   const { dataStore } = act;
   const attempt = async (refusal: string): Promise<Effect | string> => {
     if (whyNotDone(act, view()) === "")
       return { kind: "done", ...(refusal === "" ? alreadyDone : { because: "" }) };
-    const ifEpoch = state().dataStores[dataStore]?.lease?.record.epoch;
+    const ifEpoch = epoch();
     if (ifEpoch === undefined) return { kind: "failed", because: `${dataStore} has no primary yet` };
     const id = digest(`${key} ${ifEpoch} ${refusal === "" ? "" : Math.floor(clock.now())}`).slice(0, 16);
     const toRegion = act.kind === "approve" ? null : act.toRegion;
     const body = { kind: act.kind, dataStore, toRegion, ifEpoch, ...said };
     const outcome = await ordering.submit(id, body, clock.timeout(stepMs));
     if (outcome.kind === "refused") return outcome.problem.detail;
-    const finished = await retry(clock, followEveryMs, clock.timeout(tryForMs, signal), () => {
+    const finished = await retry(clock, followEveryMs, clock.timeout(movedWithinMs, signal), () => {
       const record = state().requests[id]?.record;
       return record?.status === "pending" || record?.status === "running" ? undefined : record;
     });
@@ -199,6 +196,8 @@ function change(
     const { status, detail: because } = finished;
     // What came of it is measured next.
     if (status === "succeeded" || status === "unknown") return { kind: "done", because };
+    if (isRefusalFinal && epoch() === ifEpoch)
+      return { kind: "failed", because: `the ${act.kind} of ${dataStore} is ${status}: ${because}` };
     return status === "failed" ? { kind: "failed", because } : because;
   };
   return persist(clock, attempt, signal);

@@ -2,14 +2,16 @@
 
 import type { PlanCase } from "../../core/model/plan.ts";
 import type { AnswerBody, Run, RunBody, RunView } from "../../core/model/run.ts";
-import type { StatusView } from "../../core/model/status.ts";
+import type { DrainBody, Problem, StatusView } from "../../core/model/status.ts";
 import type { CasOutcome } from "../../ports/store.ts";
 import { type Refused, refuse } from "../../runtime/problem.ts";
+import { watchRecords } from "../../runtime/records.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { retry } from "../../runtime/waiting.ts";
-import { failureOf, type StorePorts, writeUntilKnown } from "../../runtime/writes.ts";
+import { failureOf, writeUntilKnown } from "../../runtime/writes.ts";
 import { answered, answersTo } from "./decisions/answers.ts";
-import { type ExpandedPlan, inCase } from "./decisions/expand.ts";
+import { type Expand, inCase } from "./decisions/expand.ts";
+import { drainOrder } from "./decisions/maintenance.ts";
 import { viewRun } from "./decisions/run-view.ts";
 import { caseOf } from "./decisions/view.ts";
 import { keptMax, type RunRecords } from "./record.ts";
@@ -28,16 +30,18 @@ export interface RunRequests {
   ): Promise<RunOutcome>;
 }
 
-interface Options {
+export interface RequestParts {
   readonly digest: (text: string) => string;
-  readonly records: RunRecords;
   readonly view: () => StatusView;
-  /** null: there is no such plan. */
-  readonly expand: (name: string) => ExpandedPlan | null;
+  readonly expand: Expand;
+  /** null: the drain may be ordered. */
+  readonly whyNoDrain: (region: string, order: DrainBody) => Problem | null;
 }
 
-export function createRunRequests(runtime: Runtime, { digest, records, view, expand }: Options): RunRequests {
+export function createRunRequests(runtime: Runtime, records: RunRecords, parts: RequestParts): RunRequests {
+  const { digest, view, expand, whyNoDrain } = parts;
   const { clock } = runtime;
+  const withStartLock = createStartLock(runtime);
 
   /** RUN-6. The order of the store counts: clocks of hosts differ. */
   const lastOf = (plan: string): string =>
@@ -64,14 +68,22 @@ export function createRunRequests(runtime: Runtime, { digest, records, view, exp
     }
   };
 
-  const start: RunRequests["start"] = async (request, { plan, now: wanted, by, why }, signal) => {
+  const start: RunRequests["start"] = async (request, body, signal) => {
+    const { now: wanted, by, why } = body;
     const begunBy = () => records.all().find((run) => run.request === request);
     // The store may have a run that this agent has not heard of yet, and have forgotten some that it remembers.
     if (!begunBy()) await records.refresh(signal).catch(() => undefined);
     const known = begunBy();
     if (known) return { kind: "taken", view: viewRun(known) };
-    const found = expand(plan);
-    if (!found) return refuse("HOLDFAST_REQUEST_INVALID", `there is no plan ${plan}`);
+    const found = expand(body.plan, body.maintenance);
+    if (!found) return refuse("HOLDFAST_REQUEST_INVALID", `there is no plan ${body.plan}`);
+    if (found.refusal) return refuse("HOLDFAST_REQUEST_CONFLICT", found.refusal);
+    const { name: plan } = found;
+    for (const { act } of found.steps) {
+      if (act.kind !== "drain" || !act.maintenance) continue;
+      const problem = whyNoDrain(act.region, drainOrder(act, by, why));
+      if (problem) return { kind: "refused", problem };
+    }
     const whyNot = () => {
       const open = records
         .all()
@@ -98,8 +110,8 @@ export function createRunRequests(runtime: Runtime, { digest, records, view, exp
 
   return {
     async start(request, body, signal) {
-      if (!expand(body.plan)?.excludes) return start(request, body, signal);
-      const outcome = await withStartLock(runtime, request, signal, () => start(request, body, signal));
+      if (!expand(body.plan, body.maintenance)?.excludes) return start(request, body, signal);
+      const outcome = await withStartLock(request, signal, () => start(request, body, signal));
       return outcome ?? refuse("HOLDFAST_REQUEST_CONFLICT", "another plan is being started: try again");
     },
     async answer(id, { step, answer, by, why }, whyNotOther, signal) {
@@ -143,35 +155,27 @@ function outcomeOf(outcome: CasOutcome, run: Run): RunOutcome | null {
 
 const lockKey = "plan-start";
 const pollMs = 50;
-/** A start takes two calls of the control store. A lock that has not changed for this many looks is of an agent that has died. */
-const staleAfterLooks = 100;
+/** A start takes two calls of the control store. A lock that has not changed for this long is of an agent that has died. */
+const staleAfterMs = 5000;
 
-/** Lets one start at a time check and write its run, for plans that share an included plan (RUN-6). null: the lock was not free before the signal aborted. */
-async function withStartLock<T>(
-  ports: StorePorts,
-  request: string,
-  signal: AbortSignal,
-  start: () => Promise<T>,
-): Promise<T | null> {
-  let [held, looks] = [0, 0];
-  const lock = await retry(ports.clock, pollMs, signal, async () => {
-    const expect = staleAfterLooks <= looks ? held : 0;
-    const outcome = await writeUntilKnown(
-      ports,
-      lockKey,
-      expect,
-      JSON.stringify({ schema: 1, request }),
-      signal,
-    );
-    if (outcome.kind !== "conflict") return outcome;
-    const revision = outcome.current?.revision ?? 0;
-    [held, looks] = [revision, revision === held ? looks + 1 : 0];
-    return undefined;
-  });
-  if (lock?.kind !== "succeeded") return null;
-  try {
-    return await start();
-  } finally {
-    await writeUntilKnown(ports, lockKey, lock.revision, null);
-  }
+/** Lets one start at a time check and write its run, for plans that exclude others (RUN-6). */
+function createStartLock(runtime: Runtime) {
+  const { clock } = runtime;
+  // Watched, because no request lasts long enough to see a lock become stale.
+  const locks = watchRecords<object>(runtime, lockKey, () => ({}));
+  /** null: the lock was not free before the signal aborted. */
+  return async <T>(request: string, signal: AbortSignal, start: () => Promise<T>): Promise<T | null> => {
+    const lock = await retry(clock, pollMs, signal, async () => {
+      const held = locks.seen.get(lockKey);
+      const expect = held && staleAfterMs <= clock.now() - held.seenAt ? held.revision : 0;
+      const outcome = await locks.write(lockKey, expect, { schema: 1, request }, signal);
+      return outcome.kind === "conflict" ? undefined : outcome;
+    });
+    if (lock?.kind !== "succeeded") return null;
+    try {
+      return await start();
+    } finally {
+      await writeUntilKnown(runtime, lockKey, lock.revision, null);
+    }
+  };
 }

@@ -13,6 +13,10 @@ export const runBodySchema = z.strictObject({
     .enum(["planned", "unplanned"])
     .optional()
     .describe("whether the region answers; absent: as it is now"),
+  maintenance: z
+    .strictObject({ alone: z.boolean().optional(), keepPrimaries: z.boolean().optional() })
+    .optional()
+    .describe("with leave or return: begin or finish maintenance, with the flags of holdfast maintenance"),
   by,
   why,
 });
@@ -160,7 +164,7 @@ export const planRoutes = {
     ],
     answers: {
       200: "a RunView",
-      409: "the same plan is under way",
+      409: "the same plan is under way, or maintenance is refused",
       422: "there is no such plan",
       504: "the control store has not said whether it took it: send it again with the same Idempotency-Key",
     },

@@ -17,6 +17,7 @@ const run = {
   region: "west",
   by: "lead",
   why: "",
+  steps: [],
   answers: [],
 } as unknown as Run;
 

@@ -43,9 +43,9 @@ test("of plans that share an included plan only one starts, also at the same mom
       expandPlan({ topology: compiled.topology, view: view(), past: {}, whyNoDrain: () => "" }, name);
     const start = async (plan: string) => {
       const runtime = manualRuntime({ store });
-      const orders = createRunRequests(runtime, {
+      const orders = createRunRequests(runtime, watchRuns(runtime, { seal, marks }), {
         digest,
-        records: watchRuns(runtime, { seal, marks }),
+        whyNoDrain: () => null,
         view,
         expand,
       });

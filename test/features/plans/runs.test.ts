@@ -124,6 +124,7 @@ class World {
       },
       measurements: { whyNot: (condition) => whyNot(condition, view()) ?? "", isHopeless: () => false },
       expand: (name) => (name === plan.name ? plan : null),
+      whyNoDrain: () => null,
       due: () => this.due,
     });
     void (async () => {

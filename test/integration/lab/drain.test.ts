@@ -6,6 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { endTree } from "../../../src/adapters/postgres/server/process/process-tree.ts";
+import type { RunView } from "../../../src/core/model/run.ts";
 import type { StatusView } from "../../../src/core/model/status.ts";
 import { startLoad } from "../../../src/lab/load.ts";
 import { judgeRun } from "../../../src/lab/oracle.ts";
@@ -108,6 +109,16 @@ test("under load a region is drained, taken out, and brought back: nothing is lo
   assert.match(early.stderr, /maintenance .* --end/);
   await done("maintenance", region, "--end");
   assert.equal(await leader(), region);
+  assert.equal((await command("maintenance", region, "--end")).code, 5);
+  assert.equal((await command("maintenance", "nowhere", "--begin", "--reason", "a typo")).code, 3);
+  const runs = JSON.parse(await done("plan", "runs", "--json")) as readonly RunView[];
+  assert.deepEqual(
+    runs.map(({ plan, ended }) => [plan, ended?.how]),
+    [
+      [`return ${region} from maintenance`, "done"],
+      [`leave ${region} for maintenance`, "done"],
+    ],
+  );
 
   const history = await load.stop();
   const direct = demo.state.members.find((member) => member.region === region)?.direct ?? "";

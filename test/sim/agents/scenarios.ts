@@ -139,6 +139,45 @@ export function planRun(stage: Stage): Scenario {
   };
 }
 
+/** The operator only starts runs, again after one has stopped. The primary's region is freed, and gets its requests back. */
+export function maintenance(stage: Stage): Scenario {
+  const runs = () =>
+    [...stage.world.store.records.keys()]
+      .filter((key) => key.startsWith(recordKeys.run("")))
+      .map((key) => stage.read<Run>(key) as Run);
+  const primary = () => {
+    const holder = stage.read<LeaseRecord>(recordKeys.lease(storeName))?.holder;
+    return baseTopology.dataStores[0]?.members.find(({ name }) => name === holder)?.region;
+  };
+  let [region, direction] = ["", "leave"];
+  return {
+    topology: baseTopology,
+    prefix: recordKeys.run(""),
+    operate({ running, clock }) {
+      region ||= primary() ?? "";
+      if (runs().some(({ ended }) => !ended)) return;
+      const body = { plan: `${direction} ${region}`, maintenance: {}, ...asked };
+      return running.planning.runs?.start(`${direction} ${runs().length}`, body, clock.timeout(2000));
+    },
+    missing() {
+      const order = stage.read<DrainRecord>(recordKeys.drain(region))?.order;
+      const open = runs().filter(({ ended }) => !ended);
+      if (open.length > 1) stage.violate("RUN-6", "two runs of one maintenance are open");
+      if (open.length > 0) return `a run is at ${JSON.stringify(open[0]?.progress)}`;
+      if (direction === "leave" && runs().some(({ ended }) => ended?.how === "done")) {
+        if (!order?.maintenance || order.by !== asked.by || primary() === region)
+          stage.violate("maintenance", `it has begun with ${JSON.stringify(order)}, primary in ${primary()}`);
+        direction = "return";
+      }
+      if (!order?.ended) return `it has yet to ${direction} ${region}`;
+      // A fault may move the primary again, or stop the failback.
+      if (!stage.hasFaults && primary() !== region)
+        stage.violate("maintenance", "the primary has not returned");
+      return "";
+    },
+  };
+}
+
 /** ROLLOUT-1 to 3: regions switch in their turn, a broken topology is rolled back, and all regions finish with the same one. */
 export function rollout(stage: Stage, isBroken: boolean): Scenario {
   const services = baseTopology.services.map((service) => ({

@@ -2,8 +2,10 @@
  * Every plan as a list of steps that only name what is done: plans within plans are opened, and a region that a plan leaves out is the
  * one that it is run for.
  */
+
 import type {
   Condition,
+  MaintenanceOptions,
   PlanCase,
   PlanStep,
   StepAct,
@@ -12,6 +14,7 @@ import type {
   WrittenPlan,
 } from "../../../core/model/plan.ts";
 import type { Topology } from "../../../core/model/topology.ts";
+import { agentsRunMaintenance, maintenanceNames, maintenanceSteps, whyNoMaintenance } from "./maintenance.ts";
 import {
   homeOf,
   inSequence,
@@ -37,7 +40,12 @@ export interface ExpandedPlan {
   readonly steps: readonly PlanStep[];
   /** Plans that must not run beside it: one includes the other, or both include the same plan. Absent: none. */
   readonly excludes?: readonly string[];
+  /** Why it must not start now. Empty or absent: it may. */
+  readonly refusal?: string;
 }
+
+/** null: there is no such plan. */
+export type Expand = (name: string, maintenance?: MaintenanceOptions) => ExpandedPlan | null;
 
 /** The plan that Holdfast begins by itself (`Topology.rehearse`). */
 export const rehearsal = "rehearse";
@@ -92,6 +100,23 @@ export function expandPlan(facts: PlanFacts, name: string): ExpandedPlan | null 
     effects: [...(written.about === "" ? [] : [written.about]), ...effectsOf(facts, written, region)],
     steps: isJudged ? steps : [...steps, ...own],
   };
+}
+
+/** `plan`: `leave REGION` or `return REGION`; null for any other. */
+export function expandMaintenance(
+  { view }: PlanFacts,
+  plan: string,
+  options: MaintenanceOptions,
+): ExpandedPlan | null {
+  const [direction, region] = plan.split(" ");
+  if (!region || (direction !== "leave" && direction !== "return")) return null;
+  const request = { ...options, direction, region } as const;
+  const names = maintenanceNames(region);
+  const refusal = agentsRunMaintenance(view)
+    ? whyNoMaintenance(view, request)
+    : 'an agent is older than 0.4.0, and cannot run this plan: use "holdfast maintenance"';
+  const steps = maintenanceSteps(view, request);
+  return { name: names[direction], region, effects: [], steps, excludes: Object.values(names), refusal };
 }
 
 /** The steps of one case, each after those that are left before it. */

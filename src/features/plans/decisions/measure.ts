@@ -16,7 +16,9 @@ export function whyNotDone(act: StepAct, view: StatusView): string | null {
         : `${percent} % of the requests are not routed ${version === undefined ? `out of ${act.region}` : `to version ${version}`}`;
     }
     case "undrain":
-      return drainOf(view, act) === undefined ? whyNotRouted(view, act) : `${act.region} is drained`;
+      if (isDrained(act, view)) return `${act.region} is drained`;
+      // After maintenance, an edge that is late does not keep the primaries from returning.
+      return act.maintenance ? "" : whyNotRouted(view, act);
     case "switchover":
       return whyNotLed(view, act.dataStore, act.toRegion, act.from);
     case "approve":

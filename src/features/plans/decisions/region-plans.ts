@@ -139,7 +139,7 @@ function ledStores({ topology, view }: PlanFacts) {
   });
 }
 
-export function inSequence(steps: readonly Bare[]): readonly PlanStep[] {
+export function inSequence<Step extends Bare>(steps: readonly Step[]): readonly (Step & PlanStep)[] {
   return steps.map((step, at) => ({
     ...step,
     after: steps.slice(Math.max(0, at - 1), at).map(({ id }) => id),

@@ -144,7 +144,8 @@ function beginning(run: Run, step: PlanStep, facts: RunFacts): RunMove | null {
   const paused = run.isBack ? "" : whyPaused(act, facts.view);
   if (paused !== "") return isWanted ? null : write(run, step, { state: "ready", because: paused }, facts);
   if (act.kind === "wait") return write(run, step, { state: "ordered", because: "" }, facts);
-  if (whyNotDone(act, facts.view) === "")
+  // Maintenance is ordered again, for a new reason or flag, and to remember primaries that have arrived since.
+  if (!("maintenance" in act) && whyNotDone(act, facts.view) === "")
     return write(run, step, { state: "ordered", ...alreadyDone }, facts);
   if (act.kind === "approve" && !isWanted)
     return asking(run, step, "approval", `the failover of ${act.dataStore}`, facts);
@@ -162,8 +163,8 @@ function performing(run: Run, step: PlanStep, facts: RunFacts): RunMove | null {
 
 /** RUN-2 */
 function settling(run: Run, step: PlanStep, now: StepProgress, facts: RunFacts): RunMove | null {
-  // It was written, nobody said so in time, and it has not begun.
-  if (now.by === facts.self) return performing(run, step, facts);
+  // It was written, nobody said so in time, and it has not begun. An earlier drain does not prove that maintenance was ordered.
+  if (now.by === facts.self || "maintenance" in step.act) return performing(run, step, facts);
   const why = whyNotYet(step, facts);
   if (why === "") return write(run, step, { state: "done", because: "it was found done" }, facts);
   if (isRepeatable(step.act)) return performing(run, step, facts);
@@ -218,9 +219,11 @@ export function withEffect(run: Run, step: PlanStep, by: string, effect: Effect,
   }
 }
 
-/** RUN-3, unless its author wants everything taken back. */
+/** RUN-3, unless its author wants the run rolled back or stopped. */
 function failed(run: Run, step: PlanStep, because: string, facts: Pick<RunFacts, "self" | "wall">): Run {
   const asks = withProgress(run, step.id, { state: "asks", question: "failed", because }, facts);
+  if (step.otherwise === "stop" && !run.isBack)
+    return { ...asks, ended: { how: "stopped", at: facts.wall, because } };
   return step.otherwise === "undo" && !run.isBack
     ? takenBack(asks, `its own rule, since ${step.id} failed: ${because}`, facts.wall)
     : asks;
@@ -300,7 +303,7 @@ export function undoOf(step: PlanStep, run: Pick<Run, "steps" | "progress">): St
   switch (act.kind) {
     case "drain":
     case "undrain": {
-      const { region, service, version } = act;
+      const { region, service, version, maintenance } = act;
       // A version that is not trusted gets no request more, whatever its share was before.
       if (version !== undefined) return { kind: "undrain", region, ...(service && { service }) };
       const before = run.steps
@@ -313,7 +316,9 @@ export function undoOf(step: PlanStep, run: Pick<Run, "steps" | "progress">): St
             run.progress[one.id]?.state === "done",
         );
       const kind = act.kind === "drain" ? "undrain" : "drain";
-      return before?.act ?? { kind, region, ...(service && { service }) };
+      return (
+        before?.act ?? { kind, region, ...(service && { service }), ...(maintenance && { maintenance }) }
+      );
     }
     case "switchover":
       return act.from === null ? null : { kind: "failback", dataStore: act.dataStore, toRegion: act.from };

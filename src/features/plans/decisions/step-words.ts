@@ -26,13 +26,17 @@ function actWords(act: StepAct, reason: string): StepWords {
   switch (act.kind) {
     case "drain":
     case "undrain": {
-      const { region, service, percent = 100, version } = act;
+      const { region, service, percent = 100, version, maintenance } = act;
       const of = service === undefined ? "" : ` --service ${service}`;
       const share = percent === 100 ? "" : `${percent} % of the `;
       const what = `${share}requests${service === undefined ? "" : ` to ${service}`}`;
       const to = version === undefined ? "" : ` --to-version ${version}`;
-      const drain = `holdfast drain ${region}${of}${percent === 100 ? "" : ` --percent ${percent}`}${to} --reason ${reason}`;
-      const undrain = `holdfast undrain ${region}${of}`;
+      const drain = maintenance
+        ? `holdfast maintenance ${region} --begin${maintenance.alone ? " --alone" : ""} --reason ${reason}`
+        : `holdfast drain ${region}${of}${percent === 100 ? "" : ` --percent ${percent}`}${to} --reason ${reason}`;
+      const undrain = maintenance
+        ? `holdfast maintenance ${region} --end`
+        : `holdfast undrain ${region}${of}`;
       if (version !== undefined)
         return {
           text: `Route ${what} in ${region} to version ${version}`,

@@ -1,0 +1,77 @@
+/**
+ * The two plans of `holdfast maintenance`. A failed step stops the run instead of asking an operator, who runs the command again.
+ * Beside agents of earlier releases, the CLI and the console send the orders of the same steps themselves.
+ */
+import { ledIn, maintenanceOf, whyNotBack, whyNowhere } from "../../../core/model/needed.ts";
+import type { DrainAct, MaintenanceOptions, PlanStep, StepAct } from "../../../core/model/plan.ts";
+import { type DrainBody, type StatusView, wholeDrain } from "../../../core/model/status.ts";
+import { firstVersion } from "../../../core/model/version.ts";
+import { inSequence } from "./region-plans.ts";
+
+export interface MaintenanceRequest extends MaintenanceOptions {
+  readonly direction: "leave" | "return";
+  readonly region: string;
+}
+
+export type MaintenanceAct = DrainAct | Extract<StepAct, { readonly kind: "switchover" | "failback" }>;
+export type MaintenanceStep = PlanStep & { readonly act: MaintenanceAct };
+
+/** A table is published and applied in milliseconds; a control store that elects a leader takes a second or two. */
+export const routedWithinMs = 15_000;
+/** Agents wait for a standby for a minute, and the change takes a second or two. */
+export const movedWithinMs = 90_000;
+
+/** No plan of the topology can have these names. */
+export function maintenanceNames(region: string) {
+  return { leave: `leave ${region} for maintenance`, return: `return ${region} from maintenance` };
+}
+
+/** The drain comes first in both: commits wait for no standby in a region in maintenance, so it can be primary only afterwards. */
+export function maintenanceSteps(view: StatusView, request: MaintenanceRequest): readonly MaintenanceStep[] {
+  const { direction, region, alone = false, keepPrimaries } = request;
+  const here = ledIn(view, region).map(({ name }) => name);
+  const before = keepPrimaries ? [] : (maintenanceOf(view, region)?.maintenance?.led ?? []);
+  const away = before.filter(
+    (name) => !here.includes(name) && view.dataStores.some((one) => one.name === name && !one.partOf),
+  );
+  const drain: DrainAct = {
+    kind: direction === "leave" ? "drain" : "undrain",
+    region,
+    maintenance: { alone },
+  };
+  const moves =
+    direction === "leave"
+      ? here.map((dataStore) => ({ kind: "switchover", dataStore, from: region, toRegion: null }) as const)
+      : away.map((dataStore) => ({ kind: "failback", dataStore, toRegion: region }) as const);
+  const steps = [
+    { id: "requests", act: drain, withinMs: routedWithinMs },
+    ...moves.map((act) => ({ id: `primary/${act.dataStore}`, act, withinMs: movedWithinMs })),
+  ];
+  return inSequence(steps.map((step) => ({ ...step, otherwise: "stop" as const })));
+}
+
+/** Why the plan must not start; empty: it may. */
+export function whyNoMaintenance(view: StatusView, { direction, region }: MaintenanceRequest): string {
+  if (direction === "leave") {
+    const nowhere = whyNowhere(view, region);
+    return nowhere && `${nowhere}. Nothing was changed`;
+  }
+  if (!maintenanceOf(view, region)) return `${region} is not in maintenance`;
+  const missing = whyNotBack(view, region);
+  return missing && `${missing}; ${region} stays in maintenance`;
+}
+
+/** FORMAT-3: an agent before 0.4.0 would order an ordinary drain. Clients decide this too, and the status has only versions. */
+export function agentsRunMaintenance({ regions }: StatusView): boolean {
+  return regions.every(
+    ({ hasAgent, version }) => hasAgent === false || !/^0\.[123]\./.test(version ?? firstVersion),
+  );
+}
+
+/** The order that performs a step. */
+export function drainOrder(act: DrainAct, by: string, why: string): DrainBody {
+  const { kind, percent = 100, service = null, version, maintenance } = act;
+  const order = { ...wholeDrain, percent: 0, service, by, why, maintenance: maintenance !== undefined };
+  if (kind === "undrain") return order;
+  return { ...order, percent, ...(version && { version }), ...(maintenance?.alone && { alone: true }) };
+}
