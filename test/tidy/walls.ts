@@ -36,7 +36,7 @@ const mayKnow: Readonly<Record<string, readonly string[]>> = {
     "core/lease",
     "core/traffic",
   ],
-  decisions: ["core/model", "core/people", "core/machine"],
+  decisions: ["core/model", "core/archive", "core/people", "core/machine"],
   features: [
     "core/model",
     "core/archive",

@@ -63,7 +63,7 @@ export interface ArchiveKeys {
   readonly canDecrypt: boolean;
 }
 
-/** The keys on the host that wrote last, and those used before. See `core/archive/keys.ts`. */
+/** The keys on the host that wrote last, and those used before. See `features/archive/decisions/keys.ts`. */
 export interface KeyHistory extends Pick<ArchiveKeys, "recipients" | "listed"> {
   /** The recipients of earlier objects are unknown. */
   readonly since: WallMs;

@@ -3,16 +3,7 @@
  * Nothing is decided by it, and nobody waits for it.
  */
 
-import { keylessUntil, missingKeys, withKeys } from "../../core/archive/keys.ts";
 import { timelineOf } from "../../core/archive/layout.ts";
-import {
-  backupDueAfter,
-  isMarkDue,
-  nextProof,
-  restorableFrom,
-  restoreMsOf,
-  withMark,
-} from "../../core/archive/schedule.ts";
 import type { AgentState } from "../../core/machine/state.ts";
 import type { ArchiveRecord, ArchiveView } from "../../core/model/archive.ts";
 import type { Seen } from "../../core/model/decision.ts";
@@ -28,7 +19,16 @@ import type { MemberWal } from "../../ports/member-wal.ts";
 import type { Objects } from "../../ports/objects.ts";
 import { watchRecords } from "../../runtime/records.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
-import { completeUntil, givesAway, isOurTurn, type Source, sourceOf } from "./decisions.ts";
+import { keylessUntil, missingKeys, withKeys } from "./decisions/keys.ts";
+import {
+  backupDueAfter,
+  isMarkDue,
+  nextProof,
+  restorableFrom,
+  restoreMsOf,
+  withMark,
+} from "./decisions/schedule.ts";
+import { completeUntil, givesAway, isOurTurn, type Source, sourceOf } from "./decisions/turn.ts";
 import { findUnopened } from "./key-check.ts";
 import { parseArchiveRecord } from "./record.ts";
 

@@ -12,6 +12,9 @@ import {
   walName,
   withoutGap,
 } from "../../../src/core/archive/layout.ts";
+import type { ArchiveRecord } from "../../../src/core/model/archive.ts";
+import type { MemberInspection } from "../../../src/core/model/inspection.ts";
+import type { LeaseRecord, MemberReport } from "../../../src/core/model/record.ts";
 import {
   backupDueAfter,
   isMarkDue,
@@ -20,11 +23,13 @@ import {
   restorableFrom,
   restoreMsOf,
   withMark,
-} from "../../../src/core/archive/schedule.ts";
-import type { ArchiveRecord } from "../../../src/core/model/archive.ts";
-import type { MemberInspection } from "../../../src/core/model/inspection.ts";
-import type { LeaseRecord, MemberReport } from "../../../src/core/model/record.ts";
-import { completeUntil, givesAway, isOurTurn, sourceOf } from "../../../src/features/archive/decisions.ts";
+} from "../../../src/features/archive/decisions/schedule.ts";
+import {
+  completeUntil,
+  givesAway,
+  isOurTurn,
+  sourceOf,
+} from "../../../src/features/archive/decisions/turn.ts";
 
 const mib = 2 ** 20;
 

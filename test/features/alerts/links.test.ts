@@ -6,10 +6,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { openChannel } from "../../../src/adapters/adapters.ts";
-import { createAlarmPage } from "../../../src/agent/api/alarm-page.ts";
 import type { AlarmRecord } from "../../../src/core/model/notice.ts";
 import type { StatusView } from "../../../src/core/model/status.ts";
 import { createAlarmLinks } from "../../../src/features/alerts/links.ts";
+import { createAlarmPage } from "../../../src/features/alerts/page.ts";
 import { statusView } from "../../agent/api/fake-handlers.ts";
 
 const open: AlarmRecord = {

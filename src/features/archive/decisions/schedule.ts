@@ -1,8 +1,9 @@
 /** When an archive needs its next base backup, and its next trial restore. */
-import type { ArchiveMark, ArchiveRecord } from "../model/archive.ts";
-import type { SpanMs, WallMs } from "../model/time.ts";
-import type { ArchivePolicy } from "../model/topology.ts";
-import { restoreMs, usualRates } from "./estimate.ts";
+
+import { restoreMs, usualRates } from "../../../core/archive/estimate.ts";
+import type { ArchiveMark, ArchiveRecord } from "../../../core/model/archive.ts";
+import type { SpanMs, WallMs } from "../../../core/model/time.ts";
+import type { ArchivePolicy } from "../../../core/model/topology.ts";
 import { keylessUntil } from "./keys.ts";
 
 const hourMs = 3_600_000;

@@ -2,8 +2,8 @@
  * Tracks which keys an archive was encrypted to, and when. An age file does not name its recipients, and a host with only public keys cannot
  * try one, so the agents keep this history in the control store.
  */
-import type { ArchiveKeys, KeyHistory } from "../model/archive.ts";
-import type { SpanMs, WallMs } from "../model/time.ts";
+import type { ArchiveKeys, KeyHistory } from "../../../core/model/archive.ts";
+import type { SpanMs, WallMs } from "../../../core/model/time.ts";
 
 /** Far more key changes than any `keep` covers. */
 const retiredMax = 32;

@@ -3,15 +3,15 @@
  * nothing, because mail programs open links by themselves. The service of a receiver posts to `/alarm/NOTIFIER`.
  */
 
+import type { Access } from "../../agent/people/handlers.ts";
 import type { NotifierName } from "../../core/model/id.ts";
 import type { AlarmRecord } from "../../core/model/notice.ts";
 import { withoutCommand } from "../../core/model/primitives/describe.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import { overIn } from "../../core/review/alarm-text.ts";
-import type { Notifying } from "../../features/alerts/controller.ts";
-import type { AlarmLinks } from "../../features/alerts/links.ts";
 import type { OpenChannel } from "../../ports/messenger.ts";
-import type { Access } from "../people/handlers.ts";
+import type { Notifying } from "./controller.ts";
+import type { AlarmLinks } from "./links.ts";
 
 interface Options {
   readonly links: AlarmLinks;

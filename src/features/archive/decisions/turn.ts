@@ -2,12 +2,12 @@
  * Which agent writes to a place of an archive. Two at a time do no harm, since both store the same under the same names: so these rules
  * spare work, and keep nothing safe.
  */
-import type { ArchiveRecord } from "../../core/model/archive.ts";
-import type { Lsn } from "../../core/model/database/lsn.ts";
-import type { RegionName } from "../../core/model/id.ts";
-import type { MemberInspection } from "../../core/model/inspection.ts";
-import type { LeaseRecord, MemberReport } from "../../core/model/record.ts";
-import type { InstantMs, SpanMs } from "../../core/model/time.ts";
+import type { ArchiveRecord } from "../../../core/model/archive.ts";
+import type { Lsn } from "../../../core/model/database/lsn.ts";
+import type { RegionName } from "../../../core/model/id.ts";
+import type { MemberInspection } from "../../../core/model/inspection.ts";
+import type { LeaseRecord, MemberReport } from "../../../core/model/record.ts";
+import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 
 export interface Source {
   readonly writer: NonNullable<LeaseRecord["primary"]>;
