@@ -13,8 +13,8 @@ import type { Remark } from "../core/model/remark.ts";
 import type { CheckView } from "../core/model/review/checks.ts";
 import type { StatusView } from "../core/model/status.ts";
 import type { Topology } from "../core/model/topology.ts";
-import { headView } from "../core/review/alarm-text.ts";
 import { type Notifying, startAlerts } from "../features/alerts/controller.ts";
+import { alertStatus } from "../features/alerts/diagnostics.ts";
 import { startArchiving } from "../features/archive/controller.ts";
 import { startRestoring } from "../features/restore/controller.ts";
 import { type SecretsKeeper, startSecrets } from "../features/secrets/controller.ts";
@@ -213,25 +213,13 @@ export function startAgent(options: AgentOptions): Agent {
   const healthProblems = new Map<string, string>();
   const view = (): StatusView => {
     const archives = archiving.view();
-    const alarm = notifying.alarm();
-    const unsent = notifying.unsent();
     const status = withProblems(shownStatus(controller.state(), parts, losses.isSettled), healthProblems);
     const traffic = trafficFailover.view(livingOf(status.regions));
     return {
       ...status,
       ...(traffic && { traffic }),
       saidAt: parts.clock.wall(),
-      ...(alarm && {
-        alarm: {
-          ...{ id: alarm.id, openedAt: alarm.openedAt, acknowledgedBy: alarm.acknowledged?.by ?? null },
-          ...headView(alarm),
-        },
-      }),
-      ...(unsent.size > 0 && {
-        unsent: [...unsent].map(([name, because]) => `messages to ${name} do not arrive: ${because}`),
-        unsentTo: [...unsent.keys()],
-        isMute: unsent.size === topology.notifiers?.length,
-      }),
+      ...alertStatus(notifying, topology),
       ...(journeys.view().length > 0 && { journeys: journeys.view() }),
       ...(dependencies.view().length > 0 && { dependencies: dependencies.view() }),
       ...(archives.length > 0 && { archives }),

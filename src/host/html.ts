@@ -25,7 +25,7 @@ function render(part: Part): string {
  * Escapes text, also for quoted attributes. Control characters, which HTML forbids, and characters that change the direction of
  * text, with which a name could rewrite its sentence, become replacement characters.
  */
-function escaped(text: string): string {
+export function escaped(text: string): string {
   return text
     .replace(/[^\P{Cc}\t\n]|[\u202a-\u202e\u2066-\u2069]/gu, "\ufffd")
     .replaceAll("&", "&amp;")

@@ -1,5 +1,6 @@
 /** Port to the WAL of one member on this host, for archives. */
-import type { ArchivedUpTo } from "../core/model/archive.ts";
+
+import type { ArchivedUpTo, Shipped } from "../core/model/archive.ts";
 import type { Lsn } from "../core/model/database/lsn.ts";
 import type { Epoch, Incarnation, MemberName } from "../core/model/id.ts";
 import type { Objects } from "./objects.ts";
@@ -17,16 +18,6 @@ export interface ShipRequest {
     readonly incarnation: Incarnation;
     readonly epoch: Epoch;
   };
-}
-
-export interface Shipped {
-  readonly upTo: ArchivedUpTo;
-  /** Whether the place has everything up to `end`. False: call again. */
-  readonly isComplete: boolean;
-  /** WAL that no member has any more, and that the place lacks for good. */
-  readonly gap: { readonly from: Lsn; readonly to: Lsn } | null;
-  /** Where the place begins anew; null: it went on. */
-  readonly begins: Lsn | null;
 }
 
 export interface MemberWal {

@@ -1,5 +1,6 @@
 /** Port to the channels that tell people of faults: mail, chat, a pager. */
-import type { AlarmRecord, Notice, Urgency } from "../core/model/notice.ts";
+
+import type { AlarmRecord, Alert, Notice } from "../core/model/notice.ts";
 import type { WallMs } from "../core/model/time.ts";
 
 export type SendOutcome =
@@ -27,19 +28,6 @@ export type Heard =
   | { readonly kind: "acknowledged"; readonly by: string }
   | { readonly kind: "nothing-to-do" }
   | { readonly kind: "refused"; readonly because: string };
-
-/** One condition, for systems that group and repeat by themselves. */
-export interface Alert {
-  /** CONDITION-1. */
-  readonly key: string;
-  readonly urgency: Urgency;
-  readonly text: string;
-  /** What to do; empty: wait, or the text says it. */
-  readonly advice: string;
-  readonly since: WallMs;
-  /** null: it stands. */
-  readonly until: WallMs | null;
-}
 
 export interface AlertSink {
   /** All that stands, and what has just ended. Repeated while anything stands. Never rejects. */

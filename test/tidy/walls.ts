@@ -36,10 +36,9 @@ const mayKnow: Readonly<Record<string, readonly string[]>> = {
     "core/lease",
     "core/traffic",
   ],
-  decisions: ["core/model", "core/archive", "core/people", "core/machine"],
+  decisions: ["core/model", "core/review", "core/archive", "core/people", "core/machine"],
   features: [
     "core/model",
-    "core/archive",
     "core/spec",
     "core/review",
     "core/machine",

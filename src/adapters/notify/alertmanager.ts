@@ -1,7 +1,8 @@
 /** Conditions as alerts of Prometheus' Alertmanager (API v2), which groups, repeats and routes them by itself. */
 
+import type { Alert } from "../../core/model/notice.ts";
 import { post } from "../../host/network/post.ts";
-import type { Alert, AlertSink } from "../../ports/messenger.ts";
+import type { AlertSink } from "../../ports/messenger.ts";
 
 const severities = { page: "critical", look: "warning", note: "info" } as const;
 /** An alert that is not repeated ends by itself after this time: the sender posts more often. */

@@ -4,7 +4,6 @@
  */
 
 import { z } from "zod";
-import { secretNames } from "../../core/model/secrets.ts";
 import { millis, text, whole, word } from "../../runtime/routes.ts";
 
 const mark = z.looseObject({ epoch: whole, generation: whole, digest: text });
@@ -116,62 +115,6 @@ export const sessionsAnswer = z.array(
     because: text,
   }),
 );
-
-const secretName = word(...secretNames);
-
-export const secretsAnswer = z.looseObject({
-  region: text,
-  number: whole.describe("of the last change that its folder has; 0: none by a command"),
-  last: z
-    .looseObject({
-      number: whole,
-      did: text.describe("such as: rotate app"),
-      by: text,
-      at: millis.describe("since 1970"),
-      sealed: text.describe("the folder, encrypted with a key that only the regions have"),
-    })
-    .nullable()
-    .describe("the last change that it has heard of"),
-  problem: text.describe("why its folder does not have that one; empty: it has"),
-  folder: text.describe("on its host"),
-  secrets: z.array(
-    z.looseObject({
-      name: secretName,
-      digest: text.describe("the same in two regions: they have the same secret"),
-      changedAt: millis.nullable().describe("since 1970"),
-    }),
-  ),
-  login: word("app", "app_b").describe("the role as which services should log in"),
-  roles: z
-    .record(text, text)
-    .optional()
-    .describe("role that the topology names -> the login that its services should use"),
-  alsoBefore: z.array(secretName).describe("those of which the one of before is still accepted"),
-  staged: z.array(secretName).describe("those of which the next one is accepted already, and not used yet"),
-  isTokenOld: z.boolean().optional().describe("this was asked with a token that is to be retired"),
-  waitsFor: z.array(text).describe("what in this region does not accept its secrets yet"),
-  members: z.array(
-    z.looseObject({
-      member: text,
-      dataStore: text,
-      isPrimary: z.boolean(),
-      isInForce: z.boolean().nullable().describe("the database has these passwords; null: it did not say"),
-      sessions: z
-        .record(text, whole)
-        .nullable()
-        .describe("role -> its open sessions; null: roles are not ours"),
-      roleSessions: z
-        .record(text, whole)
-        .optional()
-        .describe("the same for roles that the topology names and that have a password"),
-    }),
-  ),
-});
-
-export const secretsChangeAnswer = z.looseObject({
-  number: whole.describe("of the last change"),
-  because: text.describe("why nothing was changed; empty: it was"),
-});
 
 const ability = z.looseObject({ can: word("yes", "partly", "no"), how: text });
 

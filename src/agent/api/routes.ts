@@ -2,8 +2,10 @@
 
 import { z } from "zod";
 import type { Act } from "../../core/people/rules.ts";
+import { alertRoutes } from "../../features/alerts/routes.ts";
 import { planRoutes } from "../../features/plans/routes.ts";
 import { rolloutRoutes } from "../../features/rollout/routes.ts";
+import { secretsRoutes } from "../../features/secrets/routes.ts";
 import { acts, looks } from "../../runtime/routes.ts";
 import {
   drainAnswer,
@@ -16,8 +18,6 @@ import {
   readyAnswer,
   requestAnswer,
   routersAnswer,
-  secretsAnswer,
-  secretsChangeAnswer,
   sessionsAnswer,
   walAnswer,
 } from "./answers.ts";
@@ -25,13 +25,11 @@ import { faultRoutes } from "./fault-routes.ts";
 import { peopleRoutes } from "./people-routes.ts";
 import { reviewRoutes } from "./review-routes.ts";
 import {
-  actorBodySchema,
   drainBodySchema,
   levelBodySchema,
   peerQuestionSchema,
   requestBodySchema,
   sealNoticeSchema,
-  secretsBodySchema,
   walQuestionSchema,
 } from "./schema.ts";
 import { statusAnswer } from "./status-answer.ts";
@@ -153,7 +151,7 @@ export const routes = {
     answers: {
       200: "a LevelRecord: the order, and those before it",
       422: "no such service, no such level, or not an order",
-      503: "the acknowledgement could not be saved to the control store",
+      503: "the order could not be saved to the control store",
       504: "the control store has not said whether it took it",
     },
   },
@@ -169,59 +167,12 @@ export const routes = {
       200: "a DrainRecord: the order, and those before it",
       409: "refused: the other regions cannot carry it, or the region is in maintenance",
       422: "no such region or service, or not an order",
-      503: "the acknowledgement could not be saved to the control store",
+      503: "the order could not be saved to the control store",
       504: "the control store has not said whether it took it",
     },
   },
-  acknowledge: {
-    ...acts,
-    path: "/v1/alarm/acknowledge",
-    gives: null,
-    summary: "Acknowledge the open alert, so that other operators know that you are handling it",
-    needs: ["acknowledge"],
-    takes: actorBodySchema,
-    answers: {
-      204: "taken",
-      409: "there is no open alert, or the acknowledgement could not be saved to the control store",
-    },
-  },
-  tryNotifier: {
-    ...acts,
-    path: "/v1/notifiers/:id/try",
-    gives: null,
-    summary: "Send a message to a notifier, to see that it arrives",
-    needs: ["acknowledge"],
-    takes: actorBodySchema,
-    answers: {
-      204: "the receiver has taken it",
-      404: "no such notifier",
-      409: "it was not delivered, and why",
-    },
-  },
-  secrets: {
-    method: "get",
-    path: "/v1/secrets",
-    gives: secretsAnswer,
-    summary: "Which secrets this region has, by digest and age; none is in it in clear text",
-    needs: ["see-secrets"],
-    ...noProblem,
-    answers: { 200: "a SecretsView" },
-  },
-  changeSecrets: {
-    ...acts,
-    path: "/v1/secrets",
-    gives: secretsChangeAnswer,
-    summary: "Give all regions a new secret, or retire the one of before",
-    needs: ["rotate-passwords", "change-trust"],
-    takes: secretsBodySchema,
-    answers: {
-      200: "done, or there was nothing to do",
-      409: "another request has changed them meanwhile, or an agent cannot take part",
-      422: "no such secret, or not an order",
-      503: "the acknowledgement could not be saved to the control store, or the folder cannot be written",
-      504: "the control store has not said whether it took it",
-    },
-  },
+  ...alertRoutes,
+  ...secretsRoutes,
   ...rolloutRoutes,
   incidents: {
     ...looks,

@@ -1,7 +1,6 @@
 /** What the API takes, checked: the shapes of its bodies. */
 
 import { z } from "zod";
-import { secretNames } from "../../core/model/secrets.ts";
 import { by, why } from "../../runtime/routes.ts";
 import { memberReport } from "../store/decode.ts";
 
@@ -127,8 +126,6 @@ export const drainBodySchema = z
     ],
   });
 
-export const actorBodySchema = z.strictObject({ by });
-
 const words = (most: number) => z.string().trim().min(1).max(most);
 
 export const settleVersionBodySchema = z.strictObject({
@@ -216,31 +213,6 @@ export const drillBodySchema = z.strictObject({
     .union([z.literal(""), z.url({ protocol: /^https?$/ }).max(1000)])
     .default("")
     .describe("address of the whole report"),
-  by,
-});
-
-export const secretsBodySchema = z.strictObject({
-  act: z
-    .enum(["rotate", "retire", "revoke"])
-    .describe("retire: the one of before is accepted no more; revoke: single certificates of the authority"),
-  name: z
-    .union([z.enum(secretNames), z.templateLiteral(["role:", z.string().min(1).max(63)])])
-    .describe("role:NAME is the password of a role that the topology names"),
-  certificates: z
-    .array(
-      z.strictObject({
-        serial: z
-          .string()
-          .regex(/^[0-9A-F]{2,40}$/)
-          .describe("hexadecimal, in capital letters"),
-        process: z.string().min(1).max(200).describe("whose it is"),
-      }),
-    )
-    .min(1)
-    .max(50)
-    .optional()
-    .describe("to revoke"),
-  after: z.int().min(0).describe("refused unless this is the number of the last change"),
   by,
 });
 

@@ -194,6 +194,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
   const onceStarted = new Proxy({} as Agent, { get: (_, key: keyof Agent) => running()[key] });
   const handlers = createHandlers(onceStarted, parts);
   const alarmPage = createAlarmPage({
+    clock: systemClock,
     links: alarmLinks,
     topology: topology.name,
     channels,

@@ -13,6 +13,16 @@ export interface ArchivedUpTo {
   readonly lineage?: readonly { readonly id: string; readonly begin: Lsn }[] | undefined;
 }
 
+export interface Shipped {
+  readonly upTo: ArchivedUpTo;
+  /** Whether the place has everything up to `end`. False: call again. */
+  readonly isComplete: boolean;
+  /** WAL that no member has any more, and that the place lacks for good. */
+  readonly gap: { readonly from: Lsn; readonly to: Lsn } | null;
+  /** Where the place begins anew; null: it went on. */
+  readonly begins: Lsn | null;
+}
+
 /**
  * How one place of an archive stands, in the control store. The agent that writes there rewrites it every few seconds: a record that
  * stands still is an agent that is silent, and another one goes on.

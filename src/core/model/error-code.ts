@@ -583,3 +583,8 @@ export class HoldfastError extends Error {
     this.retryable = errorCodes[code].retryable;
   }
 }
+
+/** The message of whatever was thrown. */
+export function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}

@@ -118,3 +118,16 @@ export interface AlarmLink {
   readonly region: RegionName;
   readonly url: string;
 }
+
+/** One condition, for systems that group and repeat by themselves. */
+export interface Alert {
+  /** CONDITION-1. */
+  readonly key: string;
+  readonly urgency: Urgency;
+  readonly text: string;
+  /** What to do; empty: wait, or the text says it. */
+  readonly advice: string;
+  readonly since: WallMs;
+  /** null: it stands. */
+  readonly until: WallMs | null;
+}

@@ -52,3 +52,8 @@ export function createAlarmLinks(topology: string, tokens: () => readonly string
     },
   };
 }
+
+export function consoleLink({ regions, region }: StatusView): string {
+  const agent = regions.find(({ name }) => name === region)?.agent;
+  return agent === undefined ? "" : `${agent}/console/#/now`;
+}

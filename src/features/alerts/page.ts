@@ -3,31 +3,34 @@
  * nothing, because mail programs open links by themselves. The service of a receiver posts to `/alarm/NOTIFIER`.
  */
 
-import type { Access } from "../../agent/people/handlers.ts";
 import type { NotifierName } from "../../core/model/id.ts";
 import type { AlarmRecord } from "../../core/model/notice.ts";
 import { withoutCommand } from "../../core/model/primitives/describe.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import { overIn } from "../../core/review/alarm-text.ts";
+import { escaped } from "../../host/html.ts";
+import type { AuditNote } from "../../ports/audit.ts";
+import type { Clock } from "../../ports/clock.ts";
 import type { OpenChannel } from "../../ports/messenger.ts";
 import type { Notifying } from "./controller.ts";
 import type { AlarmLinks } from "./links.ts";
 
 interface Options {
+  readonly clock: Clock;
   readonly links: AlarmLinks;
   readonly notifying: () => Pick<Notifying, "last" | "acknowledge">;
   readonly topology: string;
   readonly channels: ReadonlyMap<NotifierName, OpenChannel>;
   readonly view: () => StatusView;
   /** For the audit. */
-  readonly note: Access["note"];
+  readonly note: (note: AuditNote) => Promise<void>;
 }
 
 const takenWithinMs = 2_500;
 const nameMax = 100;
 
 /** Resolves with null: this request is not for it. */
-export function createAlarmPage({ links, notifying, topology, channels, view, note }: Options) {
+export function createAlarmPage({ clock, links, notifying, topology, channels, view, note }: Options) {
   const linesOf = ({ conditions }: AlarmRecord): readonly string[] => {
     const now = view();
     const isOver = overIn(now);
@@ -40,7 +43,7 @@ export function createAlarmPage({ links, notifying, topology, channels, view, no
   /** Resolves with why not; empty: it is done. `name`: as typed, or as the receiver's service says it. */
   const acknowledge = async (alarm: string, notifier: NotifierName, name: string, { signal }: Request) => {
     const by = name === "" ? notifier : `${name} (${notifier})`;
-    const within = AbortSignal.any([signal, AbortSignal.timeout(takenWithinMs)]);
+    const within = clock.timeout(takenWithinMs, signal);
     const because = await notifying().acknowledge(by, within);
     if (because !== "") return because;
     // DOOR-2: the link proves who got the message, and not who opened it.
@@ -116,12 +119,4 @@ ${asks ? form : ""}<p><a href="/console/#/now">Open the console</a></p></body></
       "cache-control": "no-store",
     },
   });
-}
-
-function escaped(text: string): string {
-  return text
-    .replaceAll("&", "&amp;")
-    .replaceAll("<", "&lt;")
-    .replaceAll(">", "&gt;")
-    .replaceAll('"', "&quot;");
 }

@@ -1,11 +1,38 @@
 /** Tries the listed keys on base backups that are older than the key history, such as those that 0.3.0 has taken. */
+
 import type { ArchiveRecord, BackupSight } from "../../core/model/archive.ts";
 import type { HoldfastError } from "../../core/model/error-code.ts";
 import type { WallMs } from "../../core/model/time.ts";
+import type { Clock } from "../../ports/clock.ts";
 import type { Objects } from "../../ports/objects.ts";
+import { withKeys } from "./decisions/keys.ts";
+
+/** Returns a function that yields the key history after the WAL that was just shipped. */
+export function createKeyCheck(objects: Objects, clock: Clock) {
+  /** The listed keys and the oldest backup for which `findUnopened` has run, and its result. */
+  let keyCheck: { readonly of: string; readonly until: WallMs | undefined } | null = null;
+  return async ({ keys: before, backups }: Partial<ArchiveRecord>, within: AbortSignal) => {
+    const own = (await objects.keys?.()) ?? null;
+    const keys = withKeys(before, own, clock.wall(), backups?.first.takenAt ?? 0);
+    if (!keys || !backups) return keys;
+    if (keys.since <= backups.first.takenAt) return { ...keys, unopenedUntil: undefined };
+    const of = `${keys.listed.join()} ${backups.first.name}`;
+    if (keyCheck?.of !== of && own?.canDecrypt !== false)
+      // A key that may only write cannot check, and any other failure is retried in the next round.
+      await findUnopened(objects, backups, keys.since, within).then(
+        (until) => {
+          keyCheck = { of, until };
+        },
+        async () => {
+          if (await objects.isWriteOnly?.(within)) keyCheck = { of, until: keys.unopenedUntil };
+        },
+      );
+    return keyCheck?.of === of ? { ...keys, unopenedUntil: keyCheck.until } : keys;
+  };
+}
 
 /** The value of `KeyHistory.unopenedUntil`. `since`: when the history began. Rejects if the place cannot be read. */
-export async function findUnopened(
+async function findUnopened(
   place: Objects,
   { first, last }: NonNullable<ArchiveRecord["backups"]>,
   since: WallMs,

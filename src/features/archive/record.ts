@@ -1,6 +1,8 @@
 /** Parses the record of an archive destination in the control store. Unknown fields are kept (FORMAT-1). */
+
 import { z } from "zod";
 import type { ArchiveRecord } from "../../core/model/archive.ts";
+import { readAs } from "../../host/files/read-as.ts";
 
 const backupSight = z.looseObject({
   name: z.string(),
@@ -50,10 +52,4 @@ const archiveRecord = z.looseObject({
 });
 
 /** null: it is no such record. */
-export function parseArchiveRecord(value: string): ArchiveRecord | null {
-  try {
-    return (archiveRecord.safeParse(JSON.parse(value)).data as ArchiveRecord | undefined) ?? null;
-  } catch {
-    return null;
-  }
-}
+export const parseArchiveRecord = (text: string) => readAs<ArchiveRecord>(archiveRecord, text);

@@ -3,8 +3,6 @@
  * saves it in the folder of its host, also after an absence.
  */
 
-import { z } from "zod";
-import { defaultRole } from "../../core/model/database/postgres.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import {
@@ -15,17 +13,23 @@ import {
   type SecretsRecord,
   type SecretsView,
   type SignedTrust,
-  secondOf,
 } from "../../core/model/secrets.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import { readAs } from "../../host/files/read-as.ts";
 import type { Database } from "../../ports/database.ts";
 import type { Secrets } from "../../ports/secrets.ts";
 import type { StoredRecord } from "../../ports/store.ts";
 import { type Refused, refuse } from "../../runtime/problem.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { failureOf, writeUntilKnown } from "../../runtime/writes.ts";
-import { changeSecrets, revokedAlready } from "./decisions.ts";
+import {
+  awaitedBy,
+  changeSecrets,
+  lacksPassword,
+  revokedAlready,
+  rolesIn,
+  whyOutdated,
+} from "./decisions.ts";
+import { readSecrets } from "./record.ts";
 
 export interface SecretsKeeper {
   view(): Promise<SecretsView>;
@@ -46,15 +50,6 @@ interface SecretsParts {
 }
 
 const lookTimeoutMs = 1500;
-
-const secretsRecord = z.looseObject({
-  schema: z.literal(1),
-  number: z.int().min(1),
-  did: z.string(),
-  by: z.string(),
-  at: z.number(),
-  sealed: z.string(),
-});
 
 export function startSecrets(
   runtime: Runtime,
@@ -96,7 +91,7 @@ export function startSecrets(
   };
 
   const hear = ({ key, value }: Pick<StoredRecord, "key" | "value">): Promise<void> => {
-    const read = readAs<SecretsRecord>(secretsRecord, value);
+    const read = readSecrets(value);
     if (read === null) log("alarm", `a record was refused and changes nothing: ${key} does not fit`);
     else last = read;
     return take();
@@ -117,12 +112,6 @@ export function startSecrets(
     return (await Promise.all(each)).flat();
   };
 
-  /** False also if no member beside this agent can tell: then the role may be in use. */
-  const lacksPassword = async (role: string) => {
-    const told = (await everyLogins()).flatMap(({ roleSessions }) => (roleSessions ? [roleSessions] : []));
-    return told.length > 0 && !told.some((sessions) => Object.hasOwn(sessions, role));
-  };
-
   /** Sends the secrets to the edges. While an old signing key is still accepted, also signs the table with the new one. */
   const settle = async () => {
     if (secrets.number === 0) return;
@@ -134,11 +123,10 @@ export function startSecrets(
     settled = { number, waitsFor: [...edges, ...table] };
   };
 
-  /** Edges need the token and the signing key, but no password. */
   const waitsFor = (): readonly string[] => {
-    const names = [last?.did.split(" ")[1], ...secrets.staged, ...secrets.alsoBefore];
-    if (names.includes("authority")) return parts.certificates?.lag() ?? [];
-    if (!names.includes("token") && !names.includes("signing-key")) return [];
+    const awaited = awaitedBy(last, [...secrets.staged, ...secrets.alsoBefore]);
+    if (awaited === "certificates") return parts.certificates?.lag() ?? [];
+    if (awaited === null) return [];
     return settled.number === secrets.number
       ? settled.waitsFor
       : [`the edges of ${region} do not know change ${secrets.number} yet`];
@@ -198,15 +186,13 @@ export function startSecrets(
       if (found instanceof Error)
         return refuse("HOLDFAST_REQUEST_UNAVAILABLE", `the control store does not answer: ${found.message}`);
       if (found !== null) await hear(found);
-      if (trouble !== "")
-        return refuse("HOLDFAST_REQUEST_CONFLICT", `${region} does not have the last change: ${trouble}`);
       const number = Math.max(secrets.number, last?.number ?? 0);
-      if (body.after !== number)
-        return refuse(
-          "HOLDFAST_REQUEST_CONFLICT",
-          `asked for after change ${body.after}, but the last is ${number}${last ? ` ("${last.did}" by ${last.by})` : ""}`,
-        );
-      const isFirst = role !== null && (await lacksPassword(role));
+      const conflict =
+        trouble === ""
+          ? whyOutdated(body.after, number, last)
+          : `${region} does not have the last change: ${trouble}`;
+      if (conflict !== "") return refuse("HOLDFAST_REQUEST_CONFLICT", conflict);
+      const isFirst = role !== null && lacksPassword(role, await everyLogins());
       let next: Awaited<ReturnType<typeof secrets.change>>;
       try {
         const { act, name, by, certificates } = body;
@@ -232,14 +218,4 @@ export function startSecrets(
     },
   };
   return keeper;
-}
-
-/** Roles of the topology that can get a second login: its name must not be taken by another role. */
-function rolesIn({ dataStores }: Topology): readonly string[] {
-  const all = dataStores.flatMap(({ roles = [] }) => roles);
-  const names = new Set(all.map(({ name }) => name));
-  const able = all.filter(
-    ({ name, login }) => login && name !== defaultRole && !names.has(secondOf(name)) && name.length <= 61,
-  );
-  return [...new Set(able.map(({ name }) => name))];
 }

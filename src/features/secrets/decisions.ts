@@ -7,9 +7,11 @@
  *     command line checks that between the steps.
  * - ROTATE-4. Certificates are revoked one by one while one authority counts. To retire an authority refuses all that it has issued.
  */
+import { defaultRole } from "../../core/model/database/postgres.ts";
 import {
   type AppLogin,
   type Makers,
+  type MemberLogins,
   type RevokedCertificate,
   type RoleSecret,
   type Rotated,
@@ -18,11 +20,13 @@ import {
   type SecretName,
   type SecretsBody,
   type SecretsContents,
+  type SecretsRecord,
   type StagedName,
   secondOf,
   stagedNames,
 } from "../../core/model/secrets.ts";
 import type { WallMs } from "../../core/model/time.ts";
+import type { Topology } from "../../core/model/topology.ts";
 
 type Change = Pick<SecretsBody, "act" | "name" | "certificates"> & {
   /** The role has no password in the database, and so no service to wait for. */
@@ -197,4 +201,33 @@ function retire(contents: SecretsContents, name: SecretName, make: Makers): Secr
     postgres: { ...postgres, [otherLogin(rotation.login)]: make.password() },
     rotation: { ...rotation, alsoBefore },
   };
+}
+
+/** Roles of the topology that can get a second login: its name must not be taken by another role. */
+export function rolesIn({ dataStores }: Topology): readonly string[] {
+  const all = dataStores.flatMap(({ roles = [] }) => roles);
+  const names = new Set(all.map(({ name }) => name));
+  const able = all.filter(
+    ({ name, login }) => login && name !== defaultRole && !names.has(secondOf(name)) && name.length <= 61,
+  );
+  return [...new Set(able.map(({ name }) => name))];
+}
+
+/** False also if no member can tell: then the role may be in use. */
+export function lacksPassword(role: string, members: readonly MemberLogins[]): boolean {
+  const told = members.flatMap(({ roleSessions }) => (roleSessions ? [roleSessions] : []));
+  return told.length > 0 && !told.some((sessions) => Object.hasOwn(sessions, role));
+}
+
+/** Why a request that expects change `after` is refused; empty: that is the last one. */
+export function whyOutdated(after: number, number: number, last: SecretsRecord | null): string {
+  const what = last ? ` ("${last.did}" by ${last.by})` : "";
+  return after === number ? "" : `asked for after change ${after}, but the last is ${number}${what}`;
+}
+
+/** What must follow the last change and the open rotations. Edges need the token and the signing key, but no password. */
+export function awaitedBy(last: SecretsRecord | null, open: readonly SecretName[]) {
+  const names = [last?.did.split(" ")[1], ...open];
+  if (names.includes("authority")) return "certificates";
+  return names.includes("token") || names.includes("signing-key") ? "edges" : null;
 }

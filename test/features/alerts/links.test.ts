@@ -1,11 +1,12 @@
 /** Acknowledging from a message: a link that any agent takes, that does one thing only, and not by being looked at. */
+
 import assert from "node:assert/strict";
 import { createHmac } from "node:crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { openChannel } from "../../../src/adapters/adapters.ts";
+import { openChannel, systemClock } from "../../../src/adapters/adapters.ts";
 import type { AlarmRecord } from "../../../src/core/model/notice.ts";
 import type { StatusView } from "../../../src/core/model/status.ts";
 import { createAlarmLinks } from "../../../src/features/alerts/links.ts";
@@ -49,6 +50,7 @@ function agentOf(tokens: readonly string[], alarm: AlarmRecord | null = open) {
   let last = alarm;
   const noted: unknown[] = [];
   const ask = createAlarmPage({
+    clock: systemClock,
     links: createAlarmLinks("shop", () => tokens),
     topology: "shop",
     channels,

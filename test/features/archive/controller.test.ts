@@ -5,12 +5,12 @@ import { type TestContext, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
 import { wasHeard } from "../../../src/agent/status/served-by.ts";
-import type { ArchiveRecord } from "../../../src/core/model/archive.ts";
+import type { ArchiveRecord, Shipped } from "../../../src/core/model/archive.ts";
 import { HoldfastError } from "../../../src/core/model/error-code.ts";
 import { speaks } from "../../../src/core/model/formats.ts";
 import { startArchiving } from "../../../src/features/archive/controller.ts";
 import type { BackUpOrder } from "../../../src/ports/archive-tasks.ts";
-import type { Shipped, ShipRequest } from "../../../src/ports/member-wal.ts";
+import type { ShipRequest } from "../../../src/ports/member-wal.ts";
 import type { Ports } from "../../../src/runtime/runtime.ts";
 import { timedRuntime } from "../../runtime/runtimes.ts";
 

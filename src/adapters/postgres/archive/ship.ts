@@ -9,6 +9,7 @@
  * SHIP-3. Nothing is written beside the archive of another cluster that lives: a restore would take the newer of the two.
  * SHIP-4. Data that returns to a history which it had left goes on with what the place has of it: no member may have that WAL any more.
  */
+
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import {
@@ -21,12 +22,12 @@ import {
   timelineOf,
   walName,
 } from "../../../core/archive/layout.ts";
-import type { ArchivedTimeline, ArchivedUpTo } from "../../../core/model/archive.ts";
+import type { ArchivedTimeline, ArchivedUpTo, Shipped } from "../../../core/model/archive.ts";
 import { formatLsn, type Lsn } from "../../../core/model/database/lsn.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import { describeSpan } from "../../../core/model/primitives/describe.ts";
 import type { WallMs } from "../../../core/model/time.ts";
-import type { Shipped, ShipRequest } from "../../../ports/member-wal.ts";
+import type { ShipRequest } from "../../../ports/member-wal.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import { readOwnHistory, type Stretch } from "../replication/local-timeline.ts";
 import { segmentSize } from "../replication/wal-files.ts";

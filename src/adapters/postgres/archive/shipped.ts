@@ -1,4 +1,5 @@
 /** What a place has already, for a shipper that comes to it from another history, or remembers nothing. */
+
 import {
   plainName,
   readWalName,
@@ -7,10 +8,10 @@ import {
   timelineOf,
   withoutGap,
 } from "../../../core/archive/layout.ts";
-import type { ArchivedTimeline, ArchivedUpTo } from "../../../core/model/archive.ts";
+import type { ArchivedTimeline, ArchivedUpTo, Shipped } from "../../../core/model/archive.ts";
 import { formatLsn, type Lsn } from "../../../core/model/database/lsn.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
-import type { Shipped } from "../../../ports/member-wal.ts";
+import type {} from "../../../ports/member-wal.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import { parseHistory, type Stretch } from "../replication/local-timeline.ts";
 import { readCatalogue } from "./catalogue.ts";

@@ -2,12 +2,15 @@
  * Which agent writes to a place of an archive. Two at a time do no harm, since both store the same under the same names: so these rules
  * spare work, and keep nothing safe.
  */
+
+import type { AgentState } from "../../../core/machine/state.ts";
 import type { ArchiveRecord } from "../../../core/model/archive.ts";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
 import type { RegionName } from "../../../core/model/id.ts";
 import type { MemberInspection } from "../../../core/model/inspection.ts";
 import type { LeaseRecord, MemberReport } from "../../../core/model/record.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
+import { type ArchivePlace, type DataStore, regionOf } from "../../../core/model/topology.ts";
 
 export interface Source {
   readonly writer: NonNullable<LeaseRecord["primary"]>;
@@ -88,4 +91,30 @@ export function isOurTurn({ self, record, unchangedMs, isAlive, isPrimary, gaveM
 /** Whether the agent that writes there should let another one try. `failingMs`: how long the place has refused it. */
 export function givesAway(failingMs: SpanMs, others: number): boolean {
   return others > 0 && failsMs <= failingMs;
+}
+
+export function sourceIn({ dataStores, agents }: AgentState, dataStore: DataStore): Source | null {
+  const { lease, local } = dataStores[dataStore.name] ?? {};
+  const holder = lease?.record.holder ?? "";
+  const leader = agents[regionOf(dataStore, holder) ?? ""];
+  if (!local || !leader) return null;
+  return sourceOf(lease?.record, local, { report: leader.record.members[holder], seenAt: leader.seenAt });
+}
+
+/** When an agent has been silent for so long, another one continues its work. */
+const aliveMs: SpanMs = 10_000;
+
+export function isAlive({ agents }: AgentState, name: string | undefined, now: InstantMs): boolean {
+  const agent = agents[name ?? ""];
+  return agent !== undefined && now - agent.seenAt < aliveMs;
+}
+
+/** An agent that takes the turn writes that first, so that others need not try. Returns `record` itself if it has the turn. */
+export function claimOf(record: ArchiveRecord | null, by: RegionName, { to }: ArchivePlace): ArchiveRecord {
+  const of = to.kind === "s3" ? `${to.endpoint}/${to.bucket}/${to.prefix}` : `${to.region}:${to.path}`;
+  if (record?.by === by && record.of === of) return record;
+  // What was moved to a new address is found again, as after the loss of the control store.
+  const known = (record?.of ?? of) === of && record;
+  const beat = (record?.beat ?? 0) + 1;
+  return { upTo: null, completeAt: null, ...known, schema: 1, by, of, beat, problem: "" };
 }

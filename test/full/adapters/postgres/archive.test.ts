@@ -1,4 +1,5 @@
 /** WAL on its way into an archive: without a gap, whoever leads, and from whichever member is there. */
+
 import assert from "node:assert/strict";
 import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -13,10 +14,10 @@ import { restoreFromArchive } from "../../../../src/adapters/postgres/archive/re
 import { takeArchivedBase } from "../../../../src/adapters/postgres/archive/take-base.ts";
 import { verifyArchive } from "../../../../src/adapters/postgres/archive/verify.ts";
 import { plainName, readWalName, withoutGap } from "../../../../src/core/archive/layout.ts";
-import type { ArchivedTimeline, ArchivedUpTo } from "../../../../src/core/model/archive.ts";
+import type { ArchivedTimeline, ArchivedUpTo, Shipped } from "../../../../src/core/model/archive.ts";
 import type { MemberInspection } from "../../../../src/core/model/inspection.ts";
 import type { Database } from "../../../../src/ports/database.ts";
-import type { Shipped } from "../../../../src/ports/member-wal.ts";
+import type {} from "../../../../src/ports/member-wal.ts";
 import { installations, Lab, secrets } from "../../../adapters/postgres/lab.ts";
 import { ok, within } from "../../../contract/database.ts";
 

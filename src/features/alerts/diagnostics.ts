@@ -1,0 +1,21 @@
+/** What the status says of the open alarm, and of notifiers that cannot be reached. */
+import type { Topology } from "../../core/model/topology.ts";
+import { headView } from "../../core/review/alarm-text.ts";
+import type { Notifying } from "./controller.ts";
+
+export function alertStatus(notifying: Notifying, topology: Topology) {
+  const [alarm, unsent] = [notifying.alarm(), notifying.unsent()];
+  return {
+    ...(alarm && {
+      alarm: {
+        ...{ id: alarm.id, openedAt: alarm.openedAt, acknowledgedBy: alarm.acknowledged?.by ?? null },
+        ...headView(alarm),
+      },
+    }),
+    ...(unsent.size > 0 && {
+      unsent: [...unsent].map(([name, because]) => `messages to ${name} do not arrive: ${because}`),
+      unsentTo: [...unsent.keys()],
+      isMute: unsent.size === topology.notifiers?.length,
+    }),
+  };
+}

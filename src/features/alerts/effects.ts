@@ -1,0 +1,136 @@
+/** Delivers notifications and alerts, and remembers the notifiers that cannot be reached. */
+
+import type { NotifierName, RegionName } from "../../core/model/id.ts";
+import type { AlarmRecord, Alert, Notice, Notifier } from "../../core/model/notice.ts";
+import type { StatusView } from "../../core/model/status.ts";
+import type { InstantMs } from "../../core/model/time.ts";
+import type { Topology } from "../../core/model/topology.ts";
+import { type AlarmStep, markedFailed, markedSent, sendWithinMs } from "../../core/review/alarm.ts";
+import type { AlarmFacts } from "../../core/review/alarm-text.ts";
+import { ranks } from "../../core/review/alarm-text.ts";
+import type { OpenChannel } from "../../ports/messenger.ts";
+import type { Runtime } from "../../runtime/runtime.ts";
+import { sleep } from "../../runtime/waiting.ts";
+import { alertsToPost } from "./decisions.ts";
+import { consoleLink } from "./links.ts";
+
+const firstRetryMs = 1_000;
+/** A mail server that takes a message for some of its people now takes it for the others later, often after five minutes. */
+const [restWithinMs, restEveryMs] = [3_600_000, 60_000];
+
+/** `note`: saves the outcome of a delivery in the record of that alarm. */
+export function createDelivery(
+  { clock, log, signal }: Runtime,
+  topology: Topology,
+  region: RegionName,
+  channels: ReadonlyMap<NotifierName, OpenChannel>,
+  note: (alarm: string, change: (record: AlarmRecord) => AlarmRecord | null) => Promise<void>,
+) {
+  const { notifiers = [] } = topology;
+  const broken = new Map<string, string>();
+  /** Notifier -> id of the notice that is under way. */
+  const sending = new Map<string, string>();
+  let posted: { readonly at: InstantMs; readonly alerts: readonly Alert[] } = { at: 0, alerts: [] };
+  let isPosting = false;
+
+  const contextOf = (view: StatusView) => ({
+    topology: topology.name,
+    servedBy: view.servedBy,
+    link: consoleLink(view),
+    at: clock.wall(),
+  });
+
+  /** Repeats until it arrives, the alarm has another message, or another agent may have taken over, unless some people have it. */
+  const send = async (notifier: Notifier, notice: Notice, number: number): Promise<void> => {
+    const channel = channels.get(notifier.name);
+    if (channel?.kind !== "messenger" || sending.get(notifier.name) === notice.id) return;
+    sending.set(notifier.name, notice.id);
+    const isNewest = () => sending.get(notifier.name) === notice.id;
+    const startedAt = clock.now();
+    let giveUpAt = startedAt + sendWithinMs - 2_000;
+    const sent = () => note(notice.alarm, (record) => markedSent(record, notifier.name, number));
+    try {
+      for (
+        let waitMs = firstRetryMs;
+        !signal.aborted && isNewest();
+        waitMs = Math.min(2 * waitMs, restEveryMs)
+      ) {
+        const outcome = await channel.messenger.send(notice, signal);
+        if (outcome.kind === "sent") {
+          if (broken.delete(notifier.name)) log("info", `messages reach ${notifier.name} again`);
+          return void (await sent());
+        }
+        if (broken.get(notifier.name) === undefined)
+          log("alarm", `a message to ${notifier.name} was not delivered`, { because: outcome.because });
+        broken.set(notifier.name, outcome.because);
+        if (outcome.isPartly) {
+          giveUpAt = startedAt + restWithinMs;
+          await sent();
+        }
+        if (clock.now() + waitMs >= giveUpAt)
+          return void (await note(notice.alarm, (record) =>
+            markedFailed(record, notifier.name, number, region),
+          ));
+        await sleep(clock, waitMs, signal);
+      }
+    } finally {
+      if (isNewest()) sending.delete(notifier.name);
+    }
+  };
+
+  const sendAll = ({ record, due }: AlarmStep): void => {
+    for (const { notifier, notice } of due)
+      void send(notifier, notice, record?.told[notifier.name]?.number ?? 0);
+  };
+
+  const post = async (view: StatusView, standing: AlarmFacts["standing"]): Promise<void> => {
+    const before = posted;
+    const alerts = alertsToPost(before.alerts, clock.now() - before.at, standing, clock.wall());
+    if (isPosting || alerts === null) return;
+    posted = { at: clock.now(), alerts };
+    isPosting = true;
+    await Promise.all(
+      notifiers.map(async ({ name, urgency: least }) => {
+        const channel = channels.get(name);
+        const wanted = alerts.filter(({ urgency }) => ranks[least] <= ranks[urgency]);
+        if (channel?.kind !== "alerts" || wanted.length === 0) return;
+        const outcome = await channel.sink.post(wanted, contextOf(view), signal);
+        if (outcome.kind === "sent") return void broken.delete(name);
+        broken.set(name, outcome.because);
+        // The next round tries again.
+        posted = before;
+      }),
+    );
+    isPosting = false;
+  };
+
+  const test = async (name: string, by: string, view: StatusView, within: AbortSignal) => {
+    const channel = channels.get(name);
+    if (!channel) return null;
+    const { servedBy, ...context } = contextOf(view);
+    const { at } = context;
+    const title = `${topology.name}: a test notification that ${by} asked for`;
+    const alert: Alert = { key: "test", urgency: "note", text: title, advice: "", since: at, until: at + 1 };
+    const lines = servedBy === "" ? [] : [servedBy];
+    const notice = { ...context, alarm: `try-${at}`, urgency: "note", title, lines, region } as const;
+    const kind = notifiers.find((notifier) => notifier.name === name)?.to.kind;
+    // A pager opens an alert with the first notification, and must not keep it.
+    const needsOne = channel.kind === "alerts" || kind === "mail" || kind === "slack";
+    for (const about of needsOne ? (["opened"] as const) : (["opened", "over"] as const)) {
+      const outcome = await (channel.kind === "alerts"
+        ? channel.sink.post([alert], { ...context, servedBy }, within)
+        : channel.messenger.send({ id: `${notice.alarm}-${name}-${about}`, about, ...notice }, within));
+      if (outcome.kind === "failed") return outcome.because;
+    }
+    broken.delete(name);
+    return "";
+  };
+
+  /** Another agent has reached a notifier. While a notice is being sent from here, some of its recipients still lack it. */
+  const receive = ({ told }: AlarmRecord) => {
+    for (const [name, { isDone }] of Object.entries(told))
+      if (isDone && !sending.has(name)) broken.delete(name);
+  };
+
+  return { broken, sendAll, post, test, receive };
+}

@@ -1,0 +1,33 @@
+/** The routes of alerts. */
+import { z } from "zod";
+import { acts, by } from "../../runtime/routes.ts";
+
+const actorBodySchema = z.strictObject({ by });
+
+export const alertRoutes = {
+  acknowledge: {
+    ...acts,
+    path: "/v1/alarm/acknowledge",
+    gives: null,
+    summary: "Acknowledge the open alert, so that other operators know that you are handling it",
+    needs: ["acknowledge"],
+    takes: actorBodySchema,
+    answers: {
+      204: "taken",
+      409: "there is no open alert, or the acknowledgement could not be saved to the control store",
+    },
+  },
+  tryNotifier: {
+    ...acts,
+    path: "/v1/notifiers/:id/try",
+    gives: null,
+    summary: "Send a message to a notifier, to see that it arrives",
+    needs: ["acknowledge"],
+    takes: actorBodySchema,
+    answers: {
+      204: "the receiver has taken it",
+      404: "no such notifier",
+      409: "it was not delivered, and why",
+    },
+  },
+} as const;

@@ -1,0 +1,79 @@
+/** What the status says of an archive destination. */
+import type { ArchiveRecord, ArchiveView } from "../../core/model/archive.ts";
+import type { RegionName } from "../../core/model/id.ts";
+import { describeSize, describeSpan } from "../../core/model/primitives/describe.ts";
+import type { SpanMs, WallMs } from "../../core/model/time.ts";
+import type { ArchivePlace, DataStore } from "../../core/model/topology.ts";
+import { keylessUntil, missingKeys } from "./decisions/keys.ts";
+import { restorableFrom, restoreMsOf } from "./decisions/schedule.ts";
+
+interface ViewFacts {
+  readonly now: WallMs;
+  readonly uptimeMs: SpanMs;
+  readonly isSupported: boolean;
+  /** WAL that the local member keeps for archives. */
+  readonly keptBytes: number;
+  readonly isHeard: (region: RegionName) => boolean;
+}
+
+export function viewArchive(
+  { name: dataStore, archive }: DataStore,
+  { name: place, to }: ArchivePlace,
+  record: ArchiveRecord | undefined,
+  facts: ViewFacts,
+): ArchiveView {
+  const completeAt = record?.completeAt ?? null;
+  const behindMs = completeAt === null ? null : Math.max(0, facts.now - completeAt);
+  const standsMs = behindMs ?? facts.uptimeMs;
+  const isReached = to.kind !== "folder" || facts.isHeard(to.region);
+  const because = !facts.isSupported
+    ? "it begins when the agents of all regions have a version that knows archives"
+    : record?.problem || (standsMs < stillMs && isReached ? "" : whyUnwritten(to));
+  const problem = because === "" ? "" : tellStill(because, behindMs, facts.keptBytes);
+  const from = restorableFrom(record ?? null);
+  return {
+    ...{ dataStore, place, by: record?.by ?? "", from, completeAt, behindMs, problem },
+    ...(record?.problem && record.isPlaceFault && { isPlaceFault: true }),
+    ...(record?.undone && { undone: record.undone }),
+    ...(record?.backups &&
+      record.backups.first.takenAt < keylessUntil(record.keys) && {
+        keyless: describeKeyless(record.keys),
+      }),
+    ...(record?.replaces && { note: replacesNote }),
+    restoreMs: restoreMsOf(record ?? null),
+    ...(record?.proof && { rates: { copy: record.proof.copyRate, replay: record.proof.replayRate } }),
+    restoreWithinMs: archive?.restoreWithinMs ?? null,
+    proof: record?.proof ? { at: record.proof.at, problem: record.proof.problem } : null,
+  };
+}
+
+const replacesNote =
+  "this store ignores or refuses If-None-Match, so Holdfast reads before each write, which is not atomic: enable versioning on the bucket";
+
+export function describeKeyless(keys: ArchiveRecord["keys"]): string {
+  const until = `${new Date(keylessUntil(keys)).toISOString().slice(0, 19)}Z`;
+  const names = missingKeys(keys).map(({ recipients }) => recipients[0]);
+  const which = names.length === 0 ? "the earlier secret key" : `the secret key for ${names.join(" and ")}`;
+  return `no key in keyFile opens what was archived before ${until}: add ${which} to that file on every host`;
+}
+
+/** A change of primary is over by then. */
+const stillMs: SpanMs = 30_000;
+
+function whyUnwritten(to: ArchivePlace["to"]): string {
+  return to.kind === "folder"
+    ? `it is written only while the agent of ${to.region} runs, and its member is primary or streaming`
+    : "it is written only while an agent runs whose member is primary or streaming";
+}
+
+function tellStill(because: string, behindMs: SpanMs | null, keptBytes: number): string {
+  const loss =
+    behindMs === null
+      ? "nothing can be restored from it yet"
+      : `it lacks the writes of the last ${describeSpan(behindMs)}`;
+  const wal =
+    keptBytes < 2 ** 26
+      ? ""
+      : `; PostgreSQL keeps ${describeSize(keptBytes)} of WAL for it, up to max_slot_wal_keep_size or half of the free space, and then the archive gets a gap`;
+  return `${because}; ${loss}${wal}`;
+}

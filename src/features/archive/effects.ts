@@ -1,0 +1,174 @@
+/** The work of the agent whose turn it is at an archive destination: WAL shipping, base backups and restore tests. */
+import type { AgentState } from "../../core/machine/state.ts";
+import type { ArchiveRecord, Undone } from "../../core/model/archive.ts";
+import { HoldfastError, messageOf } from "../../core/model/error-code.ts";
+import type { RegionName } from "../../core/model/id.ts";
+import type { InstantMs, SpanMs } from "../../core/model/time.ts";
+import type { ArchivePlace, DataStore, Member } from "../../core/model/topology.ts";
+import type { RunArchiveTask } from "../../ports/archive-tasks.ts";
+import type { MemberWal } from "../../ports/member-wal.ts";
+import type { Objects } from "../../ports/objects.ts";
+import type { Runtime } from "../../runtime/runtime.ts";
+import { keylessUntil } from "./decisions/keys.ts";
+import { afterShipping, nextTask, type Upkeep } from "./decisions/progress.ts";
+import { withMark } from "./decisions/schedule.ts";
+import { completeUntil, givesAway, isAlive, type Source } from "./decisions/turn.ts";
+import { describeKeyless } from "./diagnostics.ts";
+import { createKeyCheck } from "./key-check.ts";
+
+const taskAgainMs: SpanMs = 300_000;
+/** After a first failure: a change of primary or a restart cuts short what is under way, and is over by then. */
+const taskSoonMs: SpanMs = 10_000;
+/** It lists the objects of up to a day: some requests to a bucket. */
+const findLossEveryMs: SpanMs = 300_000;
+const markWithinMs: SpanMs = 5000;
+const shipWithinMs: SpanMs = 120_000;
+
+const placeCodes: readonly string[] = ["HOLDFAST_ARCHIVE_PLACE", "HOLDFAST_ARCHIVE_DAMAGED"];
+
+interface Destination {
+  readonly region: RegionName;
+  readonly dataStore: DataStore;
+  readonly place: ArchivePlace;
+  readonly objects: Objects;
+  readonly state: () => AgentState;
+  /** Merges a change into its record, whichever agent has written that last. false: writes nothing. */
+  readonly update: (change: (record: ArchiveRecord) => Partial<ArchiveRecord> | false) => Promise<unknown>;
+}
+
+export function createShipping({ clock, log, signal }: Runtime, destination: Destination) {
+  const { region, dataStore, place, objects, state, update } = destination;
+  const title = `the archive of ${dataStore.name} in ${objects.title}`;
+  const keysNow = createKeyCheck(objects, clock);
+  /** null: this agent has not looked yet. */
+  let replaces: boolean | null = null;
+  let failingSince: InstantMs | null = null;
+  let gaveAt: InstantMs | null = null;
+  let logged = "";
+  /** Of the primary `of`, and not archived yet. */
+  let awaited: (Source["known"] & { readonly of: string }) | null = null;
+
+  const ship = async (wal: MemberWal, source: Source, before: ArchiveRecord) => {
+    const { writer, end, timeline } = source;
+    const startedAt = clock.wall();
+    const of = `${writer.incarnation} ${writer.epoch} ${timeline}`;
+    if (awaited?.of !== of) awaited = { ...source.known, of };
+    const within = clock.timeout(shipWithinMs, signal);
+    const shipped = await wal.ship({ place: objects, upTo: before.upTo, end, timeline, writer }, within);
+    failingSince = null;
+    replaces ??= (await objects.replaces?.(within)) ?? false;
+    if (logged !== "") log("info", `${title} goes on`);
+    logged = "";
+    if (shipped.gap) log("alarm", `${title} has a gap: WAL was removed first`);
+    const until = shipped.isComplete ? completeUntil(shipped.upTo.position, source.known, awaited) : null;
+    if (until !== null) awaited = null;
+    const keys = await keysNow(before, within);
+    if (keylessUntil(before.keys) < keylessUntil(keys)) log("alarm", `${title}: ${describeKeyless(keys)}`);
+    const lease = state().dataStores[dataStore.name]?.lease?.record;
+    const isRestored = lease !== undefined && lease.restored?.at === lease.epoch;
+    const change = {
+      ...afterShipping(before, { ...shipped, startedAt, keys, isRestored }),
+      completeAt: until === null ? before.completeAt : clock.wall() - (clock.now() - until),
+      replaces: replaces || undefined,
+    };
+    // Another agent may have taken the turn meanwhile, and be further.
+    await update(({ by }) => by === region && change);
+    return shipped;
+  };
+
+  const fail = async (error: unknown, startedAt: InstantMs) => {
+    if (signal.aborted) return null;
+    const problem = messageOf(error);
+    failingSince ??= startedAt;
+    if (logged !== problem) log("warning", `${title} stands still: ${problem}`);
+    logged = problem;
+    const others = place.to.kind === "folder" ? 0 : dataStore.members.length - 1;
+    const isGiven = givesAway(clock.now() - failingSince, others);
+    if (isGiven) [gaveAt, failingSince] = [clock.now(), null];
+    const isPlaceFault = (error instanceof HoldfastError && placeCodes.includes(error.code)) || undefined;
+    await update(({ by }) => by === region && { by: isGiven ? "" : region, problem, isPlaceFault });
+    return null;
+  };
+
+  return { ship, fail, gaveMs: () => (gaveAt === null ? null : clock.now() - gaveAt) };
+}
+
+/** Runs one task at a time, beside the shipping of WAL. */
+export function createUpkeep(
+  { clock, log, signal }: Runtime,
+  destination: Destination,
+  own: Member,
+  run: RunArchiveTask,
+) {
+  const { region, dataStore: store, place, objects, state, update } = destination;
+  const order = { region, store, place, keyFile: store.archive?.keyFile, topology: state().topology.name };
+  let [isBusy, hasFailed] = [false, false];
+  let againAt: InstantMs = 0;
+  let findLossAt: InstantMs = 0;
+
+  const perform = async (task: Upkeep, wal: MemberWal, source: Source) => {
+    const now = clock.wall();
+    switch (task.kind) {
+      case "back-up": {
+        await update(() => ({ backingUp: { by: region, since: now } }));
+        const { backups } = await run({ ...order, ...task }, signal);
+        log("info", `${objects.title} has the base backup ${backups?.last.name} of ${store.name}`);
+        hasFailed = false;
+        return await update(() => ({ backups, undone: undefined, backingUp: undefined }));
+      }
+      case "find-loss": {
+        findLossAt = clock.now() + findLossEveryMs;
+        const { position } = task.upTo;
+        const within = clock.timeout(shipWithinMs, signal);
+        // If the destination does not respond, shipping WAL reports that.
+        const loss = await wal.findLoss(objects, task.backup, task.upTo, within).catch(() => "");
+        if (loss === "") return;
+        log("alarm", `the archive of ${store.name} has a gap, and gets a new base backup: ${loss}`);
+        return await update(() => ({ gap: { at: now, from: position, to: position }, walFrom: position }));
+      }
+      case "mark": {
+        const xid = await wal.mark(source.writer.member, clock.timeout(markWithinMs, signal));
+        const mark = { xid, begunAt: now, doneAt: clock.wall() };
+        return await update(({ marks }) => ({ marks: withMark(marks, mark) }));
+      }
+      case "prove": {
+        const { proof } = await run({ ...order, ...task, folder: `${own.dataDir}.holdfast/proof` }, signal);
+        const text = `${objects.title} was restored on trial to ${new Date(task.to).toISOString()}`;
+        log(proof?.problem ? "alarm" : "info", `${text}: ${proof?.problem || "everything was there"}`);
+        hasFailed = false;
+        return await update(() => ({ proof, undone: undefined }));
+      }
+      default:
+        return task satisfies never;
+    }
+  };
+
+  const fail = async ({ kind }: Upkeep, because: string, before: Undone | undefined) => {
+    if (signal.aborted) return;
+    const isFirst = !hasFailed;
+    hasFailed = true;
+    againAt = clock.now() + (isFirst ? taskSoonMs : taskAgainMs);
+    if (isFirst) return log("info", `work on ${objects.title} was cut short, and is repeated: ${because}`);
+    const text = `the last try of a ${kind === "back-up" ? "base backup" : "trial restore"} of ${store.name} in ${objects.title} failed, and is repeated later; it ended with: ${because}`;
+    if (text !== before?.text) log("warning", text);
+    await update(() => ({ undone: { kind: kind === "back-up" ? kind : "prove", text } }));
+  };
+
+  return {
+    isBusy: () => isBusy,
+    async runDue(wal: MemberWal, source: Source, record: ArchiveRecord) {
+      if (!store.archive || isBusy || clock.now() < againAt) return;
+      const task = nextTask(record, store.archive, {
+        self: region,
+        now: clock.wall(),
+        isBackupAlive: isAlive(state(), record.backingUp?.by, clock.now()),
+        isLossCheckDue: findLossAt <= clock.now(),
+        chance: Math.random(),
+      });
+      if (!task) return;
+      isBusy = true;
+      await perform(task, wal, source).catch((error) => fail(task, messageOf(error), record.undone));
+      isBusy = false;
+    },
+  };
+}
