@@ -8,7 +8,7 @@
 import { createHash } from "node:crypto";
 import type { AgentEventBody } from "../src/core/machine/event.ts";
 import { transition } from "../src/core/machine/machine.ts";
-import { stepEntry } from "../src/core/machine/recording.ts";
+import { stepEntry } from "../src/core/machine/observers/recording.ts";
 import { type AgentState, initialState } from "../src/core/machine/state.ts";
 import type { AgentRecord } from "../src/core/model/record.ts";
 import type { Topology } from "../src/core/model/topology.ts";

@@ -2,8 +2,8 @@
 
 import type { Command } from "../core/machine/command.ts";
 import type { AgentEvent, AgentEventBody } from "../core/machine/event.ts";
-import type { StartOptions } from "../core/machine/recording.ts";
-import { createRivalWatch, type Rival } from "../core/machine/rival.ts";
+import type { StartOptions } from "../core/machine/observers/recording.ts";
+import { createRivalWatch, type Rival } from "../core/machine/observers/rival.ts";
 import { type AgentState, initialState } from "../core/machine/state.ts";
 import { speaks } from "../core/model/formats.ts";
 import type { MemberName, RegionName } from "../core/model/id.ts";

@@ -15,7 +15,7 @@ import type {
   WriteOutcome,
 } from "../core/machine/event.ts";
 import { transition } from "../core/machine/machine.ts";
-import { createRivalWatch } from "../core/machine/rival.ts";
+import { createRivalWatch } from "../core/machine/observers/rival.ts";
 import { type AgentState, initialState } from "../core/machine/state.ts";
 import type { Tools } from "../core/machine/turn.ts";
 import { speaks } from "../core/model/formats.ts";

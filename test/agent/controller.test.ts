@@ -7,7 +7,12 @@ import { createController } from "../../src/agent/loop/controller.ts";
 import { createRecorder } from "../../src/agent/loop/journal.ts";
 import type { Command } from "../../src/core/machine/command.ts";
 import type { AgentEvent, AgentEventBody } from "../../src/core/machine/event.ts";
-import { decodeEntry, emptyReplay, type Replay, replayEntry } from "../../src/core/machine/recording.ts";
+import {
+  decodeEntry,
+  emptyReplay,
+  type Replay,
+  replayEntry,
+} from "../../src/core/machine/observers/recording.ts";
 import { initialState } from "../../src/core/machine/state.ts";
 import { sha256, threeRegions } from "./three-regions.ts";
 

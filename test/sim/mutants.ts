@@ -19,13 +19,13 @@ export const mutants: readonly Mutant[] = [
   {
     name: "an asynchronous primary runs on alone, however far it gets ahead",
     trap: 1,
-    file: "machine/replication-quorum.ts",
+    file: "machine/rpo.ts",
     find: `if (holdAt <= turn.at) freeze(turn, draft, "rpo");`,
-    replace: "if (holdAt <= turn.at) wakeBy(draft, turn.at + limitMs);",
+    replace: "if (holdAt <= turn.at) wakeBy(draft, turn.at + 1000);",
     also: [
       {
         file: "machine/guards.ts",
-        find: "return (beyond?.[0] ?? tenure.trackedAt) + dataStore.rpoMs / 2;",
+        find: "return (beyond?.[0] ?? tenure.trackedAt) + bound.maxMs / 2;",
         replace: "return Number.POSITIVE_INFINITY;",
       },
     ],
@@ -239,15 +239,15 @@ export const mutants: readonly Mutant[] = [
     name: "one region's word is a majority",
     trap: 0,
     file: "decide/claim.ts",
-    find: "if (facts.votes.size < needed)",
-    replace: "if (facts.votes.size < Math.min(1, needed))",
+    find: "if (votes < needed)",
+    replace: "if (votes < Math.min(1, needed))",
   },
   {
     name: "a claim counts votes by the file of who claims",
     trap: 0,
     file: "model/voters.ts",
-    find: "return voters ?? votersOf(topology);",
-    replace: "return votersOf(topology);",
+    find: "return voters ? electorateFrom(voters) : electorateOf(topology);",
+    replace: "return electorateOf(topology);",
     plan: "voter2-two-files.json",
   },
   {
@@ -298,9 +298,9 @@ export const mutants: readonly Mutant[] = [
   {
     name: "one promise is a majority",
     trap: 0,
-    file: "machine/lease-extension.ts",
-    find: "return majorityOf(voters) <=",
-    replace: "return Math.min(2, majorityOf(voters)) <=",
+    file: "model/voters.ts",
+    find: "return majorityOf(voters) <= regions",
+    replace: "return Math.min(2, majorityOf(voters)) <= regions",
   },
   {
     name: "a promise counts from when it came",
@@ -352,7 +352,7 @@ export const mutants: readonly Mutant[] = [
       },
       {
         file: "decide/proof.ts",
-        find: "copies.push({ member, position: report.seal.position });",
+        find: "  copies.push({ member, position: report.seal.position });",
         replace: "copies.push({ member, position: report.position });",
       },
     ],
@@ -469,7 +469,7 @@ export const mutants: readonly Mutant[] = [
     name: "an agent that is started anew takes for new what is on no copy",
     trap: 0,
     file: "machine/holder.ts",
-    find: "trackedAt: turn.at - draft.dataStore.rpoMs,",
+    find: "trackedAt: turn.at - Math.max(draft.dataStore.rpoMs, record.durable.rpo?.maxMs ?? 0),",
     replace: "trackedAt: turn.at,",
   },
   // ------------------------------------------------------------------ copies
@@ -656,8 +656,8 @@ export const mutants: readonly Mutant[] = [
     name: "a request is told to be done, whoever leads",
     trap: 0,
     file: "machine/switchover.ts",
-    find: "const reached = wanted === null ? isChange : regionOf(draft.dataStore, holder) === wanted;",
-    replace: "const reached = true;",
+    find: "const reached =",
+    replace: "const reached = true ? true :",
   },
   {
     name: "an older routing table is taken",

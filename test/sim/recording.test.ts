@@ -12,7 +12,7 @@ import {
   startEntry,
   stateEntry,
   stepEntry,
-} from "../../src/core/machine/recording.ts";
+} from "../../src/core/machine/observers/recording.ts";
 import { initialState } from "../../src/core/machine/state.ts";
 import { version } from "../../src/core/model/version.ts";
 import { Inflictor } from "../../src/sim/inflict.ts";

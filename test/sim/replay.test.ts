@@ -10,7 +10,7 @@ import { fileURLToPath } from "node:url";
 import { gzipSync } from "node:zlib";
 import type { AgentEventBody } from "../../src/core/machine/event.ts";
 import { transition } from "../../src/core/machine/machine.ts";
-import { encodeEntry, startEntry, stepEntry } from "../../src/core/machine/recording.ts";
+import { encodeEntry, startEntry, stepEntry } from "../../src/core/machine/observers/recording.ts";
 import { initialState } from "../../src/core/machine/state.ts";
 import { plainShape, topologyOf } from "../../src/sim/shapes.ts";
 

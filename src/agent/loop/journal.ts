@@ -7,7 +7,7 @@ import {
   startEntry,
   stateEntry,
   stepEntry,
-} from "../../core/machine/recording.ts";
+} from "../../core/machine/observers/recording.ts";
 import type { AgentState } from "../../core/machine/state.ts";
 import type { Journal } from "../../ports/journal.ts";
 

@@ -1,6 +1,8 @@
 /** Writes that a failover has lost or could lose, as the status tells them. */
+
 import type { AgentState } from "../../core/machine/state.ts";
 import type { LossView, WritesAside } from "../../core/model/database/loss.ts";
+import { hostOf } from "../../core/model/hosts.ts";
 import type { MemberName, StoreName } from "../../core/model/id.ts";
 import { describeNames, describeSpan } from "../../core/model/primitives/describe.ts";
 import type { LeaseRecord, MemberReport } from "../../core/model/record.ts";
@@ -22,8 +24,8 @@ export function lossesOf(
   );
   // What lives and follows has no history of its own, and a claim may still be given up.
   const gone = members.filter(
-    ({ name, region }) =>
-      name !== lease?.holder && !(reports.get(name)?.state === "standby" && wasHeard(state, region)),
+    ({ name, ...place }) =>
+      name !== lease?.holder && !(reports.get(name)?.state === "standby" && wasHeard(state, hostOf(place))),
   );
   const isBegun = lease?.lossAt !== undefined && (lease.phase !== "claimed" || lease.lossAt < lease.epoch);
   const away = isBegun ? lossesAway(dataStore, gone, reports, lease) : [];

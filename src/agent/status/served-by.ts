@@ -4,7 +4,8 @@ import { drainedRegions } from "../../core/machine/drains.ts";
 import type { AgentState, DataStoreState, SeenAgent } from "../../core/machine/state.ts";
 import type { Timing } from "../../core/machine/timing.ts";
 import { writersOf } from "../../core/model/database/active-active.ts";
-import type { RegionName } from "../../core/model/id.ts";
+import { hostOf, hostOfCopy } from "../../core/model/hosts.ts";
+import type { HostName, MemberName } from "../../core/model/id.ts";
 import { describeNames, describeSize, describeSpan } from "../../core/model/primitives/describe.ts";
 import { compareCandidates, copiesNeeded, hasMuchToReplay, isAvoided } from "../../core/model/promotion.ts";
 import { lacksGate, lacksGateText, unloggedKey } from "../../core/model/remark.ts";
@@ -15,9 +16,10 @@ import {
   type MemberView,
   type TakeoverView,
 } from "../../core/model/status.ts";
+import { hasNeighbours } from "../../core/model/survival.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
-import { regionOf, whyNotPermitted } from "../../core/model/topology.ts";
-import { majorityOf, votersOn } from "../../core/model/voters.ts";
+import { whyNotPermitted } from "../../core/model/topology.ts";
+import { countVotes, majorityOf, votersOn } from "../../core/model/voters.ts";
 import { reportOf } from "./streaming.ts";
 
 export function servedBy(state: AgentState, store: DataStoreView, now: InstantMs): string {
@@ -27,7 +29,7 @@ export function servedBy(state: AgentState, store: DataStoreView, now: InstantMs
     return `writes to ${store.name} are NOT served by ${region} (${member}, epoch ${store.epoch}): ${store.holding || store.stalled}`;
   const flow = store.stalled ? "may wait in" : store.frozen ? "are held by" : "are served by";
   const why = store.stalled ? `: ${store.stalled}` : "";
-  return `writes to ${store.name} ${flow} ${region} (${member}, epoch ${store.epoch})${why}; if it fails now, ${store.takeover.text}`;
+  return `writes to ${store.name} ${flow} ${region} (${member}, epoch ${store.epoch})${why}; if ${store.survival ? "the region" : "it"} fails now, ${store.takeover.text}`;
 }
 
 /** How long this agent has had no sign of a quorum of the control store; null: it has. A member that is cut off goes on answering. */
@@ -45,8 +47,8 @@ function unserved(state: AgentState, store: DataStoreView, now: InstantMs): stri
   if (!state.storeLoaded)
     return `this agent does not know whether writes to ${store.name} are served: it has just started and has not read the control store yet; ${askAnother}`;
   // ADOPT-5
-  const copies = store.members.flatMap(({ name, region }) => {
-    const report = state.agents[region]?.record.members[name];
+  const copies = store.members.flatMap(({ name }) => {
+    const report = reportOf(state, dataStore, name);
     return report?.follows ? [{ name, adoptable: report.adoptable, address: report.follows.address }] : [];
   });
   const heir = copies.find(({ adoptable }) => adoptable);
@@ -56,9 +58,7 @@ function unserved(state: AgentState, store: DataStoreView, now: InstantMs): stri
   if (copy && store.phase !== "committed")
     return `writes to ${store.name} are served by ${copy.address}, which Holdfast does not run; "holdfast adopt ${store.name} --finish" hands them over`;
   // ADOPT-2
-  const found = store.members.find(
-    ({ name, region }) => state.agents[region]?.record.members[name]?.adoptable === true,
-  );
+  const found = store.members.find(({ name }) => reportOf(state, dataStore, name)?.adoptable === true);
   if (found && store.phase !== "committed" && store.phase !== "claimed")
     return `writes to ${store.name} are served by the cluster of ${found.name}, which Holdfast does not run yet${store.holding && `; ${store.holding}`}`;
   if (lease?.record.phase === "released")
@@ -70,26 +70,27 @@ function unserved(state: AgentState, store: DataStoreView, now: InstantMs): stri
   const unheardMs = storeLostFor(state, now);
   if (unheardMs !== null)
     return `this agent does not know whether writes to ${store.name} are served: it has lost the control store for ${describeSpan(unheardMs)}; ${askAnother}`;
-  const leader = state.agents[regionOf(dataStore, lease.record.holder) ?? ""];
+  const leader = state.agents[hostOfCopy(dataStore, lease.record.holder) ?? ""];
   const silent = `${store.holder} (epoch ${store.epoch}) has been silent for ${atLeast(leader)}${describeSpan(now - lease.seenAt)}`;
   return `writes to ${store.name} are NOT served: ${silent}; ${store.holding || "its lease has expired, and another member may take over"}`;
 }
 
-/** What happens if the region of the primary fails now. `gone`: regions to count on no longer. */
+/** What happens if the hosts `lost`, which include that of the primary, fail now. `gone`: hosts to count on no longer. */
 export function takeoverOf(
   state: AgentState,
   store: DataStoreView,
   now: InstantMs,
-  gone: readonly RegionName[],
+  gone: readonly HostName[],
+  lost: readonly HostName[],
 ): TakeoverView {
   const { shared } = state.topology.dataStores.find(({ name }) => name === store.name) ?? {};
-  if (!shared) return standbyTakeoverOf(state, store, now, gone);
-  const ofStandby = 1 < store.members.length ? standbyTakeoverOf(state, store, now, gone) : null;
+  if (!shared) return standbyTakeoverOf(state, store, now, gone, lost);
+  const ofStandby = 1 < store.members.length ? standbyTakeoverOf(state, store, now, gone, lost) : null;
   if (ofStandby?.needs === "nothing") return ofStandby;
   const regions = writersOf(shared.members)
+    .filter((one) => wasHeard(state, hostOf(one)) && !gone.includes(hostOf(one)))
     .map(({ region }) => region)
-    .filter((region) => region !== store.members[0]?.region && region !== store.primary?.region)
-    .filter((region) => wasHeard(state, region) && !gone.includes(region));
+    .filter((region) => region !== store.members[0]?.region && region !== store.primary?.region);
   if (regions[0] === undefined) return ofStandby ?? none(`no other region takes writes to ${shared.of}`);
   const text = `${describeNames(regions)} ${regions.length === 1 ? "goes" : "go"} on taking writes to ${shared.of}`;
   return { region: regions[0], needs: "nothing", text: ofStandby ? `${text}; ${ofStandby.text}` : text };
@@ -101,7 +102,8 @@ function standbyTakeoverOf(
   state: AgentState,
   store: DataStoreView,
   now: InstantMs,
-  gone: readonly RegionName[],
+  gone: readonly HostName[],
+  lost: readonly HostName[],
 ): TakeoverView {
   const unheardMs = storeLostFor(state, now);
   if (unheardMs !== null)
@@ -111,23 +113,42 @@ function standbyTakeoverOf(
   const { mode, regions } = state.topology;
   const { dataStore, lease } = state.dataStores[store.name] as DataStoreState;
   const voters = votersOn(lease?.record ?? {}, state.topology);
-  const isHeard = (name: RegionName) =>
-    name === state.self || (wasHeard(state, name) && !gone.includes(name));
-  const votes = voters.filter((name) => name !== store.primary?.region && isHeard(name)).length;
+  const isHeard = (name: HostName) => name === state.self || (wasHeard(state, name) && !gone.includes(name));
+  const votes = countVotes(voters, (name) => !lost.includes(name) && isHeard(name));
   const quorum = majorityOf(voters);
-  const awaited = voters.filter(
-    (name) => !isHeard(name) && !gone.includes(name) && isAwaited(state, name, now),
-  );
+  const awaited = voters
+    .flat()
+    .filter((name) => !isHeard(name) && !gone.includes(name) && isAwaited(state, name, now));
   if (awaited.length > 0)
     return none(
       `it is not known yet who takes over: the agent of ${state.self} has just started, and has not heard ${describeNames(awaited)}`,
     );
-  const isAsynchronous = dataStore.replication === "asynchronous";
-  const { acknowledgements, standbys } = store.durable;
+  const { acknowledgements } = store.durable;
+  const { rpo, followers = [] } = lease?.record.durable ?? {};
+  const isLeft = (name: MemberName) => !lost.includes(hostOfCopy(dataStore, name) ?? "");
+  const following = store.members.filter(
+    (one) =>
+      one.streaming &&
+      isLeft(one.name) &&
+      isHeard(hostOf(one)) &&
+      followers.some(({ member }) => member === one.name),
+  );
+  const isProvable =
+    0 < acknowledgements && copiesNeeded(store.durable) <= store.durable.standbys.filter(isLeft).length;
+  if (dataStore.survive && !isProvable && !rpo)
+    return none("no member can take over without an operator: no other region follows within the RPO");
+  // SURVIVE-4
+  const isByRpo = rpo !== undefined && !isProvable;
+  const isAsynchronous = dataStore.replication === "asynchronous" || isByRpo;
+  const standbys = [...store.durable.standbys, ...(isByRpo ? followers.map(({ member }) => member) : [])];
+  if (0 < acknowledgements && !isProvable && !isAsynchronous)
+    return none(
+      `no member can take over without an operator: commits wait for ${describeNames(standbys.filter((name) => !isLeft(name)))}, which would be lost too`,
+    );
   const { walCopy } = store;
   const streaming = copiesOf(store).filter(
     (one) =>
-      one.name !== store.primary?.member &&
+      isLeft(one.name) &&
       standbys.includes(one.name) &&
       // While commits wait for them, they miss none that was acknowledged. One that says that it streams, and does not, may be dead.
       (one.streaming ||
@@ -137,17 +158,14 @@ function standbyTakeoverOf(
           reportOf(state, dataStore, one.name)?.streaming === false)),
   );
   // A copy goes on streaming while its agent is stopped, but is neither sealed nor promoted.
-  const tended = streaming.filter(({ region }) => isHeard(region));
+  const tended = streaming.filter((one) => isHeard(hostOf(one)));
   const needed = isAsynchronous ? 1 : copiesNeeded(store.durable);
-  const isFull = ({ name, region }: MemberView) => state.agents[region]?.record.members[name]?.full === true;
-  const whole = tended.filter((one) => !one.damaged && !isFull(one) && !lacksGate(one));
+  const isFull = ({ name }: MemberView) => reportOf(state, dataStore, name)?.full === true;
+  const whole = [...tended, ...following].filter((one) => !one.damaged && !isFull(one) && !lacksGate(one));
   // No person can order a failover for which votes are missing, nor one to the copy of the WAL.
   const isAlone =
     walCopy !== undefined &&
-    store.members.every(
-      ({ name, region, state: its }) =>
-        name === store.primary?.member || !isHeard(region) || its === "stopped",
-    );
+    store.members.every((one) => !isLeft(one.name) || !isHeard(hostOf(one)) || one.state === "stopped");
   const nobody =
     votes < quorum || isAlone ? "no member can take over" : "no member can take over without an operator";
   if (standbys.length === 0 && isAsynchronous)
@@ -159,7 +177,7 @@ function standbyTakeoverOf(
       `${nobody}: ${streaming.length} of ${standbys.length} ${walCopy ? "copies" : "standbys"} that commits may wait for are streaming, and it takes ${needed} to show that no write is lost`,
     );
   if (tended.length < needed) {
-    const silent = streaming.filter((one) => !tended.includes(one)).map(({ region }) => region);
+    const silent = streaming.filter((one) => !tended.includes(one)).map(hostOf);
     return none(
       `${nobody}: ${describeNames(silent)} ${silent.length === 1 ? "has a copy, but its agent is silent" : "have copies, but their agents are silent"}`,
     );
@@ -170,7 +188,9 @@ function standbyTakeoverOf(
     replayBytes: replayLagBytes,
     // WAL positions are known only after the failure.
     position: 0,
-    storeMs: state.agents[region]?.record.storeMs ?? 0,
+    isRemote: region !== store.primary?.region,
+    mayLose: isAsynchronous,
+    storeMs: state.agents[hostOfCopy(dataStore, name) ?? ""]?.record.storeMs ?? 0,
   });
   const refused = whole.map(({ name }) => whyNotPermitted(dataStore, regions, name));
   const [heir] = whole
@@ -178,10 +198,10 @@ function standbyTakeoverOf(
     .toSorted((a, b) => compareCandidates(candidate(a), candidate(b)));
   const shutOff = tended.find(lacksGate);
   if (!heir && shutOff) return none(`no member can serve clients: ${lacksGateText(shutOff.name)}`);
-  const away = store.members.filter(({ name }) => name !== store.primary?.member && !standbys.includes(name));
+  const away = store.members.filter(({ name }) => isLeft(name) && !standbys.includes(name));
   if (!heir && away.length > 0 && whole.some(({ name }) => name === walCopy?.name)) {
-    const returns = away.map(({ name, region }) =>
-      isHeard(region) ? `${name} has caught up` : `${region} is back`,
+    const returns = away.map((one) =>
+      isHeard(hostOf(one)) ? `${one.name} has caught up` : `${hostOf(one)} is back`,
     );
     return none(
       `no member can take over until ${returns.join(" or ")}; ${walCopy?.name} in ${walCopy?.region} gets each commit before it is acknowledged`,
@@ -195,27 +215,32 @@ function standbyTakeoverOf(
   if (votes < quorum)
     return none(`no member can take over: only ${votes} of the other regions can vote, ${quorum} are needed`);
   // The decision compares positions, so a published standby competes whether or not it was last reported as streaming.
-  const alternatives = store.members
+  const rivals = store.members
     .filter(({ name, damaged }) => standbys.includes(name) && !damaged)
     .filter(({ name }) => whyNotPermitted(dataStore, regions, name) === "")
-    .map((member) => member.region)
-    .filter((name) => name !== region && name !== store.primary?.region && isHeard(name));
+    .filter((one) => one.region !== region && isLeft(one.name) && isHeard(hostOf(one)));
+  const alternatives = [...new Set(rivals.map((one) => one.region))];
+  const who = region === store.primary?.region ? heir.name : region;
+  const outcome = {
+    region,
+    alternatives,
+    ...(hasNeighbours(dataStore) && { member: heir.name, lossMaxMs: isAsynchronous ? dataStore.rpoMs : 0 }),
+  };
   const rival = alternatives.length === 1 ? alternatives[0] : "another region";
   const other = alternatives.length === 0 ? "" : `; ${rival} instead, if it is ahead`;
   if (mode !== "auto") {
-    const text = `${region} takes over once an operator approves it (mode ${mode}${other}): holdfast approve ${store.name}`;
-    return { region, alternatives, needs: "approval", text };
+    const text = `${who} takes over once an operator approves it (mode ${mode}${other}): holdfast approve ${store.name}`;
+    return { ...outcome, needs: "approval", text };
   }
-  const { early = [], remarks = [] } =
-    state.agents[store.primary?.region ?? ""]?.record.members[store.primary?.member ?? ""] ?? {};
+  const { early = [], remarks = [] } = reportOf(state, dataStore, store.primary?.member ?? "") ?? {};
   const since = store.losses?.length ? " since the failover that may have lost some" : "";
   const loss = isAsynchronous
     ? `, and loses at most the writes of the last ${describeSpan(dataStore.rpoMs)}`
     : early.length > 0
       ? `, and loses the latest commits of ${describeNames(early.map(({ who }) => who))}, which wait for no standby`
       : ` (${streaming.map(({ name }) => name).join(" and ")} ${streaming.length === 1 ? "holds" : "together hold"} every acknowledged write${since}${remarks.some(({ key }) => key === unloggedKey) ? " but those to unlogged tables" : ""})`;
-  const text = `${region} takes over${loss}${replayText(heir)}${other}`;
-  return { region, alternatives, needs: "nothing", text };
+  const text = `${who} takes over${loss}${replayText(heir)}${other}`;
+  return { ...outcome, needs: "nothing", text };
 }
 
 /** What delays the promotion; empty if that takes only milliseconds. */
@@ -232,19 +257,19 @@ function replayText(heir: MemberView): string {
 const lateMinMs: SpanMs = 1000;
 
 /**
- * When another region's agent was last heard, if it should have been since: a sentence. Empty: what it said is of now. `isFollowed`: copies
+ * When another host's agent was last heard, if it should have been since: a sentence. Empty: what it said is of now. `isFollowed`: copies
  * still hear its primary.
  */
 export function lastHeard(
   { agents, self, timing: { beatMs } }: AgentState,
-  region: RegionName,
+  host: HostName,
   now: InstantMs,
   isFollowed = true,
 ): string {
-  const unheardMs = region === self ? 0 : now - (agents[region]?.seenAt ?? now);
+  const unheardMs = host === self ? 0 : now - (agents[host]?.seenAt ?? now);
   if (unheardMs <= (isFollowed ? Math.max(lateMinMs, 2 * beatMs) : 1.5 * beatMs)) return "";
   // Whole seconds: the status is sent again whenever a sentence changes.
-  return `last heard ${atLeast(agents[region])}${describeSpan(Math.ceil(unheardMs / 1000) * 1000)} ago`;
+  return `last heard ${atLeast(agents[host])}${describeSpan(Math.ceil(unheardMs / 1000) * 1000)} ago`;
 }
 
 /** An agent that has just started does not know how old the last word of another one is. */
@@ -252,15 +277,15 @@ function atLeast(seen: SeenAgent | undefined): string {
   return seen && !isKnownAlive(seen) ? "at least " : "";
 }
 
-/** Whether the region's agent was alive when the control store last answered. */
-export function wasHeard({ agents, storeSeenAt, timing }: AgentState, region: RegionName): boolean {
-  const seen = agents[region];
+/** Whether the host's agent was alive when the control store last answered. */
+export function wasHeard({ agents, storeSeenAt, timing }: AgentState, host: HostName): boolean {
+  const seen = agents[host];
   return seen !== undefined && storeSeenAt - seen.seenAt <= silentAfterMs(seen, timing);
 }
 
 /** Whether this agent has run too briefly to call that of a region silent. */
-function isAwaited({ agents, startedAt, timing }: AgentState, region: RegionName, now: InstantMs): boolean {
-  const seen = agents[region];
+function isAwaited({ agents, startedAt, timing }: AgentState, host: HostName, now: InstantMs): boolean {
+  const seen = agents[host];
   return seen !== undefined && !isKnownAlive(seen) && now - startedAt < timing.silentMs;
 }
 

@@ -1,14 +1,16 @@
 /** What the status says about storage and commits: the measurements, the comparison, and what the primary's agent does. */
+
 import type { AgentState } from "../../core/machine/state.ts";
 import { stallIn } from "../../core/machine/storage.ts";
 import type { CommitWait } from "../../core/model/database/storage.ts";
+import { hostOfCopy } from "../../core/model/hosts.ts";
 import type { MemberName } from "../../core/model/id.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import type { LeaseRecord, MemberReport } from "../../core/model/record.ts";
 import type { Remark } from "../../core/model/remark.ts";
 import type { DataStoreView } from "../../core/model/status.ts";
 import type { SpanMs } from "../../core/model/time.ts";
-import { type DataStore, regionOf } from "../../core/model/topology.ts";
+import type { DataStore } from "../../core/model/topology.ts";
 
 type Reports = ReadonlyMap<MemberName, MemberReport | undefined>;
 
@@ -45,7 +47,7 @@ export function storageHolding(
   reports: Reports,
 ): Partial<Pick<DataStoreView, "holding" | "asks">> {
   const { condition = "ok" } = reports.get(holder)?.storage ?? {};
-  const record = agents[regionOf(dataStore, holder) ?? ""]?.record;
+  const record = agents[hostOfCopy(dataStore, holder) ?? ""]?.record;
   const holding = record?.holding[dataStore.name];
   if (condition === "ok" || !holding) return {};
   const asks = record?.asks?.[dataStore.name];

@@ -1,8 +1,10 @@
 /** Who streams from whom. A standby and its primary both tell it, and one of them may have died since its last word. */
+
 import type { AgentState } from "../../core/machine/state.ts";
+import { hostOfCopy } from "../../core/model/hosts.ts";
 import type { MemberName } from "../../core/model/id.ts";
 import type { MemberReport } from "../../core/model/record.ts";
-import { copiesIn, type DataStore } from "../../core/model/topology.ts";
+import type { DataStore } from "../../core/model/topology.ts";
 
 /** True: both say so. */
 export function isStreaming(
@@ -20,6 +22,5 @@ export function reportOf(
   dataStore: DataStore,
   name: MemberName,
 ): MemberReport | undefined {
-  const region = copiesIn(dataStore).find((copy) => copy.name === name)?.region ?? "";
-  return agents[region]?.record.members[name];
+  return agents[hostOfCopy(dataStore, name) ?? ""]?.record.members[name];
 }

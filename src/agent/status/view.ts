@@ -1,51 +1,36 @@
 /** The status of an agent, for people and scripts. */
+
 import { expiresAt, inForce, isExpired } from "../../core/lease/lease.ts";
 import { ownReport } from "../../core/machine/reports.ts";
-import { shownSights } from "../../core/machine/sights.ts";
 import type { AgentState, DataStoreState } from "../../core/machine/state.ts";
-import { urlOf } from "../../core/model/address.ts";
 import type { Lsn } from "../../core/model/database/lsn.ts";
-import { awaitsOf, versionsOf } from "../../core/model/formats.ts";
-import type { MemberName, RegionName } from "../../core/model/id.ts";
+import { hostOf, hostOfCopy, placeOf, regionOfHost } from "../../core/model/hosts.ts";
+import type { HostName, MemberName } from "../../core/model/id.ts";
 import { needsFor } from "../../core/model/needed.ts";
 import type { LeaseRecord, MemberReport } from "../../core/model/record.ts";
 import { fieldsOf, lacksGate, lacksGateText, type Remark } from "../../core/model/remark.ts";
 import {
   type DataStoreView,
+  hostViews,
   isFullText,
   type MemberView,
-  type RegionView,
   type StatusView,
 } from "../../core/model/status.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
-import {
-  copiesIn,
-  type DataStore,
-  type Member,
-  type Region,
-  regionOf,
-  type WalCopy,
-} from "../../core/model/topology.ts";
-import { firstVersion, version } from "../../core/model/version.ts";
-import { hasAgent } from "../../core/model/voters.ts";
+import { copiesIn, type DataStore, type Member, type WalCopy } from "../../core/model/topology.ts";
+import { version } from "../../core/model/version.ts";
+import { votersOf } from "../../core/model/voters.ts";
 import { failsEverywhere } from "../../core/review/conditions/services.ts";
 import type { AgentParts } from "../parts.ts";
-import { viewDrains, waitsFor } from "./drains-view.ts";
+import { waitsFor } from "./drains-view.ts";
 import { earlyText, lossesOf } from "./loss-view.ts";
+import { viewRegion } from "./region-view.ts";
 import { remarksOn } from "./remarks.ts";
-import {
-  isKnownAlive,
-  lastHeard,
-  servedBy,
-  silentAfterMs,
-  storeLostFor,
-  takeoverOf,
-  wasHeard,
-} from "./served-by.ts";
+import { isKnownAlive, lastHeard, servedBy, storeLostFor, wasHeard } from "./served-by.ts";
 import { viewServices } from "./service-view.ts";
 import { storageHolding, storageRemarks, waitingCommits } from "./storage-view.ts";
-import { withStoreLeft } from "./store-majority.ts";
 import { isStreaming, reportOf } from "./streaming.ts";
+import { viewSurvival } from "./survival-view.ts";
 
 /** With the links between regions, which the machine does not know of. */
 export function shownStatus(
@@ -62,16 +47,16 @@ export function shownStatus(
   const seen = links?.() ?? [];
   const now = clock.now();
   const goneMs = goneAfterMs(state);
-  const isUnheard = (name: RegionName) =>
+  const isUnheard = (name: HostName) =>
     name !== state.self &&
     storeLostFor(state, now) === null &&
     goneMs < now - (state.agents[name]?.seenAt ?? now) &&
     goneMs < (silence?.(name) ?? Number.POSITIVE_INFINITY);
-  const unheard = state.topology.regions.map(({ name }) => name).filter(isUnheard);
+  const unheard = votersOf(state.topology).filter(isUnheard);
   // An agent that stops in order may be back soon, so it wakes nobody yet. But no promise counts on it.
   const gone = unheard.filter((name) => typeof silence?.(name) === "number");
   const silentStoreMembers = store.silentMembers?.() ?? [];
-  const view = viewStatus(state, now, unheard, silentStoreMembers, isSettled);
+  const view = viewStatus(state, now, unheard, silentStoreMembers, isSettled, gone);
   const clientCertificates = Object.entries(state.neighbours ?? {}).flatMap(([name, { certificates = {} }]) =>
     Object.entries(certificates).map(([file, endsAt]) => ({
       edge: name.replace(/^edge /, ""),
@@ -83,7 +68,6 @@ export function shownStatus(
     ...view,
     ...(clientCertificates.length > 0 && { clientCertificates }),
     ...(silentStoreMembers.length > 0 && { silentStoreMembers }),
-    regions: view.regions.map((one) => (gone.includes(one.name) ? { ...one, isGone: true } : one)),
     ...(seen.length > 0 && { links: seen }),
     ...(inForce && { inForce: inForce() }),
   };
@@ -97,26 +81,22 @@ function goneAfterMs({ timing: { beatMs } }: AgentState): SpanMs {
   return Math.max(2500, 2.5 * beatMs);
 }
 
-/** `gone`: regions on which no takeover counts, although the lease still waits for them. */
+/** `gone`: hosts on which no takeover counts, although the lease still waits for them. `vanished`: those that did not stop in order. */
 export function viewStatus(
   state: AgentState,
   now: InstantMs,
-  gone: readonly RegionName[] = [],
+  gone: readonly HostName[] = [],
   silentStoreMembers: readonly string[] = [],
   isSettled: (loss: string) => boolean = () => false,
+  vanished: readonly HostName[] = [],
 ): StatusView {
   const { topology, routing, self, storeRefusal } = state;
   const dataStores = topology.dataStores.map(({ name }): DataStoreView => {
     const seen = viewStore(state, state.dataStores[name] as DataStoreState, now);
     const store = seen.losses ? { ...seen, losses: seen.losses.filter(({ id }) => !isSettled(id)) } : seen;
-    if (store.primary === null) return store;
-    const takeover = takeoverOf(state, store, now, gone);
-    return {
-      ...store,
-      takeover: withStoreLeft(takeover, topology, store.primary.region, silentStoreMembers),
-    };
+    return { ...store, ...viewSurvival(state, store, now, gone, silentStoreMembers) };
   });
-  const seen = topology.regions.map((region) => viewRegion(state, region, now));
+  const seen = topology.regions.map((region) => viewRegion(state, region, now, vanished));
   const regions = seen.map((region) => ({
     ...region,
     needed: needsFor({ dataStores, regions: seen }, region.name).map(({ because }) => because),
@@ -128,7 +108,7 @@ export function viewStatus(
     topology: topology.name,
     mode: topology.mode,
     profile: topology.profile.name,
-    region: self,
+    ...placeOf({ region: regionOfHost(topology, self), hostName: self }),
     ...(storeLostFor(state, now) !== null && { isStoreLost: true, ...(storeRefusal && { storeRefusal }) }),
     storeSeenMsAgo: Number.isFinite(state.storeSeenAt) ? Math.max(0, now - state.storeSeenAt) : null,
     servedBy: [
@@ -148,7 +128,9 @@ export function viewStatus(
           ...(routing.signed.table.drains && { drains: routing.signed.table.drains }),
           waitsFor: waitsFor(
             state,
-            regions.filter(({ agentAlive }) => agentAlive).map(({ name }) => name),
+            hostViews({ regions })
+              .filter(({ agentAlive }) => agentAlive)
+              .map(({ name }) => name),
           ),
         }
       : null,
@@ -162,10 +144,10 @@ export function viewStatus(
 function fittedText(
   { agents, topology: { profile } }: AgentState,
   record: LeaseRecord,
-  region = "",
+  host = "",
 ): Pick<DataStoreView, "fitted"> {
   if (profile.name !== "fitted") return {};
-  const because = agents[region]?.record.fit ?? `the agent of ${region} has not said why`;
+  const because = agents[host]?.record.fit ?? `the agent of ${host} has not said why`;
   return { fitted: { leaseMs: Math.round(inForce(record, profile).leaseMs), because } };
 }
 
@@ -181,11 +163,11 @@ const namedMax = 3;
 function reportFrom(
   state: AgentState,
   known: DataStoreState,
-  { name, region }: Member,
+  { name, ...place }: Member,
   now: InstantMs,
 ): MemberReport | undefined {
   const isOwn = name === known.member && storeLostFor(state, now) !== null;
-  return (isOwn && ownReport({ ...known })) || state.agents[region]?.record.members[name];
+  return (isOwn && ownReport({ ...known })) || state.agents[hostOf(place)]?.record.members[name];
 }
 
 function viewStore(state: AgentState, known: DataStoreState, now: InstantMs): DataStoreView {
@@ -205,13 +187,19 @@ function viewStore(state: AgentState, known: DataStoreState, now: InstantMs): Da
     ...(dataStore.shared && { partOf: dataStore.shared.of }),
     epoch: record?.epoch ?? 0,
     phase: record?.phase ?? "none",
-    primary: leads === null ? null : { member: leads, region: regionOf(dataStore, leads) ?? "" },
+    primary:
+      leads === null
+        ? null
+        : {
+            member: leads,
+            ...placeOf(dataStore.members.find(({ name }) => name === leads) ?? { region: "" }),
+          },
     holder: record && record.phase !== "vacant" ? record.holder : null,
     leaseLeftMs:
       lease && lease.record.phase !== "vacant"
         ? Math.max(0, expiresAt(lease, state.topology.profile) - now)
         : null,
-    ...(record && leads !== null && fittedText(state, record, regionOf(dataStore, leads))),
+    ...(record && leads !== null && fittedText(state, record, hostOfCopy(dataStore, leads))),
     ...(lease && leads === null && { unledMs: now - lease.seenAt }),
     frozen: tenure !== null && tenure.frozen !== "",
     ...(record && leads !== null && stalledText(state, dataStore, record, reports, now)),
@@ -222,16 +210,16 @@ function viewStore(state: AgentState, known: DataStoreState, now: InstantMs): Da
     },
     members: dataStore.members.map((member): MemberView => {
       const report = reports.get(member.name);
-      const isHeard = state.agents[member.region] !== undefined;
+      const isHeard = state.agents[hostOf(member)] !== undefined;
       const facts = { dataStore, member, report, isHeard, reports, leader, head, lease: record };
       const remarks = [
-        ...unheardRemark(state, member.region, now),
+        ...unheardRemark(state, hostOf(member), now),
         ...storageRemarks(member.name, reports, record),
         ...remarksOn(facts),
       ];
       return {
         name: member.name,
-        region: member.region,
+        ...placeOf(member),
         state: report?.state ?? "unknown",
         role: report?.state === "primary" ? "primary" : report?.state === "standby" ? "standby" : "none",
         lagBytes: report?.follows
@@ -269,30 +257,31 @@ function viewStore(state: AgentState, known: DataStoreState, now: InstantMs): Da
   };
 }
 
-function unheardRemark(state: AgentState, region: RegionName, now: InstantMs): readonly Remark[] {
-  const text = lastHeard(state, region, now);
+function unheardRemark(state: AgentState, host: HostName, now: InstantMs): readonly Remark[] {
+  const text = lastHeard(state, host, now);
   return text === "" ? [] : [{ key: "unheard", urgency: null, text }];
 }
 
 function viewWalCopy(
   state: AgentState,
   dataStore: DataStore,
-  { name, region }: WalCopy,
+  { name, ...place }: WalCopy,
   holder: MemberName | undefined,
   head: Lsn,
   now: InstantMs,
 ): MemberView {
-  const report = state.agents[region]?.record.members[name];
+  const host = hostOf(place);
+  const report = state.agents[host]?.record.members[name];
   // The primary may have seen it flush more than its agent said last.
   const { flushed = 0 } =
     state.dataStores[dataStore.name]?.lease?.record.durable.standbys.find(({ member }) => member === name) ??
     {};
   return {
-    ...{ name, region, state: report?.state ?? "unknown", role: "none" },
-    remarks: unheardRemark(state, region, now),
+    ...{ name, ...placeOf(place), state: report?.state ?? "unknown", role: "none" },
+    remarks: unheardRemark(state, host, now),
     ...{ position: report?.position ?? 0, epoch: report?.epoch ?? 0, sealed: report?.seal != null },
     lagBytes: report ? Math.max(0, head - Math.max(report.position, flushed)) : null,
-    streaming: isStreaming(state, dataStore, holder, name) && wasHeard(state, region),
+    streaming: isStreaming(state, dataStore, holder, name) && wasHeard(state, host),
     freePercent: report?.freePercent ?? null,
     ...(report?.because && { because: report.because }),
     ...(report?.isFailing && { isFailing: true }),
@@ -315,7 +304,7 @@ function stalledText(
   const leader = members.find(({ name }) => name === holder);
   if (reportOf(state, dataStore, holder)?.full) return { stalled: isFullText(holder) };
   if (lacksGate(reportOf(state, dataStore, holder))) return { stalled: lacksGateText(holder) };
-  const seen = state.agents[leader?.region ?? state.self];
+  const seen = state.agents[leader ? hostOf(leader) : state.self];
   if (seen && seen.record.region !== state.self && !isKnownAlive(seen))
     return { stalled: `the agent of ${state.self} has just started, and has not heard ${holder} yet` };
   // Without the store nobody is heard, and the primary goes on by the promises of the others (LEASE-6).
@@ -323,18 +312,19 @@ function stalledText(
   const isFollowed = members.some(
     (member) => member !== leader && reportOf(state, dataStore, member.name)?.streaming,
   );
-  const heard = leader && !isStoreLost ? lastHeard(state, leader.region, now, isFollowed) : "";
+  const heard = leader && !isStoreLost ? lastHeard(state, hostOf(leader), now, isFollowed) : "";
   if (heard) return { stalled: `${holder} was ${heard}` };
   // Without the store the last report of another region may be long outdated.
-  const measured = isStoreLost && leader?.region !== state.self ? null : waitingCommits(lease, reports);
+  const measured =
+    isStoreLost && hostOfCopy(dataStore, holder) !== state.self ? null : waitingCommits(lease, reports);
   if (measured && measured.commitWait.on !== "standbys") return measured;
   if (replication === "asynchronous") return {};
-  const isThere = (region: RegionName) =>
-    region === state.self || (wasHeard(state, region) && (isStoreLost || !lastHeard(state, region, now)));
+  const isThere = (host: HostName) =>
+    host === state.self || (wasHeard(state, host) && (isStoreLost || !lastHeard(state, host, now)));
   const names = standbys.map(({ member }) => member);
   const there = copiesIn(dataStore).filter(
-    ({ name, region }) =>
-      names.includes(name) && isThere(region) && isStreaming(state, dataStore, holder, name),
+    ({ name, ...place }) =>
+      names.includes(name) && isThere(hostOf(place)) && isStreaming(state, dataStore, holder, name),
   ).length;
   if (acknowledgements <= there) return measured ?? {};
   return {
@@ -356,9 +346,8 @@ function heldBy(
   const hasMember = member !== null && member !== dataStore.walCopy?.name;
   const mine = { holding: own, ...(asked && asked.because === own && { asks: asked.ask }) };
   if (isLed || claim !== "" || mine.asks || (hasMember && local.sight?.state === "standby")) return mine;
-  const others = dataStore.members.flatMap(({ region }) => {
-    const record =
-      region !== state.self && wasHeard(state, region) ? state.agents[region]?.record : undefined;
+  const others = dataStore.members.map(hostOf).flatMap((host) => {
+    const record = host !== state.self && wasHeard(state, host) ? state.agents[host]?.record : undefined;
     const why = record?.holding[dataStore.name];
     const asks = record?.asks?.[dataStore.name];
     return why ? [{ holding: why, ...(asks && { asks }) }] : [];
@@ -381,55 +370,16 @@ function passwordsText(
   { members, walCopy }: DataStore,
   reports: ReadonlyMap<MemberName, MemberReport | undefined>,
 ): Pick<DataStoreView, "passwords"> {
-  const groups = new Map<string, RegionName[]>();
-  for (const { name, region } of walCopy && wasHeard(state, walCopy.region)
+  const groups = new Map<string, HostName[]>();
+  for (const { name, ...place } of walCopy && wasHeard(state, hostOf(walCopy))
     ? [...members, walCopy]
     : members) {
-    const given = (reports.get(name) ?? state.agents[region]?.record.members[name])?.passwords;
-    if (given !== undefined) groups.set(given, [...(groups.get(given) ?? []), region]);
+    const host = hostOf(place);
+    const given = (reports.get(name) ?? state.agents[host]?.record.members[name])?.passwords;
+    if (given !== undefined) groups.set(given, [...(groups.get(given) ?? []), host]);
   }
   if (groups.size < 2) return {};
   const each = [...groups.values()].map((regions) => regions.join(" and ")).join(", another in ");
   const passwords = `postgres.json differs between regions (one version in ${each}): the old passwords stay valid until all regions have the same file`;
   return { passwords };
-}
-
-function besideOf({ neighbours = {} }: AgentState): Readonly<Record<string, string>> {
-  return versionsOf(neighbours);
-}
-
-/** null: the agent never wrote its record. */
-function versionOf(said: { readonly version?: string | undefined } | undefined): string | null {
-  return said ? (said.version ?? firstVersion) : null;
-}
-
-/** A takeover that waited for this agent has begun by then. */
-const justBackMs = 30_000;
-
-function viewRegion(state: AgentState, region: Region, now: InstantMs): RegionView {
-  const { name } = region;
-  const seen = state.agents[name];
-  const awaits = name === state.self ? awaitsOf(state.neighbours ?? {}) : (seen?.record.awaits ?? {});
-  const { silentPlanes } = name === state.self ? state : (seen?.record ?? {});
-  const beatMsAgo = name === state.self ? 0 : seen ? Math.max(0, now - seen.seenAt) : null;
-  const agentAlive =
-    beatMsAgo === 0 || (seen !== undefined && now - seen.seenAt <= silentAfterMs(seen, state.timing));
-  return {
-    name,
-    state: state.routing.signed?.table.regions[name] ?? "unknown",
-    agentAlive,
-    ...(region.role === "witness" && { isWitness: true }),
-    ...(hasAgent(region) ? { agent: urlOf(region.agent) } : { hasAgent: false }),
-    ...(agentAlive && lastHeard(state, name, now) && { isLate: true }),
-    ...(!agentAlive && storeLostFor(state, now) !== null && wasHeard(state, name) && { isHidden: true }),
-    ...(agentAlive && seen && now - seen.aliveSince < justBackMs && { isJustBack: true }),
-    ...(!agentAlive && seen && !isKnownAlive(seen) && { isAgeUnknown: true }),
-    version: versionOf(name === state.self ? state.speaks : seen?.record),
-    beside: name === state.self ? besideOf(state) : (seen?.record.beside ?? {}),
-    ...(Object.keys(awaits).length > 0 && { awaits }),
-    ...(agentAlive && silentPlanes && { silentPlanes }),
-    beatMsAgo,
-    sees: shownSights(state, name),
-    ...viewDrains(state, name),
-  };
 }

@@ -7,6 +7,7 @@
  * A record of a newer version is read as far as this version understands it (FORMAT-1, FORMAT-2 in `core/model/formats.ts`): unknown fields
  * stay, and unknown words become `unknown`.
  */
+
 import { z } from "zod";
 import type { SharedRecord } from "../../core/machine/event.ts";
 import { recordKeys, splitKey } from "../../core/model/record.ts";
@@ -53,6 +54,8 @@ const leaseRecord = z.looseObject({
     position: whole,
     final: z.boolean(),
     publication: whole.optional(),
+    followers: z.array(publishedCopy).max(100).optional(),
+    rpo: z.looseObject({ position: whole, maxMs: z.number().nonnegative() }).optional(),
   }),
   handover: z.looseObject({ to: z.string().min(1), request: z.string() }).nullable(),
   voters: z.array(z.string()).optional(),
@@ -208,6 +211,7 @@ const requestRecord = z.looseObject({
   kind: word(["switchover", "failback", "approve", "allow-data-loss", "reseed", "restart", "restore"]),
   dataStore: z.string().nullable().default(null),
   toRegion: z.string().nullable().default(null),
+  toMember: z.string().optional(),
   ifEpoch: whole,
   by: z.string(),
   why: z.string().default(""),

@@ -11,7 +11,7 @@ import {
   type Replay,
   type Replayed,
   replayEntry,
-} from "../../core/machine/recording.ts";
+} from "../../core/machine/observers/recording.ts";
 import { version } from "../../core/model/version.ts";
 import { exit, exitWith } from "../exit.ts";
 

@@ -10,48 +10,44 @@
  *     candidate, and takes over if no other copy has the proof.
  * CLAIM-2. A copy takes over only after it has replayed its WAL: with much left, the promotion would take too long. Of two copies
  *     with the same proof, the one with less to replay goes first.
+ * CLAIM-3. Of the copies with every write, those in the region of the last primary go first. Other regions wait a moment for their seals.
  */
+
 import type { Ask } from "../model/ask.ts";
-import type { Epoch, MemberName, RegionName, Revision } from "../model/id.ts";
+import { hostOfCopy } from "../model/hosts.ts";
+import type { Epoch, HostName, MemberName, RegionName, Revision } from "../model/id.ts";
 import { describeSize } from "../model/primitives/describe.ts";
 import { compareCandidates, hasMuchToReplay, isAvoided } from "../model/promotion.ts";
-import type { LeaseRecord, MemberReport } from "../model/record.ts";
+import type { MemberReport } from "../model/record.ts";
+import { publishedCopies } from "../model/survival.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
-import {
-  type DataStore,
-  type PolicyMode,
-  type Region,
-  regionOf,
-  whyNotPermitted,
-} from "../model/topology.ts";
-import { majorityOf } from "../model/voters.ts";
+import { type PolicyMode, regionOf, whyNotPermitted } from "../model/topology.ts";
+import { countVotes, type Electorate, majorityOf } from "../model/voters.ts";
 import { prove, type SealedCopy, sealedCopies, type TakenWal, trustedCopies, withTaken } from "./proof.ts";
+import type { RpoFacts } from "./within-rpo.ts";
+import { proofFor } from "./within-rpo.ts";
 
-export interface ClaimFacts {
-  readonly lease: LeaseRecord;
+export interface ClaimFacts extends RpoFacts {
   readonly revision: Revision;
-  readonly basis: Revision;
-  readonly dataStore: DataStore;
-  readonly regions: readonly Region[];
   readonly mode: PolicyMode;
   /** The member beside this agent. */
   readonly member: MemberName;
-  /** Reports of all members, our own among them, as last published or measured. */
-  readonly reports: ReadonlyMap<MemberName, MemberReport>;
   /** PROOF-8. null: our member has taken over none. */
   readonly taken: TakenWal | null;
-  /** How long the store takes for a write from a region; not there: not known. */
-  readonly storeMs: ReadonlyMap<RegionName, SpanMs>;
-  /** Regions that vote on this lease (VOTER-2). */
-  readonly voters: readonly RegionName[];
+  /** How long the store takes for a write from a host; not there: not known. */
+  readonly storeMs: ReadonlyMap<HostName, SpanMs>;
+  /** Hosts that vote on this lease (VOTER-2). */
+  readonly voters: Electorate;
   /** Those of them whose agents saw the lease expire at `revision`. */
-  readonly votes: ReadonlySet<RegionName>;
-  /** Regions whose agents are silent: their copies cannot take over. */
-  readonly silent: ReadonlySet<RegionName>;
+  readonly votes: ReadonlySet<HostName>;
+  /** Hosts whose agents are silent: their copies cannot take over. */
+  readonly silent: ReadonlySet<HostName>;
   /** Regions that people have drained: of copies of the same worth, theirs take over last. */
   readonly drained: ReadonlySet<RegionName>;
   /** Since when the lease has been over for us. */
   readonly overSince: InstantMs;
+  /** From when a takeover may lose writes within the RPO (SURVIVE-4). */
+  readonly rpoFrom: InstantMs;
   readonly now: InstantMs;
   /** How long the second best waits for the best, and so on. */
   readonly patienceMs: SpanMs;
@@ -91,9 +87,10 @@ export function decideClaim(facts: ClaimFacts): ClaimDecision {
     );
   if (lease.phase !== "vacant") {
     const needed = majorityOf(facts.voters);
-    if (facts.votes.size < needed)
+    const votes = countVotes(facts.voters, (host) => facts.votes.has(host));
+    if (votes < needed)
       return hold(
-        `${facts.votes.size} of ${facts.voters.length} regions voted that the lease of epoch ${lease.epoch} has expired, ${needed} are needed`,
+        `${votes} of ${facts.voters.length} regions voted that the lease of epoch ${lease.epoch} has expired, ${needed} are needed`,
       );
   }
   const forbidden = whyNotPermitted(dataStore, facts.regions, member);
@@ -109,9 +106,8 @@ export function decideClaim(facts: ClaimFacts): ClaimDecision {
   // If no eligible copy is trusted, a person may accept any sealed copy.
   const isEnough = !acceptsLoss || (outdated === "" && trusted.some((copy) => couldLead(facts, copy.member)));
   const copies = isEnough ? trusted : sealedCopies(facts.basis, facts.reports);
-  const asynchronous = dataStore.replication === "asynchronous";
   // What a person takes beyond the trusted ones proves nothing, the last primary's least of all: it may have been put back.
-  const proof = prove(lease, trusted, member, asynchronous);
+  const proof = proofFor(facts, trusted, member);
   const forced = acceptsLoss && copies.some((copy) => copy.member === member);
   if (proof.kind === "unproven" && !forced) {
     const { text, mayAccept } = whatHelps(facts, trusted);
@@ -138,8 +134,14 @@ export function decideClaim(facts: ClaimFacts): ClaimDecision {
   if (replaying) return hold(replaying);
 
   const isAccepted = proof.kind === "unproven" || outdated !== "";
-  const from = facts.overSince + (isAccepted ? facts.patienceMs : 0);
+  const maxMs = proof.kind === "proven" ? proof.lossMaxMs : undefined;
+  const from = maxMs === undefined ? facts.overSince + (isAccepted ? facts.patienceMs : 0) : facts.rpoFrom;
   if (now < from) return hold("waiting for other copies that may have lost less", from);
+
+  const neighbour = named === member ? undefined : unsealedNeighbour(facts, trusted);
+  const sealedBy = facts.overSince + facts.patienceMs;
+  if (neighbour && now < sealedBy)
+    return hold(`${neighbour} in the region of the last primary has the first turn`, sealedBy);
 
   const better = rank(facts, copies, trusted).indexOf(member);
   const turnAt = from + better * facts.patienceMs;
@@ -150,11 +152,27 @@ export function decideClaim(facts: ClaimFacts): ClaimDecision {
   return {
     kind: "claim",
     epoch: highest + 1,
-    loses: isAccepted ? {} : lossBy(facts),
+    loses: isAccepted ? {} : maxMs === undefined ? lossBy(facts) : { maxMs },
     because: isAccepted
       ? `request ${facts.approval?.request} accepts the loss of writes: ${why}`
       : proof.because,
   };
+}
+
+function isRemote({ dataStore, lease }: ClaimFacts, member: MemberName): boolean {
+  return regionOf(dataStore, member) !== regionOf(dataStore, lease.primary?.member ?? "");
+}
+
+/** CLAIM-3. */
+function unsealedNeighbour(facts: ClaimFacts, trusted: readonly SealedCopy[]): MemberName | undefined {
+  if (!isRemote(facts, facts.member)) return undefined;
+  return publishedCopies(facts.lease.durable).find(
+    ({ member }) =>
+      !isRemote(facts, member) &&
+      couldLead(facts, member) &&
+      !facts.overdue.has(hostOfCopy(facts.dataStore, member) ?? "") &&
+      !trusted.some((copy) => copy.member === member),
+  )?.member;
 }
 
 /** What a proven copy may lack all the same: writes that its last primary acknowledged without waiting for it. */
@@ -199,8 +217,8 @@ function whatHelps(
   const known = [...lease.durable.standbys, ...(lease.primary ? [lease.primary] : [])];
   const there = known.flatMap(({ member, incarnation }) => {
     const report = reports.get(member);
-    const region = regionOf(dataStore, member) ?? "";
-    const isThere = report?.incarnation === incarnation && !facts.silent.has(region);
+    const host = hostOfCopy(dataStore, member) ?? "";
+    const isThere = report?.incarnation === incarnation && !facts.silent.has(host);
     // A copy that is sealed and not trusted has nothing more to tell.
     const hasTold = report?.seal?.basis === facts.basis || trusted.some((copy) => copy.member === member);
     const isAwaited = isThere && !hasTold;
@@ -226,15 +244,15 @@ function whatHelps(
   return { text: order, mayAccept: true };
 }
 
-/** Regions whose copy for which commits waited, or whose former primary, cannot be sealed now. */
-function awaitedBy({ lease, dataStore, basis, reports, silent }: ClaimFacts): readonly RegionName[] {
+/** Hosts whose copy for which commits waited, or whose former primary, cannot be sealed now. */
+function awaitedBy({ lease, dataStore, basis, reports, silent }: ClaimFacts): readonly HostName[] {
   const known = [...(lease.primary ? [lease.primary] : []), ...lease.durable.standbys];
-  const regions = known.flatMap(({ member }) => {
-    const region = regionOf(dataStore, member);
-    const isThere = reports.get(member)?.seal?.basis === basis && !silent.has(region ?? "");
-    return region === undefined || isThere ? [] : [region];
+  const hosts = known.flatMap(({ member }) => {
+    const host = hostOfCopy(dataStore, member);
+    const isThere = reports.get(member)?.seal?.basis === basis && !silent.has(host ?? "");
+    return host === undefined || isThere ? [] : [host];
   });
-  return [...new Set(regions)];
+  return [...new Set(hosts)];
 }
 
 function isProvable(facts: ClaimFacts, copies: readonly SealedCopy[]): boolean {
@@ -272,8 +290,8 @@ function whyDamaged(facts: ClaimFacts, name: MemberName): string {
 
 /** Its agent is heard of, and it is there: what was sealed once, and is out of reach since, helps nobody. */
 function couldLead(facts: ClaimFacts, name: MemberName): boolean {
-  const region = regionOf(facts.dataStore, name) ?? "";
-  const isThere = facts.reports.get(name)?.state === "standby" && !facts.silent.has(region);
+  const host = hostOfCopy(facts.dataStore, name) ?? "";
+  const isThere = facts.reports.get(name)?.state === "standby" && !facts.silent.has(host);
   return isThere && whyNotPermitted(facts.dataStore, facts.regions, name) === "";
 }
 
@@ -291,9 +309,12 @@ function rank(
   const order = facts.dataStore.members.map((member) => member.name);
   const named = facts.lease.handover?.to;
   const highest = highestFloor(facts);
+  const proofs = new Map(copies.map(({ member }) => [member, proofFor(facts, trusted, member)]));
+  const isBounded = [...proofs.values()].some(
+    (proof) => proof.kind === "proven" && proof.lossMaxMs !== undefined,
+  );
   const isProven = ({ member }: SealedCopy) =>
-    whyOutdated({ ...facts, member }, highest) === "" &&
-    prove(facts.lease, trusted, member, facts.dataStore.replication === "asynchronous").kind === "proven";
+    whyOutdated({ ...facts, member }, highest) === "" && proofs.get(member)?.kind === "proven";
   const claims = (copy: SealedCopy) =>
     whyNotEligible(facts, copy.member) === "" &&
     whyUnasked(facts, copy.member, "") === "" &&
@@ -306,10 +327,12 @@ function rank(
   const floor = (copy: SealedCopy) =>
     isProven(copy) ? highest : (facts.reports.get(copy.member)?.floor ?? 0);
   const candidate = (copy: SealedCopy) => ({
-    isAvoided: isProven(copy) && isAvoided(facts, copy.member, facts.reports.get(copy.member)),
+    isRemote: isRemote(facts, copy.member),
+    mayLose: isBounded || !isProven(copy) || facts.dataStore.replication === "asynchronous",
+    isAvoided: isProven(copy) && !isBounded && isAvoided(facts, copy.member, facts.reports.get(copy.member)),
     replayBytes: facts.reports.get(copy.member)?.replay?.behindBytes,
     position: copy.position,
-    storeMs: facts.storeMs.get(regionOf(facts.dataStore, copy.member) ?? "") ?? 0,
+    storeMs: facts.storeMs.get(hostOfCopy(facts.dataStore, copy.member) ?? "") ?? 0,
   });
   const able = copies.filter((copy) => copy.member === facts.member || claims(copy));
   return able

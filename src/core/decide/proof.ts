@@ -37,7 +37,12 @@ export interface TakenWal {
 }
 
 export type Proof =
-  | { readonly kind: "proven"; readonly copies: readonly SealedCopy[]; readonly because: string }
+  | {
+      readonly kind: "proven";
+      readonly copies: readonly SealedCopy[];
+      readonly because: string;
+      readonly lossMaxMs?: number;
+    }
   | { readonly kind: "unproven"; readonly because: string };
 
 /** The copies that count (PROOF-3), those with the most WAL first. */
@@ -60,6 +65,13 @@ export function trustedCopies(
     copies.push({ member, position: report.seal.position });
   };
   for (const copy of lease.durable.standbys) consider(copy);
+  // SURVIVE-2
+  for (const { member, incarnation } of lease.durable.followers ?? []) {
+    const report = reports.get(member);
+    if (report?.incarnation !== incarnation || report.epoch < (lease.primary?.epoch ?? 0)) continue;
+    if (hasLastPosition(lease, report)) copies.push({ member, position: report.position });
+    else if (report.seal?.basis === basis) copies.push({ member, position: report.seal.position });
+  }
   if (lease.primary && !isPublished(lease, lease.primary.member)) consider(lease.primary);
   return copies.sort(furthestFirst);
 }

@@ -1,5 +1,7 @@
 /** A wish to have a copy replaced in, a decision out: may it be given up for one of the primary's, now? */
+
 import type { LeaseRecord, MemberReport, RequestRecord } from "../model/record.ts";
+import { isTargetOf } from "../model/survival.ts";
 import type { DataStore } from "../model/topology.ts";
 
 export interface ReseedFacts {
@@ -23,7 +25,7 @@ export function decideReseed({ request, lease, dataStore, reports }: ReseedFacts
     return refuse(
       `the request is for epoch ${request.ifEpoch}, but ${name} is at epoch ${lease.epoch}; check "holdfast status" before you send it again`,
     );
-  const member = dataStore.members.find(({ region }) => region === request.toRegion);
+  const member = dataStore.members.find((one) => isTargetOf(request, one));
   if (!member) return refuse(`${name} has no member in ${request.toRegion ?? "a region that is not named"}`);
   if (member.name === lease.holder)
     return refuse(

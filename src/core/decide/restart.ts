@@ -13,6 +13,7 @@
 import { coupledNames, type PendingSetting } from "../model/database/postgres.ts";
 import type { MemberName } from "../model/id.ts";
 import type { LeaseRecord, MemberReport, RestartProgress, RestartTurn } from "../model/record.ts";
+import { publishedCopies } from "../model/survival.ts";
 import { copiesIn, type DataStore } from "../model/topology.ts";
 import { whoHasTooLittle } from "./coupled.ts";
 
@@ -159,7 +160,8 @@ function whyNotBack({ lease, reports, spares = [] }: RestartFacts, done: readonl
     const report = reports.get(name);
     if (report === undefined) return name === done.at(-1);
     const isPublished =
-      lease.durable.standbys.length === 0 || lease.durable.standbys.some(({ member }) => member === name);
+      lease.durable.standbys.length === 0 ||
+      publishedCopies(lease.durable).some(({ member }) => member === name);
     return !isStreaming(lease, report) || !(isPublished || spares.includes(name));
   });
   return away === undefined

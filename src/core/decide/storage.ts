@@ -12,12 +12,14 @@ import type { MemberName, RegionName } from "../model/id.ts";
 import { describeSpan } from "../model/primitives/describe.ts";
 import { type LeaseRecord, type MemberReport, replayLeftMaxBytes } from "../model/record.ts";
 import { lacksGate } from "../model/remark.ts";
+import { publishedCopies, targetName } from "../model/survival.ts";
 import type { SpanMs } from "../model/time.ts";
 import {
   type DataStore,
   type Member,
   type PolicyMode,
   type Region,
+  regionOf,
   whyNotPermitted,
 } from "../model/topology.ts";
 
@@ -32,7 +34,7 @@ export interface StorageFacts {
   readonly position: Lsn;
   /** Reports of the other copies whose agents were heard just now. */
   readonly reports: ReadonlyMap<MemberName, MemberReport>;
-  /** Whether the other regions alone are a majority of the voters. */
+  /** Whether the other hosts alone have enough votes. */
   readonly hasVotes: boolean;
   readonly drained: ReadonlySet<RegionName>;
   /** Ages of the moves of the last 24 hours. */
@@ -42,7 +44,12 @@ export interface StorageFacts {
 
 export type StorageDecision =
   | { readonly kind: "fail-over"; readonly because: string }
-  | { readonly kind: "switch-over"; readonly to: RegionName; readonly because: string }
+  | {
+      readonly kind: "switch-over";
+      readonly to: RegionName;
+      readonly member: MemberName;
+      readonly because: string;
+    }
   | { readonly kind: "hold"; readonly code: StorageHold; readonly because: string };
 
 export type StorageHold = "off" | "no-better-target" | "no-takeover" | "mode" | "hold-down" | "daily-limit";
@@ -97,9 +104,11 @@ function decideSlow(facts: StorageFacts): StorageDecision {
     );
   const { name, region } = target.member;
   const compared = `${found}, and that of ${name} ${target.syncMs} ms`;
-  const command = `to switch over, run: holdfast switchover ${dataStore.name} --to ${region}`;
+  const command = `to switch over, run: holdfast switchover ${dataStore.name} --to ${targetName(dataStore, target.member)}`;
   if (!policy.onSlow) return hold("off", compared, `storageFailover.onSlow is off; ${command}`);
-  return brake(facts, compared, command) ?? { kind: "switch-over", to: region, because: compared };
+  return (
+    brake(facts, compared, command) ?? { kind: "switch-over", to: region, member: name, because: compared }
+  );
 }
 
 /** STORAGE-5. */
@@ -134,24 +143,27 @@ interface Target {
   readonly syncMs: SpanMs;
 }
 
-/** STORAGE-4, in the order of the topology. Agents before 0.4.0 report no storage, so their standbys are no evidence. */
+/** STORAGE-4: neighbours first, then in the order of the topology. Agents before 0.4.0 report no storage, so their standbys are no evidence. */
 function targetsOf(facts: StorageFacts): readonly Target[] {
   const { dataStore, regions, reports } = facts;
-  return dataStore.members.flatMap((member) => {
-    const report = reports.get(member.name);
-    if (!report?.storage || !isSealable(facts, member.name)) return [];
-    // A stall that all regions share does not end everywhere at the same moment.
-    if (report.storage.isRecovering) return [];
-    const canServe =
-      !report.damaged && !lacksGate(report) && (report.replay?.behindBytes ?? 0) <= replayLeftMaxBytes;
-    const mayLead = whyNotPermitted(dataStore, regions, member.name) === "";
-    return canServe && mayLead ? [{ member, report, syncMs: report.storage.syncMs }] : [];
-  });
+  const isRemote = ({ region }: Member) => Number(region !== regionOf(dataStore, facts.lease.holder));
+  return dataStore.members
+    .toSorted((a, b) => isRemote(a) - isRemote(b))
+    .flatMap((member) => {
+      const report = reports.get(member.name);
+      if (!report?.storage || !isSealable(facts, member.name)) return [];
+      // A stall that all regions share does not end everywhere at the same moment.
+      if (report.storage.isRecovering) return [];
+      const canServe =
+        !report.damaged && !lacksGate(report) && (report.replay?.behindBytes ?? 0) <= replayLeftMaxBytes;
+      const mayLead = whyNotPermitted(dataStore, regions, member.name) === "";
+      return canServe && mayLead ? [{ member, report, syncMs: report.storage.syncMs }] : [];
+    });
 }
 
 /** Whether a published copy can write a seal now. It need not stream: a stalled primary may have stopped sending. */
 function isSealable({ lease, reports }: StorageFacts, name: MemberName): boolean {
-  const copy = lease.durable.standbys.find(({ member }) => member === name);
+  const copy = publishedCopies(lease.durable).find(({ member }) => member === name);
   const report = reports.get(name);
   if (!copy || report?.incarnation !== copy.incarnation) return false;
   return report.state === "standby" && !report.full && report.storage?.waitingMs === undefined;

@@ -1,6 +1,7 @@
 /** A wish for a planned change in, a decision out: may the primary hand over to that region, now? */
 
-import type { MemberName, RegionName } from "../model/id.ts";
+import { hostOf } from "../model/hosts.ts";
+import type { HostName, MemberName, RegionName } from "../model/id.ts";
 import { describeSize } from "../model/primitives/describe.ts";
 import {
   type LeaseRecord,
@@ -9,7 +10,8 @@ import {
   replayLeftMaxBytes,
 } from "../model/record.ts";
 import { lacksGate, lacksGateText } from "../model/remark.ts";
-import type { DataStore, Region } from "../model/topology.ts";
+import { isTargetOf, publishedCopies, targetName } from "../model/survival.ts";
+import type { DataStore, Member, Region } from "../model/topology.ts";
 
 export interface SwitchoverFacts {
   readonly request: RequestRecord;
@@ -22,8 +24,8 @@ export interface SwitchoverFacts {
   readonly inMaintenance: ReadonlySet<RegionName>;
   /** Without members that are gone. */
   readonly reports: ReadonlyMap<MemberName, MemberReport>;
-  /** Regions whose agent says nothing at the moment. */
-  readonly silent: ReadonlySet<RegionName>;
+  /** Hosts whose agent says nothing at the moment. */
+  readonly silent: ReadonlySet<HostName>;
   /** Position of the primary now. */
   readonly position: number;
   /** How far the target may be behind to be caught up within the pause: bytes. */
@@ -40,11 +42,15 @@ export function decideSwitchover(facts: SwitchoverFacts): SwitchoverDecision {
   const { request, lease, dataStore } = facts;
   const refuse = (because: string): SwitchoverDecision => ({ kind: "refuse", because });
   const primary = dataStore.members.find((member) => member.name === lease.holder);
+  const isRemote = ({ region }: Member) => region !== primary?.region;
+  const isDrained = ({ region }: Member) => facts.drained.has(region);
   const preferred = request.toRegion
-    ? dataStore.members.filter((member) => member.region === request.toRegion)
+    ? dataStore.members.filter((member) => isTargetOf(request, member))
     : dataStore.members
-        .filter((member) => member.name !== lease.holder)
-        .sort((a, b) => Number(facts.drained.has(a.region)) - Number(facts.drained.has(b.region)));
+        .filter((member) => member.name !== lease.holder && (isRemote(member) || !isDrained(member)))
+        .sort(
+          (a, b) => Number(isDrained(a)) - Number(isDrained(b)) || Number(isRemote(a)) - Number(isRemote(b)),
+        );
   if (preferred.length === 0)
     return refuse(`${dataStore.name} has no member in ${request.toRegion ?? "another region"}`);
   if (preferred.some((member) => member.name === primary?.name))
@@ -59,7 +65,11 @@ export function decideSwitchover(facts: SwitchoverFacts): SwitchoverDecision {
 
   const whyNot: string[] = [];
   const notYet: string[] = [];
+  let awaitsNeighbour = false;
   for (const member of preferred) {
+    // The primary does not leave its region because a neighbour needs a few more seconds.
+    if (awaitsNeighbour && isRemote(member)) break;
+    const host = hostOf(member);
     const region = facts.regions.find((candidate) => candidate.name === member.region);
     const report = facts.reports.get(member.name);
     const allowed = dataStore.jurisdictions;
@@ -68,7 +78,7 @@ export function decideSwitchover(facts: SwitchoverFacts): SwitchoverDecision {
       whyNot.push(`${member.name} is in jurisdiction ${region.jurisdiction}, allowed: ${allowed.join(", ")}`);
     else if (report?.damaged)
       whyNot.push(
-        `the copy of ${member.name} is damaged; replace it first with "holdfast reseed ${dataStore.name} --region ${member.region}"`,
+        `the copy of ${member.name} is damaged; replace it first with "holdfast reseed ${dataStore.name} --region ${targetName(dataStore, member)}"`,
       );
     else if (lacksGate(report))
       whyNot.push(`${lacksGateText(member.name)}; start the edge of its host first`);
@@ -77,8 +87,8 @@ export function decideSwitchover(facts: SwitchoverFacts): SwitchoverDecision {
         `${member.region} is in maintenance; end that first with "holdfast maintenance ${member.region} --end"`,
       );
     else if (report === undefined)
-      whyNot.push(`${member.name} is out of reach, because the agent of ${member.region} is silent`);
-    else if (facts.silent.has(member.region)) notYet.push(`the agent of ${member.region} is silent`);
+      whyNot.push(`${member.name} is out of reach, because the agent of ${host} is silent`);
+    else if (facts.silent.has(host)) notYet.push(`the agent of ${host} is silent`);
     else if (report.state === "hung") notYet.push(`the PostgreSQL of ${member.name} does not answer`);
     else if (report.storage?.condition === "stalled") notYet.push(`the storage of ${member.name} is stalled`);
     else if (!report.streaming || report.epoch !== lease.epoch)
@@ -94,7 +104,7 @@ export function decideSwitchover(facts: SwitchoverFacts): SwitchoverDecision {
         `${member.name} has ${describeSize(report.replay?.behindBytes ?? 0)} of WAL to replay, and writes would wait for that${report.replay?.heldBy ? `; the replay is blocked by ${report.replay.heldBy}` : ""}`,
       );
     else if (
-      !lease.durable.standbys.some(
+      !publishedCopies(lease.durable).some(
         (copy) => copy.member === member.name && copy.incarnation === report.incarnation,
       )
     )
@@ -105,6 +115,7 @@ export function decideSwitchover(facts: SwitchoverFacts): SwitchoverDecision {
         to: member.name,
         because: `${request.kind} requested by ${request.by}: ${request.why || "no reason given"}`,
       };
+    awaitsNeighbour = !isRemote(member) && notYet.length > 0;
   }
   if (notYet.length > 0) return { kind: "wait", because: notYet.join("; ") };
   return refuse(`cannot move the primary of ${dataStore.name}: ${whyNot.join("; ")}`);

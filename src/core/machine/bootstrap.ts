@@ -15,10 +15,11 @@
  */
 
 import type { SeenLease } from "../lease/lease.ts";
+import { hostOf } from "../model/hosts.ts";
 import type { MemberName } from "../model/id.ts";
 import type { MemberInspection } from "../model/inspection.ts";
 import type { MemberReport } from "../model/record.ts";
-import { majorityOf, votersOn } from "../model/voters.ts";
+import { isVoteQuorum, votersOn } from "../model/voters.ts";
 import { votesFor } from "./claiming.ts";
 import { writeLease } from "./lease-write.ts";
 import { ownReport, reportsOf } from "./reports.ts";
@@ -75,7 +76,7 @@ export function adoptAgain(turn: Transition, draft: DataStoreDraft, lease: SeenL
       reports,
     );
   else if (0 < silent.length)
-    draft.holding = `the adoption waits for the agents of all members; no report yet from ${silent.map(({ region }) => region).join(", ")}`;
+    draft.holding = `the adoption waits for the agents of all members; no report yet from ${silent.map(hostOf).join(", ")}`;
   else if (turn.state.topology.mode === "observe")
     draft.holding = `${dataStore.name} has no primary, and in mode observe no agent makes one`;
   else if (!draft.write && !local.op && !local.guard) {
@@ -135,13 +136,13 @@ function whyNotFirst(turn: Transition, draft: DataStoreDraft): string {
   const reports = reportsOf(turn, draft);
   const silent: string[] = [];
   const adoptable: MemberName[] = [];
-  for (const { name, region, dataDir } of dataStore.members) {
+  for (const { name, dataDir, ...place } of dataStore.members) {
     const report = name === member ? ownReport(draft) : reports.get(name);
-    if (!report || report.state === "unknown") silent.push(region);
+    if (!report || report.state === "unknown") silent.push(hostOf(place));
     else if (report.adoptable) adoptable.push(name);
     else if (report.follows) continue;
     else if (report.floor > 0 || report.state !== "absent")
-      return `the control store has no lease of ${dataStore.name}, but ${name} has data of epoch ${report.floor}: restore the control store. To begin without that data, stop the agent of ${region}, move ${dataDir} and ${dataDir}.holdfast away on its host, and start the agent again`;
+      return `the control store has no lease of ${dataStore.name}, but ${name} has data of epoch ${report.floor}: restore the control store. To begin without that data, stop the agent of ${hostOf(place)}, move ${dataDir} and ${dataDir}.holdfast away on its host, and start the agent again`;
   }
   if (silent.length > 0 && adoptable.length > 0)
     return `the adoption waits for the agents of all members; no report yet from ${silent.join(", ")}`;
@@ -189,8 +190,8 @@ export function beginAgain(turn: Transition, draft: DataStoreDraft, lease: SeenL
     return;
   }
   const votes = votesFor(turn, draft, lease);
-  const needed = majorityOf(votersOn(lease.record, turn.state.topology));
-  if (lease.record.phase !== "vacant" && votes.size < needed) return;
+  const hasVotes = isVoteQuorum(votersOn(lease.record, turn.state.topology), (host) => votes.has(host));
+  if (lease.record.phase !== "vacant" && !hasVotes) return;
   writeLease(turn, draft, "claim", {
     ...lease.record,
     epoch: Math.max(lease.record.epoch, local.sight.floor) + 1,

@@ -1,8 +1,10 @@
 /** Acts when a lease is over: seals the member against it, and claims the next epoch if this member should take over. */
+
 import { decideClaim } from "../decide/claim.ts";
 import { hasLastPosition, prove, trustedCopies } from "../decide/proof.ts";
-import { basisOf, type SeenLease } from "../lease/lease.ts";
-import type { RegionName, Revision } from "../model/id.ts";
+import { basisOf, inForce, type SeenLease } from "../lease/lease.ts";
+import { hostOf } from "../model/hosts.ts";
+import type { HostName, Revision } from "../model/id.ts";
 import type { MemberInspection } from "../model/inspection.ts";
 import { copiesNeeded } from "../model/promotion.ts";
 import type { LeaseRecord } from "../model/record.ts";
@@ -81,7 +83,7 @@ function takeWal(turn: Transition, draft: DataStoreDraft, { record }: SeenLease,
     wakeBy(draft, local.retryAt);
     return false;
   }
-  const { region } = walCopy;
+  const region = hostOf(walCopy);
   const op = { kind: "take-wal", basis, from: walCopy.name, region, position: source.position } as const;
   if (local.failures === 0)
     note(turn, "info", dataStore.name, `${member} takes over the end of the WAL from ${walCopy.name}`);
@@ -117,6 +119,7 @@ export function claimIfRight(turn: Transition, draft: DataStoreDraft, lease: See
       Object.entries(turn.state.agents).map(([region, { record }]) => [region, record.storeMs ?? 0]),
     ),
     silent: new Set(votersOf(turn.state.topology).filter((region) => !isAlive(turn, region))),
+    ...overdueHosts(turn, draft, lease),
     drained: drainedRegions(turn.state),
     overSince: draft.overSince ?? turn.at,
     now: turn.at,
@@ -156,14 +159,27 @@ export function claimIfRight(turn: Transition, draft: DataStoreDraft, lease: See
   });
 }
 
+/** SURVIVE-4. While this agent could not write to the control store, the silence of others meant nothing. */
+function overdueHosts({ at, state }: Transition, draft: DataStoreDraft, { record }: SeenLease) {
+  const { agents, self, topology, own } = state;
+  // Heartbeats are rarer during a planned change.
+  const { leaseMs } = record.handover ? topology.profile : inForce(record, topology.profile);
+  const lastBeatAt = agents[self]?.seenAt ?? Number.NEGATIVE_INFINITY;
+  const isOverdue = (host: HostName) => (agents[host]?.seenAt ?? state.startedAt) + leaseMs < lastBeatAt;
+  return {
+    overdue: new Set(votersOf(topology).filter(isOverdue)),
+    rpoFrom: Math.max(draft.overSince ?? at, own.slowAt ?? state.startedAt) + leaseMs,
+  };
+}
+
 /**
- * Regions that vote on the lease (VOTER-2) and saw it expire at exactly this revision. The vote of this agent counts before the store
+ * Hosts that vote on the lease (VOTER-2) and saw it expire at exactly this revision. The vote of this agent counts before the store
  * returns it.
  */
-export function votesFor(turn: Transition, draft: DataStoreDraft, lease: SeenLease): Set<RegionName> {
+export function votesFor(turn: Transition, draft: DataStoreDraft, lease: SeenLease): Set<HostName> {
   const { agents, self, topology } = turn.state;
-  const hasVoted = (region: RegionName) =>
-    (region === self && draft.voted === lease.revision) ||
-    agents[region]?.record.expired[draft.dataStore.name] === lease.revision;
-  return new Set(votersOn(lease.record, topology).filter(hasVoted));
+  const hasVoted = (host: HostName) =>
+    (host === self && draft.voted === lease.revision) ||
+    agents[host]?.record.expired[draft.dataStore.name] === lease.revision;
+  return new Set(votersOn(lease.record, topology).flat().filter(hasVoted));
 }

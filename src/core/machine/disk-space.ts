@@ -6,10 +6,10 @@
  *     In mode `auto` so does a primary without its gate, which no client reaches. Either way the copies need their gates.
  */
 
+import { hostOfCopy } from "../model/hosts.ts";
 import type { MemberInspection } from "../model/inspection.ts";
 import { type LeaseRecord, lowFreePercent } from "../model/record.ts";
 import { lacksGate } from "../model/remark.ts";
-import { regionOf } from "../model/topology.ts";
 import { reportsOf } from "./reports.ts";
 import { type DataStoreDraft, isAlive, note, patchTenure, type Transition, wakeBy } from "./turn.ts";
 
@@ -44,11 +44,11 @@ export function watchRoom(turn: Transition, draft: DataStoreDraft, { durable }: 
   if (turn.at < until) return wakeBy(draft, until);
   const reports = reportsOf(turn, draft);
   const haveRoom = durable.standbys.every((copy) => {
-    const region = regionOf(draft.dataStore, copy.member);
+    const host = hostOfCopy(draft.dataStore, copy.member);
     const report = reports.get(copy.member);
     const isSame = report?.incarnation === copy.incarnation && report.streaming;
     const isFit = isSame && !report.full && !report.damaged && !lacksGate(report);
-    return region !== undefined && isAlive(turn, region) && isFit;
+    return host !== undefined && isAlive(turn, host) && isFit;
   });
   // The copy of the WAL cannot lead.
   const isLed = durable.standbys.some(({ member }) => member !== draft.dataStore.walCopy?.name);

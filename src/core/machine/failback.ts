@@ -13,7 +13,9 @@ import { everyAgentReads } from "../model/formats.ts";
 import type { LeaseRecord, RequestRecord } from "../model/record.ts";
 import { lacksGate, lacksGateText } from "../model/remark.ts";
 import { returnsAlone } from "../model/status.ts";
+import { publishedCopies } from "../model/survival.ts";
 import type { Member } from "../model/topology.ts";
+import { regionOf } from "../model/topology.ts";
 import { orderedLevel } from "../model/traffic/degradation.ts";
 import { votersOf } from "../model/voters.ts";
 import { drainedRegions } from "./drains.ts";
@@ -37,7 +39,7 @@ export function dueFailback(
   const home = dataStore.members.find(({ promotable }) => promotable);
   if (failback.mode !== "auto" || mode !== "auto" || !tenure || !home) return null;
   // FAILBACK-1.
-  if (home.name === draft.member || record.primary?.asked) return null;
+  if (home.region === regionOf(dataStore, record.holder) || record.primary?.asked) return null;
   const trouble = whyDegraded(turn, draft, record, home);
   if (trouble !== "") {
     draft.holding = `${home.name} ${returnsAlone} for ${failback.stableForMs / 1000} s: ${trouble}`;
@@ -100,7 +102,8 @@ function whyDegraded(turn: Transition, draft: DataStoreDraft, record: LeaseRecor
     if (report.storage && report.storage.condition !== "ok")
       return `the storage of ${name} is ${report.storage.condition}`;
     if (lacksGate(report)) return lacksGateText(name);
-    if (!record.durable.standbys.some(({ member }) => member === name)) return `${name} is not published`;
+    if (!publishedCopies(record.durable).some(({ member }) => member === name))
+      return `${name} is not published`;
   }
   const unled = Object.values(dataStores).find(
     (other) => other.dataStore.name !== draft.dataStore.name && !isLed(other),

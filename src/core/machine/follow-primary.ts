@@ -1,10 +1,13 @@
 /** Lets the member beside an agent follow a living primary: as it is, from its seal, after a rewind, or with a new copy. */
+
 import { neededBy } from "../decide/coupled.ts";
 import type { SeenLease } from "../lease/lease.ts";
 import type { Lsn } from "../model/database/lsn.ts";
+import { hostOf } from "../model/hosts.ts";
 import type { MemberName } from "../model/id.ts";
 import type { MemberInspection } from "../model/inspection.ts";
 import type { LeaseRecord } from "../model/record.ts";
+import { hasNeighbours } from "../model/survival.ts";
 import type { SpanMs } from "../model/time.ts";
 import type { Upstream } from "./command.ts";
 import { disarm } from "./guards.ts";
@@ -139,6 +142,8 @@ function knownPrefix(draft: DataStoreDraft, lease: SeenLease, sight: MemberInspe
   const published = claim.standbys.some(
     (copy) => copy.member === draft.member && copy.incarnation === sight.incarnation,
   );
+  // A follower that was put back to an earlier epoch may have another history (SURVIVE-2).
+  if (hasNeighbours(draft.dataStore) && sight.epoch < claim.primaryEpoch) return null;
   return published ? lease.record.durable.position : null;
 }
 
@@ -169,7 +174,7 @@ function upstreamOf(
 ): Upstream | null {
   const leader = dataStore.members.find((candidate) => candidate.name === holder);
   if (!leader) return null;
-  const { name, address, region } = leader;
-  const coupled = reportOf(turn, region, name)?.coupled?.has;
+  const { name, address } = leader;
+  const coupled = reportOf(turn, hostOf(leader), name)?.coupled?.has;
   return { member: name, address, epoch, ...(coupled && { coupled }) };
 }

@@ -12,7 +12,9 @@
  *     lease is on its way through the control store, and claim only once it has arrived. Older writes of the same agent process
  *     in that epoch do not matter; a write of a restarted agent makes the message void.
  */
+
 import { expiresAt, isExpired, type SeenLease } from "../lease/lease.ts";
+import { hostOf } from "../model/hosts.ts";
 import type { Revision } from "../model/id.ts";
 import { describeSpan } from "../model/primitives/describe.ts";
 import type { LeaseRecord } from "../model/record.ts";
@@ -102,8 +104,8 @@ function leaveAlone(turn: Transition, draft: DataStoreDraft, lease: SeenLease): 
 function hasOtherCopy(turn: Transition, draft: DataStoreDraft): boolean {
   const reports = reportsOf(turn, draft);
   return draft.dataStore.members.some(
-    ({ name, region }) =>
-      name !== draft.member && !(isAlive(turn, region) && reports.get(name)?.state === "absent"),
+    ({ name, ...place }) =>
+      name !== draft.member && !(isAlive(turn, hostOf(place)) && reports.get(name)?.state === "absent"),
   );
 }
 

@@ -4,9 +4,11 @@
  * HOLDER-4. The fencer and the gate stop a primary on their own at a deadline. It counts from the last renewal that the control store has
  *     confirmed, or from the last question that a majority of agents answered with a promise (LEASE-6).
  */
+
 import { holderDeadlines, inForce } from "../lease/lease.ts";
-import type { RegionName } from "../model/id.ts";
+import type { HostName } from "../model/id.ts";
 import type { LeaseProfile } from "../model/profile.ts";
+import type { RpoBound } from "../model/record.ts";
 import type { InstantMs } from "../model/time.ts";
 import type { GateMode } from "../model/traffic/plane.ts";
 import type { Tenure } from "./state.ts";
@@ -83,7 +85,7 @@ export function orderGate(turn: Transition, draft: DataStoreDraft, mode?: GateMo
   if (!Number.isFinite(stopAt) && mode !== "closed") return;
   const wanted = mode ?? gateModeOf(tenure);
   const holdAt = Math.min(freezeAt, rpoHoldAt(draft));
-  const lostRegions = wanted === "closed" ? [] : lostRegionsOf(turn);
+  const lostRegions = wanted === "closed" ? [] : lostHostsOf(turn);
   turn.commands.push({
     kind: "gate",
     member,
@@ -96,11 +98,25 @@ export function orderGate(turn: Transition, draft: DataStoreDraft, mode?: GateMo
   if (tenure.gateOpen !== (wanted !== "closed")) patchTenure(draft, { gateOpen: wanted !== "closed" });
 }
 
-/** Regions whose agents are silent in the store while another one is heard. If all are silent, this agent itself is cut off. */
-function lostRegionsOf({ at, state }: Transition): RegionName[] {
-  const others = Object.entries(state.agents).filter(([region]) => region !== state.self);
+/** Hosts whose agents are silent in the store while another one is heard. If all are silent, this agent itself is cut off. */
+function lostHostsOf({ at, state }: Transition): HostName[] {
+  const others = Object.entries(state.agents).filter(([host]) => host !== state.self);
   const lost = others.filter(([, { seenAt }]) => state.timing.lostMs < at - seenAt);
-  return lost.length < others.length ? lost.map(([region]) => region).sort() : [];
+  return lost.length < others.length ? lost.map(([host]) => host).sort() : [];
+}
+
+/** What the primary must keep to; null: no RPO applies. A write without a response may be in the store, so its bound counts too. */
+export function rpoBoundOf({ dataStore, lease, write, tenure }: DataStoreDraft): RpoBound | null {
+  const bounds = [lease, write, ...(tenure?.unanswered ?? [])].flatMap(
+    (one) => one?.record.durable.rpo ?? [],
+  );
+  if (dataStore.replication === "asynchronous" && lease)
+    bounds.push({ position: lease.record.durable.position, maxMs: dataStore.rpoMs });
+  if (bounds.length === 0) return null;
+  return {
+    position: Math.min(...bounds.map(({ position }) => position)),
+    maxMs: Math.min(...bounds.map(({ maxMs }) => maxMs)),
+  };
 }
 
 /**
@@ -108,10 +124,17 @@ function lostRegionsOf({ at, state }: Transition): RegionName[] {
  * from the last inspection, since a primary may have acknowledged writes ever since. After it the gate holds writes by its own clock, even
  * if the agent or PostgreSQL stands still. Half of the RPO is reserved for publishing and freezing.
  */
-export function rpoHoldAt({ dataStore, tenure, lease }: DataStoreDraft): InstantMs {
-  const durable = lease?.record.durable;
-  if (dataStore.replication !== "asynchronous" || !tenure || !durable || durable.standbys.length === 0)
+export function rpoHoldAt(draft: DataStoreDraft): InstantMs {
+  const { dataStore, tenure, lease } = draft;
+  const bound = rpoBoundOf(draft);
+  const isAlone = dataStore.replication === "asynchronous" && lease?.record.durable.standbys.length === 0;
+  if (
+    !tenure ||
+    !bound ||
+    isAlone ||
+    (dataStore.replication === "synchronous" && lease?.record.phase !== "committed")
+  )
     return Number.POSITIVE_INFINITY;
-  const beyond = tenure.track.find(([, lsn]) => lsn > durable.position);
-  return (beyond?.[0] ?? tenure.trackedAt) + dataStore.rpoMs / 2;
+  const beyond = tenure.track.find(([, lsn]) => lsn > bound.position);
+  return (beyond?.[0] ?? tenure.trackedAt) + bound.maxMs / 2;
 }

@@ -123,6 +123,7 @@ export function takeOwnReply(turn: Transition, outcome: WriteOutcome): void {
     revision,
     pending: null,
     dirty: outcome.kind === "conflict",
+    ...(outcome.kind === "unknown" && { slowAt: turn.at }),
     nextBeatAt: Math.min(own.nextBeatAt, turn.at + turn.state.timing.retryMs),
   };
 }

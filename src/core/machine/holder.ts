@@ -8,6 +8,7 @@
  * HOLDER-9. A primary that lacks WAL which it has sent to a standby was put back while it ran: its host was resumed from a snapshot with
  *     its memory, or is a copy of the host that leads. The agent gives the lease up.
  */
+
 import type { QuorumSet } from "../act/quorum.ts";
 import { holderDeadlines, observedMs, renewed } from "../lease/lease.ts";
 import type { Lsn } from "../model/database/lsn.ts";
@@ -15,21 +16,17 @@ import type { CopyRef, LeaseRecord } from "../model/record.ts";
 import type { InstantMs } from "../model/time.ts";
 import { whyForeign } from "./bootstrap.ts";
 import { watchRoom } from "./disk-space.ts";
+import { withFollowers } from "./followers.ts";
 import { confirmedAt, freeze, gateModeOf, orderGate, profileOf, sendKeepalive } from "./guards.ts";
 import { companions } from "./initial-quorum.ts";
 import { advanceAsking } from "./lease-extension.ts";
 import { writeLease } from "./lease-write.ts";
 import { relinquish } from "./relinquish.ts";
-import {
-  advanceQuorum,
-  followTrack,
-  isBeyondRpo,
-  publishedPosition,
-  withFlushed,
-} from "./replication-quorum.ts";
+import { advanceQuorum, publishedPosition, tracksRpo, withFlushed } from "./replication-quorum.ts";
 import { takeUpReseed } from "./reseed.ts";
 import { isRestoring } from "./restore.ts";
 import { touchRouting } from "./routing.ts";
+import { followTrack, rpoDueAt } from "./rpo.ts";
 import { isBlockedByStorage, movesToRecord, stallIn, watchStorage } from "./storage.ts";
 import { advanceChange } from "./switchover.ts";
 import { type DataStoreDraft, note, patchTenure, runOp, type Transition, wakeBy } from "./turn.ts";
@@ -84,7 +81,7 @@ export function advanceHolder(turn: Transition, draft: DataStoreDraft): void {
     patchTenure(draft, {
       unseenSince: turn.at,
       // The age of writes without a copy is unknown. They count as too old until a copy has them (P3).
-      trackedAt: turn.at - draft.dataStore.rpoMs,
+      trackedAt: turn.at - Math.max(draft.dataStore.rpoMs, record.durable.rpo?.maxMs ?? 0),
       // The claim may be older than a promise of this agent, so the promotion waits until the promise ends (LEASE-2, LEASE-6).
       promoteFrom:
         record.primary === null
@@ -318,12 +315,12 @@ function advanceLeading(turn: Transition, draft: DataStoreDraft, record: LeaseRe
   const confirmed = confirmedAt(tenure);
   const fresh =
     confirmed !== Number.NEGATIVE_INFINITY && turn.at < confirmed + profileOf(turn, draft).freezeMs;
-  followTrack(turn, draft, record);
+  if (tracksRpo(turn, draft, record)) followTrack(turn, draft);
   const heldOver = tenure.frozen === "" && sight.frozen && draft.local.sightAt > tenure.since;
   const { guard, guardRetryAt } = draft.local;
   const held = (tenure.frozen === "lease" || heldOver) && fresh && !guard;
   // If the RPO requires it too, writes stay on hold, now for that reason.
-  if (held && isBeyondRpo(turn, draft, record)) patchTenure(draft, { frozen: "rpo" });
+  if (held && rpoDueAt(draft) <= turn.at) patchTenure(draft, { frozen: "rpo" });
   const mayThaw = held && draft.tenure?.frozen !== "rpo";
   if (mayThaw && turn.at < guardRetryAt) wakeBy(draft, guardRetryAt);
   else if (mayThaw) {
@@ -355,7 +352,7 @@ function renewIfDue(turn: Transition, draft: DataStoreDraft): void {
   const record = {
     ...lease.record,
     ...movesToRecord(turn, draft, lease.record),
-    durable: { ...durable, standbys: withFlushed(draft, durable.standbys) },
+    durable: withFollowers(turn, draft, { ...durable, standbys: withFlushed(draft, durable.standbys) }),
   };
   writeLease(turn, draft, "renew", renewed(record, publishedPosition(draft)));
   wakeBy(draft, nextRenewAt);

@@ -1,8 +1,9 @@
 /** Records a change of primary that this agent leads: the time of each mark, the validation, and the final report. */
+
+import { hostOfCopy } from "../model/hosts.ts";
 import type { LeaseRecord } from "../model/record.ts";
 import { recordKeys } from "../model/record.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
-import { regionOf } from "../model/topology.ts";
 import { type Chronicle, emptyChronicle, type IncidentRecord, withStep } from "../review/incident.ts";
 import type { WriteOutcome } from "./event.ts";
 import { reportsOf } from "./reports.ts";
@@ -94,10 +95,10 @@ export function openIncident(
 function whyEnded(lease: LeaseRecord, { dataStore }: DataStoreDraft): string {
   const { phase, because, holder } = lease;
   if (phase === "vacant") return because;
-  const region = regionOf(dataStore, holder) ?? holder;
+  const host = hostOfCopy(dataStore, holder) ?? holder;
   const stall = stallIn(lease);
-  if (stall) return `${stall.because}; ${region} closed the gate of ${holder} and let its lease expire`;
-  return `${region} did not renew its lease, and the deadlines of the fencer and the gate of ${holder} have passed`;
+  if (stall) return `${stall.because}; ${host} closed the gate of ${holder} and let its lease expire`;
+  return `${host} did not renew its lease, and the deadlines of the fencer and the gate of ${holder} have passed`;
 }
 
 /** Why a primary that has stopped in order gives its lease up. Its successor reads in it when the pause began. */

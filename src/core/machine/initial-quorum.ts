@@ -1,8 +1,11 @@
 /** Chooses the copies that a new primary waits for from its first commit. */
+
 import type { QuorumSet } from "../act/quorum.ts";
 import { basisOf } from "../lease/lease.ts";
+import { hostOfCopy } from "../model/hosts.ts";
 import type { CopyRef, LeaseRecord } from "../model/record.ts";
-import { regionOf } from "../model/topology.ts";
+import { publishedCopies, standbyRole } from "../model/survival.ts";
+import { caughtUpBytes } from "./followers.ts";
 import { reportOf } from "./reports.ts";
 import { isRestoring } from "./restore.ts";
 import { type DataStoreDraft, isAlive, type Transition } from "./turn.ts";
@@ -31,12 +34,17 @@ function companionsOf(turn: Transition, draft: DataStoreDraft, before: LeaseReco
   const end = durable.final ? durable.position : sealedAt;
   const whole: CopyRef[] = [];
   const damaged: CopyRef[] = [];
-  for (const { member: name, incarnation } of [...durable.standbys, ...(durable.final ? [primary] : [])]) {
-    const region = regionOf(dataStore, name);
+  for (const { member: name, incarnation } of [
+    ...publishedCopies(durable),
+    ...(durable.final ? [primary] : []),
+  ]) {
+    const host = hostOfCopy(dataStore, name);
     const isFound = [...whole, ...damaged].some((copy) => copy.member === name);
-    if (name === member || !region || !isAlive(turn, region) || isFound) continue;
-    const report = reportOf(turn, region, name);
+    if (name === member || !host || !isAlive(turn, host) || isFound) continue;
+    const report = reportOf(turn, host, name);
     if (report?.incarnation !== incarnation || report.floor > primary.epoch) continue;
+    const isFollower = durable.followers?.some((copy) => copy.member === name);
+    if (isFollower && (report.epoch < primary.epoch || report.position + caughtUpBytes < end)) continue;
     const ended = durable.final && name === primary.member;
     if (!ended && (report.state !== "standby" || name === before?.holder)) continue;
     // It may have taken over more than it was sealed with (PROOF-8).
@@ -44,5 +52,11 @@ function companionsOf(turn: Transition, draft: DataStoreDraft, before: LeaseReco
     const isPart = report.position <= end && (durable.final || isSealed);
     if (isPart) (report.damaged ? damaged : whole).push({ member: name, incarnation });
   }
-  return dataStore.acknowledgements <= whole.length ? whole : [...whole, ...damaged];
+  if (dataStore.replication === "asynchronous") return whole;
+  // SURVIVE-1
+  const having = (role: string, copies: readonly CopyRef[]) =>
+    copies.filter((copy) => standbyRole(turn.state.topology, dataStore, member, copy.member) === role);
+  const counting = having("counts", whole);
+  if (counting.length < dataStore.acknowledgements) counting.push(...having("counts", damaged));
+  return counting.length > 0 ? counting : having("fallback", whole);
 }

@@ -8,9 +8,10 @@
  * PROMISE-2. A claim needs the votes of a majority (see `claim.ts`), and two majorities share a region. That region has promised, so
  *     it does not vote. An agent that forgets its promise in a restart observes a full lease first (LEASE-2), which is longer.
  */
+
 import { observedMs } from "../lease/lease.ts";
-import type { RegionName } from "../model/id.ts";
-import { majorityOf, votersOf, votersOn } from "../model/voters.ts";
+import type { HostName } from "../model/id.ts";
+import { isPromiseQuorum, votersOf, votersOn } from "../model/voters.ts";
 import { confirmedAt, renewGuards } from "./guards.ts";
 import { holdsBeatBack } from "./heartbeat.ts";
 import type { Tenure } from "./state.ts";
@@ -54,7 +55,7 @@ export function takePeerAnswer(
   turn: Transition,
   draft: DataStoreDraft,
   id: number,
-  from: RegionName,
+  from: HostName,
   promised: boolean,
 ): void {
   const { tenure } = draft;
@@ -76,13 +77,12 @@ function isMajority(
   { state: { topology } }: Transition,
   { lease, write }: DataStoreDraft,
   { unanswered }: Tenure,
-  promised: readonly RegionName[],
+  promised: readonly HostName[],
 ): boolean {
   const records = [lease, write, ...unanswered].flatMap((one) => one?.record ?? []);
-  return records.every((record) => {
-    const voters = votersOn(record, topology);
-    return majorityOf(voters) <= voters.filter((region) => promised.includes(region)).length;
-  });
+  return records.every((record) =>
+    isPromiseQuorum(votersOn(record, topology), (host) => promised.includes(host)),
+  );
 }
 
 /** PROMISE-1, as the one who is asked. */

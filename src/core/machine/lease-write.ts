@@ -2,10 +2,12 @@
  * Sends writes of the lease, one at a time, and takes their replies. Only a renewal may be replaced by the next write before its reply
  * arrives. Its outcome then does not matter: it was written earlier and is replaced, or it fails against an old revision.
  */
+
 import { fit } from "../lease/fit.ts";
 import { namedFittedMs, namedMs } from "../lease/lease.ts";
 import { everyAgentReads } from "../model/formats.ts";
-import type { RegionName } from "../model/id.ts";
+import { hostsOf } from "../model/hosts.ts";
+import type { HostName } from "../model/id.ts";
 import type { LeaseRecord } from "../model/record.ts";
 import { recordKeys } from "../model/record.ts";
 import type { SpanMs } from "../model/time.ts";
@@ -53,21 +55,21 @@ function lengthFor(turn: Transition, { lease, tenure }: DataStoreDraft, phase: L
 }
 
 /** VOTER-2, VOTER-3. */
-function votersFor(turn: Transition, { lease }: DataStoreDraft): readonly RegionName[] {
+function votersFor(turn: Transition, { lease }: DataStoreDraft): readonly string[] {
   const { agents, self, topology } = turn.state;
-  const others = topology.regions.filter(({ name }) => name !== self && agents[name] !== undefined);
+  const others = hostsOf(topology).filter(({ name }) => name !== self && agents[name] !== undefined);
   // 0.1.0 counts every region of its file.
   const standing = everyAgentReads({ topology: { regions: others }, agents }, "open-records")
     ? lease?.record
     : undefined;
-  return votersNext(standing, topology, (region) => isHeard(turn, region));
+  return votersNext(standing, topology, (host) => isHeard(turn, host));
 }
 
-/** The control store also has the last word of a region that was removed once. Only a second one shows that its agent runs. */
-function isHeard(turn: Transition, region: RegionName): boolean {
+/** The control store also has the last word of a host that was removed once. Only a second one shows that its agent runs. */
+function isHeard(turn: Transition, host: HostName): boolean {
   const { agents, self } = turn.state;
-  const seen = agents[region];
-  return region === self || (seen !== undefined && seen.aliveSince < seen.seenAt && isAlive(turn, region));
+  const seen = agents[host];
+  return host === self || (seen !== undefined && seen.aliveSince < seen.seenAt && isAlive(turn, host));
 }
 
 /** The holder sends two writes before it freezes, and some more if the store stalls and then continues. */

@@ -1,6 +1,7 @@
 /** Takes the results of inspections of the member beside an agent, and of operations on it, into the state. */
 
 import { storagePolicyOf } from "../model/database/storage.ts";
+import { hostOf } from "../model/hosts.ts";
 import type { MemberInspection } from "../model/inspection.ts";
 import { copiesIn } from "../model/topology.ts";
 import { observeStorage } from "../observe/storage.ts";
@@ -58,10 +59,11 @@ function isOfAll(
   passwords?: string,
 ): boolean {
   if (!tenure || tenure.over || lease?.record.phase !== "committed") return false;
-  return copiesIn(dataStore).every(({ name, region }) => {
-    const given = reportOf(turn, region, name)?.passwords;
+  return copiesIn(dataStore).every(({ name, ...place }) => {
+    const given = reportOf(turn, hostOf(place), name)?.passwords;
     // A witness that is gone may be the reason for the change. A copy of the WAL that could not be opened has no report.
-    const isLeftOut = name === dataStore.walCopy?.name && (given === undefined || !isAlive(turn, region));
+    const isLeftOut =
+      name === dataStore.walCopy?.name && (given === undefined || !isAlive(turn, hostOf(place)));
     return name === member || given === passwords || isLeftOut;
   });
 }

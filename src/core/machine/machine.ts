@@ -9,11 +9,12 @@
  */
 
 import { trustedCopies } from "../decide/proof.ts";
+import { hostOfCopy } from "../model/hosts.ts";
 import type { AgentRecord, LeaseRecord, RequestRecord } from "../model/record.ts";
 import { recordKeys, splitKey } from "../model/record.ts";
 import type { SignedTable } from "../model/routing.ts";
+import { publishedCopies } from "../model/survival.ts";
 import { NEVER } from "../model/time.ts";
-import { regionOf } from "../model/topology.ts";
 import type { LevelRecord } from "../model/traffic/degradation.ts";
 import type { DrainRecord } from "../model/traffic/drain.ts";
 import { observe, unseen } from "../observe/window.ts";
@@ -235,8 +236,8 @@ function takeLease(
 }
 
 function seeClaim(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): SeenClaim {
-  const region = regionOf(draft.dataStore, record.holder) ?? "";
-  const report = reportOf(turn, region, record.holder);
+  const host = hostOfCopy(draft.dataStore, record.holder) ?? "";
+  const report = reportOf(turn, host, record.holder);
   const { final } = record.durable;
   // If a person accepted the loss, the promoted copy may never have been published.
   const reports = new Map(report && [[record.holder, report]]);
@@ -247,7 +248,7 @@ function seeClaim(turn: Transition, draft: DataStoreDraft, record: LeaseRecord):
     primaryEpoch: record.primary?.epoch ?? 0,
     final,
     position: final ? record.durable.position : sealed,
-    standbys: record.durable.standbys,
+    standbys: publishedCopies(record.durable),
   };
 }
 

@@ -1,5 +1,7 @@
 /** Whether the primary may hand over now, as people or a rolling restart wish, and how long such a wish waits until a standby can take over. */
+
 import { decideSwitchover, type SwitchoverDecision } from "../decide/switchover.ts";
+import { hostOf } from "../model/hosts.ts";
 import type { RegionName } from "../model/id.ts";
 import type { LeaseRecord, RequestRecord } from "../model/record.ts";
 import type { SpanMs } from "../model/time.ts";
@@ -32,7 +34,7 @@ export function judgeChange(
     inMaintenance: regionsInMaintenance(turn.state),
     // A primary that turns its agent away does not tell what streams from it.
     reports: sight?.waitsFor ? reportsNow(turn, draft) : reportsHeard(turn, draft),
-    silent: new Set(draft.dataStore.members.flatMap(({ region }) => (isAlive(turn, region) ? [] : [region]))),
+    silent: new Set(draft.dataStore.members.map(hostOf).filter((host) => !isAlive(turn, host))),
     position: sight?.position ?? 0,
     lagMaxBytes,
   });

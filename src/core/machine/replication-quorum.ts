@@ -3,19 +3,23 @@
  *
  * `act/quorum.ts` has the order of the steps. This file decides the wanted set, and when to change it.
  */
+
 import { nextQuorumStep, type QuorumSet, sameSet } from "../act/quorum.ts";
 import { delaysCommits } from "../decide/storage.ts";
 import type { Lsn } from "../model/database/lsn.ts";
 import { storagePolicyOf } from "../model/database/storage.ts";
 import { everyAgentReads } from "../model/formats.ts";
+import { hostOf } from "../model/hosts.ts";
 import type { CopyRef, LeaseRecord } from "../model/record.ts";
-import { NEVER, type SpanMs } from "../model/time.ts";
-import { copiesIn, type DataStore, type Member, whyNotPermitted } from "../model/topology.ts";
+import { standbyRole } from "../model/survival.ts";
+import { NEVER } from "../model/time.ts";
+import { copiesIn, type Member, regionOf, whyNotPermitted } from "../model/topology.ts";
 import { regionsGivenUp, regionsInMaintenance } from "./drains.ts";
-import { freeze, gateModeOf, orderGate } from "./guards.ts";
+import { advanceRemote, withFollowers } from "./followers.ts";
 import { isDoubtful, writeLease } from "./lease-write.ts";
 import { isOutdated, nextPublication } from "./publication.ts";
 import { isReseedWished } from "./reseed.ts";
+import { enforceRpo } from "./rpo.ts";
 import { type DataStoreDraft, isAlive, note, patchTenure, runOp, type Transition, wakeBy } from "./turn.ts";
 
 export function advanceQuorum(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): void {
@@ -23,7 +27,8 @@ export function advanceQuorum(turn: Transition, draft: DataStoreDraft, record: L
   const sight = local.sight;
   if (!tenure || tenure.over || sight?.state !== "primary") return;
   if (draft.dataStore.replication === "asynchronous") return advanceAsynchronous(turn, draft, record);
-  if (tenure.change || tenure.frozen || local.guard || sight.frozen) return;
+  advanceRemote(turn, draft, record);
+  if (tenure.change || tenure.frozen || draft.local.guard || sight.frozen) return;
   const real = sight.waitsFor;
   // A server that turns its agent away says nothing of its standbys. They may all stream, and a takeover needs what is published.
   if (real === null) return;
@@ -88,14 +93,14 @@ export function advanceQuorum(turn: Transition, draft: DataStoreDraft, record: L
   writeLease(turn, draft, "publish", {
     ...record,
     renewal: record.renewal + 1,
-    durable: {
+    durable: withFollowers(turn, draft, {
       ...record.durable,
       acknowledgements: set.acknowledgements,
       standbys: withFlushed(draft, set.standbys),
       position,
       final: false,
       publication: nextPublication(turn, draft, record),
-    },
+    }),
   });
 }
 
@@ -134,6 +139,7 @@ function wantedSet(turn: Transition, draft: DataStoreDraft, record: LeaseRecord)
   const whole = { standbys: [] as CopyRef[], attached: 0 };
   const spare = { standbys: [] as CopyRef[], attached: 0 };
   const wal = { standbys: [] as CopyRef[], attached: 0 };
+  const fallback = { standbys: [] as CopyRef[], attached: 0 };
   const leaving = regionsInMaintenance(turn.state);
   const givenUp = regionsGivenUp(turn.state);
   const policy = storagePolicyOf(turn.state.topology);
@@ -141,25 +147,29 @@ function wantedSet(turn: Transition, draft: DataStoreDraft, record: LeaseRecord)
   const isStoreHeard = turn.at - turn.state.storeSeenAt <= turn.state.timing.silentMs;
   for (const member of copiesIn(dataStore)) {
     if (member.name === draft.member) continue;
+    const role = standbyRole(turn.state.topology, dataStore, draft.member, member.name);
+    if (role === "follows") continue;
     const isWalCopy = member === dataStore.walCopy;
     if (isWalCopy && !everyAgentReads(turn.state, "wal-copies")) continue;
     const streaming =
       local.sight?.replicas.some((replica) => replica.member === member.name && replica.streaming) ?? false;
-    const report = turn.state.agents[member.region]?.record.members[member.name];
-    if (report?.damaged && isReseedWished(turn, draft, member.region)) continue;
+    const report = turn.state.agents[hostOf(member)]?.record.members[member.name];
+    if (report?.damaged && isReseedWished(turn, draft, member)) continue;
     if (givenUp.has(member.region) && !dataStore.strict) continue;
     const isSick =
-      isAlive(turn, member.region) && delaysCommits(report?.storage, local.storage?.report, policy);
+      isAlive(turn, hostOf(member)) && delaysCommits(report?.storage, local.storage?.report, policy);
     if (isSick && !dataStore.strict) continue;
     const isAttached =
       streaming && report !== undefined && report.epoch === tenure?.epoch && report.seal === null;
-    const isTended = isAttached && (isAlive(turn, member.region) || !isStoreHeard);
+    const isTended = isAttached && (isAlive(turn, hostOf(member)) || !isStoreHeard);
     // A host that people work on was switched off, and is not back in a moment.
     const since = tenure?.detachedSince[member.name] ?? turn.at;
     const until = since + (leaving.has(member.region) ? 0 : turn.state.timing.redundancyWaitMs);
     if (!isTended) detachedSince[member.name] = since;
     const isGone = !isTended && until <= turn.at;
-    const side = isGone || isSick || isSpare(turn, draft, member) ? spare : isWalCopy ? wal : whole;
+    const rank = isGone || isSick || isSpare(turn, draft, member) ? spare : isWalCopy ? wal : whole;
+    if (role === "fallback" && rank === spare) continue;
+    const side = role === "fallback" ? fallback : rank;
     const counted = record.durable.standbys.find((copy) => copy.member === member.name);
     if (isAttached && report.incarnation) {
       side.attached++;
@@ -174,7 +184,9 @@ function wantedSet(turn: Transition, draft: DataStoreDraft, record: LeaseRecord)
   const needed = dataStore.acknowledgements;
   const sides = needed < whole.attached ? [whole] : [whole, wal];
   if (whole.attached + wal.attached < needed) sides.push(spare);
-  const standbys = sides.flatMap((side) => side.standbys);
+  const counting = sides.flatMap((side) => side.standbys);
+  // SURVIVE-1
+  const standbys = counting.length > 0 ? counting : fallback.standbys;
   const attached = sides.reduce((sum, side) => sum + side.attached, 0);
   const acknowledgements = Math.min(dataStore.acknowledgements, standbys.length);
   if (dataStore.strict && attached < dataStore.acknowledgements)
@@ -186,10 +198,11 @@ function wantedSet(turn: Transition, draft: DataStoreDraft, record: LeaseRecord)
 export function isSpare(
   { state }: Transition,
   { dataStore }: DataStoreDraft,
-  { name, region }: Pick<Member, "name" | "region">,
+  member: Pick<Member, "name" | "region" | "hostName">,
 ): boolean {
+  const { name, region } = member;
   return (
-    Boolean(state.agents[region]?.record.members[name]?.damaged) ||
+    Boolean(state.agents[hostOf(member)]?.record.members[name]?.damaged) ||
     regionsInMaintenance(state).has(region) ||
     (name !== dataStore.walCopy?.name && whyNotPermitted(dataStore, state.topology.regions, name) !== "")
   );
@@ -202,7 +215,10 @@ export function publishedPosition(draft: DataStoreDraft): Lsn {
   if (!durable || sight?.state !== "primary") return 0;
   const count = draft.dataStore.replication === "asynchronous" ? 1 : durable.acknowledgements;
   if (count === 0) return sight.position;
-  const flushed = durable.standbys
+  // The RPO is for the loss of the region, so a neighbour does not advance it.
+  const home = regionOf(draft.dataStore, draft.member ?? "");
+  const remote = durable.standbys.filter(({ member }) => regionOf(draft.dataStore, member) !== home);
+  const flushed = (durable.acknowledgements === 0 && remote.length > 0 ? remote : durable.standbys)
     .map((copy) => sight.replicas.find((replica) => replica.member === copy.member)?.flushed ?? 0)
     .sort((a, b) => b - a);
   return flushed[count - 1] ?? 0;
@@ -232,7 +248,7 @@ function copiesOf(turn: Transition, draft: DataStoreDraft, record: LeaseRecord):
   let wholeStreams = false;
   for (const member of dataStore.members) {
     if (member.name === draft.member) continue;
-    const report = turn.state.agents[member.region]?.record.members[member.name];
+    const report = turn.state.agents[hostOf(member)]?.record.members[member.name];
     const standbys = report?.damaged ? damaged : whole;
     const streaming = local.sight?.replicas.some(
       (replica) => replica.member === member.name && replica.streaming,
@@ -246,26 +262,14 @@ function copiesOf(turn: Transition, draft: DataStoreDraft, record: LeaseRecord):
   return wholeStreams ? whole : [...whole, ...damaged];
 }
 
-/** Asynchronous: updates the time since which writes without a copy may have been acknowledged. Runs before other steps use it. */
-export function followTrack(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): void {
-  const { dataStore, local, tenure } = draft;
-  if (dataStore.replication !== "asynchronous" || !tenure || tenure.over) return;
-  if (local.sight?.state !== "primary" || copiesOf(turn, draft, record).length === 0) return;
-  // New writes may be as old as the last inspection: a primary that did not answer since may have acknowledged them right after
-  // it (P3).
-  const track = [...tenure.track, [tenure.trackedAt, local.sight.position] as const]
-    .filter(([, lsn], index, all) => index === 0 || lsn > (all[index - 1]?.[1] ?? 0))
-    .slice(-600)
-    .filter(([, lsn]) => lsn > record.durable.position);
-  const isNewLook = tenure.trackedAt < local.sightAt;
-  patchTenure(draft, { track, trackedAt: local.sightAt });
-  // The gate uses the latest measurement.
-  if (isNewLook && tenure.gateOpen && gateModeOf(tenure) === "open") orderGate(turn, draft);
+/** An asynchronous primary that has never had a standby enforces no RPO. */
+export function tracksRpo(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): boolean {
+  return draft.dataStore.replication === "synchronous" || copiesOf(turn, draft, record).length > 0;
 }
 
-/** Enforces the RPO at the primary (TRAP-1): holds writes when the primary is too far ahead of the published position. */
+/** Publishes the standbys, and enforces the RPO. */
 function advanceAsynchronous(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): void {
-  const { dataStore, tenure } = draft;
+  const { tenure } = draft;
   if (!tenure) return;
   const standbys = copiesOf(turn, draft, record);
   const wanted: QuorumSet = { acknowledgements: 0, standbys };
@@ -274,46 +278,12 @@ function advanceAsynchronous(turn: Transition, draft: DataStoreDraft, record: Le
     writeLease(turn, draft, "publish", {
       ...record,
       renewal: record.renewal + 1,
-      durable: {
+      durable: withFollowers(turn, draft, {
         ...record.durable,
         acknowledgements: 0,
         standbys: withFlushed(draft, standbys),
         publication: nextPublication(turn, draft, record),
-      },
+      }),
     });
-  if (standbys.length === 0) return;
-
-  const beyond = tenure.track.find(([, lsn]) => lsn > record.durable.position);
-  const limitMs = limitOf(dataStore);
-  // Compare the instant and not the age: with another rounding the timer would fire too early again and again.
-  const holdAt = beyond ? beyond[0] + limitMs : Number.POSITIVE_INFINITY;
-  // Publish new positions well before the limit. Otherwise each renewal would begin with a freeze.
-  const early = holdAt - limitMs / 2 <= turn.at && publishedPosition(draft) > record.durable.position;
-  if (early && turn.at < tenure.nextRenewAt && !draft.write) {
-    patchTenure(draft, { nextRenewAt: turn.at });
-    wakeBy(draft, turn.at);
-  }
-  // A planned change holds writes itself. Until it does, only the gate enforces the RPO.
-  if (tenure.change) return;
-  if (holdAt <= turn.at) freeze(turn, draft, "rpo");
-  else if (beyond) wakeBy(draft, holdAt);
-  const { guard, guardRetryAt } = draft.local;
-  if (turn.at < holdAt && tenure.frozen === "rpo" && !guard) {
-    if (turn.at < guardRetryAt) return wakeBy(draft, guardRetryAt);
-    patchTenure(draft, { frozen: "" });
-    runOp(turn, draft, { kind: "thaw" }, turn.state.timing.endWithinMs);
-  }
-}
-
-/** Whether the writes without a copy are older than the RPO allows (TRAP-1). */
-export function isBeyondRpo(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): boolean {
-  const { dataStore, tenure } = draft;
-  if (dataStore.replication !== "asynchronous" || !tenure) return false;
-  const beyond = tenure.track.find(([, lsn]) => lsn > record.durable.position);
-  return beyond !== undefined && beyond[0] + limitOf(dataStore) <= turn.at;
-}
-
-/** Half of the RPO is reserved for publishing and freezing. */
-function limitOf(dataStore: DataStore): SpanMs {
-  return dataStore.rpoMs / 2;
+  if (standbys.length > 0) enforceRpo(turn, draft, publishedPosition(draft));
 }

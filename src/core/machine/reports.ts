@@ -8,7 +8,9 @@
  *     a claim on the old revision fail. Votes are never sent: an agent could forget one in a restart, and then promise to wait (PROMISE-2).
  * REPORT-2. A newer record of the agent in the store replaces its direct report.
  */
-import type { RegionName } from "../model/id.ts";
+
+import { hostOf } from "../model/hosts.ts";
+import type { HostName } from "../model/id.ts";
 import type { MemberInspection } from "../model/inspection.ts";
 import type { MemberReport, ToldReport } from "../model/record.ts";
 import type { SpanMs } from "../model/time.ts";
@@ -23,7 +25,7 @@ export function tellOthers(turn: Transition, draft: DataStoreDraft, ended?: Told
   const { boot, own } = turn.state;
   turn.commands.push({
     kind: "tell-seal",
-    regions: [...new Set(others.map(({ region }) => region))],
+    regions: [...new Set(others.map(hostOf))],
     member: draft.member,
     told: { boot, beat: own.beat, report, ...(ended && { ended }) },
     timeoutMs: turn.state.timing.storeTimeoutMs,
@@ -39,9 +41,9 @@ export function takeEnd(draft: DataStoreDraft, member: string, { boot, ended }: 
     draft.toldEnd = { boot, ...ended };
 }
 
-/** The latest report about the member of another region. */
-export function reportOf(turn: Transition, region: RegionName, member: string): MemberReport | undefined {
-  const record = turn.state.agents[region]?.record;
+/** The latest report about the member of another host. */
+export function reportOf(turn: Transition, host: HostName, member: string): MemberReport | undefined {
+  const record = turn.state.agents[host]?.record;
   const told = turn.state.told[member];
   const isNewer = told !== undefined && told.boot === record?.boot && record.beat <= told.beat;
   return isNewer ? told.report : record?.members[member];
@@ -52,7 +54,7 @@ export function reportsOf(turn: Transition, draft: DataStoreDraft): Map<string, 
   const reports = new Map<string, MemberReport>();
   for (const member of copiesIn(draft.dataStore)) {
     const report =
-      member.name === draft.member ? ownReport(draft) : reportOf(turn, member.region, member.name);
+      member.name === draft.member ? ownReport(draft) : reportOf(turn, hostOf(member), member.name);
     if (report) reports.set(member.name, report);
   }
   return reports;

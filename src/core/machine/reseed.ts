@@ -2,9 +2,11 @@
  * Replaces a damaged copy when a person asks. The agent beside the member does it. The request stays pending until then, so an agent
  * that restarts in the middle begins again.
  */
+
 import { decideReseed } from "../decide/reseed.ts";
-import type { RegionName } from "../model/id.ts";
 import type { LeaseRecord } from "../model/record.ts";
+import { isTargetOf } from "../model/survival.ts";
+import type { Member } from "../model/topology.ts";
 import type { MemberOutcome } from "./event.ts";
 import { awaitReadiness } from "./planned-change.ts";
 import { reportsOf } from "./reports.ts";
@@ -21,7 +23,7 @@ export function takeUpReseed(turn: Transition, draft: DataStoreDraft, lease: Lea
     const { record: request, revision } = seen;
     if (request.kind !== "reseed" || request.status !== "pending" || request.dataStore !== dataStore.name)
       continue;
-    const whose = dataStore.members.find(({ region }) => region === request.toRegion)?.name ?? lease.holder;
+    const whose = dataStore.members.find((one) => isTargetOf(request, one))?.name ?? lease.holder;
     if (whose !== draft.member) continue;
     const decision = decideReseed({ request, lease, dataStore, reports: reportsOf(turn, draft) });
     if (decision.kind === "reseed") return request.id;
@@ -32,14 +34,18 @@ export function takeUpReseed(turn: Transition, draft: DataStoreDraft, lease: Lea
   return null;
 }
 
-/** Whether a person has asked to replace the copy in `region`. No write may be acknowledged because of that copy then (PROOF-1). */
-export function isReseedWished(turn: Transition, draft: DataStoreDraft, region: RegionName): boolean {
+/** Whether a person has asked to replace this copy. No write may be acknowledged because of that copy then (PROOF-1). */
+export function isReseedWished(
+  turn: Transition,
+  draft: DataStoreDraft,
+  member: Pick<Member, "name" | "region">,
+): boolean {
   return Object.values(turn.state.requests).some(
     ({ record }) =>
       record.kind === "reseed" &&
       record.status === "pending" &&
       record.dataStore === draft.dataStore.name &&
-      record.toRegion === region,
+      isTargetOf(record, member),
   );
 }
 

@@ -1,8 +1,9 @@
 /** What a rolling restart knows of the members: the latest reports, without those that say nothing any more. */
+
+import { hostOfCopy } from "../model/hosts.ts";
 import type { MemberName } from "../model/id.ts";
 import type { MemberReport } from "../model/record.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
-import { regionOf } from "../model/topology.ts";
 import { reportsOf } from "./reports.ts";
 import type { DataStoreDraft, Transition } from "./turn.ts";
 
@@ -39,5 +40,5 @@ export function heardAt(
   name: MemberName,
 ): InstantMs {
   if (name === member) return turn.at;
-  return turn.state.agents[regionOf(dataStore, name) ?? ""]?.seenAt ?? Number.NEGATIVE_INFINITY;
+  return turn.state.agents[hostOfCopy(dataStore, name) ?? ""]?.seenAt ?? Number.NEGATIVE_INFINITY;
 }

@@ -1,13 +1,15 @@
 /** Routing on the side of an agent: which agent publishes the table, what it contains, and whether this region's data planes have it. */
+
 import { believed, judgeBy } from "../judge/judge.ts";
 import { everyAgentReads } from "../model/formats.ts";
+import { hostsIn } from "../model/hosts.ts";
 import type { Generation, RegionName, ServiceName } from "../model/id.ts";
 import type { LeaseRecord } from "../model/record.ts";
 import type { SignedTable } from "../model/routing.ts";
 import { type InstantMs, NEVER } from "../model/time.ts";
 import { type LevelRecord, orderedLevel } from "../model/traffic/degradation.ts";
 import type { DrainRecord } from "../model/traffic/drain.ts";
-import { votersOf } from "../model/voters.ts";
+import { electorateOf, votersOf } from "../model/voters.ts";
 import { compileTable, type RoutingFacts, type StoreFact } from "../traffic/compile.ts";
 import { outgrowsFirstVersion } from "../traffic/size.ts";
 import { drainsOf, trialsOf } from "./drains.ts";
@@ -114,7 +116,10 @@ function watchTrials(turn: Transition): void {
   const { topology, routing } = turn.state;
   if (trialsOf(turn.state).length === 0) return;
   const isWhole = topology.regions.every(
-    ({ name, role, agent }) => role === "witness" || agent === undefined || isAlive(turn, name),
+    ({ name, role, agent }) =>
+      role === "witness" ||
+      agent === undefined ||
+      hostsIn(topology, name).some((host) => isAlive(turn, host.name)),
   );
   if (isWhole === routing.isWhole) return;
   turn.state.routing = { ...routing, isWhole };
@@ -233,7 +238,11 @@ function factsOf(turn: Transition): RoutingFacts {
           history,
         };
   }
-  const vantages = votersOf(topology).map((name) => vantageOf(turn, name));
+  const vantages = electorateOf(topology).flatMap((hosts) => {
+    // One host reports for each region, so that a large region cannot outvote the others (VOTER-5).
+    const all = hosts.map((name) => vantageOf(turn, name));
+    return believed(all)[0] ?? all.slice(0, 1);
+  });
   const trusted = believed(vantages);
   const doubted = new Set(
     trusted.flatMap(({ sees }) => Object.keys(sees).filter((target) => sees[target] !== "up")),

@@ -1,4 +1,5 @@
 /** The state of an agent: plain data with a new value after each event, so that any moment can be saved, compared and replayed. */
+
 import type { QuorumSet } from "../act/quorum.ts";
 import type { SagaEntry } from "../act/saga.ts";
 import type { TakenWal } from "../decide/proof.ts";
@@ -9,12 +10,13 @@ import type { Ask } from "../model/ask.ts";
 import type { Lsn } from "../model/database/lsn.ts";
 import type { StorageMove } from "../model/database/storage.ts";
 import type { Neighbours } from "../model/formats.ts";
+import { hostOf } from "../model/hosts.ts";
 import type {
   Epoch,
   Generation,
+  HostName,
   Incarnation,
   MemberName,
-  RegionName,
   Revision,
   ServiceName,
   StoreName,
@@ -41,8 +43,8 @@ import type { MemberOp } from "./command.ts";
 import { type Timing, timing } from "./timing.ts";
 
 export interface AgentState {
-  /** The region of this agent. */
-  readonly self: RegionName;
+  /** The host of this agent. */
+  readonly self: HostName;
   /** A new value at each start. */
   readonly boot: string;
   /** What this agent reports about itself (`model/formats.ts`). Absent: nothing, like 0.1.0. */
@@ -67,7 +69,7 @@ export interface AgentState {
   readonly storeHeardAt: InstantMs;
   /** Why it refused the last write, if that lasts until somebody does something. */
   readonly storeRefusal?: string | undefined;
-  readonly agents: Readonly<Record<RegionName, SeenAgent>>;
+  readonly agents: Readonly<Record<HostName, SeenAgent>>;
   /** Direct reports of other agents about their sealed members (REPORT-1). */
   readonly told: Readonly<Record<MemberName, ToldReport>>;
   readonly requests: Readonly<Record<string, SeenRequest>>;
@@ -127,6 +129,8 @@ export interface OwnRecord {
   readonly nextBeatAt: InstantMs;
   /** Round trips of the last writes, oldest first. */
   readonly took: readonly SpanMs[];
+  /** When a write last had no response in time. Absent: never. */
+  readonly slowAt?: InstantMs;
 }
 
 export interface Routing {
@@ -263,16 +267,18 @@ export interface Tenure {
   /** When the holder last wrote into a request what its planned change waits for. Absent: never. */
   readonly saidAt?: InstantMs;
   readonly gateOpen: boolean;
-  /** Asynchronous only: (instant, position) of the primary, oldest first, bounded. */
+  /** While an RPO is enforced: (instant, position) of the primary, oldest first, bounded. */
   readonly track: readonly (readonly [InstantMs, Lsn])[];
   /** When the position was last measured. */
   readonly trackedAt: InstantMs;
+  /** The furthest position of a follower in another region, and since when. Absent: commits do not survive only a zone. */
+  readonly remote?: { readonly position: Lsn; readonly since: InstantMs };
 }
 
 export interface PeerAsk {
   readonly id: number;
   readonly sentAt: InstantMs;
-  readonly promised: readonly RegionName[];
+  readonly promised: readonly HostName[];
 }
 
 export interface PlannedChange {
@@ -333,7 +339,7 @@ export interface OpenIncident {
 }
 
 export function initialState(options: {
-  readonly self: RegionName;
+  readonly self: HostName;
   readonly boot: string;
   readonly speaks?: Speaks;
   readonly topology: Topology;
@@ -348,7 +354,7 @@ export function initialState(options: {
   for (const dataStore of topology.dataStores) {
     dataStores[dataStore.name] = {
       dataStore,
-      member: copiesIn(dataStore).find((copy) => copy.region === self)?.name ?? null,
+      member: copiesIn(dataStore).find((copy) => hostOf(copy) === self)?.name ?? null,
       lease: null,
       leaseRevision: 0,
       claim: null,

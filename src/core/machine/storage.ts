@@ -7,13 +7,15 @@
  * STORAGE-7. A frozen volume may block the agent's queries too. While a sync is outstanding, such a primary does not count as hung: its lease
  *     is renewed, and these rules decide. That needs standbys that report their storage.
  */
+
 import { decideStorage, type StorageDecision } from "../decide/storage.ts";
 import { type StorageMove, storagePolicyOf } from "../model/database/storage.ts";
-import type { RegionName } from "../model/id.ts";
+import { hostOfCopy } from "../model/hosts.ts";
+import type { HostName } from "../model/id.ts";
 import type { LeaseRecord, RequestRecord } from "../model/record.ts";
+import { hasNeighbours } from "../model/survival.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
-import { regionOf } from "../model/topology.ts";
-import { majorityOf, votersOn } from "../model/voters.ts";
+import { isVoteQuorum, votersOn } from "../model/voters.ts";
 import { drainedRegions } from "./drains.ts";
 import { askedByItself } from "./failback.ts";
 import { reportsOf } from "./reports.ts";
@@ -79,6 +81,7 @@ export function dueStorageSwitchover(
     kind: "switchover",
     dataStore: draft.dataStore.name,
     toRegion: decision.to,
+    ...(hasNeighbours(draft.dataStore) && { toMember: decision.member }),
     ifEpoch: record.epoch,
     by: askedByItself,
     why: decision.because,
@@ -132,9 +135,8 @@ function decide(turn: Transition, draft: DataStoreDraft, lease: LeaseRecord): St
   if (local.sight.state !== "primary" && !isBlockedByStorage(turn, draft, lease)) return null;
   const { topology, agents, self, timing } = turn.state;
   // An older report may be from before a fault that all regions share.
-  const isHeard = (region: RegionName) =>
-    region !== self &&
-    turn.at - (agents[region]?.seenAt ?? Number.NEGATIVE_INFINITY) <= 2 * timing.beatMs + 500;
+  const isHeard = (host: HostName) =>
+    host !== self && turn.at - (agents[host]?.seenAt ?? Number.NEGATIVE_INFINITY) <= 2 * timing.beatMs + 500;
   const voters = votersOn(lease, topology);
   return decideStorage({
     policy: storagePolicyOf(topology),
@@ -145,9 +147,9 @@ function decide(turn: Transition, draft: DataStoreDraft, lease: LeaseRecord): St
     own,
     position: local.sight.position,
     reports: new Map(
-      [...reportsOf(turn, draft)].filter(([name]) => isHeard(regionOf(dataStore, name) ?? self)),
+      [...reportsOf(turn, draft)].filter(([name]) => isHeard(hostOfCopy(dataStore, name) ?? self)),
     ),
-    hasVotes: majorityOf(voters) <= voters.filter(isHeard).length,
+    hasVotes: isVoteQuorum(voters, isHeard),
     drained: drainedRegions(turn.state),
     moveAgesMs: recentMoves(draft, turn.at).map(({ ageMs }) => ageMs),
     isApproved: approvalFor(turn, draft, lease) !== null,

@@ -2,8 +2,10 @@
  * A planned change of primary, run by the holder of the lease: announce, prepare, hold, drain, stop, then leave the lease to the target.
  * If a step before the stop fails, the holder undoes the change. After the stop it can only go forward (SAGA-3).
  */
+
 import { nextSagaStep, type SagaEntry, type SagaStep } from "../act/saga.ts";
 import type { SwitchoverDecision } from "../decide/switchover.ts";
+import { hostOfCopy } from "../model/hosts.ts";
 import type { LeaseRecord, RequestRecord } from "../model/record.ts";
 import type { NextPrimary } from "../model/session.ts";
 import { regionOf } from "../model/topology.ts";
@@ -168,9 +170,12 @@ export function endRequest(
     return;
   }
   const wanted = wantedRegion(draft, request);
-  const reached = wanted === null ? isChange : regionOf(draft.dataStore, holder) === wanted;
+  const reached =
+    wanted === null
+      ? isChange
+      : regionOf(draft.dataStore, holder) === wanted && holder === (request.toMember ?? holder);
   const leads = `${holder} is primary in epoch ${epoch}`;
-  const detail = reached ? leads : `${leads}, and not ${wanted ?? "another"}: ${because}`;
+  const detail = reached ? leads : `${leads}, and not ${request.toMember ?? wanted ?? "another"}: ${because}`;
   writeRequest(turn, request, revision, reached ? "succeeded" : "failed", detail);
 }
 
@@ -244,8 +249,8 @@ function whyGone(
 ): string {
   // A primary that turns its agent away does not tell what streams from it.
   if (inPlace || !sight?.waitsFor) return "";
-  const region = regionOf(dataStore, to);
-  if (region !== undefined && !isAlive(turn, region)) return `the agent of ${region} is silent`;
+  const host = hostOfCopy(dataStore, to);
+  if (host !== undefined && !isAlive(turn, host)) return `the agent of ${host} is silent`;
   const streams = sight.replicas.some(({ member, streaming }) => member === to && streaming);
   return streams ? "" : `${to} does not stream any more`;
 }

@@ -1,5 +1,6 @@
 /** One transition under way: a draft of the next state, and the commands gathered so far. Never outlives the transition. */
-import type { RegionName } from "../model/id.ts";
+
+import type { HostName } from "../model/id.ts";
 import { type InstantMs, NEVER, type WallMs } from "../model/time.ts";
 import type { Command, MemberOp } from "./command.ts";
 import type { AgentState, DataStoreState, Local, Tenure } from "./state.ts";
@@ -68,9 +69,9 @@ export function note(
   turn.commands.push({ kind: "note", level, subject, text });
 }
 
-/** Whether the agent of `region` has sent a heartbeat recently enough to count as alive. */
-export function isAlive(turn: Transition, region: RegionName): boolean {
-  if (region === turn.state.self) return true;
-  const seen = turn.state.agents[region];
+/** Whether the agent of `host` has sent a heartbeat recently enough to count as alive. */
+export function isAlive(turn: Transition, host: HostName): boolean {
+  if (host === turn.state.self) return true;
+  const seen = turn.state.agents[host];
   return seen !== undefined && turn.at - seen.seenAt <= turn.state.timing.silentMs;
 }

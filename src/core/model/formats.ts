@@ -7,6 +7,7 @@
  * FORMAT-3. A new form is written only while every agent says that it reads it (`everyAgentReads`): 0.1.0 discards records with
  *     unknown words. The agent that has written one goes back to the old form when an agent reads it no more (a downgrade).
  */
+
 import type { RegionName } from "./id.ts";
 import type { AgentRecord } from "./record.ts";
 import type { Region } from "./topology.ts";
@@ -31,6 +32,7 @@ export const formats = {
   instances: "an endpoint may have several instances, discovered or private ones, and speak HTTP/2",
   faults: "agents and edges inject the fault of a live drill, and every agent stops it in time",
   singletons: "a topology may have singletons, role-change hooks and TCP routes",
+  hosts: "a region may have several hosts, and a lease may list followers and an RPO position",
 } as const;
 
 /** Forms that edges read too: an agent says that it reads one when each edge does to which it hands tables. */
@@ -59,7 +61,7 @@ export type FormatName = keyof typeof formats;
 export const speaks: Speaks = { version, reads: Object.keys(formats) };
 
 export interface Readers {
-  readonly topology: { readonly regions: readonly Pick<Region, "name" | "agent">[] };
+  readonly topology: { readonly regions: readonly Pick<Region, "name" | "agent" | "hosts">[] };
   readonly agents: Readonly<Record<RegionName, { readonly record: Pick<AgentRecord, "reads"> }>>;
 }
 

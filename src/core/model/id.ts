@@ -1,7 +1,9 @@
 /** The names that things bear: plain strings, one alias a meaning, so that signatures read themselves. */
 
-/** A region of the topology, such as `eu-west`. One agent speaks for one region. */
+/** A region of the topology, such as `eu-west`. */
 export type RegionName = string;
+/** A host with an agent, such as `west-a`; unique within the topology. A region that lists no hosts is one host with the region's name. */
+export type HostName = string;
 /** A data store of the topology, such as `orders-db`. */
 export type StoreName = string;
 /** A member of a data store, such as `pg-west`; unique within the topology. */

@@ -1,4 +1,5 @@
 /** Rules of promotion that both the failover decision and its prediction in status use. */
+
 import type { MemberName, RegionName } from "./id.ts";
 import { type MemberReport, replayLeftMaxBytes } from "./record.ts";
 import type { SpanMs } from "./time.ts";
@@ -17,6 +18,10 @@ export function hasMuchToReplay(behindBytes = 0): boolean {
 export interface Candidate {
   readonly isAvoided: boolean;
   readonly replayBytes: number | undefined;
+  /** Outside the region of the last primary. */
+  readonly isRemote: boolean;
+  /** It may lack acknowledged writes, so more WAL matters more than its place. */
+  readonly mayLose: boolean;
   readonly position: number;
   /** How long a write to the control store takes from its region. A claim and a commit each wait for one. */
   readonly storeMs: SpanMs;
@@ -27,6 +32,8 @@ export function compareCandidates(a: Candidate, b: Candidate): number {
   return (
     Number(a.isAvoided) - Number(b.isAvoided) ||
     Number(hasMuchToReplay(a.replayBytes)) - Number(hasMuchToReplay(b.replayBytes)) ||
+    (a.mayLose ? b.position - a.position : 0) ||
+    Number(a.isRemote) - Number(b.isRemote) ||
     b.position - a.position ||
     a.storeMs - b.storeMs
   );

@@ -1,4 +1,5 @@
 /** What regions share: the records of the control store, small JSON. How they get new fields and words: `formats.ts`. */
+
 import type { Ask } from "./ask.ts";
 import type { SharedReport } from "./database/active-active.ts";
 import type { WritesAside } from "./database/loss.ts";
@@ -8,6 +9,7 @@ import type { StorageMove, StorageReport } from "./database/storage.ts";
 import type {
   Epoch,
   Generation,
+  HostName,
   Incarnation,
   MemberName,
   RegionName,
@@ -59,8 +61,8 @@ export interface LeaseRecord {
   readonly durable: DurableSet;
   /** A planned change of holder, while it is under way. */
   readonly handover: Handover | null;
-  /** Regions that vote on this lease (VOTER-2). Absent: 0.1.0 wrote this, and counts every region of its file. */
-  readonly voters?: readonly RegionName[] | undefined;
+  /** Hosts that vote on this lease, with their regions (VOTER-2, `votersOn`). Absent: 0.1.0 wrote this, and counts every region of its file. */
+  readonly voters?: readonly string[] | undefined;
   /** Length of the lease that its holder relies on (LEASE-8). Absent: 0.1.0 wrote this; every agent takes that of its own file. */
   readonly leaseMs?: SpanMs | undefined;
   /** The last epoch that may have begun without some acknowledged writes. Absent: none, or an older version dropped it. */
@@ -92,6 +94,16 @@ export interface DurableSet {
    * store that was restored from before is known. Absent: the first.
    */
   readonly publication?: number | undefined;
+  /** Members that have streamed in this epoch, and that commits do not wait for (SURVIVE-2). Absent: none is published. */
+  readonly followers?: readonly CopyRef[] | undefined;
+  /** SURVIVE-3. Absent: synchronous replication sets no limit on what a follower lacks. */
+  readonly rpo?: RpoBound | undefined;
+}
+
+/** A copy that has reached `position` lacks at most `maxMs` of acknowledged writes. */
+export interface RpoBound {
+  readonly position: Lsn;
+  readonly maxMs: SpanMs;
 }
 
 /** Where a promotion left one timeline for another: WAL before `at` is of `parent`, from there on of `timeline`. */
@@ -127,7 +139,8 @@ export interface ToldReport {
 /** What an agent says of itself and of what is in its region. Rewritten with each beat and on each change. */
 export interface AgentRecord {
   readonly schema: 1;
-  readonly region: RegionName;
+  /** Its host; the field keeps its released name. */
+  readonly region: HostName;
   /** New at each start of the agent. */
   readonly boot: string;
   /** Rises with each writing: a record that stands still is an agent that is silent. */
@@ -315,6 +328,8 @@ export interface RequestRecord {
   readonly dataStore: StoreName | null;
   /** Region that should lead, where one is named; `reseed`: whose copy is to be replaced. */
   readonly toRegion: RegionName | null;
+  /** One of several members in that region. Absent: any. */
+  readonly toMember?: MemberName | undefined;
   /** Refused unless this is the epoch when it is taken up; 0: any. */
   readonly ifEpoch: Epoch;
   readonly by: string;
@@ -357,7 +372,7 @@ export interface RestartTurn {
 
 export const recordKeys = {
   lease: (store: StoreName) => `lease/${store}`,
-  agent: (region: RegionName) => `agent/${region}`,
+  agent: (host: HostName) => `agent/${host}`,
   routing: "routing",
   request: (id: string) => `request/${id}`,
   incident: (id: string) => `incident/${id}`,

@@ -8,7 +8,7 @@ import type { SharedReport } from "./database/active-active.ts";
 import type { LossView } from "./database/loss.ts";
 import type { Lsn } from "./database/lsn.ts";
 import type { CommitWait } from "./database/storage.ts";
-import type { Epoch, Generation, MemberName, RegionName, ServiceName, StoreName } from "./id.ts";
+import type { Epoch, Generation, HostName, MemberName, RegionName, ServiceName, StoreName } from "./id.ts";
 import type { PlanTrouble } from "./plan.ts";
 import type { LeaseProfile } from "./profile.ts";
 import type { LeaseRecord, MemberState, RequestRecord, RestoreWish } from "./record.ts";
@@ -19,7 +19,7 @@ import type { InForceView } from "./rollout.ts";
 import type { RegionState } from "./routing.ts";
 import type { RunBrief } from "./run.ts";
 import type { SpanMs, WallMs } from "./time.ts";
-import type { PolicyMode } from "./topology.ts";
+import type { Placed, PolicyMode } from "./topology.ts";
 import type { LevelOrder } from "./traffic/degradation.ts";
 import type { DrainOrder } from "./traffic/drain.ts";
 import type { TrafficView } from "./traffic/traffic-failover.ts";
@@ -32,6 +32,8 @@ export interface StatusView {
   readonly profile: LeaseProfile["name"];
   /** The region whose agent says this. */
   readonly region: RegionName;
+  /** Its host. Absent: the one with the name of the region. */
+  readonly hostName?: HostName;
   /** How long ago it last heard of the control store; null: never. */
   readonly storeSeenMsAgo: SpanMs | null;
   /** True: longer ago than it ever should be. */
@@ -171,7 +173,7 @@ export interface DataStoreView {
   readonly epoch: Epoch;
   /** `none`: there is no lease record yet. */
   readonly phase: "none" | LeaseRecord["phase"];
-  readonly primary: { readonly member: MemberName; readonly region: RegionName } | null;
+  readonly primary: ({ readonly member: MemberName } & Placed) | null;
   readonly holder: MemberName | null;
   /** As this agent times it; null: nobody holds it, or it was not timed yet. */
   readonly leaseLeftMs: SpanMs | null;
@@ -187,6 +189,8 @@ export interface DataStoreView {
   readonly isStrict?: boolean;
   readonly frozen: boolean;
   readonly durable: { readonly acknowledgements: number; readonly standbys: readonly MemberName[] };
+  /** What the loss of the primary's host, zone and region would cost now. Absent: no region has members on several hosts, or there is no primary. */
+  readonly survival?: readonly SurvivalView[];
   readonly members: readonly MemberView[];
   /** Keeps the newest WAL, and never leads. Absent: there is none. */
   readonly walCopy?: MemberView;
@@ -222,7 +226,19 @@ export function isBlocked({ commitWait }: Pick<DataStoreView, "commitWait">): bo
   return commitWait !== undefined && (commitWait.on === "standbys" ? 30_000 : 5000) <= commitWait.ms;
 }
 
+export interface SurvivalView extends TakeoverView {
+  readonly scope: "host" | "zone" | "region";
+  /** Of the host, the zone or the region. */
+  readonly name: string;
+  /** Longest pause of writes with the current lease; null: it lasts until an operator acts. */
+  readonly downtimeMs: SpanMs | null;
+}
+
 export interface TakeoverView {
+  /** The member that is likely to take over. Absent: none can, or each region has only one. */
+  readonly member?: MemberName;
+  /** With `member`: how much of the latest acknowledged writes it may lack. */
+  readonly lossMaxMs?: SpanMs;
   /** The region that takes over; null: none can. */
   readonly region: RegionName | null;
   /** Regions that take over instead if their standby has more WAL at the failure. */
@@ -234,9 +250,8 @@ export interface TakeoverView {
 }
 
 /** With the fields of 0.2.0 for its remarks. */
-export interface MemberView extends RemarkFields {
+export interface MemberView extends RemarkFields, Placed {
   readonly name: MemberName;
-  readonly region: RegionName;
   readonly state: MemberState;
   readonly role: "primary" | "standby" | "none";
   /** Behind the primary; null: not known. */
@@ -300,6 +315,21 @@ export interface RegionView {
   readonly drains?: readonly DrainView[];
   /** What would be missing without its hosts now: sentences. Absent: an older agent says this. */
   readonly needed?: readonly string[];
+  /** The fields above then describe the agent that is heard best. Absent: the region is one host. */
+  readonly hosts?: readonly HostView[];
+}
+
+/** The fields of a region, for one of its hosts. */
+export interface HostView extends Omit<RegionView, "hosts"> {
+  readonly region: RegionName;
+  readonly zone: string;
+}
+
+/** Every host with an agent. */
+export function hostViews({ regions }: Pick<StatusView, "regions">): readonly HostView[] {
+  return regions.flatMap(
+    (one) => one.hosts ?? (one.hasAgent === false ? [] : [{ ...one, region: one.name, zone: one.name }]),
+  );
 }
 
 /** A drain that stands. */
@@ -356,6 +386,7 @@ export function answeringElsewhere(
 export interface RequestBody {
   readonly kind: RequestRecord["kind"];
   readonly dataStore: StoreName | null;
+  /** A region; or a host or a member, which the agent turns into `toMember`. */
   readonly toRegion: RegionName | null;
   readonly ifEpoch: Epoch;
   readonly by: string;

@@ -4,7 +4,7 @@ import type { Guardrail } from "./access/guardrail.ts";
 import type { TableRule } from "./database/active-active.ts";
 import type { PostgresWishes } from "./database/postgres.ts";
 import type { StoragePolicy } from "./database/storage.ts";
-import type { EdgeName, MemberName, RegionName, ServiceName, StoreName } from "./id.ts";
+import type { EdgeName, HostName, MemberName, RegionName, ServiceName, StoreName } from "./id.ts";
 import type { Notifier } from "./notice.ts";
 import type { DataCheck, WrittenPlan } from "./plan.ts";
 import type { LeaseProfile } from "./profile.ts";
@@ -104,6 +104,23 @@ export interface Region {
   readonly pricePerMonth?: number;
   /** Where its agent listens (API, console, peers). Absent: it has none, and so serves without a vote (`voters.ts`). */
   readonly agent?: Address;
+  /** Read them with `hostsOf`; `agent` is then that of the first. Absent: the region is one host. */
+  readonly hosts?: readonly Omit<Host, "region">[];
+}
+
+export interface Host {
+  readonly name: HostName;
+  readonly region: RegionName;
+  /** Hosts of one region with the same zone fail together. */
+  readonly zone: string;
+  readonly agent: Address;
+}
+
+/** Something that is on one host. */
+export interface Placed {
+  readonly region: RegionName;
+  /** Read it with `hostOf`. Absent: the host with the name of the region. */
+  readonly hostName?: HostName;
 }
 
 export interface DataStore extends PostgresWishes {
@@ -115,7 +132,9 @@ export interface DataStore extends PostgresWishes {
   readonly acknowledgements: number;
   /** Whether writes stop when fewer standbys than that are left (`true`), or redundancy is given up, recorded and announced (`false`). */
   readonly strict: boolean;
-  /** Asynchronous only: how old the newest transaction on the best standby may be before writes wait. */
+  /** Synchronous only: commits wait for another zone of the primary's region. Absent: for another region. */
+  readonly survive?: "zone";
+  /** Asynchronous, or surviving a zone: how old the newest transaction on the best standby of another region may be before writes wait. */
   readonly rpoMs: SpanMs;
   /** Jurisdictions that its rows may be in; empty: any (SAFE-14). */
   readonly jurisdictions: readonly string[];
@@ -169,10 +188,9 @@ export function tcpRoutesAt({ dataStores }: Pick<Topology, "dataStores">, edge: 
 }
 
 /** Keeps the newest WAL in a region without a member, and counts among those that commits wait for. It never leads. */
-export interface WalCopy {
+export interface WalCopy extends Placed {
   /** Like that of a member. */
   readonly name: MemberName;
-  readonly region: RegionName;
   /** Of the agent there. */
   readonly host: string;
   /** Absolute path; each data store has a folder of its name in it. */
@@ -190,7 +208,7 @@ export interface SharedPart {
 }
 
 /** Which base backups of a data store there must be. */
-export interface BackupPolicy {
+export interface BackupPolicy extends Placed {
   /** A region of one of its members: on that host they are taken, kept and tested. */
   readonly region: RegionName;
   /** Absolute path; each data store has a folder of its name in it. */
@@ -221,7 +239,7 @@ export interface ArchivePlace {
   readonly to: ArchiveFolder | ArchiveBucket;
 }
 
-export interface ArchiveFolder {
+export interface ArchiveFolder extends Placed {
   readonly kind: "folder";
   /** Region of a member: the folder is on its host. */
   readonly region: RegionName;
@@ -259,7 +277,7 @@ export function hasNamesakeIn(region: RegionName, { to }: ArchivePlace, { archiv
 export function copiesIn({
   members,
   walCopy,
-}: Pick<DataStore, "members" | "walCopy">): readonly Pick<Member, "name" | "region">[] {
+}: Pick<DataStore, "members" | "walCopy">): readonly Pick<Member, "name" | "region" | "hostName">[] {
   return walCopy ? [...members, walCopy] : members;
 }
 
@@ -285,9 +303,8 @@ export function whyNotPermitted(
   return `${region.name} is in jurisdiction ${region.jurisdiction}; ${dataStore} may only be in ${jurisdictions.join(", ")}`;
 }
 
-export interface Member {
+export interface Member extends Placed {
   readonly name: MemberName;
-  readonly region: RegionName;
   /** Where PostgreSQL itself listens: for replication peers and its own agent. */
   readonly address: Address;
   /** Where clients enter: the gate beside the member (LEASE-7). */
@@ -375,9 +392,8 @@ export interface JourneyStep {
   readonly expectStatus: number;
 }
 
-export interface Edge extends EdgeServing {
+export interface Edge extends EdgeServing, Placed {
   readonly name: EdgeName;
-  readonly region: RegionName;
   /** Where people's HTTP requests arrive; null: it serves SQL clients, or HTTPS alone. */
   readonly http: Address | null;
   /** Where its agent applies tables and reads state. */
@@ -436,9 +452,8 @@ export interface EdgeServing {
 }
 
 /** A data plane that is not ours: the agent of its region hands it the same tables as our edges. */
-export interface ForeignRouter {
+export interface ForeignRouter extends Placed {
   readonly name: EdgeName;
-  readonly region: RegionName;
   readonly kind: "haproxy";
   /** Where people's HTTP requests arrive. */
   readonly http: Address;

@@ -14,12 +14,14 @@ import type {
 import { absolutePath, timerSpan } from "./decoding/units.ts";
 import { classesOf, levelsOf } from "./degradation.ts";
 import type { Draft, Drafts } from "./draft.ts";
+import { draftHosts } from "./draft.ts";
 import { assembleShared, withParts } from "./fields/active-active.ts";
 import { assembleArchive } from "./fields/archive.ts";
 import { assembleDnsZone } from "./fields/dns-zone.ts";
 import { assembleServing } from "./fields/edge.ts";
 import { assembleEndpoints } from "./fields/endpoints.ts";
 import { assembleFollowPrimary } from "./fields/follow-primary.ts";
+import { assemblePlace, writtenHost } from "./fields/hosts.ts";
 import { assembleNotifier } from "./fields/notification.ts";
 import { assemblePostgres } from "./fields/postgres.ts";
 import { assembleTraffic } from "./fields/traffic.ts";
@@ -86,7 +88,8 @@ function controlStore(store: SpecOf<"Topology">["store"], baseDir: string): Cont
 }
 
 function region(draft: Draft<"Region">): Region {
-  const { jurisdiction, role, failureDomains, capacity, standby, pricePerMonth, agent } = whole(draft);
+  const { jurisdiction, role, failureDomains, capacity, standby, pricePerMonth, hosts } = whole(draft);
+  const agent = hosts?.[0]?.agent ?? whole(draft).agent;
   return {
     ...{ name: nameOf(draft), jurisdiction, role, failureDomains, capacityRps: capacity.requestsPerSecond },
     ...(standby && {
@@ -98,6 +101,7 @@ function region(draft: Draft<"Region">): Region {
     }),
     ...(pricePerMonth !== null && { pricePerMonth }),
     ...(agent && { agent }),
+    ...(hosts && { hosts }),
   };
 }
 
@@ -127,7 +131,12 @@ function dataStore(
   } = whole(draft);
   const promise =
     replication.kind === "synchronous"
-      ? { acknowledgements: replication.acknowledgements, strict: replication.strict, rpoMs: 0 }
+      ? {
+          acknowledgements: replication.acknowledgements,
+          strict: replication.strict,
+          rpoMs: replication.rpo ?? 0,
+          ...(replication.survive === "zone" && { survive: replication.survive }),
+        }
       : { acknowledgements: 0, strict: false, rpoMs: replication.rpo };
   const store: DataStore = {
     name: nameOf(draft),
@@ -140,7 +149,7 @@ function dataStore(
     ...(readLagMax !== null && { readLagMaxMs: readLagMax }),
     ...(backups && {
       backups: {
-        region: backups.region,
+        ...assemblePlace(backups),
         folder: absolutePath(baseDir, backups.folder),
         maxAgeMs: backups.maxAge,
         testMaxAgeMs: backups.testMaxAge,
@@ -150,16 +159,17 @@ function dataStore(
     ...(walCopy && {
       walCopy: {
         name: walCopyName(nameOf(draft)),
-        region: walCopy.region,
-        host: regions.find((one) => one.name === walCopy.region)?.spec.agent?.host ?? "",
+        ...assemblePlace(walCopy),
+        host: draftHosts(regions).find(({ name }) => name === writtenHost(walCopy))?.agent?.host ?? "",
         folder: absolutePath(baseDir, walCopy.folder),
       },
     }),
     ...(checks && Object.keys(checks).length > 0 && { checks }),
     ...assembleFollowPrimary({ singletons, onRoleChange, tcpRoutes }),
     ...assemblePostgres(postgres),
-    members: members.map(({ standbyOf, ...member }) => ({
+    members: members.map(({ standbyOf, host, ...member }) => ({
       ...member,
+      ...assemblePlace({ region: member.region, host }),
       dataDir: absolutePath(baseDir, member.dataDir),
       ...(standbyOf !== null && { standbyOf }),
     })),
@@ -219,11 +229,11 @@ function service(
 }
 
 function edge(draft: Draft<"Edge">, baseDir: string): Edge {
-  const { region, http, admin, tcp, stateDir, ...rest } = whole(draft);
+  const { region, host, http, admin, tcp, stateDir, ...rest } = whole(draft);
   const serving = assembleServing(rest, baseDir);
   return {
     name: nameOf(draft),
-    region,
+    ...assemblePlace({ region, host }),
     http,
     admin,
     tcp,
@@ -233,9 +243,15 @@ function edge(draft: Draft<"Edge">, baseDir: string): Edge {
 }
 
 function router(draft: Draft<"Router">, baseDir: string): ForeignRouter {
-  const { region, plane } = whole(draft);
+  const { plane, ...place } = whole(draft);
   const { kind, http, stateDir } = plane;
-  return { name: nameOf(draft), region, kind, http, stateDir: absolutePath(baseDir, stateDir) };
+  return {
+    name: nameOf(draft),
+    ...assemblePlace(place),
+    kind,
+    http,
+    stateDir: absolutePath(baseDir, stateDir),
+  };
 }
 
 /** Asserts that a `Rough` value has no missing parts. */

@@ -30,3 +30,19 @@ export interface Doubt extends Breach {
   /** Doubts with the same text here have one cause, and are reported once, at the first place. */
   readonly cause: string;
 }
+
+/** The hosts of all regions, as far as they could be read. `path` leads to the object with the field `agent`. */
+export function draftHosts(regions: Drafts["Region"]) {
+  return regions.flatMap((draft) => {
+    const { hosts, agent } = draft.spec;
+    const listed = hosts ?? (agent === null ? [] : [{ name: draft.name, zone: draft.name, agent }]);
+    return listed.map((host, index) => {
+      const path: Path = hosts ? ["spec", "hosts", index] : ["spec"];
+      return { draft, path, name: host?.name, zone: host?.zone, agent: host?.agent };
+    });
+  });
+}
+
+export function lacksAgent({ agent, hosts }: Draft<"Region">["spec"]): boolean {
+  return agent === null && hosts === null;
+}

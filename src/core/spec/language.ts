@@ -17,6 +17,7 @@ import { archiveKind } from "./fields/archive.ts";
 import { dnsZoneKind } from "./fields/dns-zone.ts";
 import { servingFields } from "./fields/edge.ts";
 import { followPrimaryFields } from "./fields/follow-primary.ts";
+import { hostField, hostsField } from "./fields/hosts.ts";
 import { notificationKind, url } from "./fields/notification.ts";
 import { postgresFields } from "./fields/postgres.ts";
 import { serviceKind } from "./fields/service.ts";
@@ -199,6 +200,7 @@ const regionKind = object({
     address("10.1.0.5:7400"),
     "Where its agent listens: API, metrics, peers. A region without an agent can serve, but has no vote and no member of a data store.",
   ),
+  hosts: hostsField,
 });
 
 const dataStoreKind = object({
@@ -215,6 +217,14 @@ const dataStoreKind = object({
           flag,
           "false",
           "What happens when fewer standbys are left. `true`: writes stop. `false`: writes continue with less redundancy, which Holdfast records and reports.",
+        ),
+        survive: optional(
+          choice("zone", "region"),
+          "The loss that every commit survives. `region`: commits wait for standbys in other regions. `zone`: they wait for other zones of the primary's region, and other regions follow within `rpo`. Absent: `region`.",
+        ),
+        rpo: optional(
+          duration("5s"),
+          "With `survive: zone`: the most that a failover to another region may lose. Writes wait while all other regions are further behind.",
         ),
       }),
       asynchronous: object({
@@ -259,6 +269,7 @@ const dataStoreKind = object({
         region,
         "Region that takes, keeps and tests the backups. This happens on the host of its member, since PostgreSQL admits no backup from another host.",
       ),
+      host: hostField,
       folder: required(
         path("backups"),
         "Directory on that host, preferably on a separate disk. Each data store has a subdirectory with its name.",
@@ -282,7 +293,8 @@ const dataStoreKind = object({
   ),
   walCopy: optional(
     object({
-      region: required(region, "Region without a member of this data store, such as a witness."),
+      region: required(region, "Region of a host without a member of this data store, such as a witness."),
+      host: hostField,
       folder: required(
         path("wal"),
         "Directory on the host of its agent, with space for the WAL that a lost member misses. Each data store has a subdirectory with its name.",
@@ -299,6 +311,7 @@ const dataStoreKind = object({
       object({
         name: required(name, "Unique within the topology."),
         region: required(region, "Region in which it runs; not a witness."),
+        host: hostField,
         address: required(
           address("10.1.0.6:5432"),
           "Where PostgreSQL itself listens, for the other members and its own agent.",
@@ -323,6 +336,7 @@ const dataStoreKind = object({
 
 const edge = object({
   region: required(region, "Region in which it runs."),
+  host: hostField,
   http: optional(
     address("10.1.0.8:8080"),
     "Where HTTP requests arrive. Absent: the edge serves SQL clients or HTTPS only.",
@@ -341,7 +355,8 @@ const edge = object({
 });
 
 const router = object({
-  region: required(region, "Region in which it runs, on the machine of the region's agent."),
+  region: required(region, "Region in which it runs, on the machine of an agent."),
+  host: hostField,
   plane: required(
     variant({
       haproxy: object({

@@ -1,6 +1,7 @@
 /** What a change of the topology means for a system that runs: what it costs, what `holdfast apply` refuses, what it cannot undo, and what needs a restart. */
 
-import type { MemberName, RegionName } from "../model/id.ts";
+import { hostNamed, hostOf } from "../model/hosts.ts";
+import type { HostName, MemberName } from "../model/id.ts";
 import { describeSpan } from "../model/primitives/describe.ts";
 import { type Edge, type Topology, tcpRoutesAt, tendsZone } from "../model/topology.ts";
 import { votersOf } from "../model/voters.ts";
@@ -12,8 +13,8 @@ import { type Change, isSameStore } from "./diff.ts";
 export interface RunningFacts {
   /** Members that hold a lease. */
   readonly leading: ReadonlySet<MemberName>;
-  /** Regions whose agents are heard. */
-  readonly alive: ReadonlySet<RegionName>;
+  /** Hosts whose agents are heard. */
+  readonly alive: ReadonlySet<HostName>;
 }
 
 /** Why `after` cannot take the place of `before` while processes run, each with what helps; empty: it can. */
@@ -28,12 +29,14 @@ export function whyNotApplicable(before: Topology, after: Topology, facts: Runni
   for (const region of votersOf(before))
     if (!votersOf(after).includes(region) && facts.alive.has(region))
       found.push(
-        `${region} would lose its agent, which runs: stop it first, there: systemctl disable --now holdfast-agent`,
+        after.regions.some(({ name, hosts }) => name === region && hosts)
+          ? `the host ${region} runs, and is not among the hosts of its region: list it under the name ${region}, or stop its agent first`
+          : `${region} would lose its agent, which runs: stop it first, there: systemctl disable --now holdfast-agent`,
       );
   for (const store of before.dataStores) {
     const { members = [], walCopy } = after.dataStores.find(({ name }) => name === store.name) ?? {};
     const kept = store.walCopy;
-    if (kept && walCopy && (kept.region !== walCopy.region || kept.folder !== walCopy.folder))
+    if (kept && walCopy && (hostOf(kept) !== hostOf(walCopy) || kept.folder !== walCopy.folder))
       found.push(
         `${kept.name} would begin empty in another place: while all members stream, apply a file without walCopy, then one with its new place`,
       );
@@ -43,17 +46,18 @@ export function whyNotApplicable(before: Topology, after: Topology, facts: Runni
         found.push(
           `${member.name} is the primary of ${store.name}, and would be removed: run "holdfast switchover ${store.name}" first`,
         );
-      const moved = next && (["region", "address", "gate", "dataDir"] as const).filter(differs(member, next));
+      const moved =
+        next && (["region", "hostName", "address", "gate", "dataDir"] as const).filter(differs(member, next));
       if (moved && moved.length > 0)
         found.push(
-          `${moved.join(" and ")} of ${member.name} would change while it runs: apply a file without this member, then one with its new place`,
+          `${moved.join(" and ").replace("hostName", "host")} of ${member.name} would change while it runs: apply a file without this member, then one with its new place`,
         );
     }
   }
   for (const { name, members } of before.dataStores) {
-    const region = members.find((member) => facts.leading.has(member.name))?.region;
-    if (region === undefined) continue;
-    const [old, next] = [gateEdgeOf(before, region), gateEdgeOf(after, region)];
+    const primary = members.find((member) => facts.leading.has(member.name));
+    if (primary === undefined) continue;
+    const [old, next] = [gateEdgeOf(before, hostOf(primary)), gateEdgeOf(after, hostOf(primary))];
     if (old && !isSame(old.admin, next?.admin))
       found.push(
         `${old.name} opens the way to the primary of ${name}, and its agent would not reach it before you restart it: run "holdfast switchover ${name}" first, or keep its admin address`,
@@ -118,15 +122,19 @@ export function whatLasts(changes: readonly Change[]): readonly string[] {
   );
 }
 
-/** Regions with an agent that only one of the two has: their hosts join, or are given up, as a whole. */
+/** Hosts that only one of the two has: they join, or are given up, as a whole. */
 export function hostChanges(before: Topology, after: Topology) {
   const only = (one: Topology, other: Topology) =>
-    votersOf(one).filter((name) => !other.regions.some((region) => region.name === name));
+    votersOf(one).filter(
+      (name) =>
+        !hostNamed(other, name) && !other.regions.some((region) => region.name === name && !region.hosts),
+    );
   return { joining: only(after, before), leaving: only(before, after) };
 }
 
 export interface ProcessChange {
-  readonly region: RegionName;
+  /** The host; the field keeps its released name. */
+  readonly region: HostName;
   readonly act: "restart" | "start" | "stop";
   readonly process: "agent" | "edge" | "fencer";
   /** Of the edge, if it is one. */
@@ -136,8 +144,7 @@ export interface ProcessChange {
 /** Processes that a person must start, restart or stop after the change. All others take it while they run. */
 export function processChanges(before: Topology, after: Topology): readonly ProcessChange[] {
   const found: ProcessChange[] = [];
-  const addressOf = ({ regions }: Topology, name: RegionName) =>
-    regions.find((region) => region.name === name)?.agent;
+  const addressOf = (topology: Topology, name: HostName) => hostNamed(topology, name)?.agent;
   for (const region of new Set([...votersOf(before), ...votersOf(after)])) {
     const act = actOf(addressOf(before, region), addressOf(after, region));
     if (act) found.push({ region, act, process: "agent" });
@@ -146,12 +153,12 @@ export function processChanges(before: Topology, after: Topology): readonly Proc
   for (const name of names) {
     const [old, next] = [before, after].map((topology) => {
       const edge = topology.edges.find((one) => one.name === name);
-      return edge && { region: edge.region, has: edgePart(topology, edge) };
+      return edge && { region: hostOf(edge), has: edgePart(topology, edge) };
     });
     const act = actOf(old, next);
     if (act) found.push({ region: (next ?? old)?.region ?? "", act, process: "edge", name });
   }
-  for (const region of new Set([...regionsWithMembers(before), ...regionsWithMembers(after)])) {
+  for (const region of new Set([...hostsWithMembers(before), ...hostsWithMembers(after)])) {
     const [old, next] = [before, after].map((topology) => {
       const members = membersOf(topology, region).map(({ name, dataDir }) => [name, dataDir]);
       return members.length === 0 ? undefined : members;
@@ -172,15 +179,15 @@ function actOf(before: unknown, after: unknown): ProcessChange["act"] | null {
  * agent of its host: there is one beside the edge that runs a region's gates.
  */
 function edgePart(topology: Topology, { tcp, tcpReads = {}, ...edge }: Edge): unknown {
-  const hasGates = gateEdgeOf(topology, edge.region)?.name === edge.name;
+  const hasGates = gateEdgeOf(topology, hostOf(edge))?.name === edge.name;
   const zones = (topology.dnsZones ?? []).filter((zone) => tendsZone(zone, edge.name));
   const gates = hasGates
-    ? membersOf(topology, edge.region).map(({ name, gate, address }) => ({ name, gate, address }))
+    ? membersOf(topology, hostOf(edge)).map(({ name, gate, address }) => ({ name, gate, address }))
     : [];
   const copies = topology.dataStores
     .filter(({ name }) => tcpReads[name] !== undefined)
     .flatMap(({ members }) => members.map(({ name, region, gate }) => ({ name, region, gate })));
-  const hasAgent = hasGates && votersOf(topology).includes(edge.region);
+  const hasAgent = hasGates && votersOf(topology).includes(hostOf(edge));
   return {
     edge,
     ...(!hasAgent && { tcp, tcpReads, gates, copies, routes: tcpRoutesAt(topology, edge.name) }),
@@ -189,17 +196,17 @@ function edgePart(topology: Topology, { tcp, tcpReads = {}, ...edge }: Edge): un
   };
 }
 
-/** The first edge of a region runs its gates. */
-function gateEdgeOf({ edges }: Topology, region: RegionName): Edge | undefined {
-  return edges.find((edge) => edge.region === region);
+/** The first edge of a host runs its gates. */
+function gateEdgeOf({ edges }: Topology, host: HostName): Edge | undefined {
+  return edges.find((edge) => hostOf(edge) === host);
 }
 
-function membersOf({ dataStores }: Topology, region: RegionName) {
-  return dataStores.flatMap(({ members }) => members.filter((member) => member.region === region));
+function membersOf({ dataStores }: Topology, host: HostName) {
+  return dataStores.flatMap(({ members }) => members.filter((member) => hostOf(member) === host));
 }
 
-function regionsWithMembers({ dataStores }: Topology): ReadonlySet<RegionName> {
-  return new Set(dataStores.flatMap(({ members }) => members.map(({ region }) => region)));
+function hostsWithMembers({ dataStores }: Topology): ReadonlySet<HostName> {
+  return new Set(dataStores.flatMap(({ members }) => members.map(hostOf)));
 }
 
 function differs<T>(before: T, after: T): (field: keyof T) => boolean {

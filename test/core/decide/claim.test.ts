@@ -1,4 +1,5 @@
 /** Who may claim a lease, and why the others hold. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type ClaimFacts, decideClaim } from "../../../src/core/decide/claim.ts";
@@ -36,7 +37,9 @@ function facts(more: Partial<ClaimFacts> = {}): ClaimFacts {
       ["pg-east", sealed(150, "e#1")],
     ]),
     taken: null,
-    voters: ["west", "central", "east"],
+    voters: [["west"], ["central"], ["east"]],
+    overdue: new Set(),
+    rpoFrom: 0,
     votes: new Set(["central", "east"]),
     storeMs: new Map(),
     silent: new Set(),

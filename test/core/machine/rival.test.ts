@@ -1,7 +1,7 @@
 /** RIVAL-1 to RIVAL-3: of two agents of one region, the one that started later gives way. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { createRivalWatch, type Rival } from "../../../src/core/machine/rival.ts";
+import { createRivalWatch, type Rival } from "../../../src/core/machine/observers/rival.ts";
 import { recordKeys } from "../../../src/core/model/record.ts";
 import { agentRecord } from "../parts/member.ts";
 

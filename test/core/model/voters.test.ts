@@ -1,4 +1,5 @@
 /** VOTER-1, VOTER-2: who votes, how many decide, and that a lease is counted one way by agents with different files. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -39,7 +40,7 @@ test("who promises the holder and who votes for a claim share a region, whatever
       // The holder counts by its own file, and its renewals name those (VOTER-2).
       const record = { voters: votersOf(fileOf(ofHolder)) };
       const promised = votersOf(fileOf(ofHolder)).filter((name) => promising.includes(name));
-      const voters = votersOn(record, fileOf(ofClaimer));
+      const voters = votersOn(record, fileOf(ofClaimer)).flat();
       const voted = voters.filter((name) => voting.includes(name));
       const isExtended = promised.length >= majorityOf(votersOf(fileOf(ofHolder)));
       const isClaimed = voted.length >= majorityOf(voters);
@@ -49,7 +50,7 @@ test("who promises the holder and who votes for a claim share a region, whatever
 });
 
 test("a lease that names no voters, as 0.1.0 writes it, is voted on by those of the agent's own file", () => {
-  assert.deepEqual(votersOn({}, fileOf(["a", "c"])), ["a", "c"]);
+  assert.deepEqual(votersOn({}, fileOf(["a", "c"])), [["a"], ["c"]]);
 });
 
 test("edges of a region without an agent are tended by every agent, the others by their own", () => {

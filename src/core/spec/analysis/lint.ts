@@ -2,10 +2,11 @@
 
 import { writersOf } from "../../model/database/active-active.ts";
 import { bySeverity, type Diagnostic, type Severity } from "../../model/diagnostic.ts";
+import { hostOf, hostsOf } from "../../model/hosts.ts";
 import { describeSpan } from "../../model/primitives/describe.ts";
 import { leaseProfiles, lookEveryMs, type ProfileName } from "../../model/profile.ts";
 import { copiesIn, type DataStore, type Service, type Topology } from "../../model/topology.ts";
-import { hasAgent, majorityOf, votersOf, votingRegions } from "../../model/voters.ts";
+import { hasAgent, majorityOf, votingRegions } from "../../model/voters.ts";
 import { hostKey, parseOrigin } from "../decoding/units.ts";
 import { nameFindings } from "./dns-losses.ts";
 import { type FindingCode, finding } from "./finding.ts";
@@ -164,7 +165,7 @@ function redundancy(store: DataStore): readonly Diagnostic[] {
   const add = (code: FindingCode, severity: Severity, sentence: string, advice: string) =>
     found.push(finding(code, subject, severity, sentence, advice, numbers));
 
-  const regions = new Set(store.members.map(({ region }) => region));
+  const regions = new Set(store.members.map(hostOf));
   if (store.members.length === 1) {
     add(
       "copy-single",
@@ -230,7 +231,7 @@ function additions({ shared, members }: DataStore): readonly Diagnostic[] {
 
 function voters(topology: Topology): readonly Diagnostic[] {
   const { name, mode } = topology;
-  const voting = votersOf(topology);
+  const voting = votingRegions(topology);
   const count = voting.length;
   const quorum = majorityOf(voting);
   const numbers = { voters: count, quorum, lossesSurvived: count - quorum };
@@ -308,7 +309,7 @@ function controlStore(topology: Topology, { roundTripMs }: Assumptions): readonl
   const { store, profile } = topology;
   const subject = `Topology/${topology.name}`;
   if (store.kind === "embedded") {
-    const hosts = new Set(votingRegions(topology).map(({ agent }) => agent.host.toLowerCase()));
+    const hosts = new Set(hostsOf(topology).map(({ agent }) => agent.host.toLowerCase()));
     if (hosts.size <= 1) return [];
     return [
       finding(

@@ -5,7 +5,7 @@ import { sharedDomains } from "../../model/failure-domain.ts";
 import type { RegionName } from "../../model/id.ts";
 import type { DataStore, Service, Topology } from "../../model/topology.ts";
 import { type Shortage, shortage } from "../../model/traffic/capacity.ts";
-import { majorityOf, votersOf } from "../../model/voters.ts";
+import { majorityOf, votingRegions } from "../../model/voters.ts";
 import { finding } from "./finding.ts";
 
 export function lossFindings(topology: Topology): readonly Diagnostic[] {
@@ -163,7 +163,7 @@ function degraded({ services }: Topology, missing: Shortage, lost: RegionName): 
 }
 
 function domains(topology: Topology): readonly Diagnostic[] {
-  const voters = votersOf(topology);
+  const voters = votingRegions(topology).map(({ name }) => name);
   const votes = voters.length;
   const quorum = majorityOf(voters);
   return sharedDomains(topology).flatMap(({ kind, name: domain, regions }): readonly Diagnostic[] => {

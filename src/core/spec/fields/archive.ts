@@ -1,4 +1,5 @@
 /** The archive of a data store: the fields, and what they compile to. */
+
 import type { ArchivePolicy } from "../../model/topology.ts";
 import {
   byDefault,
@@ -12,6 +13,7 @@ import {
   variant,
 } from "../decoding/shape.ts";
 import { absolutePath } from "../decoding/units.ts";
+import { assemblePlace, hostField } from "./hosts.ts";
 import { url } from "./notification.ts";
 
 const path = (example: string) => ({ kind: "path", example }) as const;
@@ -30,6 +32,7 @@ export const archiveKind = object({
                 { kind: "reference", to: "Region" },
                 "Region with a member of this data store, on whose host the directory is.",
               ),
+              host: hostField,
               path: required(
                 path("archive"),
                 "Directory on that host, such as a mount of another one. Each data store has a subdirectory with its name.",
@@ -116,7 +119,8 @@ export function assembleArchive(spec: ValueOf<typeof archiveKind>, baseDir: stri
     ...(spec.restoreWithin !== null && { restoreWithinMs: spec.restoreWithin }),
     ...(spec.keyFile !== null && { keyFile: absolutePath(baseDir, spec.keyFile) }),
     places: spec.places.map(({ name, to }) => {
-      if (to.kind === "folder") return { name, to: { ...to, path: absolutePath(baseDir, to.path) } };
+      if (to.kind === "folder")
+        return { name, to: { kind: to.kind, ...assemblePlace(to), path: absolutePath(baseDir, to.path) } };
       const { endpoint, addressing, credentialsFile, ...bucket } = to;
       return {
         name,

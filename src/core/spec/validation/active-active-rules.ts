@@ -3,6 +3,7 @@
 import { quote } from "../decoding/scalar.ts";
 import type { Breach, Draft, Drafts } from "../draft.ts";
 import { partName } from "../fields/active-active.ts";
+import { writtenHost } from "../fields/hosts.ts";
 import { isThere } from "./may-serve.ts";
 
 export function sharedBreaches(drafts: Drafts): readonly Breach[] {
@@ -23,7 +24,7 @@ export function sharedBreaches(drafts: Drafts): readonly Breach[] {
 
 /** An agent runs one member of a part. */
 const ownRegion =
-  "a standby needs a host with an agent of its own: describe that host as a Region, and name it here";
+  "a standby needs a host with an agent of its own: add it to the hosts of a Region, and name it here";
 
 function ofStandbys(draft: Draft<"DataStore">): readonly Breach[] {
   const { members = [] } = draft.spec;
@@ -39,7 +40,7 @@ function ofStandbys(draft: Draft<"DataStore">): readonly Breach[] {
     if (!writer) return breach("standbyOf", `${quote(of)} is no member that writes`, `name one of: ${names}`);
     if (members.findIndex((one) => one?.standbyOf === of) < index)
       return breach("standbyOf", `${quote(of)} has a standby already`, "remove one of them");
-    if (member.region !== undefined && member.region === writer.region)
+    if (member.region !== undefined && writtenHost(member) === writtenHost(writer))
       return breach("region", `${quote(of)} is in ${quote(member.region)} too`, ownRegion);
     return [];
   });

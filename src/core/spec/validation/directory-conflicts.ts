@@ -3,6 +3,8 @@
 import type { Path } from "../decoding/read.ts";
 import { absolutePath, hostKey } from "../decoding/units.ts";
 import type { Breach, Draft, Drafts } from "../draft.ts";
+import { draftHosts } from "../draft.ts";
+import { writtenHost } from "../fields/hosts.ts";
 import type { KindName } from "../language.ts";
 import { type Machine, type Machines, machinesOf } from "./machines.ts";
 
@@ -33,7 +35,7 @@ export function folders(drafts: Drafts, baseDir: string): readonly Breach[] {
       all.push({
         draft,
         path: ["spec", "members", index, "dataDir"],
-        machine: machines.of(member.region, [member.address.host]),
+        machine: machines.of(writtenHost(member), [member.address.host]),
         host: hostKey(member.address.host),
         folder,
       });
@@ -41,46 +43,48 @@ export function folders(drafts: Drafts, baseDir: string): readonly Breach[] {
     for (const [index, place] of (draft.spec.archive?.places ?? []).entries()) {
       const to = place?.to;
       if (to?.kind !== "folder" || to.path === undefined) continue;
-      const host = draft.spec.members?.find((member) => member?.region === to.region)?.address?.host;
+      const host = draft.spec.members?.find((member) => writtenHost(member) === writtenHost(to))?.address
+        ?.host;
       if (host === undefined) continue;
       all.push({
         draft,
         path: ["spec", "archive", "places", index, "to", "folder", "path"],
-        machine: machines.of(to.region, [host]),
+        machine: machines.of(writtenHost(to), [host]),
         host: hostKey(host),
         folder: absolutePath(baseDir, `${to.path}/${draft.name}`),
       });
     }
     const { walCopy } = draft.spec;
-    const keeper = drafts.Region.find(({ name }) => name === walCopy?.region)?.spec.agent?.host;
+    const keeper = draftHosts(drafts.Region).find(({ name }) => name === writtenHost(walCopy))?.agent?.host;
     if (walCopy?.folder !== undefined && keeper !== undefined)
       all.push({
         draft,
         path: ["spec", "walCopy", "folder"],
-        machine: machines.of(walCopy.region, [keeper]),
+        machine: machines.of(writtenHost(walCopy), [keeper]),
         host: hostKey(keeper),
         folder: absolutePath(baseDir, `${walCopy.folder}/${draft.name}`),
       });
-    const { region, folder: below } = draft.spec.backups ?? {};
-    const host = draft.spec.members?.find((member) => member?.region === region)?.address?.host;
-    if (below === undefined || region === undefined || host === undefined) continue;
+    const below = draft.spec.backups?.folder;
+    const hostName = writtenHost(draft.spec.backups);
+    const host = draft.spec.members?.find((member) => writtenHost(member) === hostName)?.address?.host;
+    if (below === undefined || hostName === undefined || host === undefined) continue;
     const folder = absolutePath(baseDir, `${below}/${draft.name}`);
     all.push({
       draft,
       path: ["spec", "backups", "folder"],
-      machine: machines.of(region, [host]),
+      machine: machines.of(hostName, [host]),
       host: hostKey(host),
       folder,
     });
   }
   for (const draft of drafts.Edge) {
-    const { region, stateDir, admin } = draft.spec;
+    const { stateDir, admin } = draft.spec;
     if (stateDir === undefined || admin?.host === undefined) continue;
     const folder = absolutePath(baseDir, stateDir);
     all.push({
       draft,
       path: ["spec", "stateDir"],
-      machine: machines.of(region, [admin.host]),
+      machine: machines.of(writtenHost(draft.spec), [admin.host]),
       host: hostKey(admin.host),
       folder,
     });
@@ -92,7 +96,7 @@ export function folders(drafts: Drafts, baseDir: string): readonly Breach[] {
     all.push({
       draft,
       path: ["spec", "plane", "haproxy", "stateDir"],
-      machine: machines.of(draft.spec.region, [http.host]),
+      machine: machines.of(writtenHost(draft.spec), [http.host]),
       host: hostKey(http.host),
       folder,
     });

@@ -2,11 +2,14 @@
  * Reports addresses with two listeners. An address must be unique on its host, not in the file: the edges of several hosts may all use
  * `0.0.0.0:8080`.
  */
+
 import type { Address } from "../../model/topology.ts";
 import type { Path } from "../decoding/read.ts";
 import type { Rough } from "../decoding/shape.ts";
 import { formatAddress, hostKey, isAnyAddress, isLocal, parseOrigin } from "../decoding/units.ts";
 import type { Breach, Draft, Drafts } from "../draft.ts";
+import { draftHosts } from "../draft.ts";
+import { writtenHost } from "../fields/hosts.ts";
 import type { KindName } from "../language.ts";
 import { type Machine, type Machines, machinesOf } from "./machines.ts";
 
@@ -75,30 +78,31 @@ function listenersOf(drafts: Drafts, machines: Machines): readonly Listener[] {
   const all: Listener[] = [];
   const add = (
     draft: Draft<KindName>,
-    region: string | undefined,
+    hostName: string | undefined,
     listeners: readonly Written[],
     otherHosts: readonly (string | undefined)[] = [],
   ) => {
-    const machine = machines.of(region, [...listeners.map(([, address]) => address?.host), ...otherHosts]);
+    const machine = machines.of(hostName, [...listeners.map(([, address]) => address?.host), ...otherHosts]);
     for (const [path, address] of listeners) {
       const { host, port } = address ?? {};
       if (host !== undefined && port !== undefined)
         all.push({ draft, path, address: { host, port }, machine });
     }
   };
-  for (const draft of drafts.Region) add(draft, draft.name, [[["spec", "agent"], draft.spec.agent]]);
+  for (const { draft, name, path, agent } of draftHosts(drafts.Region))
+    add(draft, name, [[[...path, "agent"], agent]]);
   for (const draft of drafts.DataStore) {
     for (const [index, member] of (draft.spec.members ?? []).entries()) {
       const at = ["spec", "members", index];
-      add(draft, member?.region, [
+      add(draft, writtenHost(member), [
         [[...at, "address"], member?.address],
         [[...at, "gate"], member?.gate],
       ]);
     }
   }
   for (const draft of drafts.Edge) {
-    const { region, http, admin, tcp, tcpReads, tls, dns } = draft.spec;
-    add(draft, region, [
+    const { http, admin, tcp, tcpReads, tls, dns } = draft.spec;
+    add(draft, writtenHost(draft.spec), [
       [["spec", "http"], http],
       [["spec", "admin"], admin],
       ...Object.entries(tcp ?? {}).map(([store, address]): Written => [["spec", "tcp", store], address]),
@@ -113,11 +117,16 @@ function listenersOf(drafts: Drafts, machines: Machines): readonly Listener[] {
   for (const draft of drafts.DataStore)
     for (const [index, route] of (draft.spec.tcpRoutes ?? []).entries())
       for (const [name, address] of Object.entries(route?.listen ?? {})) {
-        const { region, admin } = drafts.Edge.find((edge) => edge.name === name)?.spec ?? {};
-        add(draft, region, [[["spec", "tcpRoutes", index, "listen", name], address]], [admin?.host]);
+        const edge = drafts.Edge.find((one) => one.name === name)?.spec;
+        add(
+          draft,
+          writtenHost(edge),
+          [[["spec", "tcpRoutes", index, "listen", name], address]],
+          [edge?.admin?.host],
+        );
       }
   for (const draft of drafts.Router)
-    add(draft, draft.spec.region, [[["spec", "plane", "haproxy", "http"], draft.spec.plane?.http]]);
+    add(draft, writtenHost(draft.spec), [[["spec", "plane", "haproxy", "http"], draft.spec.plane?.http]]);
   return all;
 }
 

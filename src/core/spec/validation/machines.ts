@@ -2,6 +2,7 @@
 
 import { hostKey, isLocal } from "../decoding/units.ts";
 import type { Drafts } from "../draft.ts";
+import { draftHosts } from "../draft.ts";
 
 export interface Machine {
   /** Host names under which others reach it; empty: the file has none. */
@@ -11,20 +12,20 @@ export interface Machine {
 }
 
 export interface Machines {
-  /** `hosts`: of the addresses that one thing in `region` has; undefined ones could not be read. */
-  of(region: string | undefined, hosts: readonly (string | undefined)[]): Machine;
+  /** `hosts`: of the addresses that one thing on the host `name` has; undefined ones could not be read. */
+  of(name: string | undefined, hosts: readonly (string | undefined)[]): Machine;
   isSame(a: Machine, b: Machine): boolean;
 }
 
 export function machinesOf(drafts: Drafts): Machines {
-  const agents = new Map(drafts.Region.map(({ name, spec }) => [name, spec.agent?.host]));
+  const agents = new Map(draftHosts(drafts.Region).map(({ name, agent }) => [name, agent?.host]));
   // The embedded store is a file, so all its users are on one machine.
   const isOne = drafts.Topology.every(({ spec }) => spec.store?.kind !== "etcd");
   const known = (host: string | undefined) => host !== undefined && !isLocal(host);
   return {
-    of(region, hosts) {
+    of(name, hosts) {
       const own = hosts.find(known);
-      const host = own ?? agents.get(region);
+      const host = own ?? agents.get(name);
       return { host: host !== undefined && known(host) ? hostKey(host) : "", isTold: own === undefined };
     },
     isSame: (a, b) => a.host === b.host || (isOne && a.isTold && b.isTold),

@@ -1,7 +1,9 @@
 /** Checks the file for mistakes between fields: duplicates, and regions that are not allowed. */
+
 import { formatDuration } from "../../model/primitives/describe.ts";
 import { quote } from "../decoding/scalar.ts";
 import type { Breach, Draft, Drafts } from "../draft.ts";
+import { lacksAgent } from "../draft.ts";
 import { planBreaches } from "../plans/breaches.ts";
 import { sharedBreaches } from "./active-active-rules.ts";
 import { archiveBreaches } from "./archive-rules.ts";
@@ -12,10 +14,12 @@ import { doubles } from "./duplicates.ts";
 import { servingBreaches } from "./edge-rules.ts";
 import { endpointBreaches } from "./endpoint-rules.ts";
 import { followPrimaryBreaches } from "./follow-primary-rules.ts";
+import { hostBreaches } from "./host-rules.ts";
 import { takenTwice } from "./listeners.ts";
 import { isThere, mayServe } from "./may-serve.ts";
 import { postgresBreaches } from "./postgres-rules.ts";
 import { standbyBreaches } from "./standby-rules.ts";
+import { survivalBreaches } from "./survival-rules.ts";
 import { requestLimitBreaches } from "./traffic-rules.ts";
 import { walCopyBreaches } from "./wal-copy-rules.ts";
 
@@ -25,6 +29,8 @@ export function breaches(drafts: Drafts, baseDir: string): readonly Breach[] {
     ...takenTwice(drafts).certain,
     ...folders(drafts, baseDir),
     ...placements(drafts),
+    ...hostBreaches(drafts),
+    ...survivalBreaches(drafts),
     ...archiveBreaches(drafts),
     ...walCopyBreaches(drafts),
     ...followPrimaryBreaches(drafts),
@@ -126,7 +132,7 @@ function placements(drafts: Drafts): readonly Breach[] {
         const first = { draft: region, path: ["spec", "role"], label: "a witness" };
         found.push({ draft, path, message: `${member_} is in witness ${quote(region.name!)}`, hint, first });
       }
-      if (region.spec.agent === null && region.spec.role !== "witness")
+      if (lacksAgent(region.spec) && region.spec.role !== "witness")
         found.push({
           draft,
           path,
@@ -148,7 +154,7 @@ function placements(drafts: Drafts): readonly Breach[] {
 
 /** Checks regions without an agent for things that need one. */
 function withoutAgent(drafts: Drafts): readonly Breach[] {
-  const bare = drafts.Region.filter(({ spec }) => spec.agent === null);
+  const bare = drafts.Region.filter(({ spec }) => lacksAgent(spec));
   const [first] = bare;
   if (first && bare.length === drafts.Region.length) {
     const hint = "agents decide by majority: add spec.agent to three regions, such as 10.1.0.5:7400";

@@ -3,6 +3,8 @@
 import type { Path } from "../decoding/read.ts";
 import { quote } from "../decoding/scalar.ts";
 import type { Breach, Drafts } from "../draft.ts";
+import { lacksAgent } from "../draft.ts";
+import { writtenHost } from "../fields/hosts.ts";
 import { isThere } from "./may-serve.ts";
 
 /** Like the name of a member, since commits wait for it as for one. */
@@ -19,13 +21,13 @@ export function walCopyBreaches(drafts: Drafts): readonly Breach[] {
     const at = drafts.Region.find(({ name }) => name === walCopy.region)?.spec;
     const limits = (sovereignty?.jurisdictions ?? []).filter(isThere);
     const jurisdiction = at?.jurisdiction;
-    if (draft.spec.members?.some((member) => member?.region === walCopy.region))
+    if (draft.spec.members?.some((member) => writtenHost(member) === writtenHost(walCopy)))
       tell(
         ["walCopy", "region"],
-        `${quote(walCopy.region)} has a member, which has the newest WAL too`,
+        `${quote(walCopy.host ?? walCopy.region)} has a member, which has the newest WAL too`,
         "name a region that only votes",
       );
-    if (at && at.agent === null)
+    if (at && lacksAgent(at))
       tell(
         ["walCopy", "region"],
         `${quote(walCopy.region)} has no agent, which would keep it`,

@@ -3,15 +3,21 @@
 import type { Path } from "../decoding/read.ts";
 import { isAnyAddress, isLocal, parseOrigin } from "../decoding/units.ts";
 import type { Doubt, Drafts } from "../draft.ts";
+import { draftHosts, lacksAgent } from "../draft.ts";
+import { writtenHost } from "../fields/hosts.ts";
 import { machinesOf } from "../validation/machines.ts";
 
 export function unreachable(drafts: Drafts): readonly Doubt[] {
   const machines = machinesOf(drafts);
-  const hosts = new Set(drafts.Region.map(({ name }) => machines.of(name, []).host));
+  const hosts = new Set(
+    [...drafts.Region.filter(({ spec }) => lacksAgent(spec)), ...draftHosts(drafts.Region)].map(
+      ({ name }) => machines.of(name, []).host,
+    ),
+  );
   /** Whether regions are on several hosts, judging by the addresses of their agents. With the embedded store all are on one. */
   const isSpread = hosts.size > 1 && drafts.Topology.some(({ spec }) => spec.store?.kind === "etcd");
   const edges = [...drafts.Edge, ...drafts.Router];
-  return asked(drafts, (region) => edges.some(({ spec }) => spec.region !== region)).flatMap(
+  return asked(drafts, (place) => edges.some(({ spec }) => writtenHost(spec) !== place)).flatMap(
     ([draft, path, host, who]): readonly Doubt[] => {
       if (host === undefined || !isLocal(host) || !(isAnyAddress(host) || isSpread)) return [];
       const hint = isAnyAddress(host)
@@ -40,10 +46,11 @@ type Asked = readonly [draft: Doubt["draft"], path: Path, host: string | undefin
 /** `isEntered`: whether people and SQL clients connect from outside the region. */
 function asked(drafts: Drafts, isEntered: (region: string | undefined) => boolean): readonly Asked[] {
   const found: Asked[] = [];
-  for (const draft of drafts.Region) found.push([draft, ["spec", "agent"], draft.spec.agent?.host, agents]);
+  for (const { draft, path, agent } of draftHosts(drafts.Region))
+    found.push([draft, [...path, "agent"], agent?.host, agents]);
   for (const draft of drafts.Edge)
     if (
-      drafts.Region.some(({ name, spec }) => name === draft.spec.region && spec.agent === null) ||
+      drafts.Region.some(({ name, spec }) => name === draft.spec.region && lacksAgent(spec)) ||
       drafts.Service.some(({ spec }) =>
         spec.endpoints?.some((endpoint) => endpoint?.private && endpoint.region === draft.spec.region),
       )
@@ -54,7 +61,8 @@ function asked(drafts: Drafts, isEntered: (region: string | undefined) => boolea
     for (const [at, member] of members.entries()) {
       const path = ["spec", "members", at];
       if (members.length > 1) found.push([draft, [...path, "address"], member?.address?.host, "standbys"]);
-      if (isEntered(member?.region)) found.push([draft, [...path, "gate"], member?.gate?.host, entering]);
+      if (isEntered(writtenHost(member)))
+        found.push([draft, [...path, "gate"], member?.gate?.host, entering]);
     }
   }
   for (const draft of drafts.Service)

@@ -7,6 +7,7 @@ import type { Path } from "../decoding/read.ts";
 import { quote } from "../decoding/scalar.ts";
 import { formatAddress, parseOrigin } from "../decoding/units.ts";
 import type { Doubt, Draft, Drafts } from "../draft.ts";
+import { lacksAgent } from "../draft.ts";
 import { addressesIn, takenTwice } from "../validation/listeners.ts";
 import { doubtfulCertificates } from "./certificates.ts";
 import { troubleWith } from "./hosts.ts";
@@ -276,14 +277,13 @@ function idleRegions(drafts: Drafts): readonly Doubt[] {
   return drafts.Region.filter(({ name, spec }) => spec.role !== "witness" && !used.has(name)).map(
     (draft) => ({
       severity: "warning",
-      cause: draft.spec.agent === null ? "useless region" : "idle region",
+      cause: lacksAgent(draft.spec) ? "useless region" : "idle region",
       draft,
       path: ["metadata", "name"],
-      message: `${quote(draft.name ?? "this region")} has no member, no endpoint and no edge: it ${draft.spec.agent === null ? "does nothing" : "only votes"}`,
-      hint:
-        draft.spec.agent === null
-          ? "add a member, an endpoint or an edge there, or remove the region"
-          : "set role: witness, or add what runs there",
+      message: `${quote(draft.name ?? "this region")} has no member, no endpoint and no edge: it ${lacksAgent(draft.spec) ? "does nothing" : "only votes"}`,
+      hint: lacksAgent(draft.spec)
+        ? "add a member, an endpoint or an edge there, or remove the region"
+        : "set role: witness, or add what runs there",
     }),
   );
 }

@@ -8,9 +8,9 @@
  * RIVAL-3. A host that is resumed from a snapshot with its memory, or a copy of it, runs an agent that other agents take for the original.
  *     It finds a record of its own start that it has not written, and starts again.
  */
-import type { RegionName } from "../model/id.ts";
-import { type AgentRecord, recordKeys } from "../model/record.ts";
-import type { AgentEventBody } from "./event.ts";
+import type { RegionName } from "../../model/id.ts";
+import { type AgentRecord, recordKeys } from "../../model/record.ts";
+import type { AgentEventBody } from "../event.ts";
 
 /**
  * `earlier`, `later`: another agent of the region runs that was started before or after this one. `resumed`: this one goes on from the memory

@@ -16,13 +16,13 @@
  * - Entries are in the order of the transitions, without gaps. `state` is the state after the step before it.
  * - Recording does not affect the agent. If it cannot write an entry, it continues later with a new `state`.
  */
-import { firstVersion, version } from "../model/version.ts";
-import { canonicalJson } from "../traffic/canonical.ts";
-import type { Command } from "./command.ts";
-import type { AgentEvent } from "./event.ts";
-import { transition } from "./machine.ts";
-import { type AgentState, initialState } from "./state.ts";
-import type { Tools } from "./turn.ts";
+import { firstVersion, version } from "../../model/version.ts";
+import { canonicalJson } from "../../traffic/canonical.ts";
+import type { Command } from "../command.ts";
+import type { AgentEvent } from "../event.ts";
+import { transition } from "../machine.ts";
+import { type AgentState, initialState } from "../state.ts";
+import type { Tools } from "../turn.ts";
 
 export type StartOptions = Parameters<typeof initialState>[0];
 

@@ -1,0 +1,89 @@
+/** A region and its hosts, as the status shows them. */
+
+import { shownSights } from "../../core/machine/sights.ts";
+import type { AgentState } from "../../core/machine/state.ts";
+import { urlOf } from "../../core/model/address.ts";
+import { awaitsOf, versionsOf } from "../../core/model/formats.ts";
+import type { HostName } from "../../core/model/id.ts";
+import { lifeOf } from "../../core/model/life.ts";
+import type { HostView, RegionView } from "../../core/model/status.ts";
+import type { InstantMs } from "../../core/model/time.ts";
+import type { Region } from "../../core/model/topology.ts";
+import { firstVersion } from "../../core/model/version.ts";
+import { viewDrains } from "./drains-view.ts";
+import { isKnownAlive, lastHeard, silentAfterMs, storeLostFor, wasHeard } from "./served-by.ts";
+
+function besideOf({ neighbours = {} }: AgentState): Readonly<Record<string, string>> {
+  return versionsOf(neighbours);
+}
+
+/** null: the agent never wrote its record. */
+function versionOf(said: { readonly version?: string | undefined } | undefined): string | null {
+  return said ? (said.version ?? firstVersion) : null;
+}
+
+/** A takeover that waited for this agent has begun by then. */
+const justBackMs = 30_000;
+
+/** `gone`: hosts from which neither records nor beacons arrive. */
+export function viewRegion(
+  state: AgentState,
+  region: Region,
+  now: InstantMs,
+  gone: readonly HostName[],
+): RegionView {
+  const view = (host: Pick<Region, "name" | "agent">) => ({
+    ...viewHost(state, region, host, now),
+    ...(gone.includes(host.name) && { isGone: true }),
+  });
+  const drains = viewDrains(state, region.name);
+  if (!region.hosts) return { ...view(region), ...drains };
+  const hosts = region.hosts.map((host) => ({
+    ...view(host),
+    region: region.name,
+    zone: host.zone,
+    ...drains,
+  }));
+  const rank = (host: HostView) => ["heard", "late", "hidden", "silent", "new"].indexOf(lifeOf(host));
+  const { region: _, zone: __, ...best } = hosts.reduce((a, b) => (rank(b) < rank(a) ? b : a));
+  const silentPlanes = hosts.flatMap((host) => host.silentPlanes ?? []);
+  const awaits = Object.fromEntries(hosts.flatMap((host) => Object.entries(host.awaits ?? {})));
+  return {
+    ...best,
+    name: region.name,
+    ...(silentPlanes.length > 0 && { silentPlanes }),
+    ...(Object.keys(awaits).length > 0 && { awaits }),
+    hosts,
+  };
+}
+
+function viewHost(
+  state: AgentState,
+  region: Region,
+  { name, agent }: Pick<Region, "name" | "agent">,
+  now: InstantMs,
+): RegionView {
+  const seen = state.agents[name];
+  const awaits = name === state.self ? awaitsOf(state.neighbours ?? {}) : (seen?.record.awaits ?? {});
+  const { silentPlanes } = name === state.self ? state : (seen?.record ?? {});
+  const beatMsAgo = name === state.self ? 0 : seen ? Math.max(0, now - seen.seenAt) : null;
+  const agentAlive =
+    beatMsAgo === 0 || (seen !== undefined && now - seen.seenAt <= silentAfterMs(seen, state.timing));
+  return {
+    name,
+    state: state.routing.signed?.table.regions[region.name] ?? "unknown",
+    agentAlive,
+    ...(region.role === "witness" && { isWitness: true }),
+    ...(agent ? { agent: urlOf(agent) } : { hasAgent: false }),
+    ...(agentAlive && lastHeard(state, name, now) && { isLate: true }),
+    ...(!agentAlive && storeLostFor(state, now) !== null && wasHeard(state, name) && { isHidden: true }),
+    ...(agentAlive && seen && now - seen.aliveSince < justBackMs && { isJustBack: true }),
+    ...(!agentAlive && seen && !isKnownAlive(seen) && { isAgeUnknown: true }),
+    version: versionOf(name === state.self ? state.speaks : seen?.record),
+    beside: name === state.self ? besideOf(state) : (seen?.record.beside ?? {}),
+    ...(Object.keys(awaits).length > 0 && { awaits }),
+    ...(agentAlive && silentPlanes && { silentPlanes }),
+    beatMsAgo,
+    sees: shownSights(state, name),
+  };
+}

@@ -1,0 +1,43 @@
+/** What the loss of a primary's host, zone or region would cost now. */
+
+import { inForce } from "../../core/lease/lease.ts";
+import type { AgentState, DataStoreState } from "../../core/machine/state.ts";
+import { failureScopes } from "../../core/model/hosts.ts";
+import type { HostName } from "../../core/model/id.ts";
+import type { DataStoreView, SurvivalView } from "../../core/model/status.ts";
+import { hasNeighbours } from "../../core/model/survival.ts";
+import type { InstantMs } from "../../core/model/time.ts";
+import { assumptionsFor, recoveryFrom } from "../../core/spec/analysis/recovery.ts";
+import { takeoverOf } from "./served-by.ts";
+import { withStoreLeft } from "./store-majority.ts";
+
+export function viewSurvival(
+  state: AgentState,
+  store: DataStoreView,
+  now: InstantMs,
+  gone: readonly HostName[],
+  silentStoreMembers: readonly string[],
+): Pick<DataStoreView, "takeover" | "survival"> {
+  if (store.primary === null) return {};
+  const { topology } = state;
+  const { dataStore, lease } = state.dataStores[store.name] as DataStoreState;
+  const without = (lost: readonly HostName[]) =>
+    withStoreLeft(takeoverOf(state, store, now, gone, lost), topology, lost, silentStoreMembers);
+  const scopes = failureScopes(topology, store.primary);
+  const takeover = without(scopes[2].hosts);
+  if (!hasNeighbours(dataStore) || dataStore.shared) return { takeover };
+  const profile = inForce(lease?.record, topology.profile);
+  const { recoverMs } = recoveryFrom("silence", { ...topology, profile }, assumptionsFor(topology.store));
+  const survival = scopes.map(({ scope, name, hosts }): SurvivalView => {
+    const outcome = without(hosts);
+    // SURVIVE-4
+    const waitMs = dataStore.survive && outcome.lossMaxMs ? profile.leaseMs : 0;
+    return {
+      scope,
+      name,
+      ...outcome,
+      downtimeMs: outcome.needs === "nothing" ? Math.round(recoverMs + waitMs) : null,
+    };
+  });
+  return { takeover, survival };
+}

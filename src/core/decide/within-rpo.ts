@@ -1,0 +1,63 @@
+/**
+ * A takeover that loses writes within the RPO, after more has failed than commits had to survive.
+ *
+ * SURVIVE-4. A copy takes over by the RPO position only while no takeover without loss is possible, even if every copy on a responding host
+ *     were sealed. It first waits for one more lease, in which such hosts can respond.
+ */
+
+import { hostOfCopy } from "../model/hosts.ts";
+import type { HostName, MemberName, Revision } from "../model/id.ts";
+import { describeSpan } from "../model/primitives/describe.ts";
+import type { LeaseRecord, MemberReport } from "../model/record.ts";
+import type { DataStore, Region } from "../model/topology.ts";
+import { whyNotPermitted } from "../model/topology.ts";
+import { type Proof, prove, type SealedCopy } from "./proof.ts";
+
+export interface RpoFacts {
+  readonly lease: LeaseRecord;
+  readonly basis: Revision;
+  readonly dataStore: DataStore;
+  readonly regions: readonly Region[];
+  /** Reports of all members, our own among them, as last published or measured. */
+  readonly reports: ReadonlyMap<MemberName, MemberReport>;
+  /** Hosts whose agents have not been heard for the length of the lease. */
+  readonly overdue: ReadonlySet<HostName>;
+}
+
+/** The proof that `member` has every write, or else that it lacks no more than the RPO allows. */
+export function proofFor(facts: RpoFacts, trusted: readonly SealedCopy[], member: MemberName): Proof {
+  const { lease, dataStore } = facts;
+  const proof = prove(lease, trusted, member, dataStore.replication === "asynchronous");
+  const { rpo } = lease.durable;
+  const own = trusted.find((copy) => copy.member === member);
+  if (proof.kind === "proven" || !rpo || !own || own.position < rpo.position) return proof;
+  if (canAvoidLoss(facts, trusted)) return proof;
+  const because = `no copy with every acknowledged write responds, and ${member} lacks at most the RPO of ${describeSpan(rpo.maxMs)}`;
+  return { kind: "proven", copies: [own], because, lossMaxMs: rpo.maxMs };
+}
+
+function canAvoidLoss(
+  { lease, basis, dataStore, regions, reports, overdue }: RpoFacts,
+  trusted: readonly SealedCopy[],
+): boolean {
+  const responds = (member: MemberName) => !overdue.has(hostOfCopy(dataStore, member) ?? "");
+  const unsealed = [...lease.durable.standbys, ...(lease.primary ? [lease.primary] : [])].filter(
+    ({ member, incarnation }) => {
+      const report = reports.get(member);
+      if (!report || !responds(member) || trusted.some((copy) => copy.member === member)) return false;
+      return (
+        report.state === "unknown" || (report.incarnation === incarnation && report.seal?.basis !== basis)
+      );
+    },
+  );
+  const copies = [
+    ...trusted,
+    ...unsealed.map(({ member }) => ({ member, position: Number.MAX_SAFE_INTEGER })),
+  ];
+  return copies.some(
+    ({ member }) =>
+      responds(member) &&
+      (member === dataStore.walCopy?.name || whyNotPermitted(dataStore, regions, member) === "") &&
+      prove(lease, copies, member).kind === "proven",
+  );
+}

@@ -1,0 +1,117 @@
+/**
+ * What the lease record of a synchronous data store says about the standbys that commits do not wait for.
+ *
+ * SURVIVE-2. A member that has streamed in this epoch is published as a follower. Its WAL is a prefix of the primary's, so it may take over
+ *     if it has as much as enough standbys (PROOF-1). It never counts as one of them.
+ * SURVIVE-3. Where commits survive only a zone, followers in other regions advance an RPO position, which the primary enforces as in PROOF-5.
+ *     If they all stand still, a data store that is not strict withdraws the position, and enforces it until the store has confirmed that.
+ */
+
+import type { Lsn } from "../model/database/lsn.ts";
+import { hostOf } from "../model/hosts.ts";
+import type { DurableSet, LeaseRecord, RpoBound } from "../model/record.ts";
+import { hasNeighbours, publishedCopies } from "../model/survival.ts";
+import type { Member } from "../model/topology.ts";
+import { regionOf, whyNotPermitted } from "../model/topology.ts";
+import { orderGate, rpoBoundOf } from "./guards.ts";
+import { writeLease } from "./lease-write.ts";
+import { nextPublication } from "./publication.ts";
+import { enforceRpo, rpoDueAt } from "./rpo.ts";
+import type { DataStoreDraft, Transition } from "./turn.ts";
+import { note, patchTenure } from "./turn.ts";
+
+/** A standby receives this much within a moment. One that is further behind, such as a new one, must not hold up writes yet. */
+export const caughtUpBytes = 16 * 1024 * 1024;
+
+/** `durable` with the current followers and RPO position, for the next write of the lease. */
+export function withFollowers(turn: Transition, draft: DataStoreDraft, durable: DurableSet): DurableSet {
+  const { dataStore, lease } = draft;
+  if (lease?.record.phase !== "committed") return durable;
+  const { followers: _, rpo, ...plain } = durable;
+  if (dataStore.replication === "asynchronous" || !hasNeighbours(dataStore)) return plain;
+  const followers = dataStore.members.flatMap((one) => {
+    if (durable.standbys.some(({ member }) => member === one.name)) return [];
+    const known = publishedCopies(lease.record.durable).find(({ member }) => member === one.name);
+    const incarnation = streamOf(turn, draft, one)?.report.incarnation ?? known?.incarnation;
+    return incarnation ? [{ member: one.name, incarnation }] : [];
+  });
+  return {
+    ...plain,
+    followers,
+    ...(rpo && { rpo: { ...rpo, position: Math.max(rpo.position, remotePosition(turn, draft)) } }),
+  };
+}
+
+/** SURVIVE-3: publishes, enforces and withdraws the RPO position. */
+export function advanceRemote(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): void {
+  const { dataStore, tenure, local } = draft;
+  const { rpo } = record.durable;
+  if (!tenure || !local.sight || (!dataStore.survive && !rpo && tenure.frozen !== "rpo")) return;
+  const position = remotePosition(turn, draft);
+  const remote =
+    tenure.remote && position <= tenure.remote.position ? tenure.remote : { position, since: turn.at };
+  patchTenure(draft, { remote });
+  const isMoving = turn.at < remote.since + dataStore.rpoMs / 4;
+  if (!draft.write && !tenure.change) {
+    const behindBytes = local.sight.position - position;
+    const isFollowed = 0 < position && behindBytes <= (isMoving ? caughtUpBytes : 0);
+    const isDue = rpoDueAt(draft) - dataStore.rpoMs / 8 <= turn.at;
+    if (!rpo) {
+      if (dataStore.survive && isFollowed)
+        publishRpo(turn, draft, record, { position: local.sight.position, maxMs: dataStore.rpoMs });
+    } else if (rpo.maxMs !== dataStore.rpoMs || remoteMembers(turn, draft).length === 0)
+      publishRpo(turn, draft, record, undefined);
+    else if (isDue && !isMoving && position <= rpo.position && !dataStore.strict) {
+      note(
+        turn,
+        "alarm",
+        dataStore.name,
+        "no other region follows: writes continue, and the loss of this region would exceed the RPO",
+      );
+      publishRpo(turn, draft, record, undefined);
+    }
+  }
+  enforceRpo(turn, draft, rpo ? position : 0);
+}
+
+function publishRpo(
+  turn: Transition,
+  draft: DataStoreDraft,
+  record: LeaseRecord,
+  rpo: RpoBound | undefined,
+): void {
+  if (!rpoBoundOf(draft)) patchTenure(draft, { track: [], trackedAt: draft.local.sightAt });
+  const durable = { ...record.durable, rpo, publication: nextPublication(turn, draft, record) };
+  writeLease(turn, draft, "publish", {
+    ...record,
+    renewal: record.renewal + 1,
+    durable: withFollowers(turn, draft, durable),
+  });
+  if (draft.tenure?.gateOpen) orderGate(turn, draft);
+}
+
+/** The members that may take over after the loss of the primary's region. */
+function remoteMembers(
+  { state: { topology } }: Transition,
+  { dataStore, member }: DataStoreDraft,
+): readonly Member[] {
+  const home = regionOf(dataStore, member ?? "");
+  return dataStore.members.filter(
+    ({ name, region }) => region !== home && whyNotPermitted(dataStore, topology.regions, name) === "",
+  );
+}
+
+/** 0: none of them streams. */
+function remotePosition(turn: Transition, draft: DataStoreDraft): Lsn {
+  const streams = remoteMembers(turn, draft).flatMap((member) => streamOf(turn, draft, member) ?? []);
+  return Math.max(0, ...streams.map(({ report, flushed }) => (report.damaged ? 0 : flushed)));
+}
+
+/** Undefined unless the primary sees the member stream, and its agent reports this epoch. */
+function streamOf({ state }: Transition, { local, tenure }: DataStoreDraft, member: Member) {
+  const replica = local.sight?.replicas.find((one) => one.member === member.name && one.streaming);
+  const report = state.agents[hostOf(member)]?.record.members[member.name];
+  return replica && report && report.epoch === tenure?.epoch
+    ? { report, flushed: replica.flushed }
+    : undefined;
+}

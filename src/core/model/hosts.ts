@@ -1,0 +1,76 @@
+/** The hosts of a topology, and what is on which of them. A region that lists no hosts is one host and one zone, both named like it. */
+
+import type { HostName, MemberName, RegionName } from "./id.ts";
+import { copiesIn, type DataStore, type Host, type Placed, type Region } from "./topology.ts";
+
+/** As much of a topology as names its hosts. */
+export interface Regions {
+  readonly regions: readonly Pick<Region, "name" | "agent" | "hosts">[];
+}
+
+/** The state machine asks several times per event, and a topology never changes. */
+const cache = new WeakMap<Regions["regions"], readonly Host[]>();
+
+/** All hosts with an agent, in the order of the file. */
+export function hostsOf({ regions }: Regions): readonly Host[] {
+  const known = cache.get(regions);
+  if (known) return known;
+  const all = regions.flatMap(({ name: region, agent, hosts }) => {
+    if (hosts) return hosts.map((host) => ({ ...host, region }));
+    return agent ? [{ name: region, region, zone: region, agent }] : [];
+  });
+  cache.set(regions, all);
+  return all;
+}
+
+export function hostsIn(topology: Regions, region: RegionName): readonly Host[] {
+  return hostsOf(topology).filter((host) => host.region === region);
+}
+
+export function hostNamed(topology: Regions, name: HostName): Host | undefined {
+  return hostsOf(topology).find((host) => host.name === name);
+}
+
+export function regionOfHost(topology: Regions, name: HostName): RegionName {
+  return hostNamed(topology, name)?.region ?? name;
+}
+
+export function listsHosts({ regions }: Regions): boolean {
+  return regions.some(({ hosts }) => hosts !== undefined);
+}
+
+export function hostOf({ region, hostName }: Placed): HostName {
+  return hostName ?? region;
+}
+
+/** The host of a member, or of the copy of the WAL; undefined: it is not in the topology. */
+export function hostOfCopy(
+  dataStore: Pick<DataStore, "members" | "walCopy">,
+  name: MemberName,
+): HostName | undefined {
+  const copy = copiesIn(dataStore).find((one) => one.name === name);
+  return copy && hostOf(copy);
+}
+
+/** The largest failure domain that separates two things on different hosts. */
+export function separationOf(topology: Regions, a: Placed, b: Placed): "host" | "zone" | "region" {
+  if (a.region !== b.region) return "region";
+  return hostNamed(topology, hostOf(a))?.zone === hostNamed(topology, hostOf(b))?.zone ? "host" : "zone";
+}
+
+/** The place of something, without its other fields. */
+export function placeOf({ region, hostName }: Placed): Placed {
+  return hostName === undefined || hostName === region ? { region } : { region, hostName };
+}
+
+/** The host of `place`, its zone and its region, each with the hosts that fail with it. */
+export function failureScopes(topology: Regions, place: Placed) {
+  const host = hostOf(place);
+  const { zone = place.region } = hostNamed(topology, host) ?? {};
+  const near = hostsIn(topology, place.region);
+  return [
+    { scope: "host", name: host, hosts: [host] },
+    { scope: "zone", name: zone, hosts: near.filter((one) => one.zone === zone).map(({ name }) => name) },
+    { scope: "region", name: place.region, hosts: near.map(({ name }) => name) },
+  ] as const;
+}

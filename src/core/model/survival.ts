@@ -1,0 +1,54 @@
+/**
+ * What a commit must survive, and so which standbys it waits for.
+ *
+ * SURVIVE-1. To survive a region, commits wait for standbys in other regions; to survive a zone, for other zones of the primary's region,
+ *     and never for another region. A nearer standby never counts beside those. Commits wait for it only instead of waiting for none.
+ */
+
+import type { Regions } from "./hosts.ts";
+import { separationOf } from "./hosts.ts";
+import type { MemberName } from "./id.ts";
+import type { CopyRef, DurableSet, RequestRecord } from "./record.ts";
+import type { DataStore, Member, Placed } from "./topology.ts";
+import { copiesIn } from "./topology.ts";
+
+/** SURVIVE-1. `fallback`: the standby would be lost together with the primary. */
+export function standbyRole(
+  topology: Regions,
+  dataStore: DataStore,
+  primary: MemberName | null,
+  standby: MemberName,
+): "counts" | "fallback" | "follows" {
+  const [from, to] = [primary, standby].map((name) => copiesIn(dataStore).find((copy) => copy.name === name));
+  if (!from || !to || dataStore.shared) return "counts";
+  const separation = separationOf(topology, from, to);
+  if (separation === (dataStore.survive ?? "region")) return "counts";
+  return separation === "region" ? "follows" : "fallback";
+}
+
+/** Whether a region has copies of the data store on several hosts. */
+export function hasNeighbours(dataStore: DataStore): boolean {
+  const copies = copiesIn(dataStore);
+  return copies.some((a) => a.hostName !== undefined && copies.some((b) => a !== b && a.region === b.region));
+}
+
+/** The standbys and the followers: every copy whose position can be compared with the primary's. */
+export function publishedCopies({ standbys, followers }: DurableSet): readonly CopyRef[] {
+  return followers ? [...standbys, ...followers] : standbys;
+}
+
+/** Whether a request names this member, or only its region. */
+export function isTargetOf(
+  { toRegion, toMember }: Pick<RequestRecord, "toRegion" | "toMember">,
+  { name, region }: Pick<Member, "name" | "region">,
+): boolean {
+  return toMember === undefined ? region === toRegion : name === toMember;
+}
+
+/** The name by which `--to` selects exactly this member. */
+export function targetName(
+  { members }: { readonly members: readonly Placed[] },
+  member: Pick<Member, "name" | "region">,
+): string {
+  return members.filter(({ region }) => region === member.region).length === 1 ? member.region : member.name;
+}

@@ -1,0 +1,149 @@
+/** Checks the hosts of regions, what is placed on them, and the placement of etcd. */
+
+import { majorityOf } from "../../model/voters.ts";
+import type { Path } from "../decoding/read.ts";
+import { quote } from "../decoding/scalar.ts";
+import { hostKey, parseOrigin } from "../decoding/units.ts";
+import { type Breach, type Draft, type Drafts, draftHosts, lacksAgent } from "../draft.ts";
+import { writtenHost } from "../fields/hosts.ts";
+
+export function hostBreaches(drafts: Drafts): readonly Breach[] {
+  const misplaced = [
+    ...hostNames(drafts),
+    ...placesOf(drafts).flatMap((place) => unknownHost(drafts, place)),
+  ];
+  return misplaced.length > 0 ? misplaced : [...memberHosts(drafts), ...etcdPlacement(drafts)];
+}
+
+function hostNames({ Region }: Drafts): readonly Breach[] {
+  const both = Region.filter(({ spec }) => spec.agent && spec.hosts).map((draft) => ({
+    draft,
+    path: ["spec", "agent"],
+    message: "a region has either one agent or a list of hosts",
+    hint: `move this address into hosts, with the name ${quote(draft.name ?? "")} if that agent already runs`,
+  }));
+  const hosts = draftHosts(Region).filter(({ draft, name }) => draft.spec.hosts && name !== undefined);
+  const taken = hosts.flatMap(({ draft, path, name = "" }, index): readonly Breach[] => {
+    const earlier = hosts.slice(0, index).find((host) => host.name === name);
+    const region = Region.find((other) => other !== draft && other.name === name);
+    const first = earlier
+      ? { draft: earlier.draft, path: [...earlier.path, "name"], label: "the first host" }
+      : region && { draft: region, path: ["metadata", "name"], label: "the region" };
+    if (!first) return [];
+    const hint = "a host needs a name that no other host and no other region has";
+    return [
+      { draft, path: [...path, "name"], message: `the name ${quote(name)} is used twice`, hint, first },
+    ];
+  });
+  return [...both, ...taken];
+}
+
+/** An object with the fields `region` and `host`. */
+interface Place extends Pick<Breach, "draft" | "path"> {
+  readonly spec: Parameters<typeof writtenHost>[0];
+}
+
+function placesOf({ DataStore, Edge, Router }: Drafts): readonly Place[] {
+  return [
+    ...DataStore.flatMap((draft) => [
+      ...membersOf(draft),
+      ...directoriesOf(draft),
+      { draft, path: ["spec", "walCopy"], spec: draft.spec.walCopy },
+    ]),
+    ...[...Edge, ...Router].map((draft) => ({ draft, path: ["spec"], spec: draft.spec })),
+  ];
+}
+
+function membersOf(draft: Draft<"DataStore">): readonly Place[] {
+  return (draft.spec.members ?? []).map((spec, index) => ({ draft, path: ["spec", "members", index], spec }));
+}
+
+/** Backups and archives, which the agent of a member writes. */
+function directoriesOf(draft: Draft<"DataStore">): readonly Place[] {
+  const archives = (draft.spec.archive?.places ?? []).flatMap((place, index) =>
+    place?.to?.kind === "folder"
+      ? [{ draft, path: ["spec", "archive", "places", index, "to", "folder"], spec: place.to }]
+      : [],
+  );
+  return [{ draft, path: ["spec", "backups"], spec: draft.spec.backups }, ...archives];
+}
+
+function fieldOf({ path, spec }: Place): Path {
+  return [...path, spec?.host ? "host" : "region"];
+}
+
+function unknownHost({ Region }: Drafts, place: Place): readonly Breach[] {
+  const { draft, spec } = place;
+  const region = Region.find(({ name }) => name === spec?.region);
+  if (region?.name === undefined || region.spec.hosts === undefined || spec?.host === undefined) return [];
+  const names = region.spec.hosts?.map((host) => host?.name) ?? [region.name];
+  if (names.length === 0 || names.includes(writtenHost(spec)) || names.includes(undefined)) return [];
+  const message =
+    spec.host === null
+      ? `region ${quote(region.name)} lists hosts, and none is named here`
+      : `region ${quote(region.name)} has no host ${quote(spec.host)}`;
+  const hint = region.spec.hosts
+    ? `set host to one of ${names.join(", ")}`
+    : 'list the hosts of the region, or remove "host"';
+  return [{ draft, path: fieldOf(place), message, hint }];
+}
+
+/** Only in regions that list hosts: files of earlier releases stay valid. */
+function memberHosts({ DataStore, Region, Edge }: Drafts): readonly Breach[] {
+  const isListed = ({ spec }: Place) =>
+    spec?.host !== undefined && Region.some((region) => region.name === spec.region && region.spec.hosts);
+  const found: Breach[] = [];
+  const refuse = (place: Place, what: string, hint: string) =>
+    found.push({
+      draft: place.draft,
+      path: fieldOf(place),
+      message: `host ${quote(writtenHost(place.spec) ?? "")} ${what}`,
+      hint,
+    });
+  for (const draft of DataStore) {
+    const members = membersOf(draft).filter(isListed);
+    const hosts = members.map(({ spec }) => writtenHost(spec));
+    for (const [index, member] of members.entries()) {
+      if (hosts.indexOf(hosts[index]) < index)
+        refuse(
+          member,
+          "already has a member of this data store",
+          "they would fail together: give each member its own host",
+        );
+      else if (Edge.length > 0 && !Edge.some(({ spec }) => writtenHost(spec) === hosts[index]))
+        refuse(
+          member,
+          "has no edge to run the gate of this member",
+          "add an Edge with region, host, admin and stateDir; it needs no listener",
+        );
+    }
+    for (const directory of directoriesOf(draft).filter(isListed))
+      if (hosts.length > 0 && !hosts.includes(writtenHost(directory.spec)))
+        refuse(
+          directory,
+          "has no member of this data store to copy from",
+          `choose one of ${hosts.join(", ")}`,
+        );
+  }
+  return found;
+}
+
+/** Recognizes the members of etcd by the addresses of agents. With fewer than three regions, no placement survives the loss of each. */
+function etcdPlacement({ Topology: [draft], Region }: Drafts): readonly Breach[] {
+  const store = draft?.spec.store;
+  if (!draft || store?.kind !== "etcd" || Region.filter(({ spec }) => !lacksAgent(spec)).length < 3)
+    return [];
+  const hosts = draftHosts(Region);
+  const regions = [...new Set(store.endpoints)].map((url) => {
+    const address = hostKey(parseOrigin(url ?? "")?.host ?? "");
+    const there = hosts.filter(({ agent }) => hostKey(agent?.host ?? "") === address);
+    return there.length === 1 ? there[0]?.draft : undefined;
+  });
+  return Region.flatMap((region) => {
+    const count = regions.filter((one) => one === region).length;
+    if (!region.spec.hosts || regions.length < 2 || majorityOf(regions) <= regions.length - count) return [];
+    const message = `${count} of ${regions.length} members of etcd are in ${quote(region.name ?? "")}, so the loss of that region would stop every failover`;
+    const hint = "keep fewer than half of them in each region, such as 1 + 1 + 1 or 2 + 2 + 1";
+    return [{ draft, path: ["spec", "store", "etcd", "endpoints"], message, hint }];
+  });
+}
