@@ -96,10 +96,11 @@ export async function startProcess(
   config: EdgeConfig,
   errors: "inherit" | "pipe" = "inherit",
   env: NodeJS.ProcessEnv = {},
+  program = main,
 ): Promise<EdgeProcess> {
   const file = join(config.stateDir, "edge.json");
   writeFileSync(file, JSON.stringify(config));
-  const child = spawn(process.execPath, [main, "--config", file], {
+  const child = spawn(process.execPath, [program, "--config", file], {
     stdio: ["ignore", "pipe", errors],
     env: { ...process.env, ...env },
   });

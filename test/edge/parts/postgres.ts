@@ -23,11 +23,14 @@ export async function startPostgres({
   asksPassword = false,
   major,
   hba,
+  more = [],
 }: {
   readonly asksPassword?: boolean;
   readonly major?: number;
   /** All of its `pg_hba.conf`. */
   readonly hba?: string;
+  /** Settings, each as `name=value`. */
+  readonly more?: readonly string[];
 } = {}): Promise<Postgres> {
   const account = findOsUser(undefined);
   const { initdb, postgres } = await findBinaries({ account, major });
@@ -43,7 +46,12 @@ export async function startPostgres({
   execFileSync(initdb, options, { ...identity, stdio: "ignore" });
   if (hba !== undefined) writeFileSync(join(data, "pg_hba.conf"), hba);
   const port = await freePort();
-  const settings = [`port=${port}`, "listen_addresses=127.0.0.1", `unix_socket_directories=${folder}`];
+  const settings = [
+    `port=${port}`,
+    "listen_addresses=127.0.0.1",
+    `unix_socket_directories=${folder}`,
+    ...more,
+  ];
   const child = spawn(postgres, ["-D", data, ...settings.flatMap((setting) => ["-c", setting])], {
     ...identity,
     stdio: "ignore",

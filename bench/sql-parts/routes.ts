@@ -1,0 +1,133 @@
+/** One PostgreSQL server, and the routes to it that `bench/sql.ts` compares. Each proxy is a process of its own. */
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { chmodSync, chownSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { findOsUser } from "../../src/adapters/postgres/server/os-user.ts";
+import type { Address } from "../../src/core/model/topology.ts";
+import { makeCertificate } from "../../test/edge/parts/certificates.ts";
+import { edgeConfig, folder, startProcess } from "../../test/edge/parts/edges.ts";
+import { clientOf, password, startPostgres } from "../../test/edge/parts/postgres.ts";
+import { service, signed, table, target } from "../../test/edge/parts/tables.ts";
+import { end, freePort, untilListens } from "../parts/server.ts";
+
+export interface Route {
+  readonly port: number;
+  /** Of the proxy's processes. */
+  readonly pids: readonly number[];
+}
+
+interface EdgeOptions {
+  readonly hasContinuity?: boolean;
+  readonly processes?: number;
+  /** The gate of another edge; absent: it has its own. */
+  readonly gate?: Address;
+  readonly program?: string;
+}
+
+const host = "127.0.0.1";
+const anyPort = { host, port: 0 };
+const sessionsMax = 1200;
+
+/** Returns a function for each route that starts it. `before`: another checkout. */
+export async function startRoutes(stack: AsyncDisposableStack, isDurable: boolean, before = "") {
+  const directory = stack.use(folder()).path;
+  const { certFile, keyFile } = makeCertificate(directory, "sql", ["sql"]);
+  const account = findOsUser(undefined);
+  const identity = account.switches ? { uid: account.uid, gid: account.gid } : {};
+  if (account.switches) for (const path of [directory, keyFile]) chownSync(path, account.uid, account.gid);
+  chmodSync(keyFile, 0o600);
+  const more = [
+    ...[`max_connections=${sessionsMax}`, "shared_buffers=256MB", "max_wal_size=4GB", `fsync=${isDurable}`],
+    ...["ssl=on", `ssl_cert_file=${certFile}`, `ssl_key_file=${keyFile}`],
+  ];
+  const postgres = stack.use(await startPostgres({ asksPassword: true, more }));
+  const admin = stack.adopt(clientOf(postgres.port, { query_timeout: 60_000 }), (client) => client.end());
+  await admin.connect();
+  const { rows } = await admin.query(
+    "select split_part(split_part(rolpassword, '$', 3), ':', 1) as key from pg_authid where rolname = 'test'",
+  );
+
+  async function peer(program: string, flags: readonly string[], lines: (port: number) => string[]) {
+    const port = await freePort();
+    const file = join(directory, `${program}.conf`);
+    writeFileSync(file, `${lines(port).join("\n")}\n`);
+    const child = stack.adopt(spawn(program, [...flags, file], { ...identity, stdio: "ignore" }), end);
+    await untilListens(port);
+    return { port, pids: [child.pid as number] };
+  }
+
+  async function edge({ hasContinuity = true, processes = 1, gate, program }: EdgeOptions = {}) {
+    const own = {
+      member: "pg",
+      dataStore: "orders-db",
+      listen: anyPort,
+      target: { host, port: postgres.port },
+    };
+    const config = edgeConfig(stack.use(folder()).path, {
+      processes,
+      tcp: { "orders-db": anyPort },
+      gates: gate ? [] : [own],
+      tcpTls: {
+        certificates: [{ certFile, keyFile }],
+        minVersion: "TLSv1.2",
+        reloadEveryMs: 10_000,
+        required: false,
+      },
+    });
+    const started = stack.use(await startProcess(config, "inherit", {}, program));
+    const writer = { member: "pg", region: "west", gate: gate ?? started.gates.pg ?? anyPort };
+    const route = {
+      epoch: 1,
+      writer,
+      changing: false,
+      ...(hasContinuity && { history: { intactSince: 0 } }),
+    };
+    const services = { orders: service([target("west", 1)]) };
+    const applied = await started.apply(
+      signed(table(1, { epoch: 1, services, stores: { "orders-db": route } })),
+    );
+    assert.equal(applied.kind, "applied");
+    const roles = { dataStore: "orders-db", storedKeys: { test: rows[0].key }, isSynchronous: true };
+    assert.equal((await started.post("/v1/roles", roles)).status, 200);
+    if (!gate)
+      await started.post("/v1/gate", { member: "pg", epoch: 1, mode: "open", holdAt: null, cutAt: null });
+    const pids = new Set([started.child.pid as number, ...((await started.state()).processes as number[])]);
+    return { port: started.tcp["orders-db"]?.port ?? 0, pids: [...pids], gate: writer.gate };
+  }
+
+  const users = join(directory, "users.txt");
+  writeFileSync(users, `"test" "${password}"\n`);
+  const routes: Readonly<Record<string, () => Promise<Route>>> = {
+    direct: async () => ({ port: postgres.port, pids: [] }),
+    haproxy: () =>
+      peer("haproxy", ["-db", "-f"], (port) => [
+        ...["global", "nbthread 1", `maxconn ${sessionsMax}`],
+        ...["defaults", "mode tcp", "timeout client 10m", "timeout server 10m", "timeout connect 5s"],
+        ...["listen sql", `bind ${host}:${port}`, `server pg ${host}:${postgres.port}`],
+      ]),
+    pgbouncer: () =>
+      peer("pgbouncer", [], (port) => [
+        ...["[databases]", `postgres = host=${host} port=${postgres.port}`],
+        ...["[pgbouncer]", `listen_addr = ${host}`, `listen_port = ${port}`, "unix_socket_dir ="],
+        ...["auth_type = scram-sha-256", `auth_file = ${users}`, "pool_mode = session"],
+        ...[`max_client_conn = ${sessionsMax}`, `default_pool_size = ${sessionsMax}`],
+        ...["log_connections = 0", "log_disconnections = 0", "server_tls_sslmode = disable"],
+        ...[
+          "client_tls_sslmode = allow",
+          `client_tls_cert_file = ${certFile}`,
+          `client_tls_key_file = ${keyFile}`,
+        ],
+      ]),
+    edge: () => edge(),
+    "no-continuity": () => edge({ hasContinuity: false }),
+    "two-processes": () => edge({ processes: 2 }),
+    "other-edge": async () => {
+      const beside = await edge();
+      const { port, pids } = await edge({ gate: beside.gate });
+      return { port, pids: [...pids, ...beside.pids] };
+    },
+    before: () => edge({ program: join(before, "src/edge/main.ts") }),
+  };
+  return { routes, admin, directory, port: postgres.port };
+}
