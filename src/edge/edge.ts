@@ -60,7 +60,14 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
   const sqlTls = sqlTlsOf(config, metrics);
   const front: Front =
     processes === 1
-      ? new Serving({ config, metrics, lines, sqlTls, trust: certificate.live })
+      ? new Serving({
+          config,
+          metrics,
+          lines,
+          sqlTls,
+          trust: certificate.live,
+          localGates: (at) => gates.listeningAt(at),
+        })
       : new Workers({ config, processes, metrics, lines, trust: certificate.live });
   const names = config.dns
     ? new NameService({ edge: config.name, config: config.dns, token: adminToken }, metrics)

@@ -22,7 +22,7 @@ import { ServingCheck } from "../requests/can-serve.ts";
 import { HoldQueue } from "../requests/hold-queue.ts";
 import { HttpProxy } from "../requests/http-proxy.ts";
 import { WebSockets } from "../requests/websockets.ts";
-import { GateDialer } from "../sql/gate-dialer.ts";
+import { GateDialer, type LocalGates } from "../sql/gate-dialer.ts";
 import { SqlTls } from "../sql/protocol/sql-tls.ts";
 import type { ExpectedWriter } from "../sql/proxy/session-host.ts";
 import { type SqlAddresses, SqlListeners } from "../sql/proxy/sql-listeners.ts";
@@ -48,6 +48,7 @@ export interface ServingOptions {
   readonly trust?: LiveTrust;
   /** This process's share of the edge's limits. */
   readonly part?: Part;
+  readonly localGates?: LocalGates;
 }
 
 export class Serving implements Front {
@@ -69,7 +70,15 @@ export class Serving implements Front {
   readonly #epochs = new Map<string, number>();
   served: RoutingTable | null = null;
 
-  constructor({ config, metrics, lines, sqlTls, trust = new LiveTrust(null), part = whole }: ServingOptions) {
+  constructor({
+    config,
+    metrics,
+    lines,
+    sqlTls,
+    trust = new LiveTrust(null),
+    part = whole,
+    localGates,
+  }: ServingOptions) {
     this.#config = config;
     this.#sqlTls = sqlTls;
     this.#metrics = metrics;
@@ -121,7 +130,7 @@ export class Serving implements Front {
     metrics.gauge("holdfast_edge_connections", {}, () => proxy.listener.connections);
     const holdMaxMs = config.tcpHoldMaxMs;
     const sessionsMax = partOf(tcpSessionsMax, part);
-    const gates = new GateDialer(trust, config.region);
+    const gates = new GateDialer(trust, config.region, localGates);
     const common = { region: config.region, holdMaxMs, sessionsMax, tls: sqlTls, gates };
     this.#sql = new SqlListeners(config, common, metrics, (store) => outages.lostSession(store));
     this.#plans = plans;

@@ -1,5 +1,6 @@
 /**
- * Connections of an edge to gates: over TLS to those in other regions, as soon as every process speaks it.
+ * Connections of an edge to gates: over TLS to those in other regions, as soon as every process speaks it, and in memory to
+ * those of the same process.
  *
  * - Nothing of a client is sent before the gate has shown the certificate of an edge in the writer's region.
  * - A greeting goes before the handshake, so that a gate tells edges from clients that speak TLS themselves.
@@ -7,6 +8,7 @@
  * - GATETLS-4. Sessions over connections with a certificate of a retired authority go over to others as soon as they have nothing under way.
  *   What is left ends a minute later.
  */
+
 import { connect as connectPlain, type Socket } from "node:net";
 import type { RegionName } from "../../core/model/id.ts";
 import type { SpanMs } from "../../core/model/time.ts";
@@ -16,6 +18,7 @@ import type { LiveTrust } from "../../host/trust/live-trust.ts";
 import type { Expected } from "../../host/trust/peer.ts";
 import { connectWithSlab, type OnBytes } from "../clients/slab.ts";
 import { announce } from "../telemetry/own-log.ts";
+import { LocalSocket } from "./local-socket.ts";
 
 /** GATETLS-4. Shorter: thousands of sessions have no time to go over. */
 export const retiredForMs: SpanMs = 60_000;
@@ -29,13 +32,18 @@ export function handshakeIn(first: Buffer): Buffer | null {
   return isOurs ? first.subarray(greeting.length) : null;
 }
 
+/** Finds the gate of this process that listens at an address. */
+export type LocalGates = (address: Address) => { admit(client: Socket): void } | undefined;
+
 export class GateDialer {
+  readonly #localGates: LocalGates;
   readonly #trust: LiveTrust;
   readonly #region: RegionName;
   readonly #listeners = new Set<() => void>();
   readonly #gates: KnownServers;
 
-  constructor(trust: LiveTrust, region: RegionName) {
+  constructor(trust: LiveTrust, region: RegionName, localGates: LocalGates = () => undefined) {
+    this.#localGates = localGates;
     this.#trust = trust;
     this.#region = region;
     this.#gates = new KnownServers(trust, retiredForMs);
@@ -56,6 +64,13 @@ export class GateDialer {
 
   /** `region`: of the gate. `onReady`: from now on it may be written to. */
   connect({ host, port }: Address, region: RegionName, onBytes: OnBytes, onReady: () => void): Socket {
+    const local = this.isEncryptedTo(region) ? undefined : this.#localGates({ host, port });
+    if (local !== undefined) {
+      const [near, far] = LocalSocket.pair();
+      local.admit(far);
+      setImmediate(() => near.destroyed || onReady());
+      return near.on("data", onBytes);
+    }
     const { credentials } = this.#trust;
     if (credentials === null || !this.isEncryptedTo(region))
       return connectWithSlab({ host, port, noDelay: true, allowHalfOpen: true }, onBytes).on(

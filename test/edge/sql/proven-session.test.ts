@@ -1,7 +1,7 @@
 /** A session whose answer is proven, between a client and a PostgreSQL that are streams of this test. */
 import assert from "node:assert/strict";
 import { syncBuiltinESMExports } from "node:module";
-import net, { type Socket } from "node:net";
+import net, { type OnReadOpts, type Socket } from "node:net";
 import { type Duplex, duplexPair } from "node:stream";
 import { type TestContext, test } from "node:test";
 import { setImmediate as turn } from "node:timers/promises";
@@ -23,7 +23,11 @@ const value = message("V", "\0\0\0\x06notice");
 /** PostgreSQL has answered a write whose client asked to cancel it, and the gate has asked its first question. */
 async function beginProof(t: TestContext) {
   const [toPostgres, postgres] = duplexPair();
-  t.mock.method(net, "connect", () => asSocket(toPostgres));
+  t.mock.method(net, "connect", ({ onread }: { onread: OnReadOpts & { buffer: Buffer } }) =>
+    asSocket(
+      toPostgres.on("data", (chunk: Buffer) => onread.callback(chunk.copy(onread.buffer), onread.buffer)),
+    ),
+  );
   syncBuiltinESMExports();
   t.after(() => {
     side.close();

@@ -21,13 +21,16 @@
  * - SESSION-9. A session that replaces another one does not have its values of `currval` and `lastval`. If a client asks for one that its edge
  *   has not recorded (CONTINUITY-7), it learns that the session ends, and not that there is no value.
  */
-import { connect, type Socket } from "node:net";
+
+import type { Socket } from "node:net";
 import type { RegionName } from "../../../core/model/id.ts";
 import type { SessionSight } from "../../../core/model/session.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import type { Address } from "../../../core/model/topology.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import { reset } from "../../clients/reset.ts";
+import { connectWithSlab, kept } from "../../clients/slab.ts";
+import { withLocalDelivery } from "../local-socket.ts";
 import { ClientWords } from "../protocol/client-messages.ts";
 import { ClientOpening } from "../protocol/client-opening.ts";
 import {
@@ -42,6 +45,7 @@ import { silentPeers } from "../protocol/silent-peers.ts";
 import { inPlainText, type SqlTls, takesTls } from "../protocol/sql-tls.ts";
 import { addressOf, type ClientPlace, introduced, placeIn, startOf } from "../protocol/startup-packet.ts";
 import { keptMaxBytes } from "../protocol/unanswered.ts";
+import { send } from "../send.ts";
 import { closeInOrder, lingerMs, noSequence } from "../session-end.ts";
 import { namesAfter } from "../session-traces.ts";
 import { CommitProof, maySilence } from "./commit-proof.ts";
@@ -347,7 +351,7 @@ export class GateSession implements Interviewed {
       if (textAt !== null) this.#interview?.read(chunk.subarray(textAt), !isInText);
       if (!isIn(this.#phase)) this.#awaitsAnswerUntil = Number.POSITIVE_INFINITY;
       if (this.#phase !== "in") this.#owner.awaitsServer(this);
-      if (this.#server?.write(chunk)) continue;
+      if (this.#server !== null && send(this.#server, chunk)) continue;
       this.#client.pause();
       return;
     }
@@ -368,20 +372,9 @@ export class GateSession implements Interviewed {
   }
 
   #connect(): Socket {
-    const server = connect({ ...this.#target, noDelay: true, allowHalfOpen: true });
-    return server
+    const onBytes = withLocalDelivery((bytes) => this.#fromServer(kept(bytes)));
+    return connectWithSlab({ ...this.#target, noDelay: true, allowHalfOpen: true }, onBytes)
       .on("connect", () => this.#flushToServer())
-      .on("data", (chunk: Buffer) => {
-        if (this.#proof.isOpen) {
-          // A warning in it is about a commit of ours: what the client did was answered before.
-          this.#said.read(chunk);
-          return this.#proof.hear(chunk);
-        }
-        if (this.#interview?.isOpen) return this.#hearAnswer(this.#interview, chunk);
-        this.#keptForClient.push(chunk);
-        this.#flushToClient();
-        if (this.#owner.isEarly && isReady(chunk)) this.#warmUp(server);
-      })
       .on("drain", () => this.#flushToServer())
       .on("end", () => {
         // It answers no question of ours any more. Without a proof the outcome of the last statement is unknown.
@@ -392,9 +385,19 @@ export class GateSession implements Interviewed {
       .on("error", () => this.endBy(this.#owner.tellsUntil()));
   }
 
-  #warmUp(server: Socket): void {
+  #fromServer(chunk: Buffer): void {
+    if (this.isOver) return;
+    if (this.#proof.isOpen) {
+      // A warning in it is about a commit of ours: what the client did was answered before.
+      this.#said.read(chunk);
+      return this.#proof.hear(chunk);
+    }
+    if (this.#interview?.isOpen) return this.#hearAnswer(this.#interview, chunk);
+    this.#keptForClient.push(chunk);
+    this.#flushToClient();
+    if (!this.#owner.isEarly || !isReady(chunk)) return;
     this.#interview?.warmUp();
-    server.resume();
+    this.#server?.resume();
   }
 
   /** Reads what a client says first; true once the start-up packet went through. */
@@ -472,7 +475,7 @@ export class GateSession implements Interviewed {
         if (!isIn(this.#phase)) this.#owner.entered(this);
         return;
       }
-      this.#client.write(chunk, this.#onTaken);
+      send(this.#client, chunk, this.#onTaken);
       this.#keptForClient.shift();
       hasTold = true;
       this.#awaitsAnswerUntil = monotonicNow() + answersWithinMs;

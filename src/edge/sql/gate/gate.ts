@@ -70,7 +70,7 @@ export class MemberGate {
     this.#metrics = metrics;
     const edgeTls = new EdgeTls(
       trust,
-      (client, carrier) => this.#admit(client, carrier),
+      (client, carrier) => this.admit(client, carrier),
       (clients) => {
         for (const side of [this.writers, this.#readers]) void side.sendAway(clients);
       },
@@ -89,7 +89,7 @@ export class MemberGate {
     );
     this.writers = new GateSide({ ...common, isForReaders: false, onState: () => this.#followLogin() });
     this.#readers = new GateSide({ ...common, isForReaders: true });
-    this.#server = createServer({ allowHalfOpen: true, noDelay: true }, (client) => this.#admit(client));
+    this.#server = createServer({ allowHalfOpen: true, noDelay: true }, (client) => this.admit(client));
     const gauges = {
       holdfast_edge_gate_sessions: () => this.writers.sessions.size,
       holdfast_edge_gate_readers: () => this.#readers.sessions.size,
@@ -125,7 +125,7 @@ export class MemberGate {
     return this.#listensAt;
   }
 
-  /** null: it does not listen yet. */
+  /** null: it does not listen. */
   get listensAt(): Address | null {
     return this.#listensAt;
   }
@@ -183,6 +183,7 @@ export class MemberGate {
   close(): Promise<void> {
     if (this.#askTimer) clearInterval(this.#askTimer);
     this.#forget();
+    this.#listensAt = null;
     return new Promise((resolve) => {
       if (this.#server.listening) this.#server.close(() => resolve());
       else resolve();
@@ -195,7 +196,7 @@ export class MemberGate {
   }
 
   /** Readers that are about to leave are joined by nobody. `carrier`: the TCP connection below a client that speaks TLS. */
-  #admit(client: Socket, carrier = client): void {
+  admit(client: Socket, carrier = client): void {
     const side = this.#isPrimary ? this.writers : this.#readers;
     if (!this.#isPrimary && side.verdict() !== "pass") return this.#early.await(client, carrier);
     side.admit(client, carrier);

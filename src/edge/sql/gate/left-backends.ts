@@ -19,7 +19,6 @@ export class LeftBackends {
     this.#kept.add(server);
     const timer = setTimeout(() => server.destroy(), keptForMs).unref();
     server
-      .removeAllListeners("data")
       .once("end", () => server.destroy())
       .once("close", () => {
         clearTimeout(timer);

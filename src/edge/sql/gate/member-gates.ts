@@ -20,6 +20,12 @@ export class MemberGates {
     return this.#open;
   }
 
+  listeningAt({ host, port }: Address): MemberGate | undefined {
+    return [...this.#open.values()].find(
+      ({ listensAt }) => listensAt?.port === port && listensAt.host === host,
+    );
+  }
+
   async listen(): Promise<Readonly<Record<MemberName, Address>>> {
     return Object.fromEntries(
       await Promise.all([...this.#open].map(async ([member, gate]) => [member, await gate.listen()])),

@@ -1,11 +1,14 @@
 /** A client of PostgreSQL at an edge: what it says before its session begins is answered here, over TLS or not. */
+
 import type { Socket } from "node:net";
 import type { SpanMs } from "../../../core/model/time.ts";
 import { reset } from "../../clients/reset.ts";
-import { acceptWithSlab, kept, writeNow, writePiece } from "../../clients/slab.ts";
+import { acceptWithSlab, kept, type Piece } from "../../clients/slab.ts";
+import { withLocalDelivery } from "../local-socket.ts";
 import { ClientOpening } from "../protocol/client-opening.ts";
 import { silentPeers } from "../protocol/silent-peers.ts";
 import { inPlainText, noTls, type SqlTls, takesTls } from "../protocol/sql-tls.ts";
+import { send } from "../send.ts";
 import { closeInOrder, plainRefused } from "../session-end.ts";
 
 /** For TLS and the start-up packet. PostgreSQL gives a client 60 s for these and its password. */
@@ -35,12 +38,13 @@ export class SqlClient {
   #isOpen = false;
   /** What it still says is dropped. */
   #isLeaving = false;
+  readonly #onBytes = withLocalDelivery((bytes) => this.#take(bytes));
 
   constructor(accepted: Socket, owner: SqlClientOwner, tls: SqlTls | null) {
     this.#owner = owner;
     this.#tls = tls;
     this.#opening = new ClientOpening(tls !== null);
-    this.#carrier = acceptWithSlab(accepted, true, (bytes) => this.#take(bytes));
+    this.#carrier = acceptWithSlab(accepted, true, this.#onBytes);
     this.#socket = this.#carrier;
     this.#carrier.setKeepAlive(true, 10_000);
     silentPeers.watch(this.#carrier);
@@ -49,13 +53,8 @@ export class SqlClient {
   }
 
   /** False: wait until it has `drained`. */
-  write(bytes: Buffer): boolean {
-    return writeNow(this.#socket, bytes);
-  }
-
-  /** One byte per character. */
-  writeText(text: string): boolean {
-    return writePiece(this.#socket, text);
+  write(piece: Piece): boolean {
+    return send(this.#socket, piece);
   }
 
   pause(): void {
@@ -130,7 +129,7 @@ export class SqlClient {
   #begin(tls: SqlTls, handshake: Buffer | null): void {
     const secure = tls.begin(this.#carrier, handshake);
     this.#socket = secure;
-    this.#listenTo(secure.on("data", (bytes: Buffer) => this.#take(bytes)));
+    this.#listenTo(secure.on("data", this.#onBytes));
   }
 
   #enter(packet: Buffer, rest: Buffer, isCancel: boolean): void {

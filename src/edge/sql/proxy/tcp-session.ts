@@ -16,6 +16,7 @@
  *   its outcome is unknown.
  * - The start-up goes on with the client's address and our region in it (`startup-packet.ts`).
  */
+
 import type { Socket } from "node:net";
 import { TLSSocket } from "node:tls";
 import type { Epoch, RegionName } from "../../../core/model/id.ts";
@@ -24,13 +25,14 @@ import type { NextPrimary } from "../../../core/model/session.ts";
 import type { Address } from "../../../core/model/topology.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import { reset } from "../../clients/reset.ts";
-import { kept, type Piece, pieceOf, writePiece } from "../../clients/slab.ts";
+import { kept, type Piece, pieceOf } from "../../clients/slab.ts";
 import { announce } from "../../telemetry/own-log.ts";
 import { EarlyLogin } from "../handover/early-login.ts";
 import { Login } from "../handover/login.ts";
 import type { SessionMove } from "../handover/session-move.ts";
 import { offerIn } from "../move-offer.ts";
 import { addressOf, type ClientPlace, located, startOf } from "../protocol/startup-packet.ts";
+import { send } from "../send.ts";
 import {
   cancelled,
   closeInOrder,
@@ -247,7 +249,7 @@ export class TcpSession implements SqlClientOwner {
     // Nobody says so much before an answer: no more is read until one comes.
     if (!isServed && firstMaxBytes < this.#memory.unanswered.keptBytes) this.#client.pause();
     const isHeard = isServed || (phase.kind === "introduced" && phase.search.move === null);
-    if (isHeard && !writePiece(phase.at.upstream, piece)) this.#client.pause();
+    if (isHeard && !send(phase.at.upstream, bytes)) this.#client.pause();
   }
 
   drained(): void {
@@ -395,7 +397,7 @@ export class TcpSession implements SqlClientOwner {
   #sayUnanswered(upstream: Socket, saidBytes: number): void {
     const { unanswered } = this.#memory;
     unanswered.beginAgain(saidBytes);
-    for (const piece of unanswered.pieces) writePiece(upstream, piece);
+    for (const piece of unanswered.pieces) send(upstream, piece);
   }
 
   #fromUpstream(upstream: Socket, chunk: Buffer): void {
@@ -452,7 +454,7 @@ export class TcpSession implements SqlClientOwner {
       sequenceUse: this.#host.sequenceUseOf(user, database),
       mayLogInAgain: () => this.#memory.mayLogInAgain(this.#host.storedKeyOf(user) !== null),
       toServer: (bytes, text) => this.#toServer(bytes, text),
-      toClient: (text) => void (this.#client.writeText(text) || upstream()?.pause()),
+      toClient: (text) => void (this.#client.write(text) || upstream()?.pause()),
       pauseClient: () => this.#client.pause(),
       resumeClient: () => this.#client.resume(),
       endServer: () => void upstream()?.end(),
