@@ -1,6 +1,8 @@
 /** One PostgreSQL server, and the routes to it that `bench/sql.ts` compares. Each proxy is a process of its own. */
+
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
+import { createHash, createHmac, pbkdf2Sync } from "node:crypto";
 import { chmodSync, chownSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { findOsUser } from "../../src/adapters/postgres/server/os-user.ts";
@@ -44,9 +46,8 @@ export async function startRoutes(stack: AsyncDisposableStack, isDurable: boolea
   const postgres = stack.use(await startPostgres({ asksPassword: true, more }));
   const admin = stack.adopt(clientOf(postgres.port, { query_timeout: 60_000 }), (client) => client.end());
   await admin.connect();
-  const { rows } = await admin.query(
-    "select split_part(split_part(rolpassword, '$', 3), ':', 1) as key from pg_authid where rolname = 'test'",
-  );
+  const { verifier, storedKey } = cheapVerifier();
+  await admin.query(`alter role test password '${verifier}'`);
 
   async function peer(program: string, flags: readonly string[], lines: (port: number) => string[]) {
     const port = await freePort();
@@ -66,6 +67,7 @@ export async function startRoutes(stack: AsyncDisposableStack, isDurable: boolea
     };
     const config = edgeConfig(stack.use(folder()).path, {
       processes,
+      connectionsMax: 100,
       tcp: { "orders-db": anyPort },
       gates: gate ? [] : [own],
       tcpTls: {
@@ -88,7 +90,11 @@ export async function startRoutes(stack: AsyncDisposableStack, isDurable: boolea
       signed(table(1, { epoch: 1, services, stores: { "orders-db": route } })),
     );
     assert.equal(applied.kind, "applied");
-    const roles = { dataStore: "orders-db", storedKeys: { test: rows[0].key }, isSynchronous: true };
+    const roles = {
+      dataStore: "orders-db",
+      storedKeys: { test: storedKey },
+      isSynchronous: true,
+    };
     assert.equal((await started.post("/v1/roles", roles)).status, 200);
     if (!gate)
       await started.post("/v1/gate", { member: "pg", epoch: 1, mode: "open", holdAt: null, cutAt: null });
@@ -97,7 +103,7 @@ export async function startRoutes(stack: AsyncDisposableStack, isDurable: boolea
   }
 
   const users = join(directory, "users.txt");
-  writeFileSync(users, `"test" "${password}"\n`);
+  writeFileSync(users, `"test" "${verifier}"\n`);
   const routes: Readonly<Record<string, () => Promise<Route>>> = {
     direct: async () => ({ port: postgres.port, pids: [] }),
     haproxy: () =>
@@ -130,4 +136,15 @@ export async function startRoutes(stack: AsyncDisposableStack, isDurable: boolea
     before: () => edge({ program: join(before, "src/edge/main.ts") }),
   };
   return { routes, admin, directory, port: postgres.port };
+}
+
+/** SCRAM with one iteration. With the usual 4096, the client's key derivation is most of the time of a new connection. */
+function cheapVerifier() {
+  const salted = pbkdf2Sync(password, "salt", 1, 32, "sha256");
+  const hmac = (text: string) => createHmac("sha256", salted).update(text).digest();
+  const storedKey = createHash("sha256").update(hmac("Client Key")).digest("base64");
+  return {
+    storedKey,
+    verifier: `SCRAM-SHA-256$1:${btoa("salt")}$${storedKey}:${hmac("Server Key").toString("base64")}`,
+  };
 }

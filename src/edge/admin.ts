@@ -16,7 +16,7 @@ import { serveBoth } from "../host/trust/serve-both.ts";
 import { listen, stopServer } from "./listen.ts";
 import type { OwnCertificate } from "./own-certificate.ts";
 import type { Relay } from "./relay.ts";
-import type { MemberGate } from "./sql/gate/gate.ts";
+import type { GateControl } from "./sql/gate/gate-control.ts";
 import type { HolderOutcome, TableHolder } from "./table/table-holder.ts";
 import { textOf } from "./table/table-reading.ts";
 import type { Trust } from "./table/trust.ts";
@@ -28,7 +28,7 @@ const bodyMaxBytes = 8 * 1024 * 1024;
 
 export interface AdminWorld {
   readonly holder: TableHolder;
-  readonly gates: ReadonlyMap<string, MemberGate>;
+  readonly gates: ReadonlyMap<string, GateControl>;
   readonly trust: Trust;
   readonly certificate: OwnCertificate;
   readonly relay: Relay;
@@ -39,6 +39,7 @@ export interface AdminWorld {
   inject(fault: TimedFault): void;
   /** In the Prometheus text format. */
   metrics(): Promise<string>;
+  countOrder(member: string, outcome: "obeyed" | "refused"): void;
   /** Why the edge is not ready; empty: it is. */
   whyNotReady(): string;
 }
@@ -171,7 +172,9 @@ export class AdminServer {
         return {
           status: 200,
           body: Object.fromEntries(
-            [...this.#world.gates].map(([member, { sessions }]) => [member, sessions]),
+            await Promise.all(
+              [...this.#world.gates].map(async ([member, gate]) => [member, await gate.sessions()]),
+            ),
           ),
         };
       case "PUT /v1/trust": {
@@ -189,20 +192,22 @@ export class AdminServer {
         return { status: because === "" ? 200 : 409, body: { because } };
       }
       case "POST /v1/gate":
-        return this.#atGate(request, gateOrder, (gate, order) =>
-          obeyed(gate.order(order, order.lostRegions)),
-        );
+        return this.#atGate(request, gateOrder, async (gate, order) => {
+          const refusal = await gate.order(order, order.lostRegions);
+          this.#world.countOrder(order.member, refusal === "" ? "obeyed" : "refused");
+          return obeyed(refusal);
+        });
       case "POST /v1/gate/readers":
         return this.#atGate(request, readersOrder, async (gate, order) =>
           obeyed(await gate.orderReaders(order)),
         );
       case "POST /v1/gate/drain":
         return this.#atGate(request, drainRequest, async (gate, { waitMs }) => ({
-          open: await gate.writers.drain(waitMs),
+          open: await gate.drain(waitMs),
         }));
       case "POST /v1/gate/prepare":
         return this.#atGate(request, nextTold, async (gate, { next }) => ({
-          told: await gate.writers.prepareMoves(next),
+          told: await gate.prepareMoves(next),
         }));
       case "PUT /v1/fault": {
         const { forMs, ...fault } = faultOrder.parse(JSON.parse(await readText(request)));
@@ -223,7 +228,7 @@ export class AdminServer {
   async #atGate<T extends { readonly member: string }>(
     request: IncomingMessage,
     orders: z.ZodType<T>,
-    act: (gate: MemberGate, order: T) => object | Promise<object>,
+    act: (gate: GateControl, order: T) => object | Promise<object>,
   ): Promise<Answer> {
     const order = orders.parse(JSON.parse(await readText(request)));
     const gate = this.#world.gates.get(order.member);

@@ -19,8 +19,9 @@ import type { Front, ServingAddresses } from "./processes/front.ts";
 import { Serving, sqlTlsOf } from "./processes/serving.ts";
 import { Workers } from "./processes/workers.ts";
 import { Relay } from "./relay.ts";
-import { type GateConfig, MemberGate } from "./sql/gate/gate.ts";
-import { MemberGates } from "./sql/gate/member-gates.ts";
+import { MemberGate } from "./sql/gate/gate.ts";
+import type { GateControl } from "./sql/gate/gate-control.ts";
+import { localGateAt, MemberGates } from "./sql/gate/member-gates.ts";
 import { TableHolder } from "./table/table-holder.ts";
 import { Trust } from "./table/trust.ts";
 import { TcpRoutes } from "./tcp-routes/tcp-routes.ts";
@@ -56,8 +57,8 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
   const lines = config.accessLog ? openLog(config.accessLog, metrics) : null;
   const processes =
     config.processes === "auto" ? Math.min(processesMax, availableParallelism()) : config.processes;
-  // Each of several processes loads its own certificates; then this one serves only the gates.
-  const sqlTls = sqlTlsOf(config, metrics);
+  // Each of several processes loads its own certificates.
+  const sqlTls = processes === 1 ? sqlTlsOf(config, metrics) : null;
   const front: Front =
     processes === 1
       ? new Serving({
@@ -66,7 +67,7 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
           lines,
           sqlTls,
           trust: certificate.live,
-          localGates: (at) => gates.listeningAt(at),
+          localGates: (at) => localGateAt(gates.byMember, at),
         })
       : new Workers({ config, processes, metrics, lines, trust: certificate.live });
   const names = config.dns
@@ -74,14 +75,15 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
     : null;
   const relayFile = join(config.stateDir, "relayed-instances.json");
   const relay = new Relay(config.region, certificate.live, relayFile, config.connectionsMax, metrics);
-  const tellGate = (gate: MemberGate, { stores }: RoutingTable): void => {
+  const tellGate = (gate: GateControl, { stores }: RoutingTable): void => {
     const store = gate.config.dataStore === null ? undefined : stores[gate.config.dataStore];
-    if (store) gate.writers.seeEpoch(store.epoch);
-    // What is asked now need not be asked while writes stand still, and costs less if it must.
-    if (store?.changing) gate.writers.askAll();
+    if (store) gate.follow(store.epoch, store.changing);
   };
-  const gates = new MemberGates(config.gates, (one: GateConfig) => {
-    const gate = new MemberGate(one, metrics, sqlTls, certificate.live);
+  const gates = new MemberGates(config.gates, (one) => {
+    const gate =
+      front instanceof Workers
+        ? front.shareGate(one)
+        : new MemberGate(one, metrics, sqlTls, certificate.live);
     const { member, dataStore } = one;
     if (holder.table) tellGate(gate, holder.table);
     if (dataStore !== null)
@@ -95,7 +97,7 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
   const routes = new TcpRoutes(
     config.tcpHoldMaxMs,
     metrics,
-    (member) => gates.byMember.get(member)?.writers.verdict() === "cut",
+    (member) => gates.byMember.get(member)?.state.verdict === "cut",
   );
 
   const epochs = new Map<string, number>();
@@ -142,6 +144,11 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
         });
 
   const state = async (): Promise<unknown> => {
+    const gateStates = [...gates.byMember].map(async ([member, gate]) => ({
+      member,
+      ...gate.state,
+      ...(await gate.counts()),
+    }));
     const { held, writersFailing, services, upstreams, stores, certificates } = await front.state();
     const { served } = front;
     return {
@@ -162,7 +169,7 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
       upstreams,
       stores,
       certificates,
-      gates: [...gates.byMember.values()].map((gate) => ({ member: gate.config.member, ...gate.state })),
+      gates: await Promise.all(gateStates),
       ...(live && { configuration: live.view }),
       ...(names && { dns: names.zones }),
     };
@@ -182,6 +189,7 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
     knowRoles: (store, terms) => front.knowRoles(store, terms),
     inject: (fault) => front.inject(fault),
     metrics: async () => front.metrics(),
+    countOrder: (member, outcome) => metrics.count("holdfast_edge_gate_orders_total", { member, outcome }),
     whyNotReady,
   });
 

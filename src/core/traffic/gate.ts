@@ -57,6 +57,13 @@ export function obey(state: GateState, command: GateCommand): GateOutcome {
   };
 }
 
+/** Whether the order only postpones the deadlines of an open gate, and so forbids nothing. */
+export function isRenewal(state: GateState, command: GateCommand, now: InstantMs): boolean {
+  const staysOpen =
+    verdictAt(state, now) === "pass" && command.mode === "open" && command.epoch === state.epoch;
+  return staysOpen && state.holdAt <= command.holdAt && state.cutAt <= command.cutAt;
+}
+
 /** Takes an epoch from a table or another gate. A gate with a lower one closes (SAFE-5). */
 export function seeEpoch(state: GateState, epoch: Epoch): GateState {
   return epoch <= state.epoch ? state : { ...closedGate, epoch };

@@ -1,6 +1,14 @@
 /** One worker as the first process sees it: what was sent to it, what it reported, and its end. */
 import type { Worker } from "node:cluster";
-import type { FromWorker, Told, ToWorker, WorkerFailure } from "./worker-wire.ts";
+import type {
+  FromWorker,
+  GateCall,
+  ToGates,
+  Told,
+  ToSiblings,
+  ToWorker,
+  WorkerFailure,
+} from "./worker-wire.ts";
 
 export interface WorkerOwner {
   /** The worker can receive messages, and has received none yet. */
@@ -9,6 +17,7 @@ export interface WorkerOwner {
   wentOn(worker: WorkerProcess): void;
   offered(worker: WorkerProcess): void;
   changed(worker: WorkerProcess, keys: readonly string[]): void;
+  toSiblings(worker: WorkerProcess, message: ToSiblings): void;
   lines(text: string, lines: number): void;
   ended(worker: WorkerProcess, how: string): void;
 }
@@ -18,7 +27,9 @@ export class WorkerProcess {
   readonly pid: number;
   readonly startedAt: number;
   readonly #worker: Worker;
-  readonly #waiting = new Map<number, (told: Told | null) => void>();
+  readonly #waiting = new Map<number, (value?: unknown) => void>();
+  /** Gate orders that it has not confirmed, oldest first, each with the number of checks since it was sent. */
+  readonly #unconfirmed = new Set<{ looks: number }>();
   #ids = 0;
   #silentLooks = 0;
   /** The order of the newest table that the worker uses; 0: none; null: it has not received `begin`. */
@@ -41,7 +52,7 @@ export class WorkerProcess {
     const over = (): void => {
       if (how === "" || !isCut || this.hasEnded) return;
       this.hasEnded = true;
-      for (const settle of this.#waiting.values()) settle(null);
+      for (const settle of this.#waiting.values()) settle();
       this.#waiting.clear();
       owner.ended(this, how);
     };
@@ -67,23 +78,47 @@ export class WorkerProcess {
     return this.#silentLooks;
   }
 
-  say(message: ToWorker): void {
+  /** Number of checks since the oldest gate order that it has not confirmed. */
+  lookAtOrders(): number {
+    for (const order of this.#unconfirmed) order.looks++;
+    const [oldest] = this.#unconfirmed;
+    return oldest?.looks ?? 0;
+  }
+
+  say(message: ToWorker | ToGates): void {
     if (this.#worker.isConnected()) this.#worker.send(message);
   }
 
-  /** null: no answer within that time. */
-  ask(kind: "tell" | "reload", withinMs: number): Promise<Told | null> {
-    if (this.hasEnded || !this.isListening) return Promise.resolve(null);
+  /** Resolves when it has responded, or after that time. */
+  async ask(kind: "tell" | "reload", withinMs: number): Promise<void> {
+    if (this.isListening) await this.#request((id) => ({ kind, id }), withinMs);
+  }
+
+  /** undefined: no response within that time. */
+  askGate(call: GateCall, withinMs: number): Promise<unknown> {
+    return this.#request((id) => ({ kind: "gate-call", id, ...call }), withinMs);
+  }
+
+  /** Resolves only when it has applied the order or has exited (WORKER-7). */
+  async orderGate(call: GateCall): Promise<void> {
+    const order = { looks: 0 };
+    this.#unconfirmed.add(order);
+    await this.#request((id) => ({ kind: "gate-call", id, ...call }), null);
+    this.#unconfirmed.delete(order);
+  }
+
+  #request(message: (id: number) => ToWorker | ToGates, withinMs: number | null): Promise<unknown> {
+    if (this.hasEnded) return Promise.resolve();
     const id = ++this.#ids;
     return new Promise((resolve) => {
-      const settle = (told: Told | null): void => {
+      const settle = (value?: unknown): void => {
         clearTimeout(timer);
         this.#waiting.delete(id);
-        resolve(told);
+        resolve(value);
       };
-      const timer = setTimeout(settle, withinMs, null);
+      const timer = withinMs === null ? undefined : setTimeout(settle, withinMs);
       this.#waiting.set(id, settle);
-      this.say({ kind, id });
+      this.say(message(id));
     });
   }
 
@@ -107,11 +142,16 @@ export class WorkerProcess {
         return owner.wentOn(this);
       case "told":
         this.last = message.told;
-        if (message.id !== null) this.#waiting.get(message.id)?.(message.told);
+        if (message.id !== null) this.#waiting.get(message.id)?.();
         return;
       case "reloaded":
-        this.#waiting.get(message.id)?.(null);
+        this.#waiting.get(message.id)?.();
         return;
+      case "gate-result":
+        return this.#waiting.get(message.id)?.(message.value);
+      case "gate-news":
+      case "gate-redirect":
+        return owner.toSiblings(this, message);
       case "offered":
         this.offered = message.offered;
         return owner.offered(this);

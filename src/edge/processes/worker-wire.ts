@@ -4,6 +4,8 @@ import type { MoveTerms } from "../../core/model/session.ts";
 import type { Part } from "../../core/traffic/part.ts";
 import type { TrustTexts } from "../../host/trust/credentials.ts";
 import type { EdgeConfig } from "../config.ts";
+import type { GateOrders } from "../sql/gate/gate.ts";
+import type { GateConfig, GateNews } from "../sql/gate/gate-control.ts";
 import type { ExpectedWriter } from "../sql/proxy/session-host.ts";
 import type { SqlAddresses } from "../sql/proxy/sql-listeners.ts";
 import type { Reading } from "../telemetry/metrics-sum.ts";
@@ -43,6 +45,43 @@ export type ToWorker =
   | { readonly kind: "trust"; readonly texts: TrustTexts; readonly isRequired: boolean }
   | { readonly kind: "close" };
 
+/** Of `MemberGate`. */
+export type GateMethod =
+  | "listen"
+  | "order"
+  | "orderReaders"
+  | "follow"
+  | "drain"
+  | "prepareMoves"
+  | "counts"
+  | "sessions"
+  | "cancel"
+  | "learn"
+  | "close";
+
+export interface GateCall {
+  readonly member: string;
+  readonly method: GateMethod;
+  readonly args: readonly unknown[];
+}
+
+/** A worker handles these at once: the renewal of a lease must not wait until a big table is read. */
+export type ToGates =
+  | { readonly kind: "gate-add"; readonly config: GateConfig; readonly orders: GateOrders }
+  /** `id`: for the result; null: none is wanted. */
+  | ({ readonly kind: "gate-call"; readonly id: number | null } & GateCall)
+  | { readonly kind: "gate-redirected"; readonly id: number; readonly request: Buffer | null };
+
+/** For the same gate in the other workers. */
+export type ToSiblings =
+  | { readonly kind: "gate-news"; readonly member: string; readonly news: GateNews }
+  | {
+      readonly kind: "gate-redirect";
+      readonly member: string;
+      readonly id: number;
+      readonly request: Buffer;
+    };
+
 /** A worker's report. */
 export interface Told {
   readonly metrics: Reading;
@@ -50,6 +89,8 @@ export interface Told {
 }
 
 export type FromWorker =
+  | ToSiblings
+  | { readonly kind: "gate-result"; readonly id: number; readonly value: unknown }
   /** The worker can receive messages. `version`: of its program. */
   | { readonly kind: "up"; readonly version?: string }
   | { readonly kind: "listening"; readonly addresses: ServingAddresses }

@@ -1,15 +1,18 @@
 /**
  * One of several processes that serve clients. The first process of the edge (`workers.ts`) starts it and sends it everything it
- * needs. A worker stores nothing on disk, does not verify tables again, and has no gate.
+ * needs. A worker stores nothing on disk, and does not verify tables again.
  *
  * When the channel to the first breaks, `node:cluster` ends the worker at once, because it would get no more tables.
  */
+
 import { join } from "node:path";
 import { version } from "../../core/model/version.ts";
+import { deferred } from "../../host/deferred.ts";
 import { keepNames, namesFile } from "../../host/network/dns-cache.ts";
 import { connectLocally } from "../../host/network/nat.ts";
 import { Credentials } from "../../host/trust/credentials.ts";
 import { LiveTrust } from "../../host/trust/live-trust.ts";
+import { localGateAt } from "../sql/gate/member-gates.ts";
 import type { SqlTls } from "../sql/protocol/sql-tls.ts";
 import { TableReading } from "../table/table-reading.ts";
 import { LogForwarder } from "../telemetry/log-forwarder.ts";
@@ -17,7 +20,8 @@ import { Metrics } from "../telemetry/metrics.ts";
 import { setUpLog } from "../telemetry/own-log.ts";
 import { setUpCollector } from "./gc-flags.ts";
 import { Serving, sqlTlsOf } from "./serving.ts";
-import type { FromWorker, OrderedTable, Told, ToWorker } from "./worker-wire.ts";
+import { WorkerGates } from "./worker-gates.ts";
+import type { FromWorker, OrderedTable, ToGates, Told, ToWorker } from "./worker-wire.ts";
 
 /** Interval of the reports on load, for automatic levels, which are updated once a second too. */
 const offeredEveryMs = 1000;
@@ -31,6 +35,7 @@ const metrics = new Metrics();
 /** null: the first process has verified the tables. */
 const reading = new TableReading(null);
 const trust = new LiveTrust(null);
+const begunGates = deferred<WorkerGates>();
 let serving: Serving | null = null;
 let sqlTls: SqlTls | null = null;
 let courier: LogForwarder | null = null;
@@ -87,7 +92,17 @@ async function begin({ config, part, table }: ToWorker & { kind: "begin" }): Pro
   }
   try {
     sqlTls = sqlTlsOf(config, metrics);
-    serving = new Serving({ config, metrics, lines: courier, sqlTls, trust, part });
+    const gates = new WorkerGates(metrics, sqlTls, trust, say);
+    begunGates.resolve(gates);
+    serving = new Serving({
+      config,
+      metrics,
+      lines: courier,
+      sqlTls,
+      trust,
+      part,
+      localGates: (at) => localGateAt(gates.byMember, at),
+    });
     serving.stale.onChange = (keys) => say({ kind: "changed", keys });
     if (table) await follow(table);
     say({ kind: "listening", addresses: await serving.listen() });
@@ -117,15 +132,21 @@ function told(): Told {
 
 async function end(): Promise<void> {
   await serving?.close();
+  if (serving) await (await begunGates.promise).close();
   await courier?.end(linesEndWithinMs);
   if (serving) say({ kind: "told", id: null, told: told() }, () => process.exit(0));
   else process.exit(0);
 }
 
+function isForGates(message: ToWorker | ToGates): message is ToGates {
+  return message.kind.startsWith("gate-");
+}
+
 let queue: Promise<void> = Promise.resolve();
-process.on("message", (message: ToWorker) => {
+process.on("message", (message: ToWorker | ToGates) => {
   // An error ends this process, and a new worker replaces it.
-  queue = queue.then(() => obey(message));
+  if (isForGates(message)) void begunGates.promise.then((gates) => gates.obey(message));
+  else queue = queue.then(() => obey(message));
 });
 // Ignored, because a terminal or a service manager signals all processes of an edge. The first one stops and reloads the others.
 process

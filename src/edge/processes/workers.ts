@@ -1,5 +1,5 @@
 /**
- * Runs several worker processes that serve clients. The first process serves none itself: it has the routing table, the gates and
+ * Runs several worker processes that serve clients. The first process serves none itself: it has the routing table, the gates' orders and
  * the admin address, and passes everything on (ADR 0016).
  *
  * - WORKER-1. A table is confirmed when all workers use it. A worker that does not report so within `goesByWithinMs` is named in
@@ -11,6 +11,7 @@
  * - WORKER-5. All workers share the ports: the kernel gives each connection to a worker that is waiting for one.
  * - WORKER-6. A worker whose program is of another version than the first process does not begin: a package was installed since the
  *   edge started. The others go on until somebody restarts the edge. If none is left, it ends, and its service manager starts it anew.
+ * - WORKER-7. A worker that has not confirmed a gate order for `orderLooksMax` checks is killed, which closes its gates.
  */
 
 import cluster from "node:cluster";
@@ -27,6 +28,7 @@ import { Waiters } from "../../host/waiters.ts";
 import type { EdgeConfig } from "../config.ts";
 import { ConfigError } from "../config-error.ts";
 import { ListenError } from "../listen.ts";
+import type { GateConfig } from "../sql/gate/gate-control.ts";
 import type { ExpectedWriter } from "../sql/proxy/session-host.ts";
 import type { SqlAddresses } from "../sql/proxy/sql-listeners.ts";
 import type { LineTaker } from "../telemetry/log-sink.ts";
@@ -37,8 +39,9 @@ import type { TimedFault } from "../upstreams/service-plan.ts";
 import type { Front, ServingAddresses } from "./front.ts";
 import { type ServingState, together } from "./serving-state.ts";
 import { openable, withPorts } from "./shared-addresses.ts";
+import { SharedGate } from "./shared-gate.ts";
 import { type WorkerOwner, WorkerProcess } from "./worker-process.ts";
-import type { FromWorker, OrderedTable, WorkerFailure } from "./worker-wire.ts";
+import type { FromWorker, OrderedTable, ToSiblings, WorkerFailure } from "./worker-wire.ts";
 
 const program = programFile("src/edge/processes/worker.ts");
 const code = "HOLDFAST_EDGE_WORKER";
@@ -53,6 +56,8 @@ const reloadedWithinMs = 5000;
 /** WORKER-4. */
 const lookEveryMs = 1000;
 const silentLooksMax = 10;
+/** WORKER-7. Three to four seconds, for the same reasons as `endsAfterMs`. */
+const orderLooksMax = 4;
 /** WORKER-3. */
 const firstPauseMs = 100;
 const longestPauseMs = 10_000;
@@ -84,6 +89,7 @@ export class Workers implements Front, WorkerOwner {
   readonly #restarts = new Map<number, NodeJS.Timeout>();
   readonly #waiters = new Waiters();
   readonly #roles = new Map<string, MoveTerms>();
+  readonly #gates = new Map<string, SharedGate>();
   #config: WorkersOptions["config"];
   /** Chosen for port 0, by what listens there. */
   readonly #ports = new Map<string, Address>();
@@ -97,7 +103,7 @@ export class Workers implements Front, WorkerOwner {
   constructor({ config, processes, metrics, lines, trust = new LiveTrust(null) }: WorkersOptions) {
     this.#trust = trust;
     trust.onChange(() => {
-      for (const worker of this.#living.values()) if (worker.goesBy !== null) this.#showCertificate(worker);
+      for (const worker of this.#begun) this.#showCertificate(worker);
     });
     this.#config = config;
     this.#processes = processes;
@@ -111,6 +117,18 @@ export class Workers implements Front, WorkerOwner {
   /** The workers that listen. */
   get serving(): readonly number[] {
     return [...this.#living.values()].filter(({ isListening }) => isListening).map(({ pid }) => pid);
+  }
+
+  /** The workers that were sent `begin`. */
+  get #begun(): readonly WorkerProcess[] {
+    return [...this.#living.values()].filter(({ goesBy }) => goesBy !== null);
+  }
+
+  /** Makes a gate that every worker runs. */
+  shareGate(config: GateConfig): SharedGate {
+    const gate = new SharedGate(config, this.#metrics, () => this.#begun);
+    this.#gates.set(config.member, gate);
+    return gate;
   }
 
   /** Resolves when all workers listen. If one cannot begin, it ends the others and rejects. */
@@ -134,21 +152,18 @@ export class Workers implements Front, WorkerOwner {
     const order = this.#newest + 1;
     this.#table = { bytes, order };
     this.#tables.set(order, table);
-    for (const worker of this.#living.values())
-      if (worker.goesBy !== null) worker.say({ kind: "table", bytes, order });
+    for (const worker of this.#begun) worker.say({ kind: "table", bytes, order });
     this.#endIfLagging(order);
   }
 
   /** Sent without confirmation. A worker that gets it too late goes on with the table. */
   expectWriter(store: string, expected: ExpectedWriter | null): void {
-    for (const worker of this.#living.values())
-      if (worker.goesBy !== null) worker.say({ kind: "expect", store, expected });
+    for (const worker of this.#begun) worker.say({ kind: "expect", store, expected });
   }
 
   /** A worker that starts later gets the fault with the next renewal. */
   inject(fault: TimedFault): void {
-    for (const worker of this.#living.values())
-      if (worker.goesBy !== null) worker.say({ kind: "fault", fault });
+    for (const worker of this.#begun) worker.say({ kind: "fault", fault });
   }
 
   #showCertificate(worker: WorkerProcess): void {
@@ -158,16 +173,14 @@ export class Workers implements Front, WorkerOwner {
 
   knowRoles(store: string, terms: MoveTerms): void {
     this.#roles.set(store, terms);
-    for (const worker of this.#living.values())
-      if (worker.goesBy !== null) worker.say({ kind: "roles", store, terms });
+    for (const worker of this.#begun) worker.say({ kind: "roles", store, terms });
   }
 
   async changeSql(addresses: SqlAddresses): Promise<string> {
     const next = await withPorts({ ...this.#config, ...addresses }, this.#ports);
     const { tcp, tcpReads, troubles } = await openable(this.#config, next);
     this.#config = { ...this.#config, tcp, tcpReads };
-    for (const worker of this.#living.values())
-      if (worker.goesBy !== null) worker.say({ kind: "sql", addresses: { tcp, tcpReads } });
+    for (const worker of this.#begun) worker.say({ kind: "sql", addresses: { tcp, tcpReads } });
     // Each worker answers after it has changed.
     await this.#askAll("tell", reloadedWithinMs);
     return [...troubles, this.#together().sqlTrouble].filter((trouble) => trouble !== "").join("; ");
@@ -239,10 +252,12 @@ export class Workers implements Front, WorkerOwner {
     }
     worker.goesBy = 0;
     const part = { index: worker.index, of: this.#processes };
+    // Its gates need the certificate as soon as they listen.
+    this.#showCertificate(worker);
     // WORKER-2. Later messages arrive after this one.
     worker.say({ kind: "begin", config: this.#config, part, table: this.#table });
     for (const [store, terms] of this.#roles) worker.say({ kind: "roles", store, terms });
-    this.#showCertificate(worker);
+    for (const gate of this.#gates.values()) void gate.openIn(worker);
     this.#endIfLagging(this.#newest);
   }
 
@@ -266,6 +281,14 @@ export class Workers implements Front, WorkerOwner {
   changed(worker: WorkerProcess, keys: readonly string[]): void {
     for (const other of this.#living.values())
       if (other !== worker && other.goesBy !== null) other.say({ kind: "changed", keys });
+  }
+
+  toSiblings(worker: WorkerProcess, message: ToSiblings): void {
+    const gate = this.#gates.get(message.member);
+    if (message.kind === "gate-news") return gate?.share(worker, message.news);
+    void gate
+      ?.redirect(message.request)
+      .then((request) => worker.say({ kind: "gate-redirected", id: message.id, request }));
   }
 
   lines(text: string, lines: number): void {
@@ -335,11 +358,12 @@ export class Workers implements Front, WorkerOwner {
     }, endsAfterMs).unref();
   }
 
-  /** WORKER-4. */
+  /** WORKER-4, WORKER-7. */
   #look(): void {
     for (const worker of this.#living.values())
       if (worker.lookAtSilence() === silentLooksMax)
         this.#giveUp(worker, `did not respond for ${(silentLooksMax * lookEveryMs) / 1000} s`);
+      else if (worker.lookAtOrders() === orderLooksMax) this.#giveUp(worker, "did not confirm a gate order");
   }
 
   #giveUp(worker: WorkerProcess, because: string): void {

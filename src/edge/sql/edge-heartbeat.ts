@@ -96,8 +96,21 @@ export class EdgeHeartbeat {
 export class HeardEdges {
   readonly #heardAt = new Map<RegionName, InstantMs>();
   readonly #sockets = new Set<Socket>();
+  readonly #share: (region: RegionName) => void;
+
+  /** `share`: tells the gate's other processes, because a heartbeat reaches only one of them. */
+  constructor(share: (region: RegionName) => void = () => undefined) {
+    this.#share = share;
+  }
 
   hear(region: RegionName): void {
+    // Every new session counts as a beat, and there can be thousands in a second.
+    if (monotonicNow() < (this.#heardAt.get(region) ?? Number.NEGATIVE_INFINITY) + beatEveryMs / 10) return;
+    this.learn(region);
+    this.#share(region);
+  }
+
+  learn(region: RegionName): void {
     if (this.#heardAt.size < regionsMax || this.#heardAt.has(region))
       this.#heardAt.set(region, monotonicNow());
   }

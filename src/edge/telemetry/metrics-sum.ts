@@ -13,6 +13,7 @@ const worst: Readonly<Record<string, (...values: number[]) => number>> = {
   holdfast_edge_breaker_open: Math.max,
   holdfast_edge_certificate_not_after_seconds: Math.min,
   holdfast_edge_certificate_refused: Math.max,
+  holdfast_edge_gate_epoch: Math.max,
   holdfast_edge_level: Math.max,
   holdfast_edge_level_automatic: Math.max,
 };

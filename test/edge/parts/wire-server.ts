@@ -40,7 +40,11 @@ export interface WireServer extends AsyncDisposable {
   mostStarting(): number;
 }
 
-export async function startWireServer(name = "wire", { asksPassword = false } = {}): Promise<WireServer> {
+/** `hasKey`: every session gets the key that `cancelRequest` names. */
+export async function startWireServer(
+  name = "wire",
+  { asksPassword = false, hasKey = false } = {},
+): Promise<WireServer> {
   const passwords: string[] = [];
   const queries: WireServer["queries"] = [];
   const sockets = new Set<Socket>();
@@ -57,8 +61,9 @@ export async function startWireServer(name = "wire", { asksPassword = false } = 
     let started = false;
     const letIn = () => {
       starting.delete(socket);
+      const key = hasKey ? [message("K", cancelRequest.subarray(8))] : [];
       socket.write(
-        Buffer.concat([message("R", Buffer.alloc(4)), message("S", `name\0${name}\0`), ready("I")]),
+        Buffer.concat([message("R", Buffer.alloc(4)), message("S", `name\0${name}\0`), ...key, ready("I")]),
       );
     };
     socket.on("error", () => undefined).on("close", () => sockets.delete(socket));

@@ -90,6 +90,8 @@ export class GateSession implements Interviewed {
   /** What a client was told of the first of the sessions that this one goes on for; null: it is the first. */
   #firstKey: string | null = null;
   #interview: SessionInterview | null = null;
+  /** Its cancel request waits until the session that it names is found. */
+  #isRedirecting = false;
 
   constructor(client: Socket, target: Address, owner: SessionOwner<GateSession>, carrier = client) {
     this.isNear = client.remoteAddress === client.localAddress;
@@ -319,6 +321,7 @@ export class GateSession implements Interviewed {
 
   #flushToServer(): void {
     if (this.isOver) return;
+    if (this.#isRedirecting) return void this.#client.pause();
     const isReady = this.#server !== null && !this.#server.connecting && !this.#server.writableNeedDrain;
     const mayPass = this.#mayPass();
     if (this.isOver) return;
@@ -421,10 +424,12 @@ export class GateSession implements Interviewed {
         if (this.#owner.tls !== null) this.#beginTls(this.#owner.tls, step.handshake);
         return false;
       case "cancel":
+        void this.#cancel(step.packet);
+        return false;
       case "start": {
         clearTimeout(this.#firstTimer);
         this.#phase = "introduced";
-        const start = this.#start(step.packet, step.kind === "cancel");
+        const start = this.#start(step.packet);
         if (start === null) {
           this.destroy();
           return false;
@@ -440,9 +445,20 @@ export class GateSession implements Interviewed {
     }
   }
 
+  async #cancel(packet: Buffer): Promise<void> {
+    clearTimeout(this.#firstTimer);
+    this.#phase = "introduced";
+    this.#isRedirecting = true;
+    const request = await this.#owner.redirected(packet);
+    this.#isRedirecting = false;
+    if (request === null || this.isOver) return this.destroy();
+    this.#server?.write(request);
+    this.#owner.awaitsServer(this);
+    this.#flushToServer();
+  }
+
   /** What its edge has added is taken out again, as far as it is for us alone. null: it is not let in. */
-  #start(packet: Buffer, isCancel: boolean): Buffer | null {
-    if (isCancel) return this.#owner.redirected(packet);
+  #start(packet: Buffer): Buffer | null {
     this.#place = placeIn(packet) ?? this.#place;
     const start = startOf(packet);
     // Others would take the standby for the primary.

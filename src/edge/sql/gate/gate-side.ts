@@ -25,6 +25,7 @@ import type { Metrics } from "../../telemetry/metrics.ts";
 import { announce } from "../../telemetry/own-log.ts";
 import type { HeardEdges } from "../edge-heartbeat.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
+import type { GateSiblings } from "./gate-control.ts";
 import { GateEntry } from "./gate-entry.ts";
 import { GateSession } from "./gate-session.ts";
 import { LeftBackends } from "./left-backends.ts";
@@ -55,6 +56,7 @@ export interface GateSideOptions {
   /** Its member does not lead yet (`early-entry.ts`). */
   readonly isEarly?: boolean;
   readonly sessionsMax?: number;
+  readonly siblings?: GateSiblings | undefined;
   /** Called after each change of its orders. */
   readonly onState?: () => void;
 }
@@ -63,7 +65,7 @@ export class GateSide implements SessionOwner<GateSession> {
   readonly tls: SqlTls | null;
   readonly isForReaders: boolean;
   readonly isEarly: boolean;
-  readonly setters = new Setters();
+  readonly setters = new Setters((news) => this.#options.siblings?.share(news));
   readonly #options: GateSideOptions;
   readonly #sessions = new Set<GateSession>();
   readonly #entry = new GateEntry();
@@ -130,6 +132,12 @@ export class GateSide implements SessionOwner<GateSession> {
     if (outcome.cutSessions) this.#cutAll(toldUntil);
     this.#followState();
     return outcome;
+  }
+
+  /** Only while it has no sessions. */
+  restore(state: GateState): void {
+    this.#state = state;
+    this.#followState();
   }
 
   seeEpoch(epoch: number): void {
@@ -267,8 +275,15 @@ export class GateSide implements SessionOwner<GateSession> {
       announce({ event: "session-ends", member, because: decision.because });
   }
 
-  /** Length, code, process id and secret: a request names what its client was told at first. */
-  redirected(request: Buffer): Buffer {
+  async redirected(request: Buffer): Promise<Buffer | null> {
+    return this.cancel(request) ?? this.#options.siblings?.redirect(request) ?? request;
+  }
+
+  /**
+   * Warns the session that a cancel request names, and returns the request with its current key; null: there is no such session here.
+   * Length, code, process id and secret: a request names what its client was told at first.
+   */
+  cancel(request: Buffer): Buffer | null {
     const named = request.toString("hex", 8);
     for (const session of this.#sessions) {
       const { own, first } = session.keys;
@@ -278,7 +293,7 @@ export class GateSide implements SessionOwner<GateSession> {
       redirected.writeUInt32BE(redirected.length, 0);
       return redirected;
     }
-    return request;
+    return null;
   }
 
   moved(server: Socket): void {

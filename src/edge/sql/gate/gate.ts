@@ -6,12 +6,13 @@
  * - Each order for the primary's clients ends the readers' sessions first. A promoted member has none left, since they could write
  *   there without a lease.
  */
+
 import { createServer, type Server, type Socket } from "node:net";
 import type { Epoch, RegionName } from "../../../core/model/id.ts";
-import type { SessionSight } from "../../../core/model/session.ts";
-import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
+import type { NextPrimary, SessionSight } from "../../../core/model/session.ts";
+import type { SpanMs } from "../../../core/model/time.ts";
 import type { Address } from "../../../core/model/topology.ts";
-import type { GateCommand, GateState, GateVerdict } from "../../../core/traffic/gate.ts";
+import type { GateCommand, GateState } from "../../../core/traffic/gate.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import { LiveTrust } from "../../../host/trust/live-trust.ts";
 import { listen } from "../../listen.ts";
@@ -20,6 +21,14 @@ import { HeardEdges } from "../edge-heartbeat.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
 import { EarlyEntry } from "./early-entry.ts";
 import { EdgeTls } from "./edge-tls.ts";
+import type {
+  GateConfig,
+  GateControl,
+  GateCounts,
+  GateNews,
+  GateSiblings,
+  ReadersOrder,
+} from "./gate-control.ts";
 import { GateSide } from "./gate-side.ts";
 
 /** A session that says nothing for so long is asked what it holds. Shorter: more is known when a primary is lost; longer: less work. */
@@ -30,27 +39,15 @@ const askedAtOnceMax = 20;
 /** Writes wait meanwhile. */
 const leaveWithinMs: SpanMs = 400;
 
-export interface GateConfig {
-  readonly member: string;
-  /** The data store that the member belongs to: an epoch of it in a routing table closes what is below (SAFE-5). */
-  readonly dataStore: string | null;
-  readonly listen: Address;
-  readonly target: Address;
+export interface GateOrders {
+  readonly writers: GateState;
+  readonly readers: GateState;
 }
 
-export interface ReadersOrder {
-  /** The highest that the agent knows: an order below the gate's own is too old. */
-  readonly epoch: Epoch;
-  /** What they read is new enough until then; in the past: they end at once. */
-  readonly until: InstantMs;
-  /** They go to another copy while there is time, each when it has nothing under way. Those that are to end have a moment for it. */
-  readonly leave: boolean;
-}
-
-export class MemberGate {
+export class MemberGate implements GateControl {
   readonly config: GateConfig;
   readonly #server: Server;
-  readonly #edges = new HeardEdges();
+  readonly #edges: HeardEdges;
   /** Its primary's clients. */
   readonly writers: GateSide;
   readonly #readers: GateSide;
@@ -61,11 +58,17 @@ export class MemberGate {
   #askTimer: NodeJS.Timeout | null = null;
   #loginEpoch: Epoch | null = null;
   #listensAt: Address | null = null;
-  /** Told of the epoch in which clients may log in from now on, and of null when they may no more. */
   onLogin: ((epoch: Epoch | null) => void) | null = null;
 
-  /** `tls`: for who asks for it; null: everybody is served in plain text. */
-  constructor(config: GateConfig, metrics: Metrics, tls: SqlTls | null = null, trust = new LiveTrust(null)) {
+  /** `tls`: for who asks for it; null: everybody is served in plain text. `siblings`: absent if only this process runs the gate. */
+  constructor(
+    config: GateConfig,
+    metrics: Metrics,
+    tls: SqlTls | null = null,
+    trust = new LiveTrust(null),
+    siblings?: GateSiblings,
+  ) {
+    this.#edges = new HeardEdges((region) => siblings?.share({ kind: "edge-heard", region }));
     this.config = config;
     this.#metrics = metrics;
     const edgeTls = new EdgeTls(
@@ -83,7 +86,7 @@ export class MemberGate {
         (!this.#isPrimary && this.#early.attend(socket, first, carrier)),
     };
     this.#edgeTls = edgeTls;
-    const common = { member: config.member, target: config.target, tls, edges, metrics };
+    const common = { member: config.member, target: config.target, tls, edges, metrics, siblings };
     this.#early = new EarlyEntry({ ...common, isForReaders: false, isEarly: true }, (socket, first) =>
       edgeTls.attend(socket, first),
     );
@@ -102,19 +105,26 @@ export class MemberGate {
     };
   }
 
-  get state(): GateState & {
-    readonly verdict: GateVerdict;
-    readonly sessions: number;
-    readonly busy: number;
-    readonly readers: number;
-  } {
+  get state(): GateControl["state"] {
+    return { ...this.writers.state, verdict: this.writers.verdict() };
+  }
+
+  counts(): GateCounts {
     return {
-      ...this.writers.state,
-      verdict: this.writers.verdict(),
       sessions: this.writers.sessions.size,
       busy: this.writers.busy,
       readers: this.#readers.sessions.size,
     };
+  }
+
+  get orders(): GateOrders {
+    return { writers: this.writers.state, readers: this.#readers.state };
+  }
+
+  /** Before it listens: takes the `orders` of another process. */
+  restore({ writers, readers }: GateOrders): void {
+    this.writers.restore(writers);
+    this.#readers.restore(readers);
   }
 
   async listen(): Promise<Address> {
@@ -125,31 +135,50 @@ export class MemberGate {
     return this.#listensAt;
   }
 
-  /** null: it does not listen. */
   get listensAt(): Address | null {
     return this.#listensAt;
   }
 
-  get sessions(): readonly SessionSight[] {
+  sessions(): readonly SessionSight[] {
     return [...this.writers.sights, ...this.#readers.sights];
   }
 
-  /** Empty when obeyed, else why it was refused. `lostRegions`: as the agents know it. */
+  follow(epoch: Epoch, isChanging: boolean): void {
+    this.writers.seeEpoch(epoch);
+    // What is asked now need not be asked while writes stand still, and costs less if it must.
+    if (isChanging) this.writers.askAll();
+  }
+
+  drain(waitMs: SpanMs): Promise<number> {
+    return this.writers.drain(waitMs);
+  }
+
+  prepareMoves(next: NextPrimary): Promise<number> {
+    return this.writers.prepareMoves(next);
+  }
+
+  /** See `GateSide.cancel`. */
+  cancel(request: Buffer): Buffer | null {
+    return this.writers.cancel(request) ?? this.#readers.cancel(request);
+  }
+
+  learn(news: GateNews): void {
+    if (news.kind === "edge-heard") this.#edges.learn(news.region);
+    else for (const side of [this.writers, this.#readers]) side.setters.learn(news);
+  }
+
   order(command: GateCommand, lostRegions: readonly RegionName[] = []): string {
     if (this.writers.state.epoch <= command.epoch) this.#endReaders();
     const outcome = this.writers.order(command);
-    const labels = { member: this.config.member, outcome: outcome.kind };
-    this.#metrics.count("holdfast_edge_gate_orders_total", labels);
     if (outcome.kind === "refused") return outcome.because;
     if (this.#isPrimary) this.#early.enter(this.writers);
     this.#endLost(lostRegions);
     return "";
   }
 
-  /** READERS-1. Empty when obeyed, else why it was refused. */
   async orderReaders({ epoch, until, leave }: ReadersOrder): Promise<string> {
     if (until <= monotonicNow()) {
-      if (leave) await this.#readers.left(leaveWithinMs);
+      if (leave && this.#readers.sessions.size > 0) await this.#readers.left(leaveWithinMs);
       this.#endReaders();
       return "";
     }

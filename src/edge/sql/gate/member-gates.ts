@@ -5,25 +5,31 @@
  */
 import type { MemberName } from "../../../core/model/id.ts";
 import type { Address } from "../../../core/model/topology.ts";
-import type { GateConfig, MemberGate } from "./gate.ts";
+import { MemberGate } from "./gate.ts";
+import type { GateConfig, GateControl } from "./gate-control.ts";
+
+/** The gate that listens at this address in this process. */
+export function localGateAt(
+  gates: ReadonlyMap<MemberName, GateControl>,
+  { host, port }: Address,
+): MemberGate | undefined {
+  const gate = [...gates.values()].find(
+    ({ listensAt }) => listensAt?.port === port && listensAt.host === host,
+  );
+  return gate instanceof MemberGate ? gate : undefined;
+}
 
 export class MemberGates {
-  readonly #make: (config: GateConfig) => MemberGate;
-  readonly #open: Map<MemberName, MemberGate>;
+  readonly #make: (config: GateConfig) => GateControl;
+  readonly #open: Map<MemberName, GateControl>;
 
-  constructor(configs: readonly GateConfig[], make: (config: GateConfig) => MemberGate) {
+  constructor(configs: readonly GateConfig[], make: (config: GateConfig) => GateControl) {
     this.#make = make;
     this.#open = new Map(configs.map((config) => [config.member, make(config)]));
   }
 
-  get byMember(): ReadonlyMap<MemberName, MemberGate> {
+  get byMember(): ReadonlyMap<MemberName, GateControl> {
     return this.#open;
-  }
-
-  listeningAt({ host, port }: Address): MemberGate | undefined {
-    return [...this.#open.values()].find(
-      ({ listensAt }) => listensAt?.port === port && listensAt.host === host,
-    );
   }
 
   async listen(): Promise<Readonly<Record<MemberName, Address>>> {

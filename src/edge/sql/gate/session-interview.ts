@@ -155,7 +155,8 @@ export class SessionInterview {
 
   /** To be shown each chunk with (a part of) a text, from there on. `isWhole`: the text goes on in no other. */
   read(chunk: Buffer, isWhole: boolean): void {
-    if (this.#traces.read(chunk, isWhole)) this.#owner.setters.forget(this.#start.database);
+    if (this.#traces.read(chunk, isWhole))
+      this.#owner.setters.announce({ kind: "functions-changed", database: this.#start.database });
   }
 
   /** To be called over and over. True: it has rested since the last time, and is asked, so that its edge knows should we be gone. */

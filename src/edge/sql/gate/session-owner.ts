@@ -29,8 +29,8 @@ export interface SessionOwner<Session> extends InterviewOwner {
   entered(session: Session): void;
   /** A session has nothing under way any more. */
   changed(): void;
-  /** The same request, naming the session that took the place of the one that it names. */
-  redirected(cancelRequest: Buffer): Buffer;
+  /** The same request, naming the session that took the place of the one that it names; null: it must not be forwarded. */
+  redirected(cancelRequest: Buffer): Promise<Buffer | null>;
   /** A session has gone on elsewhere: its connection to PostgreSQL is the gate's to close. */
   moved(server: Socket): void;
   ended(session: Session): void;

@@ -8,6 +8,7 @@ import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import type { Holding } from "../../../core/traffic/move.ts";
 import type { MayBeSet } from "../session-question.ts";
 import { warningsSetting } from "./commit-proof.ts";
+import type { GateNews } from "./gate-control.ts";
 
 const holdsForMs: SpanMs = 3000;
 
@@ -18,10 +19,18 @@ export type Known =
   | { readonly kind: "asked" }
   | { readonly kind: "known"; readonly mayBeSet: MayBeSet; readonly doubts: readonly Holding[] };
 
+type News = Extract<GateNews, { readonly database: string }>;
+
 export class Setters {
   /** Those in which sessions may hide warnings by default (PROOFSQL-1). */
   readonly #hiding = new Set<string>();
   readonly #databases = new Map<string, { readonly known: Known; readonly at: InstantMs }>();
+  readonly #share: (news: News) => void;
+
+  /** `share`: tells the gate's other processes. */
+  constructor(share: (news: News) => void = () => undefined) {
+    this.#share = share;
+  }
 
   of(database: string, now: InstantMs): Known {
     const found = this.#databases.get(database);
@@ -34,10 +43,24 @@ export class Setters {
     const namesOf = (kind: string) =>
       holdings.filter(({ what, name }) => what === kind && /^[\w$.]+$/.test(name)).map(({ name }) => name);
     const mayBeSet = { names: namesOf("sets"), defaults: namesOf("default") };
-    if (mayBeSet.defaults.includes(warningsSetting)) this.#hiding.add(database);
-    else this.#hiding.delete(database);
+    this.announce({
+      kind: "defaults-read",
+      database,
+      hidesWarnings: mayBeSet.defaults.includes(warningsSetting),
+    });
     const doubts = holdings.filter(({ what }) => what !== "sets" && what !== "default");
     this.#databases.set(database, { known: { kind: "known", mayBeSet, doubts }, at: now });
+  }
+
+  announce(news: News): void {
+    this.learn(news);
+    this.#share(news);
+  }
+
+  learn(news: News): void {
+    if (news.kind === "functions-changed") this.forget(news.database);
+    else if (news.hidesWarnings) this.#hiding.add(news.database);
+    else this.#hiding.delete(news.database);
   }
 
   mayHideWarnings(database: string): boolean {

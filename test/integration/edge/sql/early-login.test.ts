@@ -107,7 +107,7 @@ test("a session that is on its way to the next primary when a table names that s
   await client.connect();
   await client.query("select 1");
   assert.equal(await one.writers.drain(5000), 0);
-  await until(() => one.sessions[0]?.backendPid === null, "it waits for another session");
+  await until(() => one.sessions()[0]?.backendPid === null, "it waits for another session");
 
   two.order({ epoch: 2, mode: "login", ...forEver });
   proxy.expectWriter({ member: "two", epoch: 2, gate: next });

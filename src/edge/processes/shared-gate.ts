@@ -1,0 +1,167 @@
+/**
+ * A gate that runs in every worker, as the main process controls it (ADR 0060). Each worker enforces the deadlines itself.
+ *
+ * - SHAREDGATE-1. An order is confirmed only when every worker has applied it or has exited. A renewal that only postpones the deadlines
+ *   does not wait: a worker that misses it stops earlier.
+ * - SHAREDGATE-2. A worker that starts later gets the current orders with their original deadlines, before it listens.
+ * - SHAREDGATE-3. A cancel request may arrive at any worker. PostgreSQL gets it only after the worker with that session knows of it
+ *   (PROOFSQL-1), or after all have responded that they have no such session.
+ */
+import { createServer } from "node:net";
+import type { Epoch, RegionName } from "../../core/model/id.ts";
+import type { NextPrimary, SessionSight } from "../../core/model/session.ts";
+import type { SpanMs } from "../../core/model/time.ts";
+import type { Address } from "../../core/model/topology.ts";
+import { type GateCommand, isRenewal } from "../../core/traffic/gate.ts";
+import { deferred } from "../../host/deferred.ts";
+import { monotonicNow } from "../../host/monotonic.ts";
+import { listen } from "../listen.ts";
+import { MemberGate } from "../sql/gate/gate.ts";
+import type {
+  GateConfig,
+  GateControl,
+  GateCounts,
+  GateNews,
+  ReadersOrder,
+} from "../sql/gate/gate-control.ts";
+import type { Metrics } from "../telemetry/metrics.ts";
+import type { WorkerProcess } from "./worker-process.ts";
+import type { GateMethod } from "./worker-wire.ts";
+
+type Args<M extends GateMethod> = Parameters<MemberGate[M]>;
+type Result<M extends GateMethod> = Awaited<ReturnType<MemberGate[M]>>;
+
+/** Less than the 500 ms that an agent waits for its gate. */
+const respondsWithinMs: SpanMs = 400;
+/** Shorter: on a busy host, cancel requests are dropped. */
+const redirectsWithinMs: SpanMs = 3000;
+/** Between the time that a gate takes for it and the time that an agent waits. */
+const preparesWithinMs: SpanMs = 8000;
+
+export class SharedGate implements GateControl {
+  readonly config: GateConfig;
+  listensAt: Address | null = null;
+  onLogin: GateControl["onLogin"] = null;
+  /** Has no listener and no sessions. It gets the same orders as the workers' gates, and so has their state. */
+  readonly #model: MemberGate;
+  readonly #workers: () => readonly WorkerProcess[];
+  /** Until the port is ours, a stopped worker of an earlier main process may still have it, and sessions. */
+  readonly #hasPort = deferred<void>();
+  /** Of the last order that was not a renewal. */
+  #applied: Promise<void> = Promise.resolve();
+
+  /** `workers`: those that have begun and not exited. */
+  constructor(config: GateConfig, metrics: Metrics, workers: () => readonly WorkerProcess[]) {
+    this.config = config;
+    this.#workers = workers;
+    this.#model = new MemberGate(config, metrics);
+    this.#model.onLogin = (epoch) => this.onLogin?.(epoch);
+  }
+
+  get state(): GateControl["state"] {
+    return this.#model.state;
+  }
+
+  /** Tries the address first: a worker that cannot listen exits. */
+  async listen(): Promise<Address> {
+    const probe = createServer((client) => client.destroy());
+    const address = await listen(probe, this.config.listen, `the gate of ${this.config.member}`);
+    await new Promise((resolve) => probe.close(resolve));
+    this.listensAt = address;
+    this.#hasPort.resolve();
+    await Promise.all(this.#workers().map((worker) => this.openIn(worker)));
+    return address;
+  }
+
+  /** SHAREDGATE-2. */
+  async openIn(worker: WorkerProcess): Promise<void> {
+    if (this.listensAt === null) return;
+    const config = { ...this.config, listen: this.listensAt };
+    worker.say({ kind: "gate-add", config, orders: this.#model.orders });
+    await worker.askGate({ member: config.member, method: "listen", args: [] }, preparesWithinMs);
+  }
+
+  async order(command: GateCommand, lostRegions: readonly RegionName[]): Promise<string> {
+    // The workers come first, because `onLogin` sends clients to their gates.
+    if (isRenewal(this.state, command, monotonicNow())) this.#tell("order", [command, lostRegions]);
+    else this.#applied = this.#enforce("order", [command, lostRegions]);
+    const refusal = this.#model.order(command);
+    await this.#applied;
+    return refusal;
+  }
+
+  async orderReaders(order: ReadersOrder): Promise<string> {
+    const [refusal] = await Promise.all([
+      this.#model.orderReaders(order),
+      this.#enforce("orderReaders", [order]),
+    ]);
+    return refusal;
+  }
+
+  /** A worker gets this before the table, so confirming the table confirms this too (WORKER-1). */
+  follow(epoch: Epoch, isChanging: boolean): void {
+    this.#tell("follow", [epoch, isChanging]);
+    this.#model.follow(epoch, isChanging);
+  }
+
+  /** A worker that does not respond counts as a busy session. */
+  async drain(waitMs: SpanMs): Promise<number> {
+    void this.#model.drain(0);
+    return sum(await this.#ask("drain", [waitMs], waitMs + respondsWithinMs), (busy) => busy ?? 1);
+  }
+
+  async prepareMoves(next: NextPrimary): Promise<number> {
+    return sum(await this.#ask("prepareMoves", [next], preparesWithinMs), (told) => told ?? 0);
+  }
+
+  async counts(): Promise<GateCounts> {
+    const all = await this.#ask("counts", [], respondsWithinMs);
+    const total = (name: keyof GateCounts) => sum(all, (one) => one?.[name] ?? 0);
+    return { sessions: total("sessions"), busy: total("busy"), readers: total("readers") };
+  }
+
+  async sessions(): Promise<readonly SessionSight[]> {
+    return (await this.#ask("sessions", [], respondsWithinMs)).flatMap((some) => some ?? []);
+  }
+
+  share(from: WorkerProcess, news: GateNews): void {
+    this.#tell("learn", [news], from);
+  }
+
+  /** SHAREDGATE-3. null: it must not be forwarded. */
+  async redirect(request: Buffer): Promise<Buffer | null> {
+    const all = await this.#ask("cancel", [request], redirectsWithinMs);
+    return all.find((found) => found) ?? (all.includes(undefined) ? null : request);
+  }
+
+  async close(): Promise<void> {
+    const wasOpen = this.listensAt !== null;
+    this.listensAt = null;
+    await this.#model.close();
+    if (wasOpen) await this.#enforce("close", []);
+  }
+
+  #tell<M extends GateMethod>(method: M, args: Args<M>, except?: WorkerProcess): void {
+    for (const worker of this.#workers())
+      if (worker !== except)
+        worker.say({ kind: "gate-call", id: null, member: this.config.member, method, args });
+  }
+
+  /** undefined: that worker has not responded. */
+  #ask<M extends GateMethod>(method: M, args: Args<M>, withinMs: SpanMs) {
+    const call = { member: this.config.member, method, args };
+    return Promise.all(
+      this.#workers().map((worker) => worker.askGate(call, withinMs) as Promise<Result<M> | undefined>),
+    );
+  }
+
+  /** SHAREDGATE-1. */
+  async #enforce<M extends GateMethod>(method: M, args: Args<M>): Promise<void> {
+    const call = { member: this.config.member, method, args };
+    await Promise.all([this.#hasPort.promise, ...this.#workers().map((worker) => worker.orderGate(call))]);
+  }
+}
+
+function sum<T>(all: readonly T[], count: (one: T) => number): number {
+  return all.reduce((total, one) => total + count(one), 0);
+}

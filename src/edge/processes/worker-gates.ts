@@ -1,0 +1,74 @@
+/** The gates in one worker. The main process opens them and passes on their orders (`shared-gate.ts`). */
+import type { MemberName } from "../../core/model/id.ts";
+import type { LiveTrust } from "../../host/trust/live-trust.ts";
+import { MemberGate } from "../sql/gate/gate.ts";
+import type { GateSiblings } from "../sql/gate/gate-control.ts";
+import type { SqlTls } from "../sql/protocol/sql-tls.ts";
+import type { Metrics } from "../telemetry/metrics.ts";
+import type { FromWorker, ToGates } from "./worker-wire.ts";
+
+export class WorkerGates {
+  readonly byMember = new Map<MemberName, MemberGate>();
+  readonly #metrics: Metrics;
+  readonly #tls: SqlTls | null;
+  readonly #trust: LiveTrust;
+  readonly #say: (message: FromWorker) => void;
+  readonly #redirects = new Map<number, (request: Buffer | null) => void>();
+  #ids = 0;
+
+  constructor(metrics: Metrics, tls: SqlTls | null, trust: LiveTrust, say: (message: FromWorker) => void) {
+    this.#metrics = metrics;
+    this.#tls = tls;
+    this.#trust = trust;
+    this.#say = say;
+  }
+
+  /** An order takes effect during this call, so orders keep their sequence. */
+  async obey(message: ToGates): Promise<void> {
+    switch (message.kind) {
+      case "gate-add": {
+        const { config, orders } = message;
+        const gate = new MemberGate(
+          config,
+          this.#metrics,
+          this.#tls,
+          this.#trust,
+          this.#siblings(config.member),
+        );
+        gate.restore(orders);
+        this.byMember.set(config.member, gate);
+        return;
+      }
+      case "gate-call": {
+        const { id, member, method, args } = message;
+        const gate = this.byMember.get(member);
+        if (method === "close") this.byMember.delete(member);
+        const value: unknown = gate && (await Reflect.apply(gate[method], gate, args));
+        if (id !== null) this.#say({ kind: "gate-result", id, value });
+        return;
+      }
+      case "gate-redirected":
+        this.#redirects.get(message.id)?.(message.request);
+        this.#redirects.delete(message.id);
+        return;
+      default:
+        return message satisfies never;
+    }
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([...this.byMember.values()].map((gate) => gate.close()));
+  }
+
+  #siblings(member: MemberName): GateSiblings {
+    return {
+      share: (news) => this.#say({ kind: "gate-news", member, news }),
+      redirect: (request) =>
+        new Promise((resolve) => {
+          const id = ++this.#ids;
+          this.#redirects.set(id, resolve);
+          this.#say({ kind: "gate-redirect", id, member, request });
+        }),
+    };
+  }
+}
