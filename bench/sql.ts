@@ -6,8 +6,8 @@
  * Needs Linux, pgbench, psql, haproxy and pgbouncer. The routes take turns in each round, and medians are shown. Commits wait for no
  * standby, and for the disk only with `--durable`, so that nothing hides the cost of a proxy. Session continuity is on.
  *
- * More `--routes`: no-continuity, two-processes, other-edge (the gate is in another edge, over plain TCP), and before (the edge of the
- * checkout at `--before`).
+ * More `--routes`: no-continuity, two-processes, other-edge (the gate is in another edge, over plain TCP), node (a relay that parses
+ * nothing), and before (the edge of the checkout at `--before`).
  */
 import { execFile } from "node:child_process";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -73,6 +73,24 @@ const routes = new Map<string, Route>();
 for (const [name, start] of choose("routes", server.routes)) routes.set(name, await start());
 await run("pgbench", server.port, ["-i", "-s", "10", "-I", "dtGvp"]);
 await server.admin.query("create unlogged table copied (id int, filler text)");
+
+// V8 needs some tens of thousands of queries to compile the path.
+for (const [name, { port }] of routes)
+  if (!["direct", "haproxy", "pgbouncer"].includes(name))
+    for (const mode of ["simple", "prepared"])
+      await run("pgbench", port, [
+        "-n",
+        "-M",
+        mode,
+        "-b",
+        "select-only@7",
+        "-b",
+        "tpcb-like",
+        "-c",
+        "16",
+        "-t",
+        "600",
+      ]);
 
 console.log("proxyUs: microseconds of the proxy's CPU time per transaction, or per 1,000 rows of a COPY");
 const figures: Record<string, object> = {};

@@ -29,6 +29,7 @@ interface EdgeOptions {
 
 const host = "127.0.0.1";
 const anyPort = { host, port: 0 };
+const relay = join(import.meta.dirname, "relay.ts");
 const sessionsMax = 1200;
 
 /** Returns a function for each route that starts it. `before`: another checkout. */
@@ -51,9 +52,12 @@ export async function startRoutes(stack: AsyncDisposableStack, isDurable: boolea
 
   async function peer(program: string, flags: readonly string[], lines: (port: number) => string[]) {
     const port = await freePort();
-    const file = join(directory, `${program}.conf`);
+    const file = join(directory, `${port}.conf`);
     writeFileSync(file, `${lines(port).join("\n")}\n`);
-    const child = stack.adopt(spawn(program, [...flags, file], { ...identity, stdio: "ignore" }), end);
+    const child = stack.adopt(
+      spawn(program, [...flags, file], { ...(program === "pgbouncer" && identity), stdio: "ignore" }),
+      end,
+    );
     await untilListens(port);
     return { port, pids: [child.pid as number] };
   }
@@ -125,6 +129,7 @@ export async function startRoutes(stack: AsyncDisposableStack, isDurable: boolea
           `client_tls_key_file = ${keyFile}`,
         ],
       ]),
+    node: () => peer(process.execPath, [relay], (port) => [`${port} ${postgres.port}`]),
     edge: () => edge(),
     "no-continuity": () => edge({ hasContinuity: false }),
     "two-processes": () => edge({ processes: 2 }),

@@ -6,7 +6,7 @@ export class Waiters {
 
   /** To be called after each change on which it depends. */
   look(): void {
-    for (const look of this.#looks) look();
+    if (this.#looks.size > 0) for (const look of this.#looks) look();
   }
 
   /** Resolves when `holds`, or after `withinMs`. */

@@ -4,6 +4,13 @@ import { Socket } from "node:net";
 import { kept, type Piece } from "../clients/slab.ts";
 import { LocalSocket } from "./local-socket.ts";
 
+/** An internal of Node; without it, the stream is used. A socket drops its handle when it closes the descriptor. */
+interface Handle {
+  readonly fd?: number;
+  /** Ours, because reading `fd` is a call into C++. */
+  knownFd?: number;
+}
+
 /**
  * Like `socket.write`. A string has one byte per character; a buffer must be valid only during the call if it is from the slab.
  * `onTaken` may be left out if the write completes at once.
@@ -24,7 +31,10 @@ function sendAtOnce(socket: Socket, piece: Piece): number {
       : 0;
   // Not a subclass: the descriptor of a TLS socket carries the encrypted bytes.
   if (socket.constructor !== Socket || socket.connecting) return 0;
-  const fd = (socket as { _handle?: { fd?: number } | null })._handle?.fd ?? -1;
+  const handle = (socket as { _handle?: Handle | null })._handle;
+  if (!handle) return 0;
+  handle.knownFd ??= handle.fd ?? -1;
+  const fd = handle.knownFd;
   if (fd < 0) return 0;
   try {
     return typeof piece === "string"

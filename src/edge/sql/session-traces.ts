@@ -20,9 +20,8 @@ const named =
 const doubtful =
   /\bset_config\b(?!\s*\(\s*'[\w$.]+'\s*,)|\bset\s+(?:session\s+|local\s+)?(?:"[^"]*"\s*\.|[\w$]+\s*\.\s*")|\bset(?<!\bupdate\s+(?:(?!(?:then|else|loop|begin|do)\b)[\w$."]+\s+){0,4}set)\s*(?:\/\*|--)|\b(?:execute|do)\b[\s\S]*['$]\s*set\s|\bsetseed\b|\bset\s+(?:session\s+|local\s+)?seed\b|\bset_config\s*\(\s*'seed'|\bload\s+'/i;
 /** Messages that begin with a simple query, or with another unnamed statement. */
-function takesItsPlace(messages: Buffer): boolean {
-  const type = messages.toString("latin1", 0, 1);
-  return type === "Q" || (type === "P" && messages[5] === 0);
+function takesItsPlace(messages: string): boolean {
+  return messages[0] === "Q" || (messages[0] === "P" && messages[5] === "\0");
 }
 
 /** INTERVIEW-2. */
@@ -30,8 +29,9 @@ export function namesAfter(text: string): boolean {
   return text.toLowerCase().includes(afterSetting);
 }
 
-/** Nearly every statement has none of them. */
-const mentions = /set[\s_/-]|setseed|load|create|holdfast: /i;
+/** Nearly every statement has none of them. OFFSET does not count, nor does a SET of a plain name after a word, as in UPDATE. */
+const mentions =
+  /set(?<!offset)(?!(?<=[\w"] set) "?(?!seed|synchronous_commit)\w+"? ?=)[\s_/-]|setseed|load\s|create\s|holdfast: /i;
 const makesFunctions = /\bcreate\s+(?:or\s+replace\s+)?(?:function|procedure|extension)\b/i;
 const namesMax = 50;
 /** Statements that are longer are not read, and leave the session in doubt. */
@@ -51,7 +51,7 @@ export function commitsEarly(text: string): boolean | null {
 export class SessionTraces {
   readonly #names = new Set<string>();
   /** Messages of the client, from the last that had a text on; the last may not be whole. */
-  #last: Buffer[] = [];
+  #last = "";
   #lastBytes = 0;
   /** The unnamed statement before that. */
   #before: Holding | null = null;
@@ -64,20 +64,21 @@ export class SessionTraces {
 
   /** To be shown each chunk with (a part of) a text, from there on. `isWhole`: the text goes on in no other. True: it makes functions. */
   read(chunk: Buffer, isWhole: boolean): boolean {
+    const text = chunk.toString("latin1");
     if (!this.#isComing) {
       // Its head was cut in two, and is not here.
-      if (!["Q", "P"].includes(chunk.toString("latin1", 0, 1))) this.#isInDoubt = true;
-      this.#before = takesItsPlace(chunk) ? null : this.#unnamed;
-      this.#last = [];
+      if (text[0] !== "Q" && text[0] !== "P") this.#isInDoubt = true;
+      this.#before = takesItsPlace(text) ? null : this.#unnamed;
+      this.#last = "";
       this.#lastBytes = 0;
     }
     this.#isComing = !isWhole;
     this.#lastBytes += chunk.length;
     if (textMaxBytes < this.#lastBytes) {
-      this.#last = [];
+      this.#last = "";
       this.#isInDoubt = true;
-    } else this.#last.push(chunk);
-    return isWhole && this.#look(this.#messages);
+    } else this.#last += text;
+    return isWhole && this.#look(this.#last);
   }
 
   get names(): readonly string[] {
@@ -110,7 +111,7 @@ export class SessionTraces {
 
   get #unnamed(): Holding | null {
     let found = this.#before;
-    for (const { type, body } of new MessageReader().read(Buffer.concat(this.#last))) {
+    for (const { type, body } of new MessageReader().read(Buffer.from(this.#last, "latin1"))) {
       if (type === "Q") found = null;
       if (type !== "P" || body[0] !== 0) continue;
       const end = body.indexOf(0, 1);
@@ -120,11 +121,6 @@ export class SessionTraces {
       found = { what: "unnamed", name: "", value: body.toString("latin1", 1, end), types };
     }
     return found;
-  }
-
-  get #messages(): string {
-    const [only] = this.#last;
-    return (this.#last.length === 1 && only ? only : Buffer.concat(this.#last)).toString("latin1");
   }
 
   #look(messages: string): boolean {

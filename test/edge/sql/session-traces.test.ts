@@ -21,6 +21,8 @@ const names: Readonly<Record<string, readonly string[]>> = {
     "app.tenant",
     "app.place",
   ],
+  "update orders set state = 1; set app.tenant = 7": ["app.tenant"],
+  "do $$ begin set app.tenant = 7; end $$": ["app.tenant"],
   "update orders set state = 'new' where id = 1": [],
   "select * from settings where name = 'set'": [],
   "update only shop.orders as o set -- whose?\n state = 'new'": [],

@@ -2,12 +2,14 @@
  * SQL session continuity for one client (ADR 0055): stands between the client and its sessions, and continues in a new session when
  * one is lost. Without sockets or timers: bytes come in as arguments, and the caller takes what is to be sent.
  */
+
 import type { TimelineFork } from "../../../core/model/record.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import type { Remake } from "../../../core/traffic/move.ts";
 import { cancelled } from "../session-end.ts";
 import { Execution } from "./execution.ts";
 import { assess, type Interruption, type Obstacle } from "./interruption.ts";
+import { PlainRead } from "./plain-read.ts";
 import { Recovery, type RecoveryEnd } from "./recovery.ts";
 import { RequestQueue } from "./request.ts";
 import type { SequenceUse } from "./sequence-values.ts";
@@ -32,6 +34,8 @@ const queuedMaxBytes = 64 * 1024;
 export class Continuity {
   readonly #owner: ContinuityOwner;
   #tracker: Tracker;
+  /** CONTINUITY-9. In flight, and not known to the tracker. */
+  #read: PlainRead | null = null;
   /** From the loss of a session until the client is served again. */
   #lost: Interruption | null = null;
   #recovery: Recovery | null = null;
@@ -114,15 +118,48 @@ export class Continuity {
     return end;
   }
 
+  /** CONTINUITY-9. True: the caller sends `chunk` on as it is, instead of calling `fromClient`. */
+  beginRead(chunk: string): boolean {
+    if (this.#read !== null || this.#lost !== null || !this.#tracker.isAtRest) return false;
+    this.#read = PlainRead.of(chunk, this.#tracker.execution.state, this.#owner.budget);
+    return this.#read !== null;
+  }
+
+  /** CONTINUITY-9. Returns what the caller sends to the client; null: it must call `fromServer`. */
+  passRead(chunk: Buffer): Buffer | null {
+    const passed = this.#read?.pass(chunk) ?? null;
+    if (this.#read?.isComplete) {
+      this.#read = null;
+      this.#askIfIdle();
+    }
+    return passed;
+  }
+
+  /** What the tracker passes on here was already sent. */
+  #trackRead(): void {
+    const read = this.#read;
+    if (read === null) return;
+    this.#read = null;
+    this.#tracker.fromClient(read.request);
+    this.#tracker.fromServer(read.abandon());
+    this.#toServer = this.#toClient = "";
+  }
+
   fromClient(chunk: string): void {
+    this.#trackRead();
     if (this.#lost === null) this.#tracker.fromClient(chunk);
     else this.#queued += chunk;
   }
 
   fromServer(chunk: string): void {
     if (this.#recovery !== null) return this.#advance(this.#recovery, chunk);
+    this.#trackRead();
+    this.#tracker.fromServer(chunk);
+    this.#askIfIdle();
+  }
+
+  #askIfIdle(): void {
     const tracker = this.#tracker;
-    tracker.fromServer(chunk);
     const { asks, mayRecord } = this.#owner.sequenceUse;
     if (asks !== null && mayRecord === null && tracker.isIdle && this.#owner.isProtected())
       return tracker.testRecording();
@@ -137,6 +174,7 @@ export class Continuity {
 
   /** The gate's report, at its place among the responses. */
   report(remake: Remake): void {
+    this.#trackRead();
     this.#tracker.execution.state.report(remake);
     this.#needsFirstReport = false;
     this.#reportPauseMs = reportEveryMs;
@@ -144,6 +182,7 @@ export class Continuity {
 
   /** The client cancels its statement. One that the cancellation does not reach in time must not run again. */
   cancels(): void {
+    this.#trackRead();
     if (this.#tracker.pending.size > 0) this.#tracker.execution.transaction.isCancelled = true;
   }
 
@@ -167,6 +206,7 @@ export class Continuity {
 
   /** The session is lost. Returns what a new one needs; after an `Obstacle` nothing has changed. */
   interrupt(): Restore | Obstacle {
+    this.#trackRead();
     if (this.#lost === null) {
       const lost = assess(this.#tracker);
       if ("because" in lost) return lost;
@@ -194,6 +234,7 @@ export class Continuity {
 
   /** Returns its memory to the budget. */
   close(): void {
+    this.#trackRead();
     this.#tracker.execution.transaction.dropJournal();
     this.#lost?.transaction.dropJournal();
   }

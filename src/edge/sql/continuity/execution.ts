@@ -147,7 +147,7 @@ export class Execution {
     if (isValueQuery(statement) && this.sequenceUse.asks !== "currval")
       this.sequenceUse.asks = statement.name === "currval" ? "currval" : "lastval";
     if (kind === "write" || kind === "utility") this.state.addWord(anyWrite);
-    for (const word of words) this.state.addWord(word);
+    this.state.addWords(words);
   }
 
   #succeeded({ kind, name }: Statement, response: string, command: string): void {

@@ -36,6 +36,7 @@ export class SessionState {
   #bytes = 0;
   /** Of the statements that ran since the report. */
   readonly words = new Set<string>();
+  #lastWords: readonly string[] | null = null;
   /** False: the session may have state that is not listed here, until the next report. */
   isKnown = true;
   /** CONTINUITY-7. When the open transaction began; null: not known. */
@@ -45,6 +46,7 @@ export class SessionState {
   report(remake: Remake): void {
     this.#reset({ ...remake, statements: remake.statements.filter(({ name }) => name === "") });
     this.words.clear();
+    this.#lastWords = null;
     this.isKnown = true;
     const named = remake.statements.filter(({ name }) => name !== "" && name !== ownName);
     for (const { name, text, types } of remake.unnamed === null ? named : [...named, remake.unnamed]) {
@@ -92,6 +94,12 @@ export class SessionState {
     this.#settings.delete(key);
     this.#settings.set(key, command);
     this.#grow(command.length - before.length);
+  }
+
+  addWords(words: readonly string[]): void {
+    if (words === this.#lastWords) return;
+    this.#lastWords = words;
+    for (const word of words) this.addWord(word);
   }
 
   addWord(word: string): void {

@@ -144,6 +144,13 @@ export class Tracker {
     return this.#isInStep && this.steps.first === undefined && !isInBlock && journal?.length === 0;
   }
 
+  /** CONTINUITY-9. It is idle, and nothing that has happened affects the next request. */
+  get isAtRest(): boolean {
+    const isClean = this.doom === null && this.#surplus === "none" && !this.#hasFailed && !this.#dropsTail;
+    const isEmpty = this.queue.isEmpty && this.#framer.isBetweenMessages && !this.steps.isSkipping;
+    return this.isIdle && isClean && isEmpty && !this.execution.transaction.isRetry;
+  }
+
   fromClient(chunk: string): void {
     this.queue.receive(chunk);
     this.#sendQueued();
@@ -222,6 +229,8 @@ export class Tracker {
   }
 
   #statementsOf(request: Request): readonly Statement[] {
+    const first = request.messages[0];
+    if (first?.type === "Q" && first.statements.length === 1) return first.statements;
     return this.execution.predict(request.messages).filter((one) => one !== "sync");
   }
 

@@ -79,6 +79,10 @@ export class Framer {
     return this.#tailBytes > 0;
   }
 
+  get isBetweenMessages(): boolean {
+    return this.#rest === "" && this.#tailBytes === 0;
+  }
+
   cut(chunk: string): void {
     const text = this.#rest + chunk;
     this.#rest = text;

@@ -15,6 +15,10 @@ import { calledFunction, errorIn, MessageReader, message, valueIn } from "../../
 import { isUnconfirmed } from "../protocol/server-messages.ts";
 
 export const warningsSetting = "client_min_messages";
+/** Without the bit that tells the case of a letter. Its first letter occurs only once, so a search never has to go back. */
+const foldedName = Buffer.from(warningsSetting).map((byte) => byte | 0x20);
+/** Around the name. A harmless level that is further away only costs a proof. */
+const contextBytes = 256;
 /** But where it is shown, or given a level that lets warnings through: many drivers and dumps do that at once. */
 const hiding =
   /(?<!\bshow\s+)client_min_messages\b(?!\W+(?:to\W+)?(?:debug[1-5]?|log|info|notice|warning)\b)/i;
@@ -34,8 +38,7 @@ const cancelledMax = 3;
 
 /** Whether warnings may not reach the client after this text. */
 export function maySilence(text: string): boolean {
-  // Nearly every statement has no such word: that is found out in a third of the time.
-  return /_min_/i.test(text) && hiding.test(text);
+  return hiding.test(text);
 }
 
 export interface Proven {
@@ -55,8 +58,8 @@ export class CommitProof {
   /** Texts since the last proof may have silenced them: it may have held for one transaction alone. */
   #isNamed = false;
   #canAsk = true;
-  /** Of the last words: the name may be cut in two. */
-  #tail = "";
+  /** How much of the setting's name the last bytes ended with: it may be cut in two. */
+  #matched = 0;
   /** When its client asked to cancel a statement; 0: it has not, or the request has found one. */
   #cancelledAt: InstantMs = 0;
   /** When the present statement began; null: none is under way. */
@@ -98,10 +101,18 @@ export class CommitProof {
   /** To be shown what the client says, before PostgreSQL hears it. */
   read(words: Buffer): void {
     this.#since ??= monotonicNow();
-    const text = words.toString("latin1");
-    const length = warningsSetting.length - 1;
-    if (maySilence(text) || maySilence(this.#tail + text.slice(0, length))) this.#isNamed = true;
-    this.#tail = text.slice(-length);
+    let matched = this.#matched;
+    for (let at = 0; at < words.length; at++) {
+      const byte = (words[at] as number) | 0x20;
+      matched = byte === foldedName[matched] ? matched + 1 : Number(byte === foldedName[0]);
+      if (matched < foldedName.length) continue;
+      matched = 0;
+      const before = warningsSetting.slice(0, Math.max(0, foldedName.length - 1 - at));
+      this.#isNamed ||= maySilence(
+        before + words.toString("latin1", Math.max(0, at - contextBytes), at + contextBytes),
+      );
+    }
+    this.#matched = matched;
   }
 
   /** PostgreSQL is about to hear a request to cancel its statement. */

@@ -351,7 +351,7 @@ export class GateSession implements Interviewed {
           (namesAfter(next.toString("latin1")) || !this.#follower.isBetweenQuestions));
       const chunk = this.#words.take(isOne);
       const { textAt, isInText } = this.#follower;
-      if (textAt !== null) this.#interview?.read(chunk.subarray(textAt), !isInText);
+      if (textAt !== null) this.#interview?.read(textAt === 0 ? chunk : chunk.subarray(textAt), !isInText);
       if (!isIn(this.#phase)) this.#awaitsAnswerUntil = Number.POSITIVE_INFINITY;
       if (this.#phase !== "in") this.#owner.awaitsServer(this);
       if (this.#server !== null && send(this.#server, chunk)) continue;
@@ -479,7 +479,8 @@ export class GateSession implements Interviewed {
   }
 
   #flushToClient(): void {
-    let [hasTold, hasChanged] = [false, false];
+    let hasTold = false;
+    let hasChanged = false;
     while (!this.isOver && this.#keptForClient.length > 0) {
       const chunk = this.#keptForClient[0] as Buffer;
       if (this.#judged !== chunk && !this.#isFit(chunk)) return;
@@ -493,9 +494,11 @@ export class GateSession implements Interviewed {
       }
       send(this.#client, chunk, this.#onTaken);
       this.#keptForClient.shift();
+      this.#judged = null;
       hasTold = true;
-      this.#awaitsAnswerUntil = monotonicNow() + answersWithinMs;
       const before = this.#phase;
+      const isBlocked = this.#client.writableLength > 0;
+      if (isBlocked || before !== "in") this.#awaitsAnswerUntil = monotonicNow() + answersWithinMs;
       const wasBusy = this.#isAtWork;
       this.#follower.fromServer(chunk);
       if (before !== "in") {
@@ -504,7 +507,7 @@ export class GateSession implements Interviewed {
         if (this.#phase === "in") this.#owner.entered(this);
         else if (!isIn(before)) this.#owner.awaitsClient(this);
       }
-      this.#isClientBlocked = this.#client.writableLength > 0;
+      this.#isClientBlocked = isBlocked;
       hasChanged ||= wasBusy && !this.#isAtWork;
     }
     if (this.isOver || this.#isClientBlocked) return;

@@ -15,6 +15,7 @@ const ERROR = code("E");
 const COPY_IN = code("G");
 const COPY_BOTH = code("W");
 const NOTICE = code("N");
+const DATA_ROW = code("D");
 const IDLE = code("I");
 const QUERY = code("Q");
 const FUNCTION_CALL = code("F");
@@ -70,14 +71,11 @@ export class MessageCutter {
         if (chunk[at] === OFFER) return at;
         this.#beganAt = at;
       }
-      // Nearly every header is whole: a big answer may have thousands in a chunk.
-      if (this.#headerBytes === 0 && at + 5 <= chunk.length) {
-        this.#type = chunk[at] as number;
-        this.#length = lengthAt(chunk, at + 1);
-        this.#headerBytes = 5;
-        at += 5;
-        this.#endHeader();
-        if (this.#headerBytes === 0 && isLast?.(this.#type)) return at;
+      // Nearly every message is whole: a big answer may have thousands in a chunk.
+      const end = this.#headerBytes === 0 ? this.#takeWhole(chunk, at) : at;
+      if (at < end) {
+        at = end;
+        if (isLast?.(this.#type)) return at;
         continue;
       }
       if (this.#headerBytes < 5) {
@@ -105,6 +103,19 @@ export class MessageCutter {
     return at;
   }
 
+  /** Takes the message at `at` if it is whole, and returns where the next begins. Only the first of consecutive rows is reported. */
+  #takeWhole(chunk: Uint8Array, at: number): number {
+    const type = chunk[at] as number;
+    let end = endOfWhole(chunk, at);
+    if (end === at || type === NOTICE || (type === ERROR && this.#onFields !== null)) return at;
+    this.#type = type;
+    this.#onMessage(type, at + 5 < end ? (chunk[at + 5] as number) : 0);
+    if (type !== DATA_ROW && type !== COPY_DATA) return end;
+    for (let row = at; row < end && end < chunk.length && chunk[end] === type; end = endOfWhole(chunk, row))
+      row = end;
+    return end;
+  }
+
   #endHeader(): void {
     // A length below 4 is no message; taken as an empty one, so that nonsense cannot make us loop or stall.
     this.#rest = Math.max(0, this.#length - 4);
@@ -115,10 +126,18 @@ export class MessageCutter {
   }
 }
 
-function lengthAt(chunk: Uint8Array, at: number): number {
-  let length = 0;
-  for (let end = at + 4; at < end; at++) length = length * 256 + (chunk[at] as number);
-  return length;
+/** `at` if the message there is not whole. */
+function endOfWhole(chunk: Uint8Array, at: number): number {
+  if (chunk.length < at + 5) return at;
+  const end = at + 1 + Math.max(4, lengthAt(chunk, at + 1));
+  return end <= chunk.length ? end : at;
+}
+
+/** `readUInt32BE` without its checks. */
+export function lengthAt(chunk: Uint8Array, at: number): number {
+  const low =
+    ((chunk[at + 1] as number) << 16) | ((chunk[at + 2] as number) << 8) | (chunk[at + 3] as number);
+  return (chunk[at] as number) * 2 ** 24 + low;
 }
 
 const endsRequest = (type: number): boolean => type === QUERY || type === FUNCTION_CALL || type === SYNC;

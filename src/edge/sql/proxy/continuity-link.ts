@@ -18,7 +18,7 @@ export interface LinkedSession {
   mayLogInAgain(): boolean;
   /** `bytes`: the same as `text`. */
   toServer(bytes: Buffer, text: string): void;
-  toClient(text: string): void;
+  toClient(piece: string | Buffer): void;
   pauseClient(): void;
   resumeClient(): void;
   /** Tells the gate that the client sends nothing more. */
@@ -80,12 +80,15 @@ export class ContinuityLink {
 
   fromClient(bytes: Buffer): void {
     const text = bytes.toString("latin1");
+    if (this.#continuity.beginRead(text)) return this.#session.toServer(bytes, text);
     this.#continuity.fromClient(text);
     this.#flush({ bytes, text });
   }
 
   fromServer(bytes: Buffer): void {
-    this.#continuity.fromServer(bytes.toString("latin1"));
+    const passed = this.#continuity.passRead(bytes);
+    if (passed === null) this.#continuity.fromServer(bytes.toString("latin1"));
+    else if (passed.length > 0) this.#session.toClient(passed);
     this.#flush();
   }
 
@@ -148,7 +151,8 @@ export class ContinuityLink {
 
   /** `received`: from the client. Most of it is sent on unchanged, and needs no second buffer. */
   #flush(received?: { readonly bytes: Buffer; readonly text: string }): void {
-    const [continuity, session] = [this.#continuity, this.#session];
+    const continuity = this.#continuity;
+    const session = this.#session;
     const end = continuity.takeEnd();
     if (end?.kind === "closed") return this.giveUp(end.because);
     if (end !== null) {
@@ -159,7 +163,8 @@ export class ContinuityLink {
     }
     if (received !== undefined || end !== null) this.#awaitRest();
     if (this.#isClientPaused && !continuity.isFull) session.resumeClient();
-    const [forServer, forClient] = [continuity.takeForServer(), continuity.takeForClient()];
+    const forServer = continuity.takeForServer();
+    const forClient = continuity.takeForClient();
     if (forClient !== "") session.toClient(forClient);
     if (forServer !== "")
       session.toServer(

@@ -425,7 +425,7 @@ export class TcpSession implements SqlClientOwner {
       return this.#fromUpstream(at.upstream, chunk.subarray(lostAt));
     }
     if (lostAt === 0 && this.#outlives(at, chunk)) return this.#tellLost(at);
-    if (chunk.at(-1) === 0 && noSequence.equals(chunk.subarray(-noSequence.length)))
+    if (chunk[chunk.length - 1] === 0 && noSequence.equals(chunk.subarray(-noSequence.length)))
       this.#tellNotMoved("it asked for lastval or currval, and the value is not known");
     const { hasStarted } = this.#memory;
     if (!hasStarted && chunk.equals(noSession) && this.#outlives(at)) return;
@@ -454,7 +454,7 @@ export class TcpSession implements SqlClientOwner {
       sequenceUse: this.#host.sequenceUseOf(user, database),
       mayLogInAgain: () => this.#memory.mayLogInAgain(this.#host.storedKeyOf(user) !== null),
       toServer: (bytes, text) => this.#toServer(bytes, text),
-      toClient: (text) => void (this.#client.write(text) || upstream()?.pause()),
+      toClient: (piece) => void (this.#client.write(piece) || upstream()?.pause()),
       pauseClient: () => this.#client.pause(),
       resumeClient: () => this.#client.resume(),
       endServer: () => void upstream()?.end(),

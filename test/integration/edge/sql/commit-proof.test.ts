@@ -205,3 +205,14 @@ const texts: Readonly<Record<string, boolean>> = {
 };
 for (const [text, expected] of Object.entries(texts))
   test(`whether it may silence warnings: ${text}`, () => assert.equal(maySilence(text), expected));
+
+test("the setting is noticed wherever its statement is cut in two", () => {
+  const text = Buffer.from("select client_id; set Client_Min_Messages to error");
+  const nothing = () => undefined;
+  for (let at = 0; at <= text.length; at++) {
+    const proof = new CommitProof({ ask: nothing, keep: nothing, release: nothing, destroy: nothing });
+    proof.read(text.subarray(0, at));
+    proof.read(text.subarray(at));
+    assert.ok(proof.isStrict, `cut at ${at}`);
+  }
+});

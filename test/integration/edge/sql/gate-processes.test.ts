@@ -1,6 +1,8 @@
 /** A gate that runs in several processes is one gate to its agent and its clients, whichever process stalls or dies. */
+
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
+import type { Socket } from "node:net";
 import { after, before, test } from "node:test";
 import { located } from "../../../../src/edge/sql/protocol/startup-packet.ts";
 import { monotonicNow } from "../../../../src/host/monotonic.ts";
@@ -105,7 +107,8 @@ for (const frozen of ["the main process", "all processes"])
     for (const pid of pids)
       for (const port of [gatePort(), edge.tcp["orders-db"]?.port])
         clients.push(await connectAvoiding(pid, port));
-    const servers = await Array.fromAsync(clients, sendCommit);
+    const servers: Socket[] = [];
+    for (const client of clients) servers.push(await sendCommit(client));
     assert.partialDeepStrictEqual(await gateState(), { sessions: 4, busy: 4 });
     const deadline = monotonicNow() + 700;
     await order("open", deadline);
@@ -121,7 +124,8 @@ for (const frozen of ["the main process", "all processes"])
 
 test("a drain counts the sessions of all workers, and does not finish while one is frozen", async () => {
   const pids = await openNextEpoch();
-  const servers = await Array.fromAsync(pids, async (pid) => sendCommit(await connectAvoiding(pid)));
+  const servers: Socket[] = [];
+  for (const pid of pids) servers.push(await sendCommit(await connectAvoiding(pid)));
   const drain = async (waitMs: number) => (await edge.post("/v1/gate/drain", { member, waitMs })).body;
   assert.deepEqual(await drain(0), { open: 2 });
   for (const server of servers) server.write(committed);

@@ -1,0 +1,118 @@
+/**
+ * A shortcut for the most common request: one read, outside a transaction block, with nothing else in flight.
+ *
+ * - CONTINUITY-9. The tracker would change no byte of such a read or of its rows, so both are passed on and only kept. If anything but its
+ *   successful end follows, the tracker first gets what was kept, and is then in the same state as without the shortcut.
+ */
+import { code, lengthAt } from "../protocol/postgres-wire.ts";
+import { type ClientMessage, clientMessage, nameAt } from "./request.ts";
+import type { SessionState } from "./session-state.ts";
+import { isValueQuery, type Statement } from "./statement.ts";
+import { type JournalBudget, journalMaxBytes, journalsMaxBytes } from "./transaction.ts";
+import { execute, sync, uint32At, wire } from "./wire.ts";
+
+const executeAndSync = execute("") + sync;
+const describeFirst = wire("D", "P\0") + executeAndSync;
+/** ParseComplete, BindComplete, RowDescription, DataRow and CommandComplete. */
+const isOfResult = Uint8Array.from({ length: 256 }, (_, type) =>
+  Number("12TDC".includes(String.fromCharCode(type))),
+);
+const [ready, idle] = [code("Z"), code("I")];
+/** An incomplete message is copied again with each chunk. */
+const restMaxBytes = 64 * 1024;
+
+export class PlainRead {
+  readonly request: string;
+  isComplete = false;
+  readonly #state: SessionState;
+  readonly #budget: JournalBudget;
+  readonly #statement: Statement;
+  /** The Query or Parse that replaces the unnamed statement; null: that stays. */
+  readonly #source: ClientMessage | null;
+  /** Whole messages of the response, which the client has received. */
+  #passed: Buffer[] | null = null;
+  #keptBytes = 0;
+  #rest: Buffer | null = null;
+
+  /** null: `text` is not exactly one read, as a Query or as [Parse] Bind [Describe] Execute Sync. */
+  static of(text: string, state: SessionState, budget: JournalBudget): PlainRead | null {
+    const type = text[0];
+    const bindAt = type === "Q" || (type === "P" && text[5] === "\0") ? 1 + uint32At(text, 1) : 0;
+    const name = type === "Q" ? (bindAt === text.length ? "" : null) : executedAt(text, bindAt);
+    if (name === null || (bindAt > 0 && name !== "") || restMaxBytes < text.length) return null;
+    const source = bindAt > 0 ? clientMessage(text.slice(0, bindAt)) : null;
+    const statements = (source ?? state.prepared(name))?.statements;
+    const statement = statements?.length === 1 ? statements[0] : undefined;
+    const isRead = statement?.kind === "read" || (statement?.kind === "call" && !isValueQuery(statement));
+    return isRead ? new PlainRead(text, state, budget, statement, source) : null;
+  }
+
+  private constructor(
+    request: string,
+    state: SessionState,
+    budget: JournalBudget,
+    statement: Statement,
+    source: ClientMessage | null,
+  ) {
+    this.request = request;
+    this.#state = state;
+    this.#budget = budget;
+    this.#statement = statement;
+    this.#source = source;
+  }
+
+  /** Returns the whole messages for the client; null: the tracker must take over, and `chunk` was not taken. Keeps no part of `chunk` itself. */
+  pass(chunk: Buffer): Buffer | null {
+    const bytes = this.#rest === null ? chunk : Buffer.concat([this.#rest, chunk]);
+    const { length } = bytes;
+    let at = 0;
+    while (at + 5 <= length) {
+      const type = bytes[at] as number;
+      const end = at + 1 + Math.max(4, lengthAt(bytes, at + 1));
+      if (type === ready && end === length && bytes[at + 5] === idle) {
+        this.#complete();
+        return bytes;
+      }
+      if (isOfResult[type] === 0) return null;
+      if (length < end) break;
+      at = end;
+    }
+    // Half of the budget stays free for transactions, which cannot be replayed without it.
+    const fits =
+      this.#keptBytes + length <= journalMaxBytes && length + journalsMaxBytes / 2 <= this.#budget.freeBytes;
+    if (!fits || restMaxBytes < length - at) return null;
+    const own = bytes === chunk ? Buffer.from(chunk) : bytes;
+    const whole = own.subarray(0, at);
+    this.#rest = at < length ? own.subarray(at) : null;
+    this.#passed ??= [];
+    this.#passed.push(whole);
+    this.#keptBytes += length;
+    this.#budget.freeBytes -= length;
+    return whole;
+  }
+
+  /** Ends the shortcut, and returns the response so far. The client has all its whole messages. */
+  abandon(): string {
+    this.#budget.freeBytes += this.#keptBytes;
+    return Buffer.concat([...(this.#passed ?? []), this.#rest ?? Buffer.alloc(0)]).toString("latin1");
+  }
+
+  /** What `Execution` does for a transaction that has only read. */
+  #complete(): void {
+    const state = this.#state;
+    const source = this.#source;
+    this.isComplete = true;
+    this.#budget.freeBytes += this.#keptBytes;
+    if (source !== null) state.prepare("", source.type === "P" ? source : undefined);
+    state.addWords(this.#statement.words);
+    state.sequences = null;
+    state.endTransaction();
+  }
+}
+
+/** The statement that the messages from `at` on bind to the unnamed portal and execute; null: they do anything else. */
+function executedAt(text: string, at: number): string | null {
+  if (text[at] !== "B" || text[at + 5] !== "\0") return null;
+  const rest = text.slice(at + 1 + uint32At(text, at + 1));
+  return rest === describeFirst || rest === executeAndSync ? nameAt(text, at + 6) : null;
+}
