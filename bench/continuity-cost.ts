@@ -1,33 +1,29 @@
 /**
- * `npm run bench -- continuity-cost`: CPU time per pgbench transaction through an edge and a gate, with SQL session continuity on and off.
+ * `npm run bench -- continuity-cost`: pgbench transactions a second through an edge and a gate, with SQL session continuity on and off.
  *
  *     npm run bench -- continuity-cost --runs 5 --seconds 3 --json FILE
  *
- * Needs Linux, PostgreSQL and pgbench. Commits wait for no standby and no disk, so nothing hides the cost; with `--durable` they wait for both.
- * The medians of the runs are
- * shown; runs with and without continuity alternate.
+ * Needs Linux and pgbench. Two edges take turns of 100 ms, and the medians of the runs are shown. Commits wait for no standby, and for
+ * the disk only with `--durable`, so nothing hides the cost.
  */
-import { execFile } from "node:child_process";
-import { readFileSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { promisify } from "node:util";
-import { folder } from "../test/edge/parts/edges.ts";
-import { FailoverWorld } from "../test/edge/parts/failover-world.ts";
 import { benchFlags, numberFlag } from "./parts/flags.ts";
-import { median } from "./parts/median.ts";
 import { writeResults } from "./parts/results.ts";
+import { pgbenchInTurns, summarize } from "./sql-parts/load.ts";
+import { startRoutes } from "./sql-parts/routes.ts";
 
 const values = benchFlags(import.meta.url, {
   runs: { type: "string", default: "5" },
-  seconds: { type: "string", default: "3" },
+  seconds: { type: "string", default: "1" },
   durable: { type: "boolean", default: false },
   json: { type: "string" },
 });
-const runs = numberFlag("runs", values.runs);
-const seconds = String(numberFlag("seconds", values.seconds));
+const turns = { rounds: numberFlag("runs", values.runs), seconds: numberFlag("seconds", values.seconds) };
 
-using scripts = folder();
-const insert = join(scripts.path, "insert.sql");
+await using stack = new AsyncDisposableStack();
+const { routes, directory } = await startRoutes(stack, ["no-continuity", "edge"], values.durable);
+const insert = join(directory, "insert.sql");
 writeFileSync(insert, "insert into pgbench_history (tid, bid, aid, delta) values (1, 1, 1, 1)");
 const workloads = {
   "TPC-B, simple": ["-b", "tpcb-like"],
@@ -38,57 +34,14 @@ const workloads = {
   "autocommit insert, prepared": ["-f", insert, "-M", "prepared"],
 };
 
-await using world = new FailoverWorld();
-await world.start();
-if (values.durable) await world.syncToDisk();
-else world.replication = "nothing";
-const PGOPTIONS = `-c synchronous_commit=${values.durable ? "on" : "local"}`;
-const env = { ...process.env, PGPASSWORD: "secret", PGOPTIONS };
-const pgbench = (...words: readonly string[]) =>
-  promisify(execFile)(
-    "pgbench",
-    ["-h", "127.0.0.1", "-p", String(world.port), "-U", "app", ...words, "postgres"],
-    { env },
-  );
-await pgbench("-i", "-s", "4", "-I", "dtGvp");
-const { rows } = await world.observer.query("select pg_backend_pid() as pid");
-const postmaster = Number(/PPid:\s+(\d+)/.exec(readFileSync(`/proc/${rows[0].pid}/status`, "utf8"))?.[1]);
-
-/** proc(5): of the children of a process that have exited, in clock ticks of 10 ms. */
-function childrenUs(pid: number): number {
-  const fields = readFileSync(`/proc/${pid}/stat`, "utf8").split(") ")[1]?.split(" ") ?? [];
-  return 10_000 * (Number(fields[13]) + Number(fields[14]));
-}
-
-async function measure(words: readonly string[], hasContinuity: boolean) {
-  await world.publish(hasContinuity);
-  const [proxy, postgres, client] = [process.cpuUsage(), childrenUs(postmaster), childrenUs(process.pid)];
-  const { stdout } = await pgbench("-n", "-c", "4", "-T", seconds, ...words);
-  const { user, system } = process.cpuUsage(proxy);
-  await world.untilTrue("select count(*) = 0 from pg_stat_activity where usename = 'app'");
-  const done = Number(/actually processed: (\d+)/.exec(stdout)?.[1]);
-  const all = user + system + childrenUs(postmaster) - postgres + childrenUs(process.pid) - client;
-  return {
-    proxyUs: (user + system) / done,
-    allUs: all / done,
-    tps: Number(/tps = ([\d.]+)/.exec(stdout)?.[1]),
-  };
-}
-
-const figures: Record<string, Record<string, number>> = {};
-for (const [name, words] of Object.entries(workloads)) {
-  await measure(words, true);
-  const samples = [];
-  for (let run = 0; run < runs; run++)
-    samples.push({ off: await measure(words, false), on: await measure(words, true) });
-  const row: Record<string, number> = {};
-  for (const figure of ["proxyUs", "allUs", "tps"] as const)
-    for (const mode of ["off", "on"] as const)
-      row[`${figure} ${mode}`] = Math.round(median(samples.map((one) => one[mode][figure])));
-  figures[name] = row;
+const figures: Record<string, object> = {};
+for (const [name, flags] of Object.entries(workloads)) {
+  const samples = await pgbenchInTurns(routes, ["-c", "4", ...flags], turns);
+  const { edge: on, "no-continuity": off } = summarize(samples, "no-continuity");
+  figures[name] = { "perSecond off": off?.perSecond, "proxyUs off": off?.proxyUs, ...on };
 }
 console.log(
-  "proxyUs: edge and gate. allUs: these, PostgreSQL and pgbench. Microseconds of CPU time per transaction.",
+  "proxyUs: microseconds of the edge's CPU time per transaction. ratio: to the rate with continuity off.",
 );
 console.table(figures);
 writeResults(values.json, { figures });

@@ -12,12 +12,20 @@ import { edgeConfig, folder, startProcess } from "../../test/edge/parts/edges.ts
 import { clientOf, password, startPostgres } from "../../test/edge/parts/postgres.ts";
 import { service, signed, table, target } from "../../test/edge/parts/tables.ts";
 import { end, freePort, untilListens } from "../parts/server.ts";
+import { type Route, run } from "./load.ts";
 
-export interface Route {
-  readonly port: number;
-  /** Of the proxy's processes. */
-  readonly pids: readonly number[];
-}
+export const routeNames = [
+  "direct",
+  "haproxy",
+  "pgbouncer",
+  "node",
+  "edge",
+  "no-continuity",
+  "two-processes",
+  "other-edge",
+  "before",
+] as const;
+type RouteName = (typeof routeNames)[number];
 
 interface EdgeOptions {
   readonly hasContinuity?: boolean;
@@ -32,8 +40,13 @@ const anyPort = { host, port: 0 };
 const relay = join(import.meta.dirname, "relay.ts");
 const sessionsMax = 1200;
 
-/** Returns a function for each route that starts it. `before`: another checkout. */
-export async function startRoutes(stack: AsyncDisposableStack, isDurable: boolean, before = "") {
+/** Each route gets a database with pgbench's tables. `before`: another checkout. */
+export async function startRoutes(
+  stack: AsyncDisposableStack,
+  names: readonly RouteName[],
+  isDurable: boolean,
+  before = "",
+) {
   const directory = stack.use(folder()).path;
   const { certFile, keyFile } = makeCertificate(directory, "sql", ["sql"]);
   const account = findOsUser(undefined);
@@ -41,7 +54,7 @@ export async function startRoutes(stack: AsyncDisposableStack, isDurable: boolea
   if (account.switches) for (const path of [directory, keyFile]) chownSync(path, account.uid, account.gid);
   chmodSync(keyFile, 0o600);
   const more = [
-    ...[`max_connections=${sessionsMax}`, "shared_buffers=256MB", "max_wal_size=4GB", `fsync=${isDurable}`],
+    ...[`max_connections=${sessionsMax}`, "shared_buffers=1GB", "max_wal_size=4GB", `fsync=${isDurable}`],
     ...["ssl=on", `ssl_cert_file=${certFile}`, `ssl_key_file=${keyFile}`],
   ];
   const postgres = stack.use(await startPostgres({ asksPassword: true, more }));
@@ -108,7 +121,7 @@ export async function startRoutes(stack: AsyncDisposableStack, isDurable: boolea
 
   const users = join(directory, "users.txt");
   writeFileSync(users, `"test" "${verifier}"\n`);
-  const routes: Readonly<Record<string, () => Promise<Route>>> = {
+  const starts: Readonly<Record<RouteName, () => Promise<Pick<Route, "port" | "pids">>>> = {
     direct: async () => ({ port: postgres.port, pids: [] }),
     haproxy: () =>
       peer("haproxy", ["-db", "-f"], (port) => [
@@ -118,7 +131,7 @@ export async function startRoutes(stack: AsyncDisposableStack, isDurable: boolea
       ]),
     pgbouncer: () =>
       peer("pgbouncer", [], (port) => [
-        ...["[databases]", `postgres = host=${host} port=${postgres.port}`],
+        ...["[databases]", `* = host=${host} port=${postgres.port}`],
         ...["[pgbouncer]", `listen_addr = ${host}`, `listen_port = ${port}`, "unix_socket_dir ="],
         ...["auth_type = scram-sha-256", `auth_file = ${users}`, "pool_mode = session"],
         ...[`max_client_conn = ${sessionsMax}`, `default_pool_size = ${sessionsMax}`],
@@ -140,7 +153,19 @@ export async function startRoutes(stack: AsyncDisposableStack, isDurable: boolea
     },
     before: () => edge({ program: join(before, "src/edge/main.ts") }),
   };
-  return { routes, admin, directory, port: postgres.port };
+  await run("pgbench", { database: "postgres", port: postgres.port }, ["-i", "-s", "10", "-I", "dtGvp"]);
+  await admin.query("create unlogged table copied (id int, filler text)");
+  const routes: Route[] = [];
+  for (const name of names) {
+    const database = `via-${name}`;
+    await admin.query(`create database "${database}" template postgres strategy file_copy`);
+    const route = { name, database, ...(await starts[name]()) };
+    routes.push(route);
+    // V8 needs some tens of thousands of queries to compile the path.
+    for (const mode of ["simple", "prepared"])
+      await run("pgbench", route, `-n -M ${mode} -b select-only@7 -b tpcb-like -c 16 -t 400`.split(" "));
+  }
+  return { routes, admin, directory };
 }
 
 /** SCRAM with one iteration. With the usual 4096, the client's key derivation is most of the time of a new connection. */

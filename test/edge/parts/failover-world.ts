@@ -141,16 +141,6 @@ export class FailoverWorld implements AsyncDisposable {
     await this.observer.query("select pg_reload_conf()");
   }
 
-  /** Turns `fsync` on at the primary and its standby. */
-  async syncToDisk(): Promise<void> {
-    const standby = await this.#observe(this.#epoch + 1);
-    for (const server of [this.observer, standby]) {
-      await server.query("alter system set fsync = on");
-      await server.query("select pg_reload_conf()");
-    }
-    await standby.end();
-  }
-
   /** Publishes a table that switches session continuity on or off. */
   async publish(hasContinuity = true): Promise<void> {
     const member = memberOf(this.#epoch);

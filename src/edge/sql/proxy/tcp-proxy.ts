@@ -64,9 +64,9 @@ export class TcpProxy implements SessionHost<TcpSession> {
   copies: Copies | null;
   /** See `TcpProxyConfig`. */
   or: readonly StoreName[];
-  /** Of roles, base64. In memory alone (LOGIN-1). */
-  #storedKeys: ReadonlyMap<string, string> = new Map();
-  #serverKeys: ReadonlyMap<string, string> = new Map();
+  /** Of roles. In memory alone (LOGIN-1). */
+  #storedKeys: ReadonlyMap<string, Buffer> = new Map();
+  #serverKeys: ReadonlyMap<string, Buffer> = new Map();
   outlivesPrimary = false;
   readonly journals = { freeBytes: journalsMaxBytes };
   readonly #sequenceUses = new Map<string, SequenceUse>();
@@ -161,8 +161,12 @@ export class TcpProxy implements SessionHost<TcpSession> {
     this.outlivesPrimary = isSynchronous;
     // Start-up packets are read byte by byte.
     const bytesOf = (role: string) => Buffer.from(role).toString("latin1");
-    this.#storedKeys = new Map(Object.entries(storedKeys).map(([role, key]) => [bytesOf(role), key]));
-    this.#serverKeys = new Map(Object.entries(serverKeys).map(([role, key]) => [bytesOf(role), key]));
+    this.#storedKeys = new Map(
+      Object.entries(storedKeys).map(([role, key]) => [bytesOf(role), Buffer.from(key, "base64")]),
+    );
+    this.#serverKeys = new Map(
+      Object.entries(serverKeys).map(([role, key]) => [bytesOf(role), Buffer.from(key, "base64")]),
+    );
   }
 
   sessionToCancel(request: Buffer): TcpSession | null {
@@ -172,13 +176,11 @@ export class TcpProxy implements SessionHost<TcpSession> {
   }
 
   storedKeyOf(role: string): Buffer | null {
-    const key = this.#storedKeys.get(role);
-    return key === undefined ? null : Buffer.from(key, "base64");
+    return this.#storedKeys.get(role) ?? null;
   }
 
   serverKeyOf(role: string): Buffer | null {
-    const key = this.#serverKeys.get(role);
-    return key === undefined ? null : Buffer.from(key, "base64");
+    return this.#serverKeys.get(role) ?? null;
   }
 
   sequenceUseOf(role: string, database: string): SequenceUse {
