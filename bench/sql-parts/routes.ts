@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { createHash, createHmac, pbkdf2Sync } from "node:crypto";
 import { chmodSync, chownSync, writeFileSync } from "node:fs";
+import { getPriority, setPriority } from "node:os";
 import { join } from "node:path";
 import { findOsUser } from "../../src/adapters/postgres/server/os-user.ts";
 import type { Address } from "../../src/core/model/topology.ts";
@@ -165,6 +166,10 @@ export async function startRoutes(
     for (const mode of ["simple", "prepared"])
       await run("pgbench", route, `-n -M ${mode} -b select-only@7 -b tpcb-like -c 16 -t 400`.split(" "));
   }
+  // An edge raises its priority where it may, and the other proxies get the same.
+  const pids = routes.flatMap((route) => route.pids);
+  const highest = Math.min(...pids.map((pid) => getPriority(pid)));
+  for (const pid of pids) setPriority(pid, highest);
   return { routes, admin, directory };
 }
 

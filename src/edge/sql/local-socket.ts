@@ -73,6 +73,7 @@ export class LocalSocket extends Socket {
     const peer = this.#peer;
     for (const { chunk, encoding } of chunks)
       if (chunk.length > 0) enqueue(peer, typeof chunk === "string" ? Buffer.from(chunk, encoding) : chunk);
+    // LOCAL-2.
     if (peer.destroyed || peer.readableLength < peer.readableHighWaterMark) onDone();
     else peer.#onRoom = onDone;
   }

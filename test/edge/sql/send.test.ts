@@ -56,7 +56,7 @@ for (const [name, pair] of Object.entries({ TCP: tcpPair, local: async () => Loc
     await until(() => one.closed && other.closed, "both are closed");
   });
 
-  test(`${name}: a reset discards the writes that wait`, async () => {
+  test(`${name}: a reset discards the writes that wait (LOCAL-2)`, async () => {
     const [one, other] = await pair();
     await fill(one, false);
     send(one, "acknowledgement");
