@@ -209,6 +209,7 @@ test("a process that stands still is replaced though no table comes", async () =
   const [still = 0] = await pidsOf(edge);
   process.kill(still, "SIGSTOP");
   await until(() => !isAlive(still), "it was ended", 20_000);
+  await until(() => said.includes("HOLDFAST_EDGE_WORKER"), "the log has it");
   assert.match(
     said,
     new RegExp(`^HOLDFAST_EDGE_WORKER: process \\d of 2 \\(pid ${still}\\) did not respond for 10 s`, "m"),
