@@ -91,3 +91,10 @@ export function errorIn(body: Buffer): { readonly code: string; readonly message
   const fields = new Map(textsIn(body).map((field) => [field[0], field.slice(1)]));
   return { code: fields.get("C") ?? "", message: fields.get("M") ?? "" };
 }
+
+/** `readUInt32BE` without its checks. */
+export function lengthAt(chunk: Uint8Array, at: number): number {
+  const low =
+    ((chunk[at + 1] as number) << 16) | ((chunk[at + 2] as number) << 8) | (chunk[at + 3] as number);
+  return (chunk[at] as number) * 2 ** 24 + low;
+}

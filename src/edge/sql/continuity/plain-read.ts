@@ -4,7 +4,7 @@
  * - CONTINUITY-9. The tracker would change no byte of such a read or of its rows, so both are passed on and only kept. If anything but its
  *   successful end follows, the tracker first gets what was kept, and is then in the same state as without the shortcut.
  */
-import { code, lengthAt } from "../protocol/postgres-wire.ts";
+import { lengthAt } from "../../../host/postgres-messages.ts";
 import { type ClientMessage, clientMessage, nameAt } from "./request.ts";
 import type { SessionState } from "./session-state.ts";
 import { isValueQuery, type Statement } from "./statement.ts";
@@ -17,7 +17,7 @@ const describeFirst = wire("D", "P\0") + executeAndSync;
 const isOfResult = Uint8Array.from({ length: 256 }, (_, type) =>
   Number("12TDC".includes(String.fromCharCode(type))),
 );
-const [ready, idle] = [code("Z"), code("I")];
+const [ready, idle] = Buffer.from("ZI");
 /** An incomplete message is copied again with each chunk. */
 const restMaxBytes = 64 * 1024;
 

@@ -4,6 +4,7 @@
  * Source: PostgreSQL 18, chapter "Frontend/Backend Protocol": after the start-up each message is a type byte and a length
  * (four bytes, counting itself). ReadyForQuery (Z) carries the transaction status: I idle, T in a transaction, E failed.
  */
+import { lengthAt } from "../../../host/postgres-messages.ts";
 import { startMaxBytes } from "./startup-packet.ts";
 
 /** The first byte of a TLS handshake. No packet of PostgreSQL's begins with it: their lengths begin with zeros. */
@@ -131,13 +132,6 @@ function endOfWhole(chunk: Uint8Array, at: number): number {
   if (chunk.length < at + 5) return at;
   const end = at + 1 + Math.max(4, lengthAt(chunk, at + 1));
   return end <= chunk.length ? end : at;
-}
-
-/** `readUInt32BE` without its checks. */
-export function lengthAt(chunk: Uint8Array, at: number): number {
-  const low =
-    ((chunk[at + 1] as number) << 16) | ((chunk[at + 2] as number) << 8) | (chunk[at + 3] as number);
-  return (chunk[at] as number) * 2 ** 24 + low;
 }
 
 const endsRequest = (type: number): boolean => type === QUERY || type === FUNCTION_CALL || type === SYNC;
