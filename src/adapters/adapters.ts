@@ -3,6 +3,7 @@
 import { createHmac } from "node:crypto";
 import { existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
+import { regionOfHost } from "../core/model/hosts.ts";
 import type { RegionName } from "../core/model/id.ts";
 import { etcdAttemptMs } from "../core/model/profile.ts";
 import type { RoutingTable, SignedTable } from "../core/model/routing.ts";
@@ -274,7 +275,7 @@ export async function openMarkedStore(
   callTimeoutMs: number | (() => number),
   region?: RegionName,
 ): Promise<Store> {
-  const index = regions.findIndex((each) => each.name === region);
+  const index = regions.findIndex((each) => each.name === regionOfHost({ regions }, region ?? ""));
   switch (store.kind) {
     case "embedded":
       mkdirSync(join(store.path, ".."), { recursive: true });

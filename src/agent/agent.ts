@@ -1,4 +1,4 @@
-/** The agent of one region: connects the machine with its events and commands, from the start to a clean end. */
+/** The agent of one host: connects the machine with its events and commands, from the start to a clean end. */
 
 import type { Command } from "../core/machine/command.ts";
 import type { AgentEvent, AgentEventBody } from "../core/machine/event.ts";
@@ -6,12 +6,13 @@ import type { StartOptions } from "../core/machine/observers/recording.ts";
 import { createRivalWatch, type Rival } from "../core/machine/observers/rival.ts";
 import { type AgentState, initialState } from "../core/machine/state.ts";
 import { speaks } from "../core/model/formats.ts";
-import type { MemberName, RegionName } from "../core/model/id.ts";
+import type { HostName, MemberName, RegionName } from "../core/model/id.ts";
 import { livingOf } from "../core/model/life.ts";
 import { lookEveryMs } from "../core/model/profile.ts";
 import type { Remark } from "../core/model/remark.ts";
 import type { CheckView } from "../core/model/review/checks.ts";
 import type { StatusView } from "../core/model/status.ts";
+import { hostViews } from "../core/model/status.ts";
 import type { Topology } from "../core/model/topology.ts";
 import { type Notifying, startAlerts } from "../features/alerts/controller.ts";
 import { alertStatus } from "../features/alerts/diagnostics.ts";
@@ -52,7 +53,8 @@ import { createTrafficFailover, trafficEveryMs } from "./traffic/traffic-failove
 
 export interface AgentOptions {
   readonly topology: Topology;
-  readonly region: RegionName;
+  /** Its host, which is named like the region unless that lists hosts. */
+  readonly region: HostName;
   readonly boot: string;
   readonly parts: AgentParts;
   /** Orders with an end that this process has seen with the topology before. */
@@ -214,7 +216,7 @@ export function startAgent(options: AgentOptions): Agent {
   const view = (): StatusView => {
     const archives = archiving.view();
     const status = withProblems(shownStatus(controller.state(), parts, losses.isSettled), healthProblems);
-    const traffic = trafficFailover.view(livingOf(status.regions));
+    const traffic = trafficFailover.view(livingOf(hostViews(status)));
     return {
       ...status,
       ...(traffic && { traffic }),

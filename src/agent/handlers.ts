@@ -200,8 +200,10 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
     changeSecrets: (body, signal) => agent.secrets.change(body, signal),
     peer: (question) => agent.answerPeer(question, peerAnswerMs),
     seal: (notice) => agent.takeSeal(notice),
-    wal: async ({ copy, from, length }, signal) =>
-      (await parts.members.get(copy)?.database.readTail?.(from, length, signal)) ?? null,
+    wal: async ({ copy, from, length }, signal) => {
+      const database = parts.members.get(copy)?.database;
+      return (await (database?.readTail ?? database?.readSealed)?.(from, length, signal)) ?? null;
+    },
     metrics: () => {
       // The next scrape has it: none waits for the control store.
       if (judged === null || judgedForMs < clock.wall() - judged.at) void readiness().catch(() => undefined);

@@ -3,6 +3,7 @@
 import { z } from "zod";
 import type { Seen } from "../core/model/decision.ts";
 import { everyAgentReads, type Readers } from "../core/model/formats.ts";
+import { hostOf, placeOf } from "../core/model/hosts.ts";
 import type { RegionName } from "../core/model/id.ts";
 import { withOrder } from "../core/model/order.ts";
 import { recordKeys } from "../core/model/record.ts";
@@ -57,7 +58,14 @@ const drillsEveryMs: SpanMs = 500;
 
 /** Fields of later versions are carried on. */
 const faultOrder = z.looseObject({
-  ...{ id: z.string(), number: z.number(), region: z.string(), boot: z.string(), by: z.string() },
+  ...{
+    id: z.string(),
+    number: z.number(),
+    region: z.string(),
+    hostName: z.string().optional(),
+    boot: z.string(),
+    by: z.string(),
+  },
   ...{ why: z.string(), at: z.number(), forMs: z.number(), injectedAt: z.number().nullable() },
   fault: z.looseObject({ kind: z.string() }),
   ended: z.looseObject({ at: z.number(), because: z.string() }).nullable(),
@@ -71,7 +79,7 @@ type Known = Seen<FaultRecord | null> | undefined;
 export function createLiveDrills(runtime: Runtime, options: Options): LiveDrills {
   const { topology, region, boot, parts, view } = options;
   const { clock, log } = parts;
-  const edges = topology.edges.filter((edge) => edge.region === region).map(({ name }) => name);
+  const edges = topology.edges.filter((edge) => hostOf(edge) === region).map(({ name }) => name);
   const records = watchRecords(runtime, recordKeys.fault, (text) => readAs<FaultRecord>(faultRecord, text));
   const known = () => records.seen.get(recordKeys.fault);
   /** The order whose fault this agent has injected, until it has removed it. */
@@ -109,6 +117,19 @@ export function createLiveDrills(runtime: Runtime, options: Options): LiveDrills
     if (fault.kind === "primary-crash") return "";
     const { kind, ...rest } = fault;
     return await parts.planes.inject(edges, { ...rest, fails: kind === "region-errors", forMs });
+  };
+
+  /** The host of the primary, or that of the region's first edge for HTTP. */
+  const injectorOf = ({ fault, region: where }: FaultBody) => {
+    const place =
+      fault.kind === "primary-crash"
+        ? view().dataStores.find(({ name }) => name === fault.dataStore)?.primary
+        : topology.edges.find((edge) => edge.region === where && (edge.http || edge.tls));
+    const host = place?.hostName ?? where;
+    return {
+      ...placeOf({ region: where, hostName: host }),
+      boot: options.state().agents[host]?.record.boot ?? "",
+    };
   };
 
   const remove = async () => {
@@ -222,7 +243,7 @@ export function createLiveDrills(runtime: Runtime, options: Options): LiveDrills
         const rtos = affectedServices(body.fault, topology).map(({ objectives }) => objectives.rtoMs);
         const next: FaultOrder = {
           ...{ ...body, number: (over?.record?.order.number ?? 0) + 1, at: clock.wall() },
-          boot: options.state().agents[body.region]?.record.boot ?? "",
+          ...injectorOf(body),
           rtoMs: rtos.length === 0 ? null : Math.min(...rtos),
           ...{ injectedAt: null, result: null, ended: null },
         };

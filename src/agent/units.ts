@@ -1,9 +1,10 @@
-/** Generates the configurations of all processes of a region from the topology. */
+/** Generates the configurations of all processes of a host from the topology. */
 
 import { mkdirSync, rmSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { basename, join } from "node:path";
-import type { EdgeName } from "../core/model/id.ts";
+import { hostOf, hostsOf } from "../core/model/hosts.ts";
+import type { EdgeName, HostName } from "../core/model/id.ts";
 import { groupBy } from "../core/model/primitives/group-by.ts";
 import { leaseProfiles } from "../core/model/profile.ts";
 import {
@@ -26,30 +27,31 @@ const longestLeaseMs = Math.max(...Object.values(leaseProfiles).map(({ leaseMs }
 
 export interface UnitPlace {
   readonly topology: Topology;
-  readonly region: string;
+  /** The host: `--host`, or `--region` where a region is one host. */
+  readonly region: HostName;
   /** Folder in which the agent, the edge and the fencers of this region keep their state. */
   readonly stateDir: string;
 }
 
 export function membersIn(topology: Topology, region: string): Member[] {
-  return topology.dataStores.flatMap((store) => store.members.filter((member) => member.region === region));
+  return topology.dataStores.flatMap((store) => store.members.filter((member) => hostOf(member) === region));
 }
 
 /** Data stores whose newest WAL is kept in `region`. */
 export function walCopiesIn({ dataStores }: Topology, region: string) {
   return dataStores.flatMap((store) =>
-    store.walCopy?.region === region ? [{ store, walCopy: store.walCopy }] : [],
+    store.walCopy && hostOf(store.walCopy) === region ? [{ store, walCopy: store.walCopy }] : [],
   );
 }
 
 /** All hosts that a process of this topology may have to reach. */
-export function hostsOf({ regions, dataStores, services, edges, store }: Topology): ReadonlySet<string> {
+export function reachedHosts({ regions, dataStores, services, edges, store }: Topology): ReadonlySet<string> {
   const urls = [
     ...services.flatMap(({ endpoints }) => endpoints.flatMap(listedUrlsOf)),
     ...(store.kind === "etcd" ? store.endpoints : []),
   ];
   const addresses = [
-    ...regions.flatMap(({ agent }) => agent ?? []),
+    ...hostsOf({ regions }).map(({ agent }) => agent),
     ...dataStores.flatMap(({ members }) => members.flatMap(({ address, gate }) => [address, gate])),
     ...dataStores.flatMap(({ tcpRoutes = [] }) => tcpRoutes.flatMap(({ targets }) => Object.values(targets))),
     ...edges.flatMap(({ http, admin, tcp, tcpReads = {} }) => [
@@ -116,7 +118,7 @@ export function writeEdgeConfig(
 ): string {
   const { topology, region } = place;
   const edges = topology.edges.filter(
-    (edge) => edge.region === region && (name === null || edge.name === name),
+    (edge) => hostOf(edge) === region && (name === null || edge.name === name),
   );
   const edge = edges[0];
   if (!edge || edges.length > 1)
@@ -144,13 +146,14 @@ export function writeEdgeConfig(
     ...(topology.tracing && { tracing: topology.tracing }),
     ...(topology.metrics && { metrics: topology.metrics }),
     name: edge.name,
-    region,
+    region: edge.region,
+    ...(edge.hostName && { host: edge.hostName }),
     http: edge.http,
     admin: edge.admin,
     ...sqlOf(topology, edge),
     stateDir: edge.stateDir,
     ...dnsOf(topology, edge),
-    names: [...hostsOf(topology)],
+    names: [...reachedHosts(topology)],
     keys: secrets.publicKeys,
     // The edge only checks the token. With the token itself it could also call agents.
     adminToken: hasOwnAccount ? `sha256:${digest(secrets.token)}` : secrets.token,
@@ -193,7 +196,7 @@ function saveEdgeConfig(place: UnitPlace, path: string, config: object): string 
  */
 export function renewEdgeConfigs(place: UnitPlace): void {
   const { topology, region, stateDir } = place;
-  for (const edge of topology.edges.filter((one) => one.region === region))
+  for (const edge of topology.edges.filter((one) => hostOf(one) === region))
     for (const path of configFilesOf(stateDir, edge)) {
       const text = readFileIfAny(path);
       if (!isConfigOf(edge, text)) continue;
@@ -223,7 +226,7 @@ export async function awaitedByEdges({
 }: UnitPlace): Promise<Readonly<Record<EdgeName, readonly string[]>>> {
   const found: Record<EdgeName, readonly string[]> = {};
   for (const edge of topology.edges) {
-    if (edge.region !== region) continue;
+    if (hostOf(edge) !== region) continue;
     const texts = await Promise.all(
       configFilesOf(stateDir, edge).map((path) => readFile(path, "utf8").catch(() => null)),
     );
@@ -247,12 +250,13 @@ function plain(config: unknown): string | undefined {
 
 /** What an edge takes without a restart. */
 function sqlOf(topology: Topology, edge: Edge): object {
-  const { name, region, tcp } = edge;
-  // The first edge of a region runs its gates.
-  const isFirst = topology.edges.find((candidate) => candidate.region === region)?.name === name;
+  const { name, tcp } = edge;
+  const host = hostOf(edge);
+  // The first edge of a host runs its gates.
+  const isFirst = topology.edges.find((candidate) => hostOf(candidate) === host)?.name === name;
   const gates = topology.dataStores.flatMap((store) =>
     store.members
-      .filter((member) => isFirst && member.region === region)
+      .filter((member) => isFirst && hostOf(member) === host)
       .map((member) => ({
         member: member.name,
         dataStore: store.name,
@@ -265,8 +269,10 @@ function sqlOf(topology: Topology, edge: Edge): object {
   return { tcp, tcpReads: readsOf(topology, edge), gates, tcpRoutes: routes.length > 0 ? routes : undefined };
 }
 
-/** Members in its own region first, then in the order of preference. */
-function readsOf({ dataStores }: Topology, { region, tcpReads = {} }: Edge): object {
+/** Members on its own host and in its own region first, then in the order of preference. */
+function readsOf({ dataStores }: Topology, edge: Edge): object {
+  const { region, tcpReads = {} } = edge;
+  const isHere = (member: Member) => Number(hostOf(member) === hostOf(edge));
   return Object.fromEntries(
     dataStores.flatMap(({ name, members }) => {
       const listen = tcpReads[name];
@@ -274,11 +280,13 @@ function readsOf({ dataStores }: Topology, { region, tcpReads = {} }: Edge): obj
       const [near, far] = [true, false].map((isNear) =>
         members.filter((member) => (member.region === region) === isNear),
       );
-      const copies = [...(near ?? []), ...(far ?? [])].map(({ name: member, region: at, gate }) => ({
-        member,
-        region: at,
-        gate,
-      }));
+      const copies = [...(near ?? []).toSorted((a, b) => isHere(b) - isHere(a)), ...(far ?? [])].map(
+        ({ name: member, region: at, gate }) => ({
+          member,
+          region: at,
+          gate,
+        }),
+      );
       return [[name, { listen, copies }]];
     }),
   );

@@ -1,11 +1,12 @@
 /** Connects a command to the agents: by a topology and its token, or by the state file of a running demo. */
+
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { type Command, Option } from "commander";
 import { AgentClient, operatorConnector } from "../adapters/client.ts";
 import { HoldfastError } from "../core/model/error-code.ts";
+import { hostsOf } from "../core/model/hosts.ts";
 import type { Address } from "../core/model/topology.ts";
-import { votingRegions } from "../core/model/voters.ts";
 import { namesFile, recallNames } from "../host/network/dns-cache.ts";
 import { readToken } from "../host/token.ts";
 import type { LabState } from "../lab/net/state-file.ts";
@@ -126,7 +127,7 @@ export function connect(options: ConnectOptions, as: Sender = "person"): Connect
   const login = loginFile(topology.name);
   recallNames(agentNames);
   return connectionTo(
-    votingRegions(topology).map(({ name, agent }) => ({ name, address: agent })),
+    hostsOf(topology).map(({ name, agent }) => ({ name, address: agent })),
     options,
     tokenOf(as, options.tokenFile, login, sharedTokenFile),
     { state: null, login },

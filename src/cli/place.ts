@@ -1,6 +1,8 @@
 /** Options that all commands which run a process of a region share: folders and the region's name. */
+
 import { resolve } from "node:path";
-import { Option } from "commander";
+import { type Command, Option } from "commander";
+import { listsHosts } from "../core/model/hosts.ts";
 import type { Topology } from "../core/model/topology.ts";
 import { complain } from "./connect.ts";
 import { exit } from "./exit.ts";
@@ -16,12 +18,18 @@ export const secretsDir = (about: string) =>
 export const stateDir = (about: string) =>
   new Option("--state-dir <dir>", about).argParser(fromHere).default("/var/lib/holdfast");
 
-/** False after printing the known regions and setting the exit code. */
-export function hasRegionOrComplains({ regions }: Topology, region: string, file: string): boolean {
-  if (regions.some(({ name }) => name === region)) return true;
-  complain(
-    `no region ${region} in ${file}; known regions: ${regions.map(({ name }) => name).join(", ")}`,
-    exit.invalid,
-  );
+/** Adds `--host`, which sets the same value as `--region`: a region that lists no hosts is one host with its name. */
+export function onHost(command: Command): Command {
+  return command
+    .option("--host <name>", "name of this host, in a region that lists hosts; instead of --region")
+    .on("option:host", (name: string) => command.setOptionValueWithSource("region", name, "cli"));
+}
+
+/** False after printing the known regions or hosts, and setting the exit code. */
+export function hasRegionOrComplains(topology: Topology, name: string, file: string): boolean {
+  const known = topology.regions.flatMap((region) => region.hosts?.map((host) => host.name) ?? region.name);
+  if (known.includes(name)) return true;
+  const kind = listsHosts(topology) ? "host" : "region";
+  complain(`no ${kind} ${name} in ${file}; known ${kind}s: ${known.join(", ")}`, exit.invalid);
   return false;
 }

@@ -1,8 +1,9 @@
 /** Which processes of a topology show certificates, and what is said of each. */
+
 import type { ProcessCertificate } from "../adapters/adapters.ts";
+import { hostsOf } from "../core/model/hosts.ts";
 import { describeSpan } from "../core/model/primitives/describe.ts";
 import type { Address, Topology } from "../core/model/topology.ts";
-import { votingRegions } from "../core/model/voters.ts";
 import { lateMs } from "../host/trust/credentials.ts";
 
 export function certificatePlaces({
@@ -10,7 +11,7 @@ export function certificatePlaces({
   ...topology
 }: Topology): readonly { readonly name: string; readonly address: Address }[] {
   return [
-    ...votingRegions(topology).map(({ name, agent }) => ({ name: `agent ${name}`, address: agent })),
+    ...hostsOf(topology).map(({ name, agent }) => ({ name: `agent ${name}`, address: agent })),
     ...edges.map(({ name, admin }) => ({ name: `edge ${name}`, address: admin })),
   ];
 }

@@ -1,10 +1,13 @@
 /** Requests of people: sends one to the agents and follows it until it succeeds, fails, is refused or is unknown. */
+
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Command, InvalidArgumentError } from "commander";
+import { hostOf } from "../core/model/hosts.ts";
 import { lostByChange } from "../core/model/planned-change.ts";
 import type { RequestRecord } from "../core/model/record.ts";
 import type { RequestBody } from "../core/model/status.ts";
+import { targetName } from "../core/model/survival.ts";
 import { userName } from "../host/accounts.ts";
 import {
   askAgents,
@@ -41,7 +44,7 @@ export function registerWish(program: Command, wish: WishCommand): void {
       .argument("[data-store]", "data store; may be omitted if there is only one"),
   );
   if (wish.without !== null)
-    command.option("--to <region>", `region of the new primary; default: ${wish.without}`);
+    command.option("--to <region>", `region, host or member of the new primary; default: ${wish.without}`);
   command
     .option("--if-epoch <n>", 'refuse if the epoch is no longer n, the one in "holdfast status"', parseEpoch)
     .addOption(reasonOption('reason, shown by "holdfast review" of the incident'))
@@ -76,12 +79,34 @@ export async function askAndFollow(
 ): Promise<void> {
   await askAgents(options, async (connection) => {
     const { ifEpoch = 0, reason = "" } = options;
-    const body: RequestBody = { ...wish, ifEpoch, by: userName(), why: reason };
+    const body: RequestBody = {
+      ...wish,
+      ...(await targetOf(wish, connection)),
+      ifEpoch,
+      by: userName(),
+      why: reason,
+    };
     const key = randomUUID();
     const asked = await connection.ask((client) => client.submit(body, key));
     if (!options.wait) return tell(asked, options);
     tell(await follow(connection, asked), options);
   });
+}
+
+/** The member that the name of a host or a member selects. The name of a region means the region. */
+async function targetOf(
+  { dataStore, toRegion: name }: Pick<RequestBody, "dataStore" | "toRegion">,
+  connection: Connection,
+) {
+  const view = name === null ? null : await connection.ask((client) => client.status()).catch(() => null);
+  if (!view || view.regions.some((region) => region.name === name)) return {};
+  const { members = [] } = view.dataStores.find((store) => store.name === dataStore) ?? {};
+  const member = members.find((one) => one.name === name || hostOf(one) === name);
+  if (!member) return {};
+  return {
+    toRegion: member.region,
+    ...(targetName({ members }, member) === member.name && { toMember: member.name }),
+  };
 }
 
 /** Refuses 0, which means "any epoch" in a request: an empty shell variable must not disable the check. */

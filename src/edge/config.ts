@@ -83,6 +83,8 @@ const network = z.string().refine(isNetwork, "neither an address nor a network s
 const edgeConfig = z.strictObject({
   name: z.string().min(1),
   region: z.string().min(1),
+  /** Absent: the host with the name of the region. */
+  host: z.string().min(1).optional(),
   /** Number of processes that serve clients; `auto`: one per core. */
   processes: z.union([z.literal("auto"), z.number().int().min(1).max(processesMax)]).default(1),
   /** Address for HTTP clients without TLS; null: no such listener. */

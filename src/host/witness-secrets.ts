@@ -3,8 +3,10 @@
  *
  * Only installations with that key (`holdfast init` creates it) withhold anything. Without it, a change carries all passwords to all hosts.
  */
+
 import { existsSync } from "node:fs";
 import { join } from "node:path";
+import { hostOf, regionOfHost } from "../core/model/hosts.ts";
 import type { RegionName } from "../core/model/id.ts";
 import type { Topology } from "../core/model/topology.ts";
 import { jsonIfAny } from "./files/json.ts";
@@ -19,8 +21,11 @@ export const sealedPasswordsFile = "passwords.sealed";
 export const hasPasswordsKey = (folder: string) => existsSync(join(folder, passwordsKeyFile));
 
 export function isWitness({ regions, dataStores }: Topology, region: RegionName): boolean {
-  const hasMember = dataStores.some(({ members }) => members.some((member) => member.region === region));
-  return !hasMember && regions.some(({ name, role }) => name === region && role === "witness");
+  const hasMember = dataStores.some(({ members }) => members.some((member) => hostOf(member) === region));
+  return (
+    !hasMember &&
+    regions.some(({ name, role }) => name === regionOfHost({ regions }, region) && role === "witness")
+  );
 }
 
 /** A witness's `postgres.json`, from a complete one. */

@@ -62,6 +62,8 @@ export interface Database {
   readonly kept?: KeptVersions | undefined;
   /** Only of a copy of the WAL. */
   readonly readTail?: ReadWalTail;
+  /** The same for a member, within its last timeline. Rejects unless it is a sealed standby. */
+  readonly readSealed?: ReadWalTail;
   /** For archives. Absent: it has none to give. */
   readonly wal?: MemberWal;
   /** Inspects the member; never rejects. Without an answer in `timeoutMs` its state is `hung` (processes exist) or `stopped`. */
@@ -84,6 +86,8 @@ export interface Database {
   rejoin(
     request: {
       readonly upstream: Upstream;
+      /** A nearer standby of the upstream. A new copy is taken from the upstream only if this one fails. */
+      readonly neighbour?: Upstream | undefined;
       readonly replace?: boolean;
       readonly onProgress: (text: string) => void;
     },

@@ -1,6 +1,8 @@
 /** Opens one place of an archive, with its keys. */
+
 import { accessSync, constants, existsSync } from "node:fs";
 import { HoldfastError } from "../../core/model/error-code.ts";
+import { hostOf } from "../../core/model/hosts.ts";
 import type { RegionName, StoreName } from "../../core/model/id.ts";
 import type { ArchivePlace, Topology } from "../../core/model/topology.ts";
 import { userName } from "../../host/accounts.ts";
@@ -38,7 +40,7 @@ export function openPlace(
 /** A sentence for each file with keys of an archive that this process, the agent of `region`, cannot read. */
 export function lackingKeys({ dataStores }: Topology, region: RegionName): readonly string[] {
   const files = dataStores
-    .filter(({ members }) => members.some((member) => member.region === region))
+    .filter(({ members }) => members.some((member) => hostOf(member) === region))
     .flatMap(({ archive }) => [
       archive?.keyFile,
       ...(archive?.places ?? []).map(({ to }) => (to.kind === "s3" ? to.credentialsFile : undefined)),

@@ -23,7 +23,7 @@ import { followChecked, rejoinMember, type SeedingArchive } from "./changes/rejo
 import { restartPrimary, restartStandby } from "./changes/restart.ts";
 import { leaveUpstream, sealStandby, startSealedMember } from "./changes/sealed.ts";
 import { readyStop, stopInOrder } from "./changes/stop.ts";
-import { takeWal } from "./changes/take-wal.ts";
+import { readSealed, takeWal } from "./changes/take-wal.ts";
 import { DatabaseError } from "./database-error.ts";
 import { LostVersions } from "./eventual/kept-versions.ts";
 import { SharedTables } from "./eventual/shared-tables.ts";
@@ -198,13 +198,13 @@ export class PostgresMember implements Database {
           // A list that cannot be read keeps no member from coming back.
           showKept: () => this.#inspector.tails.lookNow().catch(() => undefined),
         };
-        const { replace = false } = request;
+        const { replace = false, neighbour } = request;
         if (this.#file.memory.unfinished === "initialize") {
           await this.#server.end(both);
           await returnKept(this.#request.member, this.#server.place.account);
         }
         const rejoined = await this.#disk.guard(() =>
-          rejoinMember(deps, { upstream, replace, maxBytesPerSecond, onProgress }, both),
+          rejoinMember(deps, { upstream, neighbour, replace, maxBytesPerSecond, onProgress }, both),
         );
         this.#inspector.tails.lookSoon();
         this.#standBy(upstream.epoch, upstream.member);
@@ -235,6 +235,8 @@ export class PostgresMember implements Database {
       return { position: this.#file.memory.sealedPosition };
     });
   }
+
+  readonly readSealed = (from: number, length: number) => readSealed(this.#server, this.#file, from, length);
 
   takeWal(request: Parameters<Database["takeWal"]>[0], signal: AbortSignal) {
     return this.#operations.run("takeWal", signal, async (both) => {

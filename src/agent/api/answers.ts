@@ -32,6 +32,7 @@ export const requestAnswer = z.looseObject({
   kind: word("switchover", "failback", "approve", "allow-data-loss", "reseed", "restart", "restore"),
   dataStore: text.nullable(),
   toRegion: text.nullable(),
+  toMember: text.optional(),
   ifEpoch: whole,
   by: text,
   why: text,

@@ -302,6 +302,7 @@ function isSameRequest(record: RequestRecord, body: RequestBody): boolean {
     record.kind === body.kind &&
     record.dataStore === body.dataStore &&
     record.toRegion === body.toRegion &&
+    record.toMember === body.toMember &&
     record.restore?.to === body.restore?.to &&
     (body.ifEpoch === 0 ||
       record.ifEpoch === body.ifEpoch ||

@@ -108,6 +108,17 @@ function whyRefused(state: AgentState, body: RequestBody) {
       "HOLDFAST_REQUEST_INVALID",
       `no data store ${body.dataStore} in topology ${topology.name}; known data stores: ${names(topology.dataStores)}`,
     );
+  // Roles and guardrails have judged the region, so the member must be in it.
+  const there = store.members.filter(({ region }) => region === body.toRegion);
+  if (
+    body.toMember === undefined
+      ? body.kind === "reseed" && 1 < there.length
+      : !there.some(({ name }) => name === body.toMember)
+  )
+    return problem(
+      "HOLDFAST_REQUEST_INVALID",
+      `name a member of ${store.name} in ${body.toRegion ?? "toRegion"}: ${names(there) || "there is none"}`,
+    );
   if (body.toRegion !== null && !topology.regions.some((region) => region.name === body.toRegion))
     return problem(
       "HOLDFAST_REQUEST_INVALID",

@@ -17,6 +17,7 @@ export const requestBodySchema = z
     kind: z.enum(["switchover", "failback", "approve", "allow-data-loss", "reseed", "restart", "restore"]),
     dataStore: named("a request names its data store"),
     toRegion: name.nullable().default(null).describe("whose copy is replaced, or who is to be the primary"),
+    toMember: name.optional().describe("one of several members in that region; absent: any"),
     ifEpoch: z
       .int()
       .min(0)

@@ -1,6 +1,7 @@
 /** Counts what the edges of this region are asked for, hour by hour, and keeps it in the control store for all regions. */
 
 import { z } from "zod";
+import { hostOf, hostsOf } from "../../core/model/hosts.ts";
 import type { RegionName, StoreName } from "../../core/model/id.ts";
 import { lifeOf } from "../../core/model/life.ts";
 import { recordKeys } from "../../core/model/record.ts";
@@ -9,7 +10,7 @@ import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import type { DemandHour, DemandRecord } from "../../core/model/traffic/demand.ts";
 import { version } from "../../core/model/version.ts";
-import { edgesTendedIn, hasAgent } from "../../core/model/voters.ts";
+import { edgesTendedIn } from "../../core/model/voters.ts";
 import {
   type EdgeCounts,
   growthOf,
@@ -75,17 +76,15 @@ export function createDemand(
 ): Demand {
   const { store, clock, planes, members } = parts;
   // Every agent tends the edges of regions without one: the first region counts them.
-  const away = edgesTendedIn(topology, region).filter((edge) => edge.region !== region);
-  const others = new Set(
-    topology.regions.find(hasAgent)?.name === region ? [] : away.map(({ name }) => name),
-  );
+  const away = edgesTendedIn(topology, region).filter((edge) => hostOf(edge) !== region);
+  const others = new Set(hostsOf(topology)[0]?.name === region ? [] : away.map(({ name }) => name));
   // Not when it is first written, a minute later: what was proven meanwhile was proven with this.
   const runs = { version, topology: topology.digest, since: clock.wall() };
   let last: Counted | null = null;
   let written: DemandHour | null = null;
   let counts: readonly DemandHour[] = [];
 
-  const ledHere = () => view().dataStores.filter(({ primary }) => primary?.region === region);
+  const ledHere = () => view().dataStores.filter(({ primary }) => primary && hostOf(primary) === region);
   const count = async (): Promise<Counted> => {
     const { planes: each } = await planes.view(clock.timeout(storeTimeoutMs));
     const wal = ledHere().map(({ name, primary, members: all }) => {
@@ -121,7 +120,7 @@ export function createDemand(
     all,
     async ofCopies(joining) {
       const held = topology.dataStores.filter((one) =>
-        one.members.some((member) => member.region === joining),
+        one.members.some((member) => hostOf(member) === joining),
       );
       return loadOfCopies(
         await all(),

@@ -66,8 +66,8 @@ export async function runOp(
       };
     }
     case "rejoin": {
-      const { upstream, reseed } = op;
-      const request = { upstream, replace: reseed !== undefined, onProgress: progress };
+      const { upstream, neighbour, reseed } = op;
+      const request = { upstream, neighbour, replace: reseed !== undefined, onProgress: progress };
       const outcome = await database.rejoin(request, signal);
       if (outcome.kind !== "succeeded") return { ...outcome, op: op.kind };
       const lost = outcome.divergence;

@@ -1,6 +1,8 @@
 /** The addresses of this host, and names that lead nobody else to it. */
+
 import { lookup } from "node:dns/promises";
 import { networkInterfaces } from "node:os";
+import { hostsOf } from "../../core/model/hosts.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { isLocal } from "../../core/spec/decoding/units.ts";
 import { localHost } from "../../host/network/nat.ts";
@@ -34,7 +36,7 @@ export async function hiddenNames(
 export function meetingHosts({ regions, dataStores }: Topology): readonly string[] {
   const members = dataStores.flatMap((store) => store.members);
   return [
-    ...regions.flatMap(({ agent }) => agent?.host ?? []),
+    ...hostsOf({ regions }).map(({ agent }) => agent.host),
     ...members.flatMap(({ address, gate }) => [address.host, gate.host]),
   ];
 }

@@ -1,4 +1,5 @@
 /** The process of one task of an archive: reads its order from stdin, prints its outcome, and ends with the agent that started it. */
+
 import { once } from "node:events";
 import { setPriority } from "node:os";
 import { createInterface } from "node:readline";
@@ -18,6 +19,7 @@ import {
 import { describeProgress, ratesOf, usualRates } from "../../core/archive/estimate.ts";
 import type { ArchivedBackup } from "../../core/model/archive.ts";
 import type { HoldfastError } from "../../core/model/error-code.ts";
+import { hostOf } from "../../core/model/hosts.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import type { DataStore, Member } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
@@ -111,7 +113,7 @@ async function restore(
 }
 
 function memberIn({ name, members }: DataStore, region: RegionName): Member {
-  const member = members.find((one) => one.region === region);
+  const member = members.find((one) => hostOf(one) === region);
   if (!member) throw new Error(`${name} has no member in ${region}`);
   return member;
 }

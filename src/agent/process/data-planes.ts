@@ -1,4 +1,5 @@
 /** The data planes that the agent of a region tends: edges of Holdfast, and routers of others. */
+
 import {
   EdgeRouter,
   openForeignRouter,
@@ -6,6 +7,7 @@ import {
   type SecretsFolder,
   systemClock,
 } from "../../adapters/adapters.ts";
+import { hostOf } from "../../core/model/hosts.ts";
 import type { Edge, ForeignRouter, Topology } from "../../core/model/topology.ts";
 import type { Log } from "../../runtime/log.ts";
 import type { AgentParts } from "../parts.ts";
@@ -33,7 +35,7 @@ export function openPlanes(options: Options): AgentParts["planes"] {
       ...edges.map((edge) => ({
         name: edge.name,
         kind: "edge" as const,
-        isAway: edge.region !== region,
+        isAway: hostOf(edge) !== region,
         router: new EdgeRouter(withToken(secrets, { admin: edge.admin, connector: trust.toEdge(edge) })),
       })),
       ...routers.map((router) => ({

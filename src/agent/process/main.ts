@@ -17,9 +17,9 @@ import {
   whyNoSingleton,
 } from "../../adapters/adapters.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
+import { hostOf, hostsOf } from "../../core/model/hosts.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
-import { votingRegions } from "../../core/model/voters.ts";
 import { startRollout } from "../../features/rollout/controller.ts";
 import type { TopologyInForce } from "../../features/rollout/record.ts";
 import { keepNames, namesFile } from "../../host/network/dns-cache.ts";
@@ -29,7 +29,7 @@ import { isWitness } from "../../host/witness-secrets.ts";
 import type { Log } from "../../runtime/log.ts";
 import { createRuntime } from "../../runtime/runtime.ts";
 import type { OrderTimes } from "../orders/orders.ts";
-import { hostsOf, membersIn, renewEdgeConfigs, walCopiesIn } from "../units.ts";
+import { membersIn, reachedHosts, renewEdgeConfigs, walCopiesIn } from "../units.ts";
 import { describeHidden, hiddenNames, meetingHosts } from "./addresses.ts";
 import { welcomeGuests } from "./guests/welcome.ts";
 import { KeptMembers } from "./kept-members.ts";
@@ -62,7 +62,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
   const log: Log = (level, text, fields = {}) =>
     logger.log(level === "alarm" ? "error" : level === "warning" ? "warn" : "info", text, fields);
   let { inForce } = options;
-  keepNames(join(stateDir, namesFile), hostsOf(inForce.topology));
+  keepNames(join(stateDir, namesFile), reachedHosts(inForce.topology));
   void hiddenNames(meetingHosts(inForce.topology)).then((all) => {
     for (const hidden of all) log("warning", describeHidden(hidden));
   });
@@ -76,7 +76,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
         ];
   const lackingCommands = ({ dataStores }: Topology) =>
     dataStores
-      .filter(({ members }) => members.some((member) => member.region === region))
+      .filter(({ members }) => members.some((member) => hostOf(member) === region))
       .flatMap(({ singletons = [], onRoleChange = [] }) => [
         ...singletons.map(({ name }) => [name, whyNoSingleton(options.commandsFile, name)]),
         ...onRoleChange.map((name) => [name, openHostCommands(options.commandsFile).whyNot(name)]),
@@ -216,7 +216,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
   remember();
   tellEdges();
   const listening = life.api;
-  const address = votingRegions(inForce.topology).find((one) => one.name === region)?.agent;
+  const address = hostsOf(inForce.topology).find((one) => one.name === region)?.agent;
   process.stdout.write(
     `${JSON.stringify({ event: "agent-started", version, pid: process.pid, region, address })}\n`,
   );

@@ -1,6 +1,8 @@
 /** Opens the copies of WAL that this region keeps. They are tended like members; no fencer has to guard what never leads. */
+
 import { openWalCopy } from "../../adapters/adapters.ts";
 import type { AgentState } from "../../core/machine/state.ts";
+import { hostOf } from "../../core/model/hosts.ts";
 import type { MemberName, RegionName } from "../../core/model/id.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import type { Fencer } from "../../ports/fencer.ts";
@@ -68,6 +70,6 @@ export function leastOf(
 ): number | null {
   // The copy stays open while members come and go.
   const members = state?.topology.dataStores.find(({ name }) => name === dataStore)?.members ?? [];
-  const ends = members.map(({ name, region }) => state?.agents[region]?.record.members[name]?.position ?? 0);
+  const ends = members.map((one) => state?.agents[hostOf(one)]?.record.members[one.name]?.position ?? 0);
   return ends.length === 0 ? null : Math.min(...ends) || null;
 }

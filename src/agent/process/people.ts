@@ -10,8 +10,8 @@ import {
 } from "../../adapters/adapters.ts";
 import type { AgentState } from "../../core/machine/state.ts";
 import type { PeopleRecord } from "../../core/model/access/users.ts";
+import { hostsOf } from "../../core/model/hosts.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import { votingRegions } from "../../core/model/voters.ts";
 import { readFileIfAny, replaceFileLater } from "../../host/files/atomic-file.ts";
 import type { Connector } from "../../host/trust/connector.ts";
 import type { Log } from "../../runtime/log.ts";
@@ -53,7 +53,7 @@ export async function runPeople(options: {
 }): Promise<RunningPeople> {
   const { topology, region, stateDir, secrets, store, log, connector } = options;
   const clock = systemClock;
-  const others = votingRegions(topology).filter(({ name }) => name !== region);
+  const others = hostsOf(topology).filter(({ name }) => name !== region);
   const askOthers = async (after: number, signal: AbortSignal): Promise<readonly string[]> => {
     for (const { agent } of others) {
       if (signal.aborted) break;

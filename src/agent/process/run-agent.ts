@@ -1,4 +1,5 @@
 /** Assembles an agent for one topology: the adapter for each port, and the order in which all parts start and stop. */
+
 import { join } from "node:path";
 import {
   digest,
@@ -20,9 +21,10 @@ import {
 import type { AgentState } from "../../core/machine/state.ts";
 import { timing } from "../../core/machine/timing.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
+import { hostOf, hostsOf, regionOfHost } from "../../core/model/hosts.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
-import { edgesTendedIn, votingRegions } from "../../core/model/voters.ts";
+import { edgesTendedIn } from "../../core/model/voters.ts";
 import { createAlarmLinks } from "../../features/alerts/links.ts";
 import { createAlarmPage } from "../../features/alerts/page.ts";
 import type { Rollout } from "../../features/rollout/controller.ts";
@@ -101,9 +103,9 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
   const storeTimeoutMs = () =>
     agent?.state().timing.storeTimeoutMs ?? timing(topology.profile).storeTimeoutMs;
   const edges = edgesTendedIn(topology, region);
-  const routers = (topology.routers ?? []).filter((router) => router.region === region);
+  const routers = (topology.routers ?? []).filter((router) => hostOf(router) === region);
   await prepareRouters(topology, routers, log);
-  const gateEdge = edges.find((edge) => edge.region === region);
+  const gateEdge = edges.find((edge) => hostOf(edge) === region);
   const passwords = livePasswords(secrets);
   const release = async () => former?.rest();
   const wanted = membersIn(topology, region);
@@ -124,7 +126,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
   const beacons = new Beacons({
     region,
     boot,
-    agents: Object.fromEntries(topology.regions.flatMap(({ name, agent }) => (agent ? [[name, agent]] : []))),
+    agents: Object.fromEntries(hostsOf(topology).map(({ name, agent }) => [name, agent])),
     tokens: () => secrets.tokens,
     clock: systemClock,
   });
@@ -145,11 +147,11 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
     planes: openPlanes({ topology, region, edges, routers, secrets, trust, log }),
     peers: new PeersClient(
       withToken(secrets, {
-        agents: Object.fromEntries(votingRegions(topology).map((one) => [one.name, one.agent])),
+        agents: Object.fromEntries(hostsOf(topology).map((one) => [one.name, one.agent])),
         connector: trust.toAgents,
       }),
     ),
-    prober: new HttpProber({ region, trust: trust.live }),
+    prober: new HttpProber({ region: regionOfHost(topology, region), trust: trust.live }),
     links: () => beacons.view(),
     silence: beacons.silence,
     toldOfAccess: people.told,
@@ -185,7 +187,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
     log,
   };
   const recorder = createRecorder(journal, digest);
-  const address = votingRegions(topology).find((one) => one.name === region)?.agent;
+  const address = hostsOf(topology).find((one) => one.name === region)?.agent;
   // Listens first: an agent whose address is taken must fail before it starts a PostgreSQL that nobody would monitor.
   const running = (): Agent => {
     if (agent) return agent;

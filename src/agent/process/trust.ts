@@ -14,10 +14,11 @@ import {
   trustFolderOf,
 } from "../../adapters/adapters.ts";
 import { everyAgentReads, type Readers } from "../../core/model/formats.ts";
+import { hostsOf } from "../../core/model/hosts.ts";
 import type { CertificateView, RevocationListView } from "../../core/model/status.ts";
 import type { WallMs } from "../../core/model/time.ts";
 import type { Edge, Member, Topology } from "../../core/model/topology.ts";
-import { edgesTendedIn, votingRegions } from "../../core/model/voters.ts";
+import { edgesTendedIn } from "../../core/model/voters.ts";
 import { type Connector, connectorTo } from "../../host/trust/connector.ts";
 import type { TrustTexts } from "../../host/trust/credentials.ts";
 import { agentOf } from "../../host/trust/identity.ts";
@@ -90,7 +91,7 @@ export class AgentTrust implements Certificates {
     secrets: SecretsFolder,
     log: Log,
   ): Promise<AgentTrust> {
-    const own = votingRegions(topology).find(({ name }) => name === region)?.agent;
+    const own = hostsOf(topology).find(({ name }) => name === region)?.agent;
     const wish = { identity: agentOf(topology.name, region), hosts: own ? [own.host] : [] };
     const folder = trustFolderOf(secrets.folder);
     const host = await HostTrust.open(folder, wish, (text) => log("warning", text));
@@ -104,7 +105,7 @@ export class AgentTrust implements Certificates {
   /** Uses another topology from now on. */
   follow(topology: Topology): void {
     this.#topology = topology;
-    const regions = new Set<string>(votingRegions(topology).map(({ name }) => name));
+    const regions = new Set<string>(hostsOf(topology).map(({ name }) => name));
     for (const name of this.#lists.keys()) if (!regions.has(name)) this.#lists.delete(name);
     for (const name of this.#others.keys())
       if (!regions.has(name.replace(/^agent /, ""))) this.#others.delete(name);
@@ -125,7 +126,7 @@ export class AgentTrust implements Certificates {
 
   get toAgents(): Connector {
     const { name: topology } = this.#topology;
-    const agents = votingRegions(this.#topology);
+    const agents = hostsOf(this.#topology);
     const regionAt = new Map(agents.map(({ name, agent }) => [`${agent.host}:${agent.port}`, name]));
     return connectorTo(this.live, connectWithinMs, (host, port) => {
       const expected = regionAt.get(`${host}:${port}`);
@@ -211,7 +212,7 @@ export class AgentTrust implements Certificates {
   async #lookAtOthers(): Promise<void> {
     this.#othersAt = performance.now();
     if (this.live.credentials === null) return;
-    const others = votingRegions(this.#topology).filter(({ name }) => name !== this.#region);
+    const others = hostsOf(this.#topology).filter(({ name }) => name !== this.#region);
     // Lists of our own authority reach every region by themselves.
     const isOurs = readAuthority(this.#host.folder) !== null;
     if (!isOurs && this.#listsAt + askForListsEveryMs < performance.now()) {

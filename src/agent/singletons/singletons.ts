@@ -1,6 +1,8 @@
 /** Runs what follows the primary on this host: a supervisor of singletons for each member, and its role-change hooks. */
+
 import { hookRole, singletonOrder } from "../../core/machine/singletons/singletons.ts";
 import type { AgentState } from "../../core/machine/state.ts";
+import { hostOf, regionOfHost } from "../../core/model/hosts.ts";
 import type { MemberName, RegionName } from "../../core/model/id.ts";
 import type { Remark } from "../../core/model/remark.ts";
 import type { Topology } from "../../core/model/topology.ts";
@@ -35,11 +37,16 @@ export function startSingletons(
   const supervisors = new Map<MemberName, Supervisor>();
   const reporters = new Map<MemberName, readonly Pick<Supervisor, "remarks">[]>();
   for (const { name: dataStore, members, singletons = [], onRoleChange = [] } of topology.dataStores) {
-    const member = members.find((one) => one.region === region);
+    const member = members.find((one) => hostOf(one) === region);
     if (!member || !host) continue;
     // Until the store is loaded, a restarted agent has the lease but no tenure, and would stop the singletons of its own primary.
     const facts = () => (options.state().storeLoaded ? options.state().dataStores[dataStore] : undefined);
-    const common = { variables: { data_store: dataStore, region }, clock, log, signal };
+    const common = {
+      variables: { data_store: dataStore, region: regionOfHost(topology, region) },
+      clock,
+      log,
+      signal,
+    };
     const supervisor = createSupervisor({
       ...common,
       singletons,

@@ -1,6 +1,7 @@
 /** What people should know of each member, from what its agent reports. */
 
 import type { Lsn } from "../../core/model/database/lsn.ts";
+import { hostOf } from "../../core/model/hosts.ts";
 import type { MemberName } from "../../core/model/id.ts";
 import { describeSize, describeSpan } from "../../core/model/primitives/describe.ts";
 import {
@@ -10,6 +11,7 @@ import {
   manyConnections,
 } from "../../core/model/record.ts";
 import { type Remark, remarksFrom } from "../../core/model/remark.ts";
+import { targetName } from "../../core/model/survival.ts";
 import type { DataStore, Member } from "../../core/model/topology.ts";
 import { slotsText } from "./slots-text.ts";
 
@@ -64,12 +66,12 @@ function damageText({ dataStore, member: { name, region }, report, lease }: Memb
   if (lease?.phase === "committed" && lease.holder === name)
     return `${what}; it stays primary, but queries that read these pages fail: move the primary to an undamaged copy with "holdfast switchover ${dataStore.name}"`;
   const isPublished = lease?.durable.standbys.some((copy) => copy.member === name);
-  return `${what}; ${isPublished ? "commits still wait for it, because there are too few undamaged copies" : "commits do not wait for it"}, and it cannot take over: check its disk, then run "holdfast reseed ${dataStore.name} --region ${region}"`;
+  return `${what}; ${isPublished ? "commits still wait for it, because there are too few undamaged copies" : "commits do not wait for it"}, and it cannot take over: check its disk, then run "holdfast reseed ${dataStore.name} --region ${targetName(dataStore, { name, region })}"`;
 }
 
-function diskText({ member: { name, dataDir, region }, report, lease }: MemberFacts): string {
+function diskText({ member: { name, dataDir, ...at }, report, lease }: MemberFacts): string {
   const left = report?.freePercent ?? 100;
-  const place = `on the disk of ${report?.leastFree ?? dataDir}, on the host of ${region}`;
+  const place = `on the disk of ${report?.leastFree ?? dataDir}, on the host of ${hostOf(at)}`;
   const effect =
     lease?.holder === name ? "writes fail as soon as they need disk space" : "it cannot take over";
   if (report?.full) return `disk full: ${effect}; make room ${place}`;
@@ -95,9 +97,9 @@ function pendingText({ dataStore: { name }, report }: MemberFacts): string {
 }
 
 /** Without a report, the agent could not open the member: only its log knows why. */
-function becauseText({ member: { region }, report, isHeard }: MemberFacts): string {
+function becauseText({ member, report, isHeard }: MemberFacts): string {
   if (report || !isHeard) return report?.because ?? "";
-  return `the agent of ${region} runs without it, and says why in its log: on its host run "journalctl -u holdfast-agent -n 50"`;
+  return `the agent of ${hostOf(member)} runs without it, and says why in its log: on its host run "journalctl -u holdfast-agent -n 50"`;
 }
 
 /** More is kept for every standby in any case (`wal_keep_size`). */

@@ -1,5 +1,6 @@
 /** Ends the lease of a data store in the control store, by compare-and-swap like every change of a lease. */
 
+import { hostsOf } from "../../core/model/hosts.ts";
 import type { MemberName } from "../../core/model/id.ts";
 import { type AgentRecord, type LeaseRecord, recordKeys } from "../../core/model/record.ts";
 import type { DataStore, Topology } from "../../core/model/topology.ts";
@@ -23,13 +24,13 @@ export async function releaseLease(
     const decoded = found && decodeRecord(found.key, found.value);
     return decoded?.kind === "decoded" ? (decoded.record as unknown as T) : null;
   };
-  for (const region of regions) {
+  for (const host of hostsOf({ regions })) {
     const agent = decode<AgentRecord>(
-      await ports.store.get(recordKeys.agent(region.name), ports.clock.timeout(withinMs)),
+      await ports.store.get(recordKeys.agent(host.name), ports.clock.timeout(withinMs)),
     );
     // FORMAT-3
     if (agent && !agent.reads?.includes("open-records"))
-      return `the agent of ${region.name} is too old to understand it: upgrade it first`;
+      return `the agent of ${host.name} is too old to understand it: upgrade it first`;
   }
   const release = (found: StoredRecord | null): LeaseRecord | string => {
     const record = decode<LeaseRecord>(found);

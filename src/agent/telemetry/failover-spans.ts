@@ -2,11 +2,12 @@
  * A change of primary as one trace that joins the regions: the agent that led it sends the steps, and every other agent from when to when
  * it heard of no primary. All find the ids by the epoch, without asking each other. Lines of the log have the same ids.
  */
+
 import type { AgentState } from "../../core/machine/state.ts";
+import { hostOfCopy } from "../../core/model/hosts.ts";
 import type { RegionName, StoreName } from "../../core/model/id.ts";
 import type { LeaseRecord } from "../../core/model/record.ts";
 import type { InstantMs } from "../../core/model/time.ts";
-import { regionOf } from "../../core/model/topology.ts";
 import { type IncidentRecord, titleOf } from "../../core/review/incident.ts";
 import { failoverFields, failoverIds } from "../../host/telemetry/failover-trace.ts";
 import type { Span } from "../../host/telemetry/span-exporter.ts";
@@ -34,7 +35,7 @@ export function createFailoverSpans(
         leases.set(name, { record: lease.record, at: lease.seenAt });
         if (last && lease.record.epoch > last.record.epoch) {
           const { epoch, holder } = lease.record;
-          const leadsHere = regionOf(dataStore, holder) === self;
+          const leadsHere = hostOfCopy(dataStore, holder) === self;
           const part = leadsHere ? [] : [self];
           log("info", `${holder} is the primary of ${name}`, {
             ...failoverFields(topology.name, name, epoch, ...part),

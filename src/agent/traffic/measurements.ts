@@ -1,5 +1,7 @@
 /** Reads what the edges of this agent have measured, and keeps what needs a history: usual rates, lasting errors, calm data stores. */
-import type { RegionName, ServiceName, StoreName } from "../../core/model/id.ts";
+
+import { hostOf, hostsOf, regionOfHost } from "../../core/model/hosts.ts";
+import type { HostName, RegionName, ServiceName, StoreName } from "../../core/model/id.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { Service, Topology } from "../../core/model/topology.ts";
@@ -10,7 +12,7 @@ import {
   type ServiceTraffic,
   totalsOverMs,
 } from "../../core/model/traffic/traffic-failover.ts";
-import { edgesTendedIn, hasAgent } from "../../core/model/voters.ts";
+import { edgesTendedIn } from "../../core/model/voters.ts";
 import { ledInSilence } from "../../core/review/verdict.ts";
 import { settleMs } from "../../core/traffic/failover/evacuation.ts";
 import { afterRate, isSurge, type UsualRate, unknownRate } from "../../core/traffic/failover/surge.ts";
@@ -33,13 +35,13 @@ export class Measurements {
   readonly #failingSince = new Map<ServiceName, InstantMs>();
   readonly #stores = new Map<StoreName, { readonly epoch: number; readonly calmSince: InstantMs }>();
 
-  constructor(topology: Topology, region: RegionName, parts: Pick<AgentParts, "planes" | "clock">) {
-    this.#region = region;
+  constructor(topology: Topology, host: HostName, parts: Pick<AgentParts, "planes" | "clock">) {
+    this.#region = regionOfHost(topology, host);
     this.#parts = parts;
     this.#services = new Map(topology.services.map((service) => [service.name, service]));
     // Every agent tends the edges of regions without one; the first region judges them.
-    const isFirst = topology.regions.find(hasAgent)?.name === region;
-    this.#edges = edgesTendedIn(topology, region).filter((edge) => isFirst || edge.region === region);
+    const isFirst = hostsOf(topology)[0]?.name === host;
+    this.#edges = edgesTendedIn(topology, host).filter((edge) => isFirst || hostOf(edge) === host);
     this.#readAt = parts.clock.now();
   }
 

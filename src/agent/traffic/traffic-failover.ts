@@ -1,10 +1,12 @@
 /** Traffic failover in an agent: once a second it reads the measurements, applies the rules of the core, and writes drains (ADR 0054). */
 
-import type { RegionName, StoreName } from "../../core/model/id.ts";
+import { hostOf, hostsIn, regionOfHost } from "../../core/model/hosts.ts";
+import type { HostName, RegionName, StoreName } from "../../core/model/id.ts";
 import { entranceOf } from "../../core/model/journey.ts";
 import { livingOf } from "../../core/model/life.ts";
 import type { DependencyView } from "../../core/model/review/checks.ts";
 import type { JourneyView, StatusView } from "../../core/model/status.ts";
+import { hostViews } from "../../core/model/status.ts";
 import type { InstantMs } from "../../core/model/time.ts";
 import type { Service, Topology } from "../../core/model/topology.ts";
 import { drainName, isStanding } from "../../core/model/traffic/drain.ts";
@@ -47,17 +49,28 @@ export const trafficEveryMs = 1000;
 const reportedMax = 100;
 
 export function createTrafficFailover(options: Options): TrafficFailover {
-  const { topology, region: self, parts, state, signal } = options;
+  const { topology, region: host, parts, state, signal } = options;
+  const self = regionOfHost(topology, host);
   const { clock } = parts;
-  const records = createTrafficRecords(self, parts);
-  const measurements = new Measurements(topology, self, parts);
+  const records = createTrafficRecords(host, parts);
+  const measurements = new Measurements(topology, host, parts);
   const checkJourneys = createSyntheticChecks(self, parts);
   const dependencies = createDependencyChecks(self, parts);
-  const hasEntrance = entranceOf(topology, self) !== null;
+  const hasEntrance = entranceOf(topology, host) !== null;
   /** Drain -> its order, and when this process first saw it (ORDER-2). */
   const seen = new Map<string, { readonly revision: number; readonly at: InstantMs }>();
   const regionsUsing = regionsUsingStores(topology);
   let held: readonly HeldEvacuation[] = [];
+
+  /** The report of the host of a region that was heard last. */
+  const reportFrom = (region: RegionName) => {
+    const heardAt = (name: HostName) => state().agents[name]?.seenAt ?? 0;
+    const hosts = topology.edges
+      .filter((edge) => edge.region === region && (edge.http || edge.tls))
+      .map(hostOf);
+    const [latest = hostsIn(topology, region)[0]?.name] = hosts.sort((a, b) => heardAt(b) - heardAt(a));
+    return records.reportOf(latest ?? region);
+  };
 
   const automaticOrder = (service: Service, region: RegionName) => {
     const found = state().drains?.[drainName({ region, service: service.name })];
@@ -83,11 +96,11 @@ export function createTrafficFailover(options: Options): TrafficFailover {
       hasFailed: hasEntrance
         ? probed.journeys.some((one) => one.service === service.name && one.failed > 0)
         : null,
-      isEvacuated: automaticOrder(service, self)?.automatic.owner === self,
+      isEvacuated: automaticOrder(service, self)?.automatic.owner === host,
       withinMs: measurements.databaseCalmMs(service) - settleMs,
     });
     const living = others.filter(({ region }) => probed.living.includes(region));
-    const reports = new Map(living.map(({ region }) => [region, records.reportOf(region)]));
+    const reports = new Map(living.map(({ region }) => [region, reportFrom(region)]));
     const needed = dependencies.check(service, probed.dependencies, reports);
     // The link to the primary's region may be the only one that this region has left.
     const hasWayOut = living.some(
@@ -102,7 +115,7 @@ export function createTrafficFailover(options: Options): TrafficFailover {
     const results = [...regionsUsing].map(([store, regions]) => {
       const others = living.filter((name) => name !== self && regions.has(name));
       const gate = state().routing.signed?.table.stores[store]?.writer?.gate ?? null;
-      const reports = new Map(others.map((name) => [name, records.reportOf(name)]));
+      const reports = new Map(others.map((name) => [name, reportFrom(name)]));
       return [store, dependencies.checkPrimary(store, gate, unreached.has(store), reports)] as const;
     });
     return new Map(results.filter(([, result]) => result !== passing));
@@ -122,7 +135,7 @@ export function createTrafficFailover(options: Options): TrafficFailover {
       return { ...about, cause, evidence, brake: decision.brake, because: decision.because };
     // EVACUATE-2: of two agents that decide at once, one adds its move.
     if (!(await records.addMove({ ...about, at: clock.wall() }))) return null;
-    const automatic = { owner: self, cause, relapses: 0, ...conditionIn(traffic, region) };
+    const automatic = { owner: host, cause, relapses: 0, ...conditionIn(traffic, region) };
     await writeDrain(parts, known, { ...about, percent: 100, why: evidence, automatic });
     return null;
   };
@@ -130,7 +143,7 @@ export function createTrafficFailover(options: Options): TrafficFailover {
   const considerReturn = async (service: Service, facts: RegionFacts, doProbesPass: boolean) => {
     const { region } = facts;
     const order = automaticOrder(service, region);
-    if (order?.automatic.owner !== self) return;
+    if (order?.automatic.owner !== host) return;
     const { revision, automatic } = order;
     const name = drainName(order.record);
     if (seen.get(name)?.revision !== revision) seen.set(name, { revision, at: clock.now() });
@@ -175,7 +188,7 @@ export function createTrafficFailover(options: Options): TrafficFailover {
       return;
     }
     const { journeys = [], dependencies: last = [], regions } = view;
-    const sees = regions.find(({ name }) => name === self)?.sees ?? {};
+    const sees = hostViews(view).find(({ name }) => name === host)?.sees ?? {};
     const living = livingOf(regions);
     const probed = { journeys, dependencies: last, living, sees, primaries: checkPrimaries(living) };
     const found: HeldEvacuation[] = [];
@@ -193,7 +206,7 @@ export function createTrafficFailover(options: Options): TrafficFailover {
         parts.log("warning", "traffic failover skipped a round", { because: String(error) }),
       ),
     view(living) {
-      const others = living.filter((name) => name !== self).map(records.reportOf);
+      const others = living.filter((name) => name !== host).map(records.reportOf);
       return {
         clients: measurements.clients,
         succeededMsAgo: measurements.succeededMsAgo,

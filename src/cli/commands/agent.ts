@@ -8,7 +8,7 @@ import { comeFirst } from "../../host/priority.ts";
 import { complain } from "../connect.ts";
 import { exit } from "../exit.ts";
 import { describeFailure } from "../failure.ts";
-import { fromHere, hasRegionOrComplains, secretsDir, stateDir } from "../place.ts";
+import { fromHere, hasRegionOrComplains, onHost, secretsDir, stateDir } from "../place.ts";
 import { logDoubts } from "../topology/topology-file.ts";
 import { inForceOrComplain } from "../topology/topology-in-force.ts";
 
@@ -24,8 +24,7 @@ interface Options {
 }
 
 export function register(program: Command): void {
-  program
-    .command("agent")
+  onHost(program.command("agent"))
     .description(
       "run the agent of a region: it monitors all regions, votes on failovers, and controls PostgreSQL in its own",
     )

@@ -17,6 +17,7 @@ import {
 import { backupTls } from "../../agent/process/backup-tls.ts";
 import type { BackupTest, KeptBackup } from "../../core/model/database/backup.ts";
 import { severityOf } from "../../core/model/diagnostic-json.ts";
+import { hostOf } from "../../core/model/hosts.ts";
 import { describeSize, describeSpan } from "../../core/model/primitives/describe.ts";
 import type { ArchivePlace, BackupPolicy, DataStore, Topology } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
@@ -144,7 +145,7 @@ async function take(options: TakeOptions): Promise<void> {
     "HOLDFAST_BACKUP_NOT_TAKEN",
     async (signal) => {
       if (policy && options.folder === undefined && !(await keepsBackups(topology, policy)))
-        say(`the topology wants this backup on the host of ${policy.region}: it does not count here`);
+        say(`the topology wants this backup on the host of ${hostOf(policy)}: it does not count here`);
       const taken = await takeBackup(
         {
           folder,
@@ -152,7 +153,7 @@ async function take(options: TakeOptions): Promise<void> {
           store,
           region: policy?.region ?? "",
           password: readReplicatorPassword(options.secretsDir),
-          tls: await backupTls(topology.name, store, policy?.region, options.secretsDir),
+          tls: await backupTls(topology.name, store, policy ? hostOf(policy) : undefined, options.secretsDir),
           clock: systemClock,
           by: version,
           say,
@@ -292,14 +293,18 @@ async function listArchive(store: DataStore, place: ArchivePlace, options: ListO
   }
 }
 
-async function keepsBackups(topology: Topology, { region }: BackupPolicy): Promise<boolean> {
-  return (await regionsHere(topology, secretsOfHost))?.has(region) ?? true;
+async function keepsBackups(topology: Topology, policy: BackupPolicy): Promise<boolean> {
+  return (await regionsHere(topology, secretsOfHost))?.has(hostOf(policy)) ?? true;
 }
 
 /** This host cannot know them. */
-function keptElsewhere({ region }: BackupPolicy): Verdict {
-  const fits = `the host of ${region}, which keeps them`;
-  return { fit: "warning", fits, advice: `run this command on the host of ${region}, which keeps them` };
+function keptElsewhere(policy: BackupPolicy): Verdict {
+  const fits = `the host of ${hostOf(policy)}, which keeps them`;
+  return {
+    fit: "warning",
+    fits,
+    advice: `run this command on the host of ${hostOf(policy)}, which keeps them`,
+  };
 }
 
 /** Appends one line to the journal beside the backups, which outlives the backups themselves. */

@@ -1,4 +1,5 @@
 /** `holdfast edge`: run the data plane of a region. */
+
 import { join } from "node:path";
 import type { Command } from "commander";
 import {
@@ -12,13 +13,14 @@ import {
 } from "../../adapters/adapters.ts";
 import { shareWithEdge, whyNotShared } from "../../agent/prepared-edge.ts";
 import { writeEdgeConfig } from "../../agent/units.ts";
+import { hostOf } from "../../core/model/hosts.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { become } from "../../host/become.ts";
 import { parseJson } from "../../host/files/json.ts";
 import { readTextFile } from "../../host/files/text-file.ts";
 import type { TrustTexts } from "../../host/trust/credentials.ts";
 import { exit, exitWith } from "../exit.ts";
-import { hasRegionOrComplains, secretsDir, stateDir } from "../place.ts";
+import { hasRegionOrComplains, onHost, secretsDir, stateDir } from "../place.ts";
 import { edgeArguments } from "../systemd-units.ts";
 import { inForceOrComplain } from "../topology/topology-in-force.ts";
 
@@ -47,7 +49,7 @@ export function register(program: Command): void {
 }
 
 function configuring(command: Command): Command {
-  return command
+  return onHost(command)
     .requiredOption("--topology <file>", "topology file")
     .requiredOption("--region <name>", "region of this host")
     .option("--edge <name>", "name of the edge; needed if the region has several")
@@ -93,7 +95,7 @@ async function configure(options: Options, hasOwnAccount: boolean): Promise<stri
 }
 
 function ownIn(topology: Topology, { region, edge }: Options) {
-  return topology.edges.find((one) => one.region === region && (edge === undefined || one.name === edge));
+  return topology.edges.find((one) => hostOf(one) === region && (edge === undefined || one.name === edge));
 }
 
 /** Where another authority issues: its files are read again when they change. undefined: an agent brings the next certificate. */
@@ -111,10 +113,10 @@ function certificateFiles(topology: Topology, options: Options): TrustTexts | un
 
 /** What the edge shows until its agent brings it another one. */
 async function firstCertificate(topology: Topology, options: Options) {
-  const { region, secretsDir } = options;
+  const { secretsDir } = options;
   const own = ownIn(topology, options);
   if (own === undefined) return undefined;
-  const identity = { topology: topology.name, region, role: "edge", name: own.name } as const;
+  const identity = { topology: topology.name, region: own.region, role: "edge", name: own.name } as const;
   const wish = { identity, hosts: [own.admin.host] };
   return (await openCredentials(trustFolderOf(secretsDir), wish))?.texts;
 }

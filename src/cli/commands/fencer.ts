@@ -1,4 +1,5 @@
 /** `holdfast fencer`: run the process that kills a PostgreSQL member when its agent stops sending keepalives. */
+
 import { join } from "node:path";
 import type { Command } from "commander";
 import { fencerArguments, fencerEnvironment } from "../../adapters/adapters.ts";
@@ -6,7 +7,7 @@ import { membersIn, writeFencerConfig } from "../../agent/units.ts";
 import { become } from "../../host/become.ts";
 import { orComplain } from "../connect.ts";
 import { exit, exitWith } from "../exit.ts";
-import { hasRegionOrComplains, stateDir } from "../place.ts";
+import { hasRegionOrComplains, onHost, stateDir } from "../place.ts";
 import { inForceOrComplain } from "../topology/topology-in-force.ts";
 
 interface Options {
@@ -17,8 +18,7 @@ interface Options {
 }
 
 export function register(program: Command): void {
-  program
-    .command("fencer")
+  onHost(program.command("fencer"))
     .description("run the fencer of a region: it kills a PostgreSQL member when its agent stops responding")
     .requiredOption("--topology <file>", "topology file")
     .requiredOption("--region <name>", "region of this host")

@@ -1,4 +1,5 @@
 /** `holdfast reseed`: replace the damaged copy of a standby with a new copy of the primary. */
+
 import type { Command } from "commander";
 import { askAgents, withConnection } from "../connect.ts";
 import { reasonOption } from "../input/reason.ts";
@@ -11,7 +12,7 @@ export function register(program: Command): void {
       .description("replace the damaged data of a standby with a new copy of the primary")
       .argument("[data-store]", "data store; may be omitted if there is only one"),
   )
-    .requiredOption("--region <name>", "region of the damaged standby")
+    .requiredOption("--region <name>", "region, host or name of the damaged standby")
     .option("--if-epoch <n>", 'refuse if the epoch is no longer n, the one in "holdfast status"', parseEpoch)
     .addOption(reasonOption("reason, recorded with the request"))
     .option("--no-wait", "do not wait for the outcome")

@@ -1,6 +1,8 @@
 /** `holdfast routers`: list edges and HAProxys with the routing table that each uses, and write HAProxy's configuration. */
+
 import type { Command } from "commander";
 import { prepareForeignRouter } from "../../adapters/adapters.ts";
+import { hostOf } from "../../core/model/hosts.ts";
 import type { PlaneView, RoutersView } from "../../core/model/traffic/plane.ts";
 import { askAgents, type ConnectOptions, complain, withConnection } from "../connect.ts";
 import { exit, exitWith } from "../exit.ts";
@@ -131,7 +133,7 @@ function linesOf(plane: PlaneView, newest: Newest | null, withAbilities: boolean
 async function config({ topology: file, region, router: name }: ConfigOptions): Promise<void> {
   const loaded = runningOrComplain(file);
   if (!loaded) return;
-  const there = (loaded.topology.routers ?? []).filter((router) => router.region === region);
+  const there = (loaded.topology.routers ?? []).filter((router) => hostOf(router) === region);
   const chosen = there.filter((router) => name === undefined || router.name === name);
   if (chosen.length === 0) {
     const names = there.map((router) => router.name).join(", ") || "none";

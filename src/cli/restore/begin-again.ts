@@ -1,7 +1,9 @@
 /** A data store itself begins again with restored data: in place, or after the loss of every member. */
+
 import { join } from "node:path";
 import { beginWithRestored, prepareFolder, requireEmpty } from "../../adapters/adapters.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
+import { hostOf } from "../../core/model/hosts.ts";
 import type { WallMs } from "../../core/model/time.ts";
 import type { ArchivePlace, DataStore, Topology } from "../../core/model/topology.ts";
 import { complain } from "../connect.ts";
@@ -30,14 +32,15 @@ export async function planInPlace(
 /** With the places that the host of the primary reaches. Whether it has mounted a folder of another region can be seen only there. */
 async function asPrimaryHas(topology: Topology, store: DataStore, options: Options): Promise<DataStore> {
   const status = await statusOf(topology, join(options.secretsDir, "token"));
-  const leader = status?.dataStores.find(({ name }) => name === store.name)?.primary?.region;
+  const primary = status?.dataStores.find(({ name }) => name === store.name)?.primary;
+  const leader = primary ? hostOf(primary) : undefined;
   const here = regionHere(options);
   if (!store.archive || leader === undefined || here === null) return store;
   const wanted = store.archive.places.filter(({ name }) => (options.from ?? name) === name);
   const whyNot = ({ name, to }: ArchivePlace) =>
-    to.kind !== "folder" || to.region === leader || (here === leader && isMounted({ name, to }, store, here))
+    to.kind !== "folder" || hostOf(to) === leader || (here === leader && isMounted({ name, to }, store, here))
       ? ""
-      : `the place ${name} is the folder ${to.path} on the host of ${to.region}, and the primary, which restores in place, is in ${leader}: run "holdfast switchover ${store.name} --to ${to.region}" first, and then this command there; or mount the folder in ${leader}, and run it there`;
+      : `the place ${name} is the folder ${to.path} on the host of ${hostOf(to)}, and the primary, which restores in place, is in ${leader}: run "holdfast switchover ${store.name} --to ${hostOf(to)}" first, and then this command there; or mount the folder in ${leader}, and run it there`;
   const places = wanted.filter((one) => whyNot(one) === "");
   if (places.length > 0) return { ...store, archive: { ...store.archive, places } };
   throw new HoldfastError("HOLDFAST_RESTORE_IMPOSSIBLE", wanted.map(whyNot).join("; "));
@@ -73,7 +76,7 @@ export async function restoreAsFirst(
   signal: AbortSignal,
 ): Promise<void> {
   const here = await regionsHere(topology, options.secretsDir);
-  const member = store.members.find(({ region }) => here?.has(region) ?? true);
+  const member = store.members.find((one) => here?.has(hostOf(one)) ?? true);
   if (!member)
     throw new HoldfastError(
       "HOLDFAST_RESTORE_IMPOSSIBLE",

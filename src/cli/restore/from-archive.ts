@@ -1,4 +1,5 @@
 /** What all restores share: the place that has a moment, the plan in words, and its progress. */
+
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -13,6 +14,7 @@ import {
 import { describeEstimate, describeProgress, restoreMs, usualRates } from "../../core/archive/estimate.ts";
 import type { RestoreRates } from "../../core/model/archive.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
+import { hostOf } from "../../core/model/hosts.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import { describeSize } from "../../core/model/primitives/describe.ts";
 import type { WallMs } from "../../core/model/time.ts";
@@ -71,8 +73,8 @@ export const regionHere = ({ topology }: ArchiveOptions) => regionOf(dirname(fil
 export function whyNotHere(one: ArchivePlace, store: DataStore, options: ArchiveOptions): string {
   const { name, to } = one;
   const here = regionHere(options);
-  return to.kind === "folder" && here !== null && here !== to.region && !isMounted(one, store, here)
-    ? `the place ${name} is the folder ${to.path} on the host of ${to.region}, and this is ${here}: run the command there`
+  return to.kind === "folder" && here !== null && here !== hostOf(to) && !isMounted(one, store, here)
+    ? `the place ${name} is the folder ${to.path} on the host of ${hostOf(to)}, and this is ${here}: run the command there`
     : "";
 }
 

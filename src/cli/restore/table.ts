@@ -1,4 +1,5 @@
 /** `holdfast restore --table`, `--schema` and `--database`: from the copy beside a data store to its primary. */
+
 import {
   copyScope,
   copyTables,
@@ -10,6 +11,7 @@ import {
 } from "../../adapters/adapters.ts";
 import { defaultRole } from "../../core/model/database/postgres.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
+import { hostOf } from "../../core/model/hosts.ts";
 import { secondOf } from "../../core/model/secrets.ts";
 import type { DataStore, Topology } from "../../core/model/topology.ts";
 import { complain } from "../connect.ts";
@@ -91,7 +93,7 @@ async function waysThroughEdges(
 ): Promise<readonly string[]> {
   const here = await regionsHere(topology, secretsDir);
   const addresses = topology.edges
-    .toSorted((a, b) => Number(here?.has(b.region) ?? false) - Number(here?.has(a.region) ?? false))
+    .toSorted((a, b) => Number(here?.has(hostOf(b)) ?? false) - Number(here?.has(hostOf(a)) ?? false))
     .flatMap(({ tcp, admin }) => {
       const address = tcp[store.name] ?? Object.values(tcp).find(({ or }) => or?.includes(store.name));
       if (address === undefined) return [];

@@ -10,7 +10,8 @@
  *     candidate, and takes over if no other copy has the proof.
  * CLAIM-2. A copy takes over only after it has replayed its WAL: with much left, the promotion would take too long. Of two copies
  *     with the same proof, the one with less to replay goes first.
- * CLAIM-3. Of the copies with every write, those in the region of the last primary go first. Other regions wait a moment for their seals.
+ * CLAIM-3. Of the copies with every write, those in the region of the last primary go first. Other regions wait a moment, in which
+ *     such a neighbour is sealed and fetches the last commits that it has missed (PROOF-8).
  */
 
 import type { Ask } from "../model/ask.ts";
@@ -138,10 +139,10 @@ export function decideClaim(facts: ClaimFacts): ClaimDecision {
   const from = maxMs === undefined ? facts.overSince + (isAccepted ? facts.patienceMs : 0) : facts.rpoFrom;
   if (now < from) return hold("waiting for other copies that may have lost less", from);
 
-  const neighbour = named === member ? undefined : unsealedNeighbour(facts, trusted);
-  const sealedBy = facts.overSince + facts.patienceMs;
-  if (neighbour && now < sealedBy)
-    return hold(`${neighbour} in the region of the last primary has the first turn`, sealedBy);
+  const neighbour = named === member ? undefined : awaitedNeighbour(facts, trusted);
+  const neighbourUntil = facts.overSince + 2 * facts.patienceMs;
+  if (neighbour && now < neighbourUntil)
+    return hold(`${neighbour} in the region of the last primary has the first turn`, neighbourUntil);
 
   const better = rank(facts, copies, trusted).indexOf(member);
   const turnAt = from + better * facts.patienceMs;
@@ -164,14 +165,15 @@ function isRemote({ dataStore, lease }: ClaimFacts, member: MemberName): boolean
 }
 
 /** CLAIM-3. */
-function unsealedNeighbour(facts: ClaimFacts, trusted: readonly SealedCopy[]): MemberName | undefined {
+function awaitedNeighbour(facts: ClaimFacts, trusted: readonly SealedCopy[]): MemberName | undefined {
   if (!isRemote(facts, facts.member)) return undefined;
   return publishedCopies(facts.lease.durable).find(
     ({ member }) =>
       !isRemote(facts, member) &&
       couldLead(facts, member) &&
       !facts.overdue.has(hostOfCopy(facts.dataStore, member) ?? "") &&
-      !trusted.some((copy) => copy.member === member),
+      !isAvoided(facts, member, facts.reports.get(member)) &&
+      (facts.lease.durable.acknowledgements > 0 || !trusted.some((copy) => copy.member === member)),
   )?.member;
 }
 

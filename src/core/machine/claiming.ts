@@ -1,17 +1,18 @@
 /** Acts when a lease is over: seals the member against it, and claims the next epoch if this member should take over. */
 
 import { decideClaim } from "../decide/claim.ts";
-import { hasLastPosition, prove, trustedCopies } from "../decide/proof.ts";
+import { hasLastPosition, prove, type SealedCopy, trustedCopies } from "../decide/proof.ts";
 import { basisOf, inForce, type SeenLease } from "../lease/lease.ts";
-import { hostOf } from "../model/hosts.ts";
+import { hostOfCopy } from "../model/hosts.ts";
 import type { HostName, Revision } from "../model/id.ts";
 import type { MemberInspection } from "../model/inspection.ts";
 import { copiesNeeded } from "../model/promotion.ts";
 import type { LeaseRecord } from "../model/record.ts";
-import { whyNotPermitted } from "../model/topology.ts";
+import { regionOf, whyNotPermitted } from "../model/topology.ts";
 import { votersOf, votersOn } from "../model/voters.ts";
 import { drainedRegions } from "./drains.ts";
 import { endHung } from "./follow-primary.ts";
+import { caughtUpBytes } from "./followers.ts";
 import { disarm } from "./guards.ts";
 import { writeLease } from "./lease-write.ts";
 import { reportsOf } from "./reports.ts";
@@ -74,21 +75,41 @@ function isNeeded(turn: Transition, draft: DataStoreDraft, { durable, primary }:
 function takeWal(turn: Transition, draft: DataStoreDraft, { record }: SeenLease, basis: Revision): boolean {
   const { dataStore, member, local } = draft;
   const { walCopy } = dataStore;
-  if (!member || !walCopy || local.sight?.sealedBasis !== basis || local.taken?.basis === basis) return false;
+  if (!member || local.sight?.sealedBasis !== basis || local.taken?.basis === basis) return false;
   if (whyNotPermitted(dataStore, turn.state.topology.regions, member) !== "") return false;
   const copies = trustedCopies(record, basis, reportsOf(turn, draft));
-  const source = copies.find((copy) => copy.member === walCopy.name);
+  const source =
+    furtherStandby(draft, record, copies) ?? copies.find((copy) => copy.member === walCopy?.name);
   if (!source || prove(record, copies, member).kind === "proven") return false;
   if (turn.at < local.retryAt) {
     wakeBy(draft, local.retryAt);
     return false;
   }
-  const region = hostOf(walCopy);
-  const op = { kind: "take-wal", basis, from: walCopy.name, region, position: source.position } as const;
+  const region = hostOfCopy(dataStore, source.member) ?? "";
+  const op = { kind: "take-wal", basis, from: source.member, region, position: source.position } as const;
   if (local.failures === 0)
-    note(turn, "info", dataStore.name, `${member} takes over the end of the WAL from ${walCopy.name}`);
+    note(turn, "info", dataStore.name, `${member} takes over the end of the WAL from ${source.member}`);
   runOp(turn, draft, op, turn.state.timing.takeWalWithinMs);
   return true;
+}
+
+/** CLAIM-3: the standby in another region from which a neighbour of the last primary gets the few commits that it has missed. One attempt. */
+function furtherStandby(
+  { dataStore, member, local }: DataStoreDraft,
+  record: LeaseRecord,
+  copies: readonly SealedCopy[],
+): SealedCopy | undefined {
+  const home = regionOf(dataStore, record.primary?.member ?? "");
+  const own = copies.find((copy) => copy.member === member);
+  if (!own || local.failures > 0 || regionOf(dataStore, own.member) !== home || record.durable.final)
+    return undefined;
+  return copies.find(
+    (copy) =>
+      regionOf(dataStore, copy.member) !== home &&
+      copy.position <= own.position + caughtUpBytes &&
+      record.durable.standbys.some((standby) => standby.member === copy.member) &&
+      prove(record, copies, copy.member).kind === "proven",
+  );
 }
 
 export function claimIfRight(turn: Transition, draft: DataStoreDraft, lease: SeenLease): void {

@@ -122,10 +122,16 @@ export type MemberOp =
       readonly restores?: true;
     }
   /** `reseed`: the request of a person to replace the copy, even if it is intact. */
-  | { readonly kind: "rejoin"; readonly upstream: Upstream; readonly reseed?: string }
+  | {
+      readonly kind: "rejoin";
+      readonly upstream: Upstream;
+      readonly reseed?: string;
+      /** A standby in the same region, from which a new copy is taken first. */
+      readonly neighbour?: Upstream;
+    }
   | { readonly kind: "start-sealed"; readonly basis: Revision }
   | { readonly kind: "seal"; readonly basis: Revision }
-  /** PROOF-8: adds to a sealed copy the WAL that the copy `from` has more, up to `position`. It may end before, to be repeated. */
+  /** PROOF-8: adds to a sealed copy the WAL that the sealed copy `from` has more, up to `position`. It may end before, to be repeated. */
   | {
       readonly kind: "take-wal";
       readonly basis: Revision;

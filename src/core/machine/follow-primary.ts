@@ -6,16 +6,18 @@ import type { Lsn } from "../model/database/lsn.ts";
 import { hostOf } from "../model/hosts.ts";
 import type { MemberName } from "../model/id.ts";
 import type { MemberInspection } from "../model/inspection.ts";
+import { hasMuchToReplay } from "../model/promotion.ts";
 import type { LeaseRecord } from "../model/record.ts";
 import { hasNeighbours } from "../model/survival.ts";
 import type { SpanMs } from "../model/time.ts";
+import { regionOf } from "../model/topology.ts";
 import type { Upstream } from "./command.ts";
 import { disarm } from "./guards.ts";
 import { reportOf, reportsOf } from "./reports.ts";
 import { takeUpReseed } from "./reseed.ts";
 import { takeUpRestart } from "./restart.ts";
 import { reportsHeard } from "./restart-reports.ts";
-import { type DataStoreDraft, note, patchLocal, runOp, type Transition, wakeBy } from "./turn.ts";
+import { type DataStoreDraft, isAlive, note, patchLocal, runOp, type Transition, wakeBy } from "./turn.ts";
 
 export function followPrimary(turn: Transition, draft: DataStoreDraft, lease: SeenLease): void {
   const { local, member } = draft;
@@ -156,8 +158,35 @@ function rejoin(turn: Transition, draft: DataStoreDraft, upstream: Upstream, res
     draft.dataStore.name,
     `${draft.member} becomes a standby of ${upstream.member} (epoch ${upstream.epoch})${reseed === undefined ? "" : ", with a new copy"}`,
   );
-  const op = { kind: "rejoin", upstream, ...(reseed !== undefined && { reseed }) } as const;
+  const neighbour = neighbourOf(turn, draft, upstream);
+  const op = {
+    kind: "rejoin",
+    upstream,
+    ...(neighbour && { neighbour }),
+    ...(reseed !== undefined && { reseed }),
+  } as const;
   runOp(turn, draft, op, turn.state.timing.seedWithinMs);
+}
+
+/** A healthy standby that saves a new copy the way between regions. */
+function neighbourOf(
+  turn: Transition,
+  { dataStore, member }: DataStoreDraft,
+  upstream: Upstream,
+): Upstream | undefined {
+  const home = regionOf(dataStore, member ?? "");
+  if (home === regionOf(dataStore, upstream.member)) return undefined;
+  const found = dataStore.members.find((one) => {
+    if (one.name === member || one.region !== home || !isAlive(turn, hostOf(one))) return false;
+    const report = reportOf(turn, hostOf(one), one.name);
+    return (
+      report?.streaming &&
+      report.epoch === upstream.epoch &&
+      !report.damaged &&
+      !hasMuchToReplay(report.replay?.behindBytes)
+    );
+  });
+  return found && { member: found.name, address: found.address, epoch: upstream.epoch };
 }
 
 /** Following the claimer now would break FOLLOWER-2, but the member can prepare for it. */

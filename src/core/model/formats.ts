@@ -41,6 +41,7 @@ const ofTables: ReadonlySet<string> = new Set<FormatName>([
   "versions",
   "faults",
   "instances",
+  "hosts",
   "singletons",
 ]);
 

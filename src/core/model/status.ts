@@ -386,8 +386,9 @@ export function answeringElsewhere(
 export interface RequestBody {
   readonly kind: RequestRecord["kind"];
   readonly dataStore: StoreName | null;
-  /** A region; or a host or a member, which the agent turns into `toMember`. */
   readonly toRegion: RegionName | null;
+  /** One of several members in that region. Absent: any. */
+  readonly toMember?: MemberName | undefined;
   readonly ifEpoch: Epoch;
   readonly by: string;
   readonly why: string;

@@ -262,13 +262,13 @@ export interface ArchiveBucket {
   readonly credentialsFile?: string;
 }
 
-/** Whether `place` is a folder of another region, and what `region` has at that path is a place of its own. */
-export function hasNamesakeIn(region: RegionName, { to }: ArchivePlace, { archive }: DataStore): boolean {
+/** Whether `place` is a folder of another host, and what `host` has at that path is a place of its own. */
+export function hasNamesakeIn(host: HostName, { to }: ArchivePlace, { archive }: DataStore): boolean {
   return (
     to.kind === "folder" &&
-    to.region !== region &&
+    (to.hostName ?? to.region) !== host &&
     (archive?.places ?? []).some(
-      ({ to: own }) => own.kind === "folder" && own.region === region && own.path === to.path,
+      ({ to: own }) => own.kind === "folder" && (own.hostName ?? own.region) === host && own.path === to.path,
     )
   );
 }

@@ -10,7 +10,7 @@ import type { RegionName, StoreName } from "../model/id.ts";
 import { lostByChange } from "../model/planned-change.ts";
 import { describeSpan } from "../model/primitives/describe.ts";
 import type { CrashFault, FaultBody, RequestFault } from "../model/review/fault.ts";
-import { answeringElsewhere, copiesOf, type StatusView } from "../model/status.ts";
+import { answeringElsewhere, copiesOf, hostViews, type StatusView } from "../model/status.ts";
 import type { SpanMs } from "../model/time.ts";
 import type { Objectives, Topology } from "../model/topology.ts";
 import { rulesOf } from "../model/traffic/traffic-failover.ts";
@@ -97,7 +97,7 @@ function refuseRequests(fault: RequestFault, region: RegionName, facts: DrillFac
 export function missingRedundancy({ fault, region }: Target, { topology, view }: DrillFacts): string | null {
   if (view.isStoreLost || view.silentStoreMembers?.length)
     return "the control store, or one of its members, does not respond";
-  const silent = view.regions.find(({ hasAgent, agentAlive }) => hasAgent !== false && !agentAlive);
+  const silent = hostViews(view).find(({ agentAlive }) => !agentAlive);
   if (silent) return `the agent of ${silent.name} does not respond`;
   const affected = affectedServices(fault, topology);
   const stores = fault.kind === "primary-crash" ? [fault.dataStore] : (affected[0]?.dataStores ?? []);

@@ -5,6 +5,8 @@
  * - DRILL-5. Every drill stops: when Holdfast has reacted, at its time limit (ORDER-2), or at the limit of DRILL-3.
  * - DRILL-6. A fault of requests stops as soon as redundancy is lost, or a brake holds the evacuation.
  */
+
+import { hostOf } from "../model/hosts.ts";
 import { describeSpan } from "../model/primitives/describe.ts";
 import type { DrillBody } from "../model/review/drill.ts";
 import {
@@ -68,7 +70,7 @@ export function nextDrillStep(facts: CourseFacts): DrillStep {
       : duringRequestFault(order.fault, facts);
   if (injectWithinMs <= elapsedMs)
     return stop("not-injected", "unproven", `the agent of ${order.region} did not inject the fault`);
-  if (view.region !== order.region) return { kind: "continue" };
+  if (hostOf(view) !== hostOf(order)) return { kind: "continue" };
   // DRILL-4
   if (facts.boot !== order.boot)
     return stop("not-injected", "unproven", `the agent of ${order.region} has restarted`);
@@ -111,7 +113,7 @@ function duringRequestFault(fault: RequestFault, facts: CourseFacts): DrillStep 
     return { kind: "stop", result: { ...stopped("evacuated", outcome, because), recoveredMs } };
   }
   if (drain) return stop("operator", "unproven", `${drain.by} drained ${region}`);
-  if (view.region === region && !isInjector)
+  if (hostOf(view) === hostOf(order) && !isInjector)
     return stop("interrupted", "unproven", `the agent of ${region} has restarted, or has a new topology`);
   // DRILL-6
   const lack = missingRedundancy(order, facts);

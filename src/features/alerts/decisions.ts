@@ -13,9 +13,10 @@ import { alertJson } from "../../core/model/diagnostic-json.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import type { AlarmRecord, Alert } from "../../core/model/notice.ts";
 import type { StatusView } from "../../core/model/status.ts";
+import { hostViews } from "../../core/model/status.ts";
 import type { InstantMs, SpanMs, WallMs } from "../../core/model/time.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import { majorityOf, votersOf } from "../../core/model/voters.ts";
+import { electorateOf, isVoteQuorum, votersOf } from "../../core/model/voters.ts";
 import type { AlarmFacts } from "../../core/review/alarm-text.ts";
 
 const postEveryMs = 30_000;
@@ -48,10 +49,10 @@ interface SenderFacts extends Contact {
 
 export function isSender(self: RegionName, facts: SenderFacts): boolean {
   const { topology, view, lostAt, now } = facts;
-  const plan = topology.regions.map(({ name }) => name);
+  const plan = votersOf(topology);
   if (lostAt === null) {
     const isAlive = (name: RegionName) =>
-      view.regions.some((one) => one.name === name && one.agentAlive && !one.isGone);
+      hostViews(view).some((one) => one.name === name && one.agentAlive && !one.isGone);
     const alive = plan.filter((name) => name === self || isAlive(name));
     const told = Object.values(facts.alarm?.told ?? {});
     // SPEAKER-3.
@@ -62,8 +63,7 @@ export function isSender(self: RegionName, facts: SenderFacts): boolean {
   const heard = new Set([self]);
   for (const { from, to, lostPercent } of view.links ?? [])
     if (to === self && lostPercent < 50 && facts.silenceMs(from) < unheardMs) heard.add(from);
-  const voters = votersOf(topology);
-  const isMajority = voters.filter((name) => heard.has(name)).length >= majorityOf(voters);
+  const isMajority = isVoteQuorum(electorateOf(topology), (name) => heard.has(name));
   return isMajority ? plan.find((name) => heard.has(name)) === self : cutOffForMs <= now - lostAt;
 }
 

@@ -4,10 +4,13 @@
  *
  * A link names the alarm and the receiver, and is sealed with the token that all agents share. It can do nothing else.
  */
+
 import { createHmac, timingSafeEqual } from "node:crypto";
+import { hostOf } from "../../core/model/hosts.ts";
 import type { NotifierName } from "../../core/model/id.ts";
 import type { AlarmLink } from "../../core/model/notice.ts";
 import type { StatusView } from "../../core/model/status.ts";
+import { hostViews } from "../../core/model/status.ts";
 
 export interface Linked {
   readonly alarm: string;
@@ -32,10 +35,10 @@ export function createAlarmLinks(topology: string, tokens: () => readonly string
       .digest("hex")
       .slice(0, sealDigits);
   return {
-    of(linked, { regions, region: self }) {
+    of(linked, view) {
       const seal = sealOf(linked, tokens()[0] ?? "");
-      return regions.flatMap(({ name, agent, agentAlive, isGone }) =>
-        agent !== undefined && (name === self || (agentAlive && !isGone))
+      return hostViews(view).flatMap(({ name, agent, agentAlive, isGone }) =>
+        agent !== undefined && (name === hostOf(view) || (agentAlive && !isGone))
           ? [{ region: name, url: `${agent}${start}${linked.alarm}/${linked.notifier}/${seal}` }]
           : [],
       );
@@ -53,7 +56,7 @@ export function createAlarmLinks(topology: string, tokens: () => readonly string
   };
 }
 
-export function consoleLink({ regions, region }: StatusView): string {
-  const agent = regions.find(({ name }) => name === region)?.agent;
+export function consoleLink(view: StatusView): string {
+  const agent = hostViews(view).find(({ name }) => name === hostOf(view))?.agent;
   return agent === undefined ? "" : `${agent}/console/#/now`;
 }

@@ -2,9 +2,11 @@
  * Keeps the archives of the data stores. Agents take turns, by one record for each destination in the control store. No failover depends
  * on it or waits for it.
  */
+
 import type { AgentState } from "../../core/machine/state.ts";
 import type { ArchiveRecord, ArchiveView } from "../../core/model/archive.ts";
 import { everyAgentReads } from "../../core/model/formats.ts";
+import { hostOf } from "../../core/model/hosts.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { SpanMs } from "../../core/model/time.ts";
@@ -56,7 +58,7 @@ export function startArchiving(runtime: Runtime, { region, parts, state, wasHear
 
   const recordOf = (store: string, place: ArchivePlace) =>
     seen.get(recordKeys.archive(store, place.name))?.record;
-  const ownMember = (dataStore: DataStore) => dataStore.members.find((member) => member.region === region);
+  const ownMember = (dataStore: DataStore) => dataStore.members.find((member) => hostOf(member) === region);
 
   const startPlace = (dataStore: DataStore, place: ArchivePlace, objects: Objects) => {
     const own = ownMember(dataStore);
@@ -94,7 +96,7 @@ export function startArchiving(runtime: Runtime, { region, parts, state, wasHear
 
   for (const dataStore of dataStores)
     for (const place of dataStore.archive?.places ?? [])
-      if (openPlace && (place.to.kind === "s3" || place.to.region === region))
+      if (openPlace && (place.to.kind === "s3" || hostOf(place.to) === region))
         startPlace(dataStore, place, openPlace(place, dataStore.name, dataStore.archive?.keyFile));
 
   /** ARCHIVESLOT-1. What no place needs any more, or ever did, is let go once. */

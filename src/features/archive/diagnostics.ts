@@ -1,5 +1,7 @@
 /** What the status says of an archive destination. */
+
 import type { ArchiveRecord, ArchiveView } from "../../core/model/archive.ts";
+import { hostOf } from "../../core/model/hosts.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import { describeSize, describeSpan } from "../../core/model/primitives/describe.ts";
 import type { SpanMs, WallMs } from "../../core/model/time.ts";
@@ -25,7 +27,7 @@ export function viewArchive(
   const completeAt = record?.completeAt ?? null;
   const behindMs = completeAt === null ? null : Math.max(0, facts.now - completeAt);
   const standsMs = behindMs ?? facts.uptimeMs;
-  const isReached = to.kind !== "folder" || facts.isHeard(to.region);
+  const isReached = to.kind !== "folder" || facts.isHeard(hostOf(to));
   const because = !facts.isSupported
     ? "it begins when the agents of all regions have a version that knows archives"
     : record?.problem || (standsMs < stillMs && isReached ? "" : whyUnwritten(to));
@@ -62,7 +64,7 @@ const stillMs: SpanMs = 30_000;
 
 function whyUnwritten(to: ArchivePlace["to"]): string {
   return to.kind === "folder"
-    ? `it is written only while the agent of ${to.region} runs, and its member is primary or streaming`
+    ? `it is written only while the agent of ${hostOf(to)} runs, and its member is primary or streaming`
     : "it is written only while an agent runs whose member is primary or streaming";
 }
 

@@ -10,7 +10,7 @@ import type { Run } from "../../core/model/run.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import { majorityOf, votersOf } from "../../core/model/voters.ts";
+import { majorityOf, votingRegions } from "../../core/model/voters.ts";
 import { type IncidentRecord, measured } from "../../core/review/incident.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { type Expand, expandMaintenance, expandPlan, planNames } from "./decisions/expand.ts";
@@ -48,7 +48,7 @@ const writtenEveryMs = 3_600_000;
 export function startCatalog({ clock, every }: Runtime, options: PlansOptions): Plans {
   const { topology, region, keep, whyNoDrain } = options;
   const names = planNames(topology);
-  const voters = votersOf(topology);
+  const voters = votingRegions(topology).map(({ name }) => name);
   const places = topology.regions.map(({ name }) => placeOf(topology, name));
   let past: Readonly<Record<string, PastTime>> = {};
   let pastReadAt = Number.NEGATIVE_INFINITY;

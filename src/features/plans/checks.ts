@@ -1,5 +1,6 @@
 /** Tries what the steps of all plans need of this host, and changes nothing: commands, files, and whether others answer. */
 
+import { regionOfHost } from "../../core/model/hosts.ts";
 import type { PlanCheck } from "../../core/model/plan.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { readToken } from "../../host/token.ts";
@@ -22,7 +23,8 @@ interface Options {
 const answerWithinMs = 2000;
 
 export async function checkPlans(options: Options): Promise<readonly PlanCheck[]> {
-  const { topology, region, prober, commands, plans, measurements } = options;
+  const { topology, region: host, prober, commands, plans, measurements } = options;
+  const region = regionOfHost(topology, host);
   const facts = plans.facts();
   const all = planNames(topology).flatMap((name) => {
     const plan = plans.expand(name);
@@ -63,8 +65,7 @@ export async function checkPlans(options: Options): Promise<readonly PlanCheck[]
       // Whether it is true now says nothing; whether it can be asked does.
       const condition = act.kind === "wait" ? act.for : step.until;
       if (condition?.kind === "prometheus" || condition?.kind === "rows") {
-        if (!isMeasuredIn(region, condition, topology, facts.view))
-          return { ...told, by: "all", because: "" };
+        if (!isMeasuredIn(host, condition, topology, facts.view)) return { ...told, by: "all", because: "" };
         const because = await once(JSON.stringify(condition), () => measurements.whyNoAnswer(condition));
         return { ...told, by: "all", because };
       }

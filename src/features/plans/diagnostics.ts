@@ -4,13 +4,14 @@
  */
 
 import { z } from "zod";
+import { regionOfHost } from "../../core/model/hosts.ts";
 import { isAlive } from "../../core/model/needed.ts";
 import type { PlanCheck, PlanChecksView, PlanTrouble } from "../../core/model/plan.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import { votersOf } from "../../core/model/voters.ts";
+import { votingRegions } from "../../core/model/voters.ts";
 import { readAs } from "../../host/files/read-as.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { updateRecord } from "../../runtime/writes.ts";
@@ -52,9 +53,11 @@ export function startDailyChecks(
     const steps = (await check()).filter(({ plan, by, because }) => {
       // What Holdfast computes is always as good as it can be.
       const isOwn = !["leave", "return"].includes(nameOf(plan));
-      return isOwn && (by === "any" || (because !== "" && (by === "all" || by === region)));
+      return (
+        isOwn && (by === "any" || (because !== "" && (by === "all" || by === regionOfHost(topology, region))))
+      );
     });
-    const next = { schema: 1, digest, region, steps };
+    const next = { schema: 1, digest, region: regionOfHost(topology, region), steps };
     const { kind } = await updateRecord(runtime, recordKeys.planChecks(region), (before) =>
       before?.value === JSON.stringify(next) ? "" : next,
     );
@@ -64,7 +67,9 @@ export function startDailyChecks(
   const collect = async (): Promise<readonly PlanTrouble[]> => {
     const { records } = await store.list(recordKeys.planChecks(""), clock.timeout(5000));
     const status = view();
-    const alive = votersOf(topology).filter((name) => isAlive(status, name));
+    const alive = votingRegions(topology)
+      .map(({ name }) => name)
+      .filter((name) => isAlive(status, name));
     const heard = records
       .flatMap(({ value }) => readAs<PlanChecksView & { readonly digest: string }>(record, value) ?? [])
       .filter((one) => one.digest === digest && alive.includes(one.region));

@@ -3,6 +3,7 @@
 import { once } from "node:events";
 import type { AgentState } from "../../core/machine/state.ts";
 import { withoutLogin } from "../../core/model/address.ts";
+import { regionOfHost } from "../../core/model/hosts.ts";
 import type { PlanStep, StepAct } from "../../core/model/plan.ts";
 import type { Run } from "../../core/model/run.ts";
 import type { DrainBody, LevelBody, RequestBody, StatusView } from "../../core/model/status.ts";
@@ -53,8 +54,9 @@ const noteWithinMs = 1000;
 const followEveryMs = 200;
 
 /** Why this agent cannot do it; empty: it can. */
-export function whyNotHere({ region, commands }: EffectParts, run: Run, act: StepAct): string {
+export function whyNotHere({ region: host, state, commands }: EffectParts, run: Run, act: StepAct): string {
   if (act.kind !== "command") return "";
+  const region = regionOfHost(state().topology, host);
   if (act.region !== null && act.region !== region)
     return `the agent of ${act.region} does not take up ${act.run}`;
   if (act.region === null && (act.about ?? run.region) === region)

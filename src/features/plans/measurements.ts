@@ -1,11 +1,12 @@
 /** Measures what the status does not tell: journeys, a Prometheus, rows, and whether customers are really served. */
 
 import { withoutLogin } from "../../core/model/address.ts";
+import { hostOf, listsHosts, regionOfHost } from "../../core/model/hosts.ts";
 import { entranceOf, isHarmless, nearestEntrance } from "../../core/model/journey.ts";
-import { isAlive } from "../../core/model/needed.ts";
 import type { Condition } from "../../core/model/plan.ts";
 import type { RequestCounts } from "../../core/model/review/review.ts";
 import type { StatusView } from "../../core/model/status.ts";
+import { hostViews } from "../../core/model/status.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { Service, Topology } from "../../core/model/topology.ts";
 import type { PlaneView, RoutersView } from "../../core/model/traffic/plane.ts";
@@ -234,7 +235,11 @@ export function isMeasuredIn(
 ): boolean {
   switch (condition.kind) {
     case "sound":
-      return condition.region === region;
+      return (
+        condition.region === regionOfHost(topology, region) &&
+        (!listsHosts(topology) ||
+          topology.edges.some((edge) => hostOf(edge) === region && (edge.http || edge.tls)))
+      );
     case "rows":
       // A standby may be behind, or be a former primary.
       return leadersOf(view, condition.dataStore).includes(region);
@@ -242,7 +247,9 @@ export function isMeasuredIn(
       // Where no customer enters, no request fails.
       const entered = votersOf(topology).filter(
         (name) =>
-          entranceOf(topology, name) !== null && isAlive(view, name) && !isDrained({ region: name }, view),
+          entranceOf(topology, name) !== null &&
+          hostViews(view).some((host) => host.name === name && host.agentAlive) &&
+          !isDrained({ region: regionOfHost(topology, name) }, view),
       );
       return entered.length === 0 || entered.includes(region);
     }

@@ -1,6 +1,8 @@
 /** Runs the restore in place of each archived data store, by the rules of `features/restore/decisions.ts`. */
+
 import type { AgentState } from "../../core/machine/state.ts";
 import type { ArchiveView } from "../../core/model/archive.ts";
+import { hostOf } from "../../core/model/hosts.ts";
 import type { RequestRecord } from "../../core/model/record.ts";
 import type { RunArchiveTask } from "../../ports/archive-tasks.ts";
 import { startController } from "../../runtime/controller.ts";
@@ -45,7 +47,7 @@ export function startRestoring(
           return report(readyIn(member ?? ""));
         } catch (error) {
           if (signal.aborted) return;
-          const home = place.to.kind === "folder" ? place.to.region : region;
+          const home = place.to.kind === "folder" ? hostOf(place.to) : region;
           const where = home === region ? "" : `, which is in ${home}, as ${region} sees it`;
           failures.push(`${to === null ? "" : `${place.name}${where}: `}${(error as Error).message}`);
         }

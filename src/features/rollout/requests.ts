@@ -1,6 +1,8 @@
 /** What people want of a rollout: the record that begins it, and the one that confirms it or takes it back. */
+
 import type { AgentState } from "../../core/machine/state.ts";
 import { everyAgentReads, type Readers } from "../../core/model/formats.ts";
+import { hostsOf, listsHosts } from "../../core/model/hosts.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import type { RolloutRecord, TopologyBody } from "../../core/model/rollout.ts";
 import type { Problem } from "../../core/model/status.ts";
@@ -63,6 +65,11 @@ export function beginRollout(
       "HOLDFAST_REQUEST_CONFLICT",
       'singletons, onRoleChange and tcpRoutes need version 0.4.0 of every agent, edge and fencer: "holdfast status" shows which to upgrade',
     );
+  if (listsHosts(next) && !listsHosts(topology) && !everyAgentReads(withoutAwaited(state), "hosts"))
+    return problem(
+      "HOLDFAST_REQUEST_CONFLICT",
+      'hosts need version 0.4.0 of every agent and edge: "holdfast status" shows which to upgrade',
+    );
   const agents = agentsOf(state, clock.now());
   const silentMs = 2 * Math.max(topology.profile.leaseMs, next.profile.leaseMs);
   const alive = votersOf(topology).filter((name) => (agents[name]?.silentForMs ?? silentMs) < silentMs);
@@ -124,7 +131,7 @@ export function answerRollout(
  * and a mistake in it could never be corrected if everybody waited for them.
  */
 function withoutAwaited({ topology, agents, storeLoaded }: AgentState): Readers {
-  const regions = topology.regions.filter(({ name }) => !storeLoaded || agents[name] !== undefined);
+  const regions = hostsOf(topology).filter(({ name }) => !storeLoaded || agents[name] !== undefined);
   return { topology: { regions }, agents };
 }
 

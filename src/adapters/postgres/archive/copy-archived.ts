@@ -2,7 +2,9 @@
  * A copy for a new standby out of the archive: its last base backup, and all WAL since. The standby replays that, and gets from its primary
  * what is newer.
  */
+
 import { join } from "node:path";
+import { hostOf } from "../../../core/model/hosts.ts";
 import type { ArchivePlace } from "../../../core/model/topology.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import type { ArchivedCopy, CopyTarget } from "../changes/seed.ts";
@@ -26,7 +28,7 @@ export function placesNear(
   open: (place: ArchivePlace) => Objects,
 ): readonly NearPlace[] {
   return places
-    .filter(({ to }) => to.kind === "s3" || to.region === region)
+    .filter(({ to }) => to.kind === "s3" || hostOf(to) === region)
     .map((place) => ({ objects: open(place), isHere: place.to.kind === "folder" }));
 }
 

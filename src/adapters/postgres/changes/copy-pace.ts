@@ -2,6 +2,7 @@
  * Pauses between attempts to copy a whole data store. Without them, copies that always fail at the end would keep disks and
  * links busy for ever.
  */
+
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import type { Upstream } from "../../../ports/database.ts";
 import { DatabaseError } from "../database-error.ts";
@@ -15,6 +16,8 @@ const pauseFirstMs: SpanMs = 5000;
 const pauseMaxMs: SpanMs = 600_000;
 
 export class CopyPace {
+  /** Whether a neighbour was the source since this member last got a working copy. */
+  hasTriedNeighbour = false;
   readonly #now: () => InstantMs;
   #from = "";
   #failures = 0;

@@ -1,4 +1,5 @@
 /** Makes a member a standby of its upstream, whatever state it is in. */
+
 import { join } from "node:path";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
 import type { Epoch } from "../../../core/model/id.ts";
@@ -46,6 +47,8 @@ export interface SeedingArchive {
 
 export interface RejoinRequest {
   readonly upstream: Upstream;
+  /** A nearer standby of the upstream. A new copy is taken from the upstream only if this one fails. */
+  readonly neighbour?: Upstream | undefined;
   /** Copies the upstream even if the existing data could be used. */
   readonly replace: boolean;
   readonly maxBytesPerSecond: number;
@@ -251,21 +254,43 @@ async function seed(
     // A person who requests a new copy has removed the cause of earlier failures.
     if (request.replace) deps.pace.reset();
     const { archive, pace } = deps;
+    const isCopied = await copyNeighbour(deps, { ...request, systemId }, signal);
     // Damaged pages may be in the archive too.
-    const isUsed = !request.replace && !archive.isOutdated;
+    const isUsed = !isCopied && !request.replace && !archive.isOutdated;
     const archived = isUsed ? await archive.find(source, pace.hasFailed, signal) : null;
     if (archived) {
       archive.isOutdated = true;
       await seedMember(server, file, { ...request, systemId, archived }, signal);
-    } else await pace.run(upstream, signal, () => seedMember(server, file, { ...request, systemId }, signal));
+    } else if (!isCopied)
+      await pace.run(upstream, signal, () => seedMember(server, file, { ...request, systemId }, signal));
     const connection = await openUpstream(server, upstream, signal);
     const goal = await connection.identify().finally(() => connection.close());
     await startFollowing(server, file, upstream, goal, signal);
     archive.isOutdated = false;
+    pace.hasTriedNeighbour = false;
   } finally {
     keeper.close();
   }
   return { how: "seeded", divergence };
+}
+
+/** One attempt: if the copy fails, or cannot follow the upstream afterwards, the next one has another source. */
+async function copyNeighbour(
+  { server, file, pace }: RejoinDeps,
+  request: RejoinRequest & { readonly systemId: string },
+  signal: AbortSignal,
+): Promise<boolean> {
+  const { neighbour } = request;
+  if (!neighbour || pace.hasTriedNeighbour) return false;
+  pace.hasTriedNeighbour = true;
+  try {
+    await seedMember(server, file, { ...request, upstream: neighbour }, signal);
+    return true;
+  } catch (error) {
+    signal.throwIfAborted();
+    request.onProgress(`cannot copy from ${neighbour.member}: ${(error as Error).message}`);
+    return false;
+  }
 }
 
 async function divergedFolder(deps: RejoinDeps, epoch: Epoch): Promise<string> {

@@ -1,16 +1,17 @@
 /**
- * Gives a sealed standby the end of the WAL that it lacks, from the copy of the WAL. PostgreSQL replays what it finds in its folder, also
+ * Gives a sealed standby the end of the WAL that it lacks, from the copy of the WAL or another sealed standby. PostgreSQL replays what it finds in its folder, also
  * while it runs (documentation, "Standby Server Operation").
  *
  * TAKEWAL-1. Only if one's WAL is the beginning of the other's: the histories and the last bytes that both have are compared.
  * TAKEWAL-2. The member remembers where its own WAL ended. If it was put back, later seals still say so (PROOF-8).
  */
-import { type FileHandle, open, rename } from "node:fs/promises";
+
+import { type FileHandle, open, readFile, rename } from "node:fs/promises";
 import { join } from "node:path";
 import { historyFileName, segmentName } from "../../../core/archive/layout.ts";
 import { formatLsn, type Lsn, parseLsn } from "../../../core/model/database/lsn.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
-import type { ReadWalTail } from "../../../ports/wal-tail.ts";
+import type { ReadWalTail, WalPiece } from "../../../ports/wal-tail.ts";
 import { DatabaseError } from "../database-error.ts";
 import {
   compareHistories,
@@ -117,6 +118,28 @@ export async function takeWal(
     await files.close();
   }
   return replay(goal < request.position || isOver() ? partMs : stillMs);
+}
+
+/** The other side of `takeWal`, on a member. Only a sealed standby has WAL that stays as it is. */
+export async function readSealed(
+  server: Server,
+  file: MemberFile,
+  from: Lsn,
+  length: number,
+): Promise<WalPiece> {
+  const row = await lookAt(server);
+  requireStandby(row, server, "read the WAL of");
+  if (file.memory.sealedBasis === 0 || row.receiver !== null)
+    throw new DatabaseError("HOLDFAST_PG_DIVERGED", `${file.memory.member} is not sealed`);
+  const end = endOfRecords(server.dataDir, row);
+  const stretches = readOwnHistory(server.dataDir, end);
+  const { timeline = 1, begin = 0 } = stretches.at(-1) ?? {};
+  const walDir = join(server.dataDir, "pg_wal");
+  const begins = begin - (begin % segmentSize(walDir));
+  const to = Math.min(end, from + length);
+  const bytes = begins <= from && from < to ? readEnd(walDir, stretches, from, to) : Buffer.alloc(0);
+  const history = timeline === 1 ? "" : await readFile(join(walDir, historyFileName(timeline)), "utf8");
+  return { history, timeline, begins, end, bytes };
 }
 
 /** Until `to`, or until nothing more was replayed for `restMs`. */

@@ -1,6 +1,6 @@
 /** A live drill: a fault that an operator injects into Holdfast's own processes on the real installation. */
 
-import type { Epoch, RegionName, ServiceName, StoreName } from "../id.ts";
+import type { Epoch, HostName, RegionName, ServiceName, StoreName } from "../id.ts";
 import type { OrderRecord, TimedOrder } from "../order.ts";
 import type { SpanMs, WallMs } from "../time.ts";
 import type { DrillBody } from "./drill.ts";
@@ -38,6 +38,8 @@ export interface FaultBody {
 }
 
 export interface FaultOrder extends FaultBody, TimedOrder {
+  /** The host that injects the fault. Absent: the one with the name of the region. */
+  readonly hostName?: HostName;
   /** The start of the region's agent that may inject the fault. */
   readonly boot: string;
   /** Of the strictest service that the fault affects; null: there is none. */

@@ -24,7 +24,7 @@ export function sharedBreaches(drafts: Drafts): readonly Breach[] {
 
 /** An agent runs one member of a part. */
 const ownRegion =
-  "a standby needs a host with an agent of its own: add it to the hosts of a Region, and name it here";
+  "a standby needs a host with an agent of its own: describe that host as a Region, or among the hosts of one, and name it here";
 
 function ofStandbys(draft: Draft<"DataStore">): readonly Breach[] {
   const { members = [] } = draft.spec;

@@ -6,11 +6,12 @@
 import type { AgentState } from "../../../core/machine/state.ts";
 import type { ArchiveRecord } from "../../../core/model/archive.ts";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
+import { hostOf, hostOfCopy } from "../../../core/model/hosts.ts";
 import type { RegionName } from "../../../core/model/id.ts";
 import type { MemberInspection } from "../../../core/model/inspection.ts";
 import type { LeaseRecord, MemberReport } from "../../../core/model/record.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
-import { type ArchivePlace, type DataStore, regionOf } from "../../../core/model/topology.ts";
+import type { ArchivePlace, DataStore } from "../../../core/model/topology.ts";
 
 export interface Source {
   readonly writer: NonNullable<LeaseRecord["primary"]>;
@@ -96,7 +97,7 @@ export function givesAway(failingMs: SpanMs, others: number): boolean {
 export function sourceIn({ dataStores, agents }: AgentState, dataStore: DataStore): Source | null {
   const { lease, local } = dataStores[dataStore.name] ?? {};
   const holder = lease?.record.holder ?? "";
-  const leader = agents[regionOf(dataStore, holder) ?? ""];
+  const leader = agents[hostOfCopy(dataStore, holder) ?? ""];
   if (!local || !leader) return null;
   return sourceOf(lease?.record, local, { report: leader.record.members[holder], seenAt: leader.seenAt });
 }
@@ -111,7 +112,7 @@ export function isAlive({ agents }: AgentState, name: string | undefined, now: I
 
 /** An agent that takes the turn writes that first, so that others need not try. Returns `record` itself if it has the turn. */
 export function claimOf(record: ArchiveRecord | null, by: RegionName, { to }: ArchivePlace): ArchiveRecord {
-  const of = to.kind === "s3" ? `${to.endpoint}/${to.bucket}/${to.prefix}` : `${to.region}:${to.path}`;
+  const of = to.kind === "s3" ? `${to.endpoint}/${to.bucket}/${to.prefix}` : `${hostOf(to)}:${to.path}`;
   if (record?.by === by && record.of === of) return record;
   // What was moved to a new address is found again, as after the loss of the control store.
   const known = (record?.of ?? of) === of && record;

@@ -1,5 +1,6 @@
 /** Whether a step is done, from what an agent sees: before it begins, after it, and when nobody knows what came of it. */
 
+import { hostOf } from "../../../core/model/hosts.ts";
 import { isUnserved, whyNotBack } from "../../../core/model/needed.ts";
 import type { Condition, DrainAct, StepAct } from "../../../core/model/plan.ts";
 import { type DrainView, isBlocked, type StatusView } from "../../../core/model/status.ts";
@@ -99,10 +100,10 @@ function leaderOf({ dataStores }: StatusView, dataStore: string): string | null 
   return store?.phase === "committed" && !store.frozen ? (store.primary?.region ?? null) : null;
 }
 
-/** Regions with a primary: several for data that every region writes. */
+/** Hosts with a primary: several for data that every region writes. */
 export function leadersOf({ dataStores }: StatusView, dataStore: string): readonly string[] {
   return dataStores.flatMap(({ name, partOf, primary }) =>
-    primary && (name === dataStore || partOf === dataStore) ? [primary.region] : [],
+    primary && (name === dataStore || partOf === dataStore) ? [hostOf(primary)] : [],
   );
 }
 

@@ -1,10 +1,11 @@
 /** Which region takes a topology when: the order of all, and whether this is a moment for this one. */
 
 import type { AgentState } from "../../../core/machine/state.ts";
+import { hostOfCopy } from "../../../core/model/hosts.ts";
 import type { MemberName, RegionName } from "../../../core/model/id.ts";
 import type { RolloutRecord } from "../../../core/model/rollout.ts";
 import type { InstantMs } from "../../../core/model/time.ts";
-import { regionOf, type Topology } from "../../../core/model/topology.ts";
+import type { Topology } from "../../../core/model/topology.ts";
 import { votersOf } from "../../../core/model/voters.ts";
 
 /** Leading regions come last, and the one that publishes routing tables at the very end: by then all others have tried the endpoints. */
@@ -13,7 +14,7 @@ export function inOrder(
   alive: readonly RegionName[],
   holders: readonly string[],
 ): RegionName[] {
-  const leading = dataStores.flatMap((store) => holders.flatMap((holder) => regionOf(store, holder) ?? []));
+  const leading = dataStores.flatMap((store) => holders.flatMap((holder) => hostOfCopy(store, holder) ?? []));
   const last = leading.length > 0 ? [...new Set(leading)].reverse() : alive.slice(0, 1);
   return [...alive.filter((name) => !last.includes(name)), ...last.filter((name) => alive.includes(name))];
 }

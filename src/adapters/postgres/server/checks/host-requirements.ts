@@ -1,4 +1,6 @@
 /** Tells what this host cannot give to the members of a topology, before any server is changed for it. */
+
+import { hostOf } from "../../../../core/model/hosts.ts";
 import type { RegionName } from "../../../../core/model/id.ts";
 import type { HostLacks } from "../../../../core/model/rollout.ts";
 import type { Topology } from "../../../../core/model/topology.ts";
@@ -23,7 +25,7 @@ export async function findLacks(
   const refused: string[] = [];
   const missing: string[] = [];
   for (const store of topology.dataStores)
-    for (const member of store.members.filter((one) => one.region === region)) {
+    for (const member of store.members.filter((one) => hostOf(one) === region)) {
       const account = findOsUser(runAs);
       try {
         const binaries = await findBinaries({ binDir, account, major: majorOf(member.dataDir) });
