@@ -1,7 +1,16 @@
 /** An installation on `Machines`, set up and operated only through the `holdfast` command. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import { chmodSync, closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  appendFileSync,
+  chmodSync,
+  closeSync,
+  mkdtempSync,
+  openSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -13,6 +22,7 @@ import { packageFolder } from "../../../src/host/program-file.ts";
 import { readToken } from "../../../src/host/token.ts";
 import { holdfast, type Run } from "../run.ts";
 import { Machines } from "./machines.ts";
+import { TopologyEdits } from "./topology-edits.ts";
 
 export class Installation implements Disposable {
   readonly home = mkdtempSync(join(tmpdir(), "hosts-"));
@@ -45,7 +55,9 @@ export class Installation implements Disposable {
   /** The same, and it must succeed. */
   async run(machine: string, ...args: readonly string[]): Promise<Run> {
     const run = await this.try(machine, ...args);
-    assert.equal(run.code, 0, `${machine}: holdfast ${args.join(" ")}\n${run.stdout}${run.stderr}`);
+    const entry = `${new Date().toISOString()} ${machine}: holdfast ${args.join(" ")}\n${run.stdout}${run.stderr}`;
+    appendFileSync(join(this.home, "commands.log"), entry);
+    assert.equal(run.code, 0, entry);
     return run;
   }
 
@@ -62,15 +74,11 @@ export class Installation implements Disposable {
     return this.run(machine, "join", stdout.trim().split(" ").at(-1) ?? "", ...more);
   }
 
-  /** Returns a file with the running topology after `edit`. */
-  async edited(machine: string, edit: (text: string) => string): Promise<string> {
+  async apply(machine: string, edit: (running: TopologyEdits) => TopologyEdits): Promise<Run> {
     const file = join(this.home, "next.yaml");
-    writeFileSync(file, edit((await this.run(machine, "apply", "--print")).stdout));
-    return file;
-  }
-
-  async apply(machine: string, edit: (text: string) => string): Promise<Run> {
-    return this.run(machine, "apply", await this.edited(machine, edit), "--yes");
+    const { stdout } = await this.run(machine, "apply", "--print");
+    writeFileSync(file, edit(new TopologyEdits(this, stdout)).text);
+    return this.run(machine, "apply", file, "--yes");
   }
 
   /** Starts what a service manager would after a reboot. */
@@ -149,7 +157,6 @@ export class Installation implements Disposable {
     const { topology, token } = this.files(machine);
     const directories = ["--config-dir", join(topology, ".."), "--state-dir", this.stateDir(machine)];
     if (command === "init" || command === "join") return [...directories, "--user", "root"];
-    if (command === "doctor") return [topology];
     return ["invite", "run", "uninstall"].includes(command)
       ? directories
       : ["--topology", topology, "--token-file", token];

@@ -1,0 +1,128 @@
+/**
+ * `npm run bench -- zones`: commit latency, lost writes and write pauses with 3 + 2 hosts and a witness, 40 ms between regions.
+ *
+ *     npm run bench -- zones [--survive region] [--steps host,host,host] [--json FILE]
+ *
+ * The hosts are network namespaces, set up by `holdfast init` and `join`. Clients write through the edge of every host, including those
+ * that are cut off. Every step begins with the primary on the host west, which also has its region's etcd member.
+ *
+ * - `latency`: a one-row commit, against plain PostgreSQL.
+ * - `host`, `region`: the primary's host, or its whole region, is powered off.
+ * - `split`: the primary and one neighbour are cut off from all other hosts.
+ * - `split-local`: the primary is cut off from its neighbours only.
+ *
+ * Exits 1 if two members accepted writes at once, if more was lost than `survive` allows, or if a lost host moved the primary to
+ * another region with `zone`.
+ */
+import { readFileSync, writeFileSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+import { writeDelays } from "../src/agent/history/kept-delays.ts";
+import { logFileIn } from "../src/cli/setup/background.ts";
+import { whatIsMissing } from "../src/lab/scenarios/requirements.ts";
+import { Installation } from "../test/cli/installation/installation.ts";
+import { underWrites } from "../test/cli/installation/ledger.ts";
+import { TopologyEdits } from "../test/cli/installation/topology-edits.ts";
+import { benchFlags, refuse } from "./parts/flags.ts";
+import { writeResults } from "./parts/results.ts";
+import { commitLatencies } from "./zones-parts/latency.ts";
+
+const west = ["west", "west-b", "west-c"];
+const east = ["east", "east-b"];
+const rpoMs = 5000;
+const faults: Readonly<Record<string, { off?: string[]; cut?: string[]; from?: string[] }>> = {
+  host: { off: ["west"] },
+  split: { cut: ["west", "west-b"] },
+  "split-local": { cut: ["west"], from: west },
+  region: { off: west },
+};
+
+const { survive, json, ...flags } = benchFlags(import.meta.url, {
+  survive: { type: "string", default: "zone" },
+  steps: { type: "string", default: ["latency", ...Object.keys(faults)].join() },
+  json: { type: "string" },
+});
+const steps = flags.steps.split(",");
+if (survive !== "zone" && survive !== "region") refuse(`--survive is zone or region, not ${survive}`);
+for (const step of steps) if (step !== "latency" && !faults[step]) refuse(`unknown step ${step}`);
+for (const missing of whatIsMissing()) refuse(missing);
+
+const say = (text: string) => console.log(`${(performance.now() / 1000).toFixed(0).padStart(4)} s  ${text}`);
+const results: object[] = [];
+const problems: string[] = [];
+using site = new Installation([...west, ...east, "north"]);
+await install();
+for (const step of steps) {
+  if ((await site.untilHealthy("east")).primary?.member !== "pg-west") {
+    await site.run("east", "switchover", "--to", "pg-west");
+    await site.untilHealthy("west");
+  }
+  const result = step === "latency" ? await commitLatencies(site) : await inject(step);
+  say(`${step}: ${JSON.stringify(result)}`);
+  results.push({ step, ...result });
+}
+await site.untilHealthy("east");
+for (const problem of problems) console.log(`✗ ${problem}`);
+writeResults(json, { survive, results, problems });
+site.hasPassed = problems.length === 0;
+process.exitCode = site.hasPassed ? 0 : 1;
+
+async function install(): Promise<void> {
+  await site.machines.connect(site.home, 40, [west, east]);
+  await site.init("--no-start");
+  const file = site.files("west").topology;
+  const topology = new TopologyEdits(site, readFileSync(file, "utf8"))
+    .addHost("west", "west-b")
+    .addHost("west", "west-c")
+    .addHost("east", "east-b")
+    .set("DataStore", {
+      replication: { synchronous: { survive, ...(survive === "zone" && { rpo: `${rpoMs}ms` }) } },
+      settings: { shared_buffers: "128MB" },
+      walCopy: undefined,
+    });
+  writeFileSync(file, topology.text);
+  await site.init();
+  for (const host of ["east", "north"]) await site.join("west", host);
+  await Promise.all(["west-b", "west-c", "east-b"].map((host) => site.join("west", host)));
+  say("six hosts have joined");
+}
+
+async function inject(step: string): Promise<object> {
+  const { off = [], cut = [], from } = faults[step] ?? {};
+  if (step === "host") await fitLease();
+  let leaseMs: number | undefined;
+  const urls = [...east, ...west].map((host) => site.databaseUrl(host));
+  const result = await underWrites(urls, async () => {
+    leaseMs = (await site.untilHealthy("west")).fitted?.leaseMs;
+    site.machines.powerOff(off);
+    site.machines.partition(cut, from);
+    // A primary that still reaches the other regions may stay.
+    if (from) await sleep(12_000);
+    else
+      await site.until(
+        "east",
+        "another primary",
+        ({ primary }) => (primary?.member ?? "pg-west") !== "pg-west",
+      );
+    await sleep(3000);
+    if (cut.length > 0) site.machines.heal();
+  });
+  site.machines.heal();
+  for (const host of off) site.boot(host);
+  // A split cuts off two of three zones, which is more than `zone` promises to survive.
+  const mayLose = survive === "zone" && (step === "region" || step === "split");
+  if (mayLose ? rpoMs < result.lostMs : result.lost > 0)
+    problems.push(`${step}: ${result.lost} writes are lost`);
+  if (result.bySecondWriter > 0) problems.push(`${step}: two writers`);
+  if (survive === "zone" && step === "host" && result.primaries.some((member) => member.includes("east")))
+    problems.push(`${step}: the primary left its region`);
+  return { leaseMs, ...result };
+}
+
+/** Restarts the primary's agent as if it had run for a calm hour. The delays that it measures after its first ten seconds still count. */
+async function fitLease(): Promise<void> {
+  const log = readFileSync(logFileIn(site.stateDir("west")), "utf8");
+  const { pid } = JSON.parse(log.split("\n").findLast((line) => line.includes('"agent-started"')) ?? "");
+  await writeDelays(site.stateDir("west"), { hours: [30], longestMs: 0, ranMs: 0 });
+  process.kill(pid, "SIGKILL");
+  await sleep(15_000);
+}
