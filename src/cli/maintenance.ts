@@ -13,6 +13,7 @@ import {
   whyNotBack,
 } from "../core/model/needed.ts";
 import { lostByChange } from "../core/model/planned-change.ts";
+import { isHostScope, type Scope } from "../core/model/scope.ts";
 import type { RequestBody, StatusView } from "../core/model/status.ts";
 import {
   agentsRunMaintenance,
@@ -40,7 +41,7 @@ export type MaintenanceOutcome =
 
 export interface Maintenance {
   readonly connection: Connection;
-  readonly region: string;
+  readonly region: Scope;
   readonly why: string;
   /** Primaries elsewhere may go on without a copy. */
   readonly alone: boolean;
@@ -61,7 +62,7 @@ export async function beginMaintenance(asked: Maintenance): Promise<MaintenanceO
   if (refusal !== "") return { kind: "refused", because: refusal };
   for (const store of ledIn(view, region)) for (const text of lostByChange(store)) say(`note: ${text}`);
   const finish = await startPlan(asked, view, request);
-  const servesNobody = isWitness(view, region);
+  const servesNobody = movesNoRequests(view, region);
   let drainedAt = 0;
   for (const step of maintenanceSteps(view, request)) {
     if (step.act.kind === "switchover") {
@@ -87,6 +88,8 @@ export async function beginMaintenance(asked: Maintenance): Promise<MaintenanceO
     say(`waiting ${Math.ceil(restMs / 1000)} s for requests and connections that are under way`);
     await sleep(restMs);
   }
+  if (isHostScope(region))
+    return { kind: "done", text: `the host ${region} may be switched off: nothing needs it` };
   return { kind: "done", text: `the hosts of ${region} may be switched off: nothing needs them` };
 }
 
@@ -111,14 +114,14 @@ export async function endMaintenance(
       for (const text of stores.flatMap(lostByChange)) say(`note: ${text}`);
       say(`handing ${dataStore} back`);
       const failure = await finish(step);
-      const because = `${failure}; try again with: holdfast failback ${dataStore} --to ${region}`;
+      const because = `${failure}; try again with: holdfast failback ${dataStore} --to ${step.act.toMember ?? region}`;
       if (failure !== "") return { kind: "failed", because };
     } else {
       const failure = await finish(step);
       if (failure !== "") return { kind: "unknown", because: `${failure}; run the same command again` };
       const undrained = { region, service: null, order: { number: 0, percent: 0 } };
       const late = tellLate(await untilRouted(connection, undrained));
-      if (!isWitness(view, region)) say(`${region} gets requests again${late && `, but ${late}`}`);
+      if (!movesNoRequests(view, region)) say(`${region} gets requests again${late && `, but ${late}`}`);
     }
   }
   return { kind: "done", text: `the maintenance of ${region} has ended` };
@@ -173,16 +176,16 @@ async function sendOrder({ connection, region, why }: Maintenance, act: Maintena
   return tellLate({ view, late: late.filter((name) => name !== region) });
 }
 
-function isWitness({ regions }: StatusView, region: string): boolean {
-  return regions.some((one) => one.name === region && one.isWitness === true);
+function movesNoRequests({ regions }: StatusView, region: string): boolean {
+  return isHostScope(region) || regions.some((one) => one.name === region && one.isWitness === true);
 }
 
-type Move = Pick<RequestBody, "kind" | "dataStore" | "toRegion">;
+type Move = Pick<RequestBody, "kind" | "dataStore" | "toRegion"> & { readonly toMember?: string };
 
 /** Empty: it is done. */
 export async function move(connection: Connection, wish: Move, why: string): Promise<string> {
-  const { kind, dataStore, toRegion } = wish;
-  const body = { kind, dataStore, toRegion, ifEpoch: 0, by: userName(), why };
+  const { kind, dataStore, toRegion, toMember } = wish;
+  const body = { kind, dataStore, toRegion: toMember ?? toRegion, ifEpoch: 0, by: userName(), why };
   const key = randomUUID();
   const asked = await connection.ask((client) => client.submit(body, key));
   const { status, detail } = await follow(connection, asked);

@@ -1,28 +1,51 @@
-/** Whether the control store survives when the hosts of a region are switched off. */
+/** Whether the control store survives when a host, or all hosts of a region, are switched off. */
 import { dirname } from "node:path";
 import { askEtcd } from "../adapters/adapters.ts";
+import { hostsOf } from "../core/model/hosts.ts";
+import { scopesInMaintenance } from "../core/model/needed.ts";
+import { isInAnyScope, type Scope } from "../core/model/scope.ts";
+import type { StatusView } from "../core/model/status.ts";
+import type { Topology } from "../core/model/topology.ts";
 import { majorityOf } from "../core/model/voters.ts";
+import { parseOrigin } from "../core/spec/decoding/units.ts";
 import type { Connection, ConnectOptions } from "./connect.ts";
 import { defaultFile } from "./topology/topology-file.ts";
 import { runningOrComplain } from "./topology/topology-in-force.ts";
 
 const timeoutMs = 3000;
 
-/** Empty: it does, or none of its members is on the region's host. */
+/** `storeNeeds` for the topology and the status of a connection. */
 export async function whyStoreNeeds(
-  region: string,
-  { state }: Connection,
+  scope: Scope,
+  connection: Connection,
   options: ConnectOptions,
 ): Promise<string> {
+  const { state } = connection;
   const loaded = runningOrComplain(state?.topologyFile ?? options.topology ?? defaultFile);
-  if (loaded?.topology.store.kind !== "etcd") return "";
-  const { endpoints } = loaded.topology.store;
-  const host = loaded.topology.regions.find(({ name }) => name === region)?.agent?.host;
-  const others = endpoints.filter((endpoint) => new URL(endpoint).hostname !== host);
-  const needed = majorityOf(endpoints);
-  // On one machine all members have the same host.
-  if (others.length === endpoints.length || others.length === 0) return "";
+  if (!loaded) return "";
   const secretsDir = dirname(state?.tokenFile ?? options.tokenFile ?? "/etc/holdfast/secrets/token");
-  const alive = (await askEtcd(others, secretsDir, timeoutMs)).filter((answer) => answer !== null).length;
+  return storeNeeds(loaded.topology, await connection.ask((client) => client.status()), scope, secretsDir);
+}
+
+/** Empty: it survives, or has no member in the scope. Members on other hosts in maintenance count as switched off. */
+export async function storeNeeds(
+  topology: Topology,
+  view: StatusView,
+  scope: Scope,
+  secretsDir: string,
+): Promise<string> {
+  if (topology.store.kind !== "etcd") return "";
+  const { endpoints } = topology.store;
+  const outside = (...scopes: readonly Scope[]) => {
+    const away = hostsOf(topology).filter(({ region, name }) =>
+      isInAnyScope(new Set(scopes), { region, hostName: name }),
+    );
+    return endpoints.filter((url) => !away.some(({ agent }) => agent.host === parseOrigin(url)?.host));
+  };
+  // On one machine all members have the same host.
+  if ([endpoints.length, 0].includes(outside(scope).length)) return "";
+  const others = outside(scope, ...scopesInMaintenance(view));
+  const answers = others.length === 0 ? [] : await askEtcd(others, secretsDir, timeoutMs);
+  const [alive, needed] = [answers.filter((answer) => answer !== null).length, majorityOf(endpoints)];
   return needed <= alive ? "" : `${alive} members of etcd would be alive, and it needs ${needed}`;
 }

@@ -5,6 +5,7 @@ import type { DrillBody } from "../../core/model/review/drill.ts";
 import { type FaultBody, faultText } from "../../core/model/review/fault.ts";
 import type { TopologyBody } from "../../core/model/rollout.ts";
 import type { AnswerBody, RunBody } from "../../core/model/run.ts";
+import { isHostScope, regionOfScope, type Scope } from "../../core/model/scope.ts";
 import { type SecretsBody, stagedNames } from "../../core/model/secrets.ts";
 import type { DrainBody, RequestBody } from "../../core/model/status.ts";
 import { type Act, actOfChange } from "../../core/people/rules.ts";
@@ -53,10 +54,10 @@ export function actOf(
       return { act, on: { service: id }, did: `degrade to level ${given.level}` };
     case "drain": {
       const { percent, maintenance } = body as DrainBody;
-      const what = maintenance ? "maintenance" : `drain ${percent} %`;
+      const what = maintenance ? maintenanceText(id) : `drain ${percent} %`;
       return {
         act,
-        on: { ...on, region: id },
+        on: { ...on, region: regionOfScope(id) },
         did: percent === 0 ? `end of ${maintenance ? what : "drain"}` : what,
       };
     }
@@ -64,9 +65,9 @@ export function actOf(
       const { plan, maintenance } = body as RunBody;
       const [first, of] = plan.split(" ");
       const did = maintenance
-        ? `${first === "return" ? "end of " : ""}maintenance`
+        ? `${first === "return" ? "end of " : ""}${maintenanceText(of ?? "")}`
         : `start the plan ${plan}`;
-      return { act, on: of ? { region: of } : {}, did };
+      return { act, on: of ? { region: regionOfScope(of) } : {}, did };
     }
     case "answerRun": {
       const { answer, step } = body as AnswerBody;
@@ -74,7 +75,7 @@ export function actOf(
       const [of, hash] = id.split(".");
       return {
         act: answer === "approve" ? "approve-step" : "run-plan",
-        on: of && hash ? { region: of } : {},
+        on: of && hash ? { region: regionOfScope(of) } : {},
         did: `${answer}${step ? ` ${step}` : ""} of the run ${id}`,
         run: id,
       };
@@ -142,4 +143,9 @@ function sayChange(change: PeopleChange): string {
     default:
       return change satisfies never;
   }
+}
+
+/** Permissions and guardrails know regions only, so the audit entry names the host here. */
+function maintenanceText(scope: Scope): string {
+  return isHostScope(scope) ? `maintenance of ${scope}` : "maintenance";
 }

@@ -1,6 +1,7 @@
 /** What a request does, as limits of people and guardrails see it: the act itself, or what the steps of a plan do. */
 import type { PlanStep, StepAct } from "../../core/model/plan.ts";
 import type { AnswerBody, Run, RunBody } from "../../core/model/run.ts";
+import { regionOfScope } from "../../core/model/scope.ts";
 import type { LevelBody, StatusView } from "../../core/model/status.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { judgeGuardrails, type PlannedAct } from "../../core/people/guardrails.ts";
@@ -67,7 +68,7 @@ function plannedIn(act: StepAct): readonly PlannedAct[] {
   switch (act.kind) {
     case "drain":
     case "undrain": {
-      const on = { region: act.region, ...(act.service && { service: act.service }) };
+      const on = { region: regionOfScope(act.region), ...(act.service && { service: act.service }) };
       return [{ act: "drain", on, isEnd: act.kind === "undrain" }];
     }
     case "switchover":

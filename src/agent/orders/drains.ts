@@ -6,8 +6,9 @@ import { everyAgentReads } from "../../core/model/formats.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import { withOrder } from "../../core/model/order.ts";
 import { recordKeys } from "../../core/model/record.ts";
+import { hostScope, isHostScope, isInScope, regionOfScope } from "../../core/model/scope.ts";
 import type { DrainBody, Problem } from "../../core/model/status.ts";
-import { copiesIn, regionOf } from "../../core/model/topology.ts";
+import { copiesIn } from "../../core/model/topology.ts";
 import {
   type DrainOrder,
   type DrainRecord,
@@ -39,7 +40,7 @@ export function orderDrain(
 export function whyNoDrain(state: AgentState, region: RegionName, body: DrainBody): Problem | null {
   const { topology, drains = {} } = state;
   const { service, percent } = body;
-  const place = topology.regions.find(({ name }) => name === region);
+  const place = topology.regions.find(({ name }) => name === regionOfScope(region));
   const serving = topology.regions.filter(({ role }) => role !== "witness").map(({ name }) => name);
   const invalid = (detail: string) => problem("HOLDFAST_REQUEST_INVALID", detail);
   const refusal = (detail: string) => problem("HOLDFAST_DRAIN_REFUSED", detail);
@@ -52,6 +53,13 @@ export function whyNoDrain(state: AgentState, region: RegionName, body: DrainBod
   if (percent === 0 && isKnown) return whyNotEnded(region, body, known?.order);
   if (!place)
     return invalid(`no region ${region} in topology ${topology.name}; known regions: ${serving.join(", ")}`);
+  if (isHostScope(region)) {
+    const hosts = (place.hosts ?? []).map(({ name }) => hostScope(topology, name));
+    if (!hosts.includes(region))
+      return invalid(`no host ${region}; known hosts: ${hosts.join(", ") || place.name}`);
+    if (!body.maintenance)
+      return invalid(`requests are drained by region; for one host, use "holdfast maintenance ${region}"`);
+  }
   if (service !== null) {
     const there = topology.services.filter(({ endpoints }) =>
       endpoints.some((each) => each.region === region),
@@ -75,7 +83,7 @@ export function whyNoDrain(state: AgentState, region: RegionName, body: DrainBod
   const strict = topology.dataStores.find(
     (store) =>
       store.strict &&
-      copiesIn(store).filter((copy) => copy.region !== region).length <= store.acknowledgements,
+      copiesIn(store).filter((copy) => !isInScope(region, copy)).length <= store.acknowledgements,
   );
   if (body.alone && strict)
     return refusal(
@@ -83,7 +91,7 @@ export function whyNoDrain(state: AgentState, region: RegionName, body: DrainBod
     );
   const bound = topology.dataStores.find(
     ({ replication, members }) =>
-      replication === "asynchronous" && members.length === 2 && members.some((one) => one.region === region),
+      replication === "asynchronous" && members.length === 2 && members.some((one) => isInScope(region, one)),
   );
   if (body.alone && bound)
     return refusal(
@@ -175,7 +183,8 @@ function maintenanceOf(before: DrainRecord | null, state: AgentState, region: Re
   const known = before !== null && isStanding(before.order) ? (before.order.maintenance?.led ?? []) : [];
   const now = Object.values(state.dataStores).flatMap(({ dataStore, lease }) => {
     const { phase, holder = "" } = lease?.record ?? {};
-    return phase === "committed" && regionOf(dataStore, holder) === region ? [dataStore.name] : [];
+    const isHere = dataStore.members.some((one) => one.name === holder && isInScope(region, one));
+    return phase === "committed" && isHere ? [dataStore.name] : [];
   });
   return { led: [...new Set([...known, ...now])] };
 }

@@ -1,12 +1,13 @@
 /** What is drained in a region as `holdfast status` shows it, and how far the table with it has come. */
 import type { AgentState } from "../../core/machine/state.ts";
 import type { RegionName } from "../../core/model/id.ts";
+import { isHostScope, type Scope } from "../../core/model/scope.ts";
 import type { DrainView, RegionView } from "../../core/model/status.ts";
 import { type DrainRecord, isStanding } from "../../core/model/traffic/drain.ts";
 
-export function viewDrains(state: AgentState, region: RegionName): Pick<RegionView, "drains"> {
+export function viewDrains(state: AgentState, ...scopes: readonly Scope[]): Pick<RegionView, "drains"> {
   const drains = Object.values(state.drains ?? {})
-    .filter(({ record }) => record.region === region && isStanding(record.order))
+    .filter(({ record }) => scopes.includes(record.region) && isStanding(record.order))
     .map(({ record }) => viewDrain(state, record));
   return drains.length === 0 ? {} : { drains };
 }
@@ -23,6 +24,7 @@ function viewDrain({ routing }: AgentState, { region, service, order }: DrainRec
     !services[service ?? ""]?.targets.some((target) => target.region === region && target.isTrial);
   return {
     ...said,
+    ...(isHostScope(region) && { isOfHost: true }),
     ...(isPaused && { isPaused }),
     service,
     staying: order.percent < 100 || order.version !== undefined ? [] : meant.filter(isServed),

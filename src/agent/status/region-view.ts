@@ -6,6 +6,7 @@ import { urlOf } from "../../core/model/address.ts";
 import { awaitsOf, versionsOf } from "../../core/model/formats.ts";
 import type { HostName } from "../../core/model/id.ts";
 import { lifeOf } from "../../core/model/life.ts";
+import { scopeOf } from "../../core/model/scope.ts";
 import type { HostView, RegionView } from "../../core/model/status.ts";
 import type { InstantMs } from "../../core/model/time.ts";
 import type { Region } from "../../core/model/topology.ts";
@@ -42,14 +43,20 @@ export function viewRegion(
     ...view(host),
     region: region.name,
     zone: host.zone,
-    ...drains,
+    ...viewDrains(state, region.name, scopeOf({ region: region.name, hostName: host.name })),
   }));
   const rank = (host: HostView) => ["heard", "late", "hidden", "silent", "new"].indexOf(lifeOf(host));
-  const { region: _, zone: __, ...best } = hosts.reduce((a, b) => (rank(b) < rank(a) ? b : a));
+  const {
+    region: _region,
+    zone: _zone,
+    drains: _drains,
+    ...best
+  } = hosts.reduce((a, b) => (rank(b) < rank(a) ? b : a));
   const silentPlanes = hosts.flatMap((host) => host.silentPlanes ?? []);
   const awaits = Object.fromEntries(hosts.flatMap((host) => Object.entries(host.awaits ?? {})));
   return {
     ...best,
+    ...drains,
     name: region.name,
     ...(silentPlanes.length > 0 && { silentPlanes }),
     ...(Object.keys(awaits).length > 0 && { awaits }),

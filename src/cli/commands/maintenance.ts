@@ -1,5 +1,6 @@
 /** `holdfast maintenance`: free a region of everything, so that its hosts can be switched off, and bring it back. */
 import { type Command, Option } from "commander";
+import { hostScope, scopeView } from "../../core/model/scope.ts";
 import { askAgents, type ConnectOptions, complain, withConnection } from "../connect.ts";
 import { exit } from "../exit.ts";
 import { parseSpan } from "../input/span.ts";
@@ -20,8 +21,11 @@ export function register(program: Command): void {
   withConnection(
     program
       .command("maintenance")
-      .description("free a region of requests and primaries, so that its hosts can be switched off")
-      .argument("<region>", "region whose hosts you work on"),
+      .description("free a region or one host of requests and primaries, so that it can be switched off")
+      .argument(
+        "<region>",
+        "region or host that you work on; REGION:HOST for a host that is named like its region",
+      ),
   )
     .option("--begin", "drain it, hand over its primaries, and wait until nothing needs it")
     .option("--end", "wait until it is back, let requests in again, and hand its primaries back")
@@ -44,7 +48,7 @@ export function register(program: Command): void {
         .argParser(parseSpan)
         .default(35_000, "35s"),
     )
-    .action(async (region: string, options: Options) => {
+    .action(async (name: string, options: Options) => {
       const {
         begin = false,
         end = false,
@@ -57,6 +61,8 @@ export function register(program: Command): void {
       if (begin && reason === "") return complain("--begin needs a --reason", exit.usage);
       await askAgents(options, async (connection) => {
         const say = (text: string) => void process.stdout.write(`${text}\n`);
+        const view = await connection.ask((client) => client.status());
+        const region = scopeView(view, name) ? name : hostScope(view, name);
         const storeNeeds = () => whyStoreNeeds(region, connection, options);
         const asked = { connection, region, why: reason, alone, timeoutMs, graceMs, storeNeeds, say };
         const outcome = begin

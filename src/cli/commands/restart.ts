@@ -1,5 +1,6 @@
 /** `holdfast restart`: restart the members of a data store one after the other, so that pending settings take effect. */
 import type { Command } from "commander";
+import { targetName } from "../../core/model/survival.ts";
 import { askAgents, withConnection } from "../connect.ts";
 import { reasonOption } from "../input/reason.ts";
 import { askAndFollow, onlyStore, parseEpoch, tellLoss, type WishOptions } from "../request.ts";
@@ -25,7 +26,10 @@ export function register(program: Command): void {
         await tellLoss(dataStore, connection);
         const leader = async () => {
           const view = await connection.ask((client) => client.status()).catch(() => null);
-          return view?.dataStores.find(({ name }) => name === dataStore)?.primary?.region;
+          const store = view?.dataStores.find(({ name }) => name === dataStore);
+          return store?.primary
+            ? targetName(store, { ...store.primary, name: store.primary.member })
+            : undefined;
         };
         const before = await leader();
         await askAndFollow({ kind: "restart", dataStore, toRegion: null }, options);

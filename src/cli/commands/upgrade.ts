@@ -1,6 +1,7 @@
-/** `holdfast upgrade`: show which version runs where, and which region to upgrade next. */
+/** `holdfast upgrade`: show which version runs where, and which host to upgrade next. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Command, InvalidArgumentError } from "commander";
+import { hostViews } from "../../core/model/status.ts";
 import { firstVersion, version } from "../../core/model/version.ts";
 import { askAgents, type Connection, type ConnectOptions, complain, withConnection } from "../connect.ts";
 import { exit } from "../exit.ts";
@@ -16,14 +17,14 @@ export function register(program: Command): void {
   withConnection(
     program
       .command("upgrade")
-      .description("show which version runs where, and which region to upgrade next; changes nothing"),
+      .description("show which version runs where, and which host to upgrade next; changes nothing"),
   )
     .option(
       "--to <version>",
       "version to bring all regions to (default: the newest that is known)",
       parseVersion,
     )
-    .option("--wait", "wait until the next region may be upgraded")
+    .option("--wait", "wait until the next host may be upgraded")
     .option("--json", "print the plan as JSON")
     .action((options: Options) =>
       askAgents(options, async (connection) => {
@@ -52,10 +53,10 @@ async function look(connection: Connection, { to }: Options): Promise<UpgradePla
   const view = await connection.ask((client) => client.status());
   const known = answers.flatMap(({ answer }) => [
     answer?.version ?? firstVersion,
-    ...(answer?.regions.flatMap((region) => [
+    ...hostViews(answer ?? { regions: [] }).flatMap((region) => [
       region.version ?? firstVersion,
       ...Object.values(region.beside ?? {}),
-    ]) ?? []),
+    ]),
   ]);
   return planUpgrade(view, answers, to ?? newest([version, ...known]));
 }
@@ -87,7 +88,7 @@ function tellRow({ agent, beside, state, leads, isSilent }: UpgradeRow, to: stri
 
 /** Agents of 0.1.0 know no drains: then the primary alone is handed over. */
 function stepsFor(
-  { region, leads, isSilent }: UpgradeRow,
+  { region, scope = region, leads, isSilent }: UpgradeRow,
   all: readonly UpgradeRow[],
   to: string,
 ): readonly string[] {
@@ -101,9 +102,9 @@ function stepsFor(
       again,
     ];
   return [
-    `holdfast maintenance ${region} --begin --reason 'upgrade to ${to}'`,
+    `holdfast maintenance ${scope} --begin --reason 'upgrade to ${to}'`,
     install,
-    `holdfast maintenance ${region} --end`,
+    `holdfast maintenance ${scope} --end`,
     again,
   ];
 }

@@ -12,6 +12,7 @@ import type { MemberName, RegionName } from "../model/id.ts";
 import { describeSpan } from "../model/primitives/describe.ts";
 import { type LeaseRecord, type MemberReport, replayLeftMaxBytes } from "../model/record.ts";
 import { lacksGate } from "../model/remark.ts";
+import { isInAnyScope } from "../model/scope.ts";
 import { publishedCopies, targetName } from "../model/survival.ts";
 import type { SpanMs } from "../model/time.ts";
 import {
@@ -94,7 +95,7 @@ function decideSlow(facts: StorageFacts): StorageDecision {
     ({ member, report, syncMs }) =>
       report.storage?.condition === "ok" &&
       isMuchFaster(syncMs, own.syncMs, policy) &&
-      !facts.drained.has(member.region),
+      !isInAnyScope(facts.drained, member),
   );
   if (!target)
     return hold(

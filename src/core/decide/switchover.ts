@@ -10,6 +10,7 @@ import {
   replayLeftMaxBytes,
 } from "../model/record.ts";
 import { lacksGate, lacksGateText } from "../model/remark.ts";
+import { isInScope } from "../model/scope.ts";
 import { isTargetOf, publishedCopies, targetName } from "../model/survival.ts";
 import type { DataStore, Member, Region } from "../model/topology.ts";
 
@@ -72,6 +73,7 @@ export function decideSwitchover(facts: SwitchoverFacts): SwitchoverDecision {
     const host = hostOf(member);
     const region = facts.regions.find((candidate) => candidate.name === member.region);
     const report = facts.reports.get(member.name);
+    const worked = [...facts.inMaintenance].find((scope) => isInScope(scope, member));
     const allowed = dataStore.jurisdictions;
     if (!member.promotable) whyNot.push(`${member.name} is not promotable`);
     else if (region && allowed.length > 0 && !allowed.includes(region.jurisdiction))
@@ -82,10 +84,8 @@ export function decideSwitchover(facts: SwitchoverFacts): SwitchoverDecision {
       );
     else if (lacksGate(report))
       whyNot.push(`${lacksGateText(member.name)}; start the edge of its host first`);
-    else if (facts.inMaintenance.has(member.region))
-      whyNot.push(
-        `${member.region} is in maintenance; end that first with "holdfast maintenance ${member.region} --end"`,
-      );
+    else if (worked !== undefined)
+      whyNot.push(`${worked} is in maintenance; end that first with "holdfast maintenance ${worked} --end"`);
     else if (report === undefined)
       whyNot.push(`${member.name} is out of reach, because the agent of ${host} is silent`);
     else if (facts.silent.has(host)) notYet.push(`the agent of ${host} is silent`);

@@ -7,6 +7,7 @@
  */
 
 import type { RegionName } from "../model/id.ts";
+import type { Scope } from "../model/scope.ts";
 import type { Service } from "../model/topology.ts";
 import { shortage } from "../model/traffic/capacity.ts";
 import { type Drain, keptShare, standingDrain, standingTrial, type Trial } from "../model/traffic/drain.ts";
@@ -22,8 +23,8 @@ export function trialsOf({ drains = {} }: Pick<AgentState, "drains">): readonly 
   return Object.values(drains).flatMap(({ record }) => standingTrial(record) ?? []);
 }
 
-/** Regions that are drained as a whole. */
-export function drainedRegions(state: Pick<AgentState, "drains">): ReadonlySet<RegionName> {
+/** Regions that are drained as a whole, and hosts in maintenance. */
+export function drainedRegions(state: Pick<AgentState, "drains">): ReadonlySet<Scope> {
   return new Set(
     drainsOf(state).flatMap(({ region, service, percent }) =>
       service === null && percent === 100 ? [region] : [],
@@ -31,7 +32,7 @@ export function drainedRegions(state: Pick<AgentState, "drains">): ReadonlySet<R
   );
 }
 
-export function regionsInMaintenance({ drains = {} }: Pick<AgentState, "drains">): ReadonlySet<RegionName> {
+export function regionsInMaintenance({ drains = {} }: Pick<AgentState, "drains">): ReadonlySet<Scope> {
   return new Set(
     Object.values(drains).flatMap(({ record }) =>
       record.order.maintenance && standingDrain(record) ? [record.region] : [],
@@ -40,7 +41,7 @@ export function regionsInMaintenance({ drains = {} }: Pick<AgentState, "drains">
 }
 
 /** Those of them whose copies a person has given up for that time, even where there is no other. */
-export function regionsGivenUp({ drains = {} }: Pick<AgentState, "drains">): ReadonlySet<RegionName> {
+export function regionsGivenUp({ drains = {} }: Pick<AgentState, "drains">): ReadonlySet<Scope> {
   return new Set(
     Object.values(drains).flatMap(({ record }) =>
       record.order.maintenance?.alone && standingDrain(record) ? [record.region] : [],

@@ -10,8 +10,10 @@
  */
 
 import { everyAgentReads } from "../model/formats.ts";
+import { hostOf } from "../model/hosts.ts";
 import type { LeaseRecord, RequestRecord } from "../model/record.ts";
 import { lacksGate, lacksGateText } from "../model/remark.ts";
+import { isInAnyScope } from "../model/scope.ts";
 import { returnsAlone } from "../model/status.ts";
 import { publishedCopies } from "../model/survival.ts";
 import type { Member } from "../model/topology.ts";
@@ -89,7 +91,7 @@ function whyDegraded(turn: Transition, draft: DataStoreDraft, record: LeaseRecor
   const { dataStores, levels, routing, topology } = turn.state;
   // 0.1.0 drops the field that FAILBACK-1 needs when it renews a lease.
   if (!everyAgentReads(turn.state, "open-records")) return "not every agent is of this version";
-  if (drainedRegions(turn.state).has(home.region)) return `${home.region} is drained`;
+  if (isInAnyScope(drainedRegions(turn.state), home)) return `${hostOf(home)} is drained`;
   const silent = votersOf(topology).find((region) => !isAlive(turn, region));
   if (silent !== undefined) return `the agent of ${silent} is silent`;
   if (draft.tenure?.frozen !== "") return "writes are held";

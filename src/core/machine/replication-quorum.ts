@@ -11,6 +11,7 @@ import { storagePolicyOf } from "../model/database/storage.ts";
 import { everyAgentReads } from "../model/formats.ts";
 import { hostOf } from "../model/hosts.ts";
 import type { CopyRef, LeaseRecord } from "../model/record.ts";
+import { isInAnyScope } from "../model/scope.ts";
 import { standbyRole } from "../model/survival.ts";
 import { NEVER } from "../model/time.ts";
 import { copiesIn, type Member, regionOf, whyNotPermitted } from "../model/topology.ts";
@@ -155,7 +156,7 @@ function wantedSet(turn: Transition, draft: DataStoreDraft, record: LeaseRecord)
       local.sight?.replicas.some((replica) => replica.member === member.name && replica.streaming) ?? false;
     const report = turn.state.agents[hostOf(member)]?.record.members[member.name];
     if (report?.damaged && isReseedWished(turn, draft, member)) continue;
-    if (givenUp.has(member.region) && !dataStore.strict) continue;
+    if (isInAnyScope(givenUp, member) && !dataStore.strict) continue;
     const isSick =
       isAlive(turn, hostOf(member)) && delaysCommits(report?.storage, local.storage?.report, policy);
     if (isSick && !dataStore.strict) continue;
@@ -164,7 +165,7 @@ function wantedSet(turn: Transition, draft: DataStoreDraft, record: LeaseRecord)
     const isTended = isAttached && (isAlive(turn, hostOf(member)) || !isStoreHeard);
     // A host that people work on was switched off, and is not back in a moment.
     const since = tenure?.detachedSince[member.name] ?? turn.at;
-    const until = since + (leaving.has(member.region) ? 0 : turn.state.timing.redundancyWaitMs);
+    const until = since + (isInAnyScope(leaving, member) ? 0 : turn.state.timing.redundancyWaitMs);
     if (!isTended) detachedSince[member.name] = since;
     const isGone = !isTended && until <= turn.at;
     const rank = isGone || isSick || isSpare(turn, draft, member) ? spare : isWalCopy ? wal : whole;
@@ -200,10 +201,10 @@ export function isSpare(
   { dataStore }: DataStoreDraft,
   member: Pick<Member, "name" | "region" | "hostName">,
 ): boolean {
-  const { name, region } = member;
+  const { name } = member;
   return (
     Boolean(state.agents[hostOf(member)]?.record.members[name]?.damaged) ||
-    regionsInMaintenance(state).has(region) ||
+    isInAnyScope(regionsInMaintenance(state), member) ||
     (name !== dataStore.walCopy?.name && whyNotPermitted(dataStore, state.topology.regions, name) !== "")
   );
 }

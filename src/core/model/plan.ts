@@ -18,7 +18,13 @@ export type StepAct =
       readonly toRegion: RegionName | null;
     }
   | { readonly kind: "approve"; readonly dataStore: StoreName; readonly from: RegionName }
-  | { readonly kind: "failback"; readonly dataStore: StoreName; readonly toRegion: RegionName }
+  | {
+      readonly kind: "failback";
+      readonly dataStore: StoreName;
+      readonly toRegion: RegionName;
+      /** After the maintenance of one host. */
+      readonly toMember?: string;
+    }
   | { readonly kind: "degrade"; readonly service: ServiceName; readonly level: number }
   | OutsideAct
   /** Somebody says yes who may approve. */

@@ -334,6 +334,8 @@ export function hostViews({ regions }: Pick<StatusView, "regions">): readonly Ho
 
 /** A drain that stands. */
 export interface DrainView extends Omit<DrainOrder, "ended"> {
+  /** The maintenance of one host. A host also lists the drains of its region. */
+  readonly isOfHost?: true;
   /** null: all services of the region. */
   readonly service: ServiceName | null;
   /** Services that it should keep out and that are served there, as far as no other region can or may. */

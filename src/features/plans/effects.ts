@@ -186,7 +186,8 @@ function change(
     const ifEpoch = epoch();
     if (ifEpoch === undefined) return { kind: "failed", because: `${dataStore} has no primary yet` };
     const id = digest(`${key} ${ifEpoch} ${refusal === "" ? "" : Math.floor(clock.now())}`).slice(0, 16);
-    const toRegion = act.kind === "approve" ? null : act.toRegion;
+    const toRegion =
+      act.kind === "approve" ? null : (act.kind === "failback" && act.toMember) || act.toRegion;
     const body = { kind: act.kind, dataStore, toRegion, ifEpoch, ...said };
     const outcome = await ordering.submit(id, body, clock.timeout(stepMs));
     if (outcome.kind === "refused") return outcome.problem.detail;

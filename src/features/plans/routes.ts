@@ -7,7 +7,10 @@ import { acts, by, looks, millis, text, whole, why, word } from "../../runtime/r
 export const runBodySchema = z.strictObject({
   plan: z
     .string()
-    .regex(/^[a-z0-9-]{1,63}( [a-z0-9-]{1,63})?$/, "the name of a plan, and the region that it is run for")
+    .regex(
+      /^[a-z0-9-]{1,63}( [a-z0-9-]{1,63}(:[a-z0-9-]{1,63})?)?$/,
+      "the name of a plan, and the region that it is run for",
+    )
     .describe("such as: leave eu-west"),
   now: z
     .enum(["planned", "unplanned"])

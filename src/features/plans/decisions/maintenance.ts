@@ -4,13 +4,14 @@
  */
 import { ledIn, maintenanceOf, whyNotBack, whyNowhere } from "../../../core/model/needed.ts";
 import type { DrainAct, MaintenanceOptions, PlanStep, StepAct } from "../../../core/model/plan.ts";
+import { regionOfScope, type Scope, scopeOf } from "../../../core/model/scope.ts";
 import { type DrainBody, type StatusView, wholeDrain } from "../../../core/model/status.ts";
 import { firstVersion } from "../../../core/model/version.ts";
 import { inSequence } from "./region-plans.ts";
 
 export interface MaintenanceRequest extends MaintenanceOptions {
   readonly direction: "leave" | "return";
-  readonly region: string;
+  readonly region: Scope;
 }
 
 export type MaintenanceAct = DrainAct | Extract<StepAct, { readonly kind: "switchover" | "failback" }>;
@@ -42,12 +43,23 @@ export function maintenanceSteps(view: StatusView, request: MaintenanceRequest):
   const moves =
     direction === "leave"
       ? here.map((dataStore) => ({ kind: "switchover", dataStore, from: region, toRegion: null }) as const)
-      : away.map((dataStore) => ({ kind: "failback", dataStore, toRegion: region }) as const);
+      : away.map((dataStore) => failbackTo(view, region, dataStore));
   const steps = [
     { id: "requests", act: drain, withinMs: routedWithinMs },
     ...moves.map((act) => ({ id: `primary/${act.dataStore}`, act, withinMs: movedWithinMs })),
   ];
   return inSequence(steps.map((step) => ({ ...step, otherwise: "stop" as const })));
+}
+
+function failbackTo({ dataStores }: StatusView, scope: Scope, dataStore: string) {
+  const { members = [] } = dataStores.find(({ name }) => name === dataStore) ?? {};
+  const member = members.find((one) => scopeOf(one) === scope);
+  return {
+    kind: "failback",
+    dataStore,
+    toRegion: regionOfScope(scope),
+    ...(member && { toMember: member.name }),
+  } as const;
 }
 
 /** Why the plan must not start; empty: it may. */

@@ -3,6 +3,7 @@
 import { hostOf } from "../../../core/model/hosts.ts";
 import { isUnserved, whyNotBack } from "../../../core/model/needed.ts";
 import type { Condition, DrainAct, StepAct } from "../../../core/model/plan.ts";
+import { isInScope, regionOfScope, type Scope, scopeView } from "../../../core/model/scope.ts";
 import { type DrainView, isBlocked, type StatusView } from "../../../core/model/status.ts";
 import { drainName } from "../../../core/model/traffic/drain.ts";
 
@@ -25,7 +26,7 @@ export function whyNotDone(act: StepAct, view: StatusView): string | null {
     case "approve":
       return whyNotLed(view, act.dataStore, null, act.from);
     case "failback":
-      return whyNotLed(view, act.dataStore, act.toRegion, null);
+      return whyNotLed(view, act.dataStore, act.toMember ?? act.toRegion, null);
     case "degrade": {
       const level = view.services.find(({ name }) => name === act.service)?.level;
       return level === act.level ? "" : `${act.service} is at level ${level ?? "unknown"}`;
@@ -86,18 +87,14 @@ export function whyPaused(act: StepAct, view: StatusView): string {
     : "";
 }
 
-/** `to` null: in any region but `from`. */
-function whyNotLed(view: StatusView, dataStore: string, to: string | null, from: string | null): string {
-  const region = leaderOf(view, dataStore);
-  if (region === null) return `${dataStore} has no primary that takes writes`;
-  const isGood = to === null ? region !== from : region === to;
-  return isGood ? "" : `${dataStore} has its primary in ${region}`;
-}
-
-/** Where writes go; null: nowhere. */
-function leaderOf({ dataStores }: StatusView, dataStore: string): string | null {
-  const store = dataStores.find(({ name }) => name === dataStore);
-  return store?.phase === "committed" && !store.frozen ? (store.primary?.region ?? null) : null;
+/** `to`: a region or a member; null: anywhere but in `from`. */
+function whyNotLed(view: StatusView, dataStore: string, to: string | null, from: Scope | null): string {
+  const store = view.dataStores.find(({ name }) => name === dataStore);
+  const primary = store?.phase === "committed" && !store.frozen ? store.primary : null;
+  if (!primary) return `${dataStore} has no primary that takes writes`;
+  const isGood =
+    to === null ? !isInScope(from ?? "", primary) : to === primary.region || to === primary.member;
+  return isGood ? "" : `${dataStore} has its primary in ${primary.region}`;
 }
 
 /** Hosts with a primary: several for data that every region writes. */
@@ -113,8 +110,8 @@ export function isDrained(drained: Drained, view: StatusView): boolean {
   return drainOf(view, drained) !== undefined;
 }
 
-function drainOf({ regions }: StatusView, { region, service }: Drained): DrainView | undefined {
-  const drains = regions.find(({ name }) => name === region)?.drains ?? [];
+function drainOf(view: StatusView, { region, service }: Drained): DrainView | undefined {
+  const drains = scopeView(view, region)?.drains ?? [];
   return drains.find((drain) => drain.service === (service ?? null));
 }
 
@@ -125,7 +122,7 @@ function whyNotRouted(view: StatusView, drained: Drained): string {
   if (view.routing === null || drains[drainName({ region, service })] !== drainOf(view, drained)?.number)
     return "no routing table follows it yet";
   // Its own edges may be dead, and get nobody's requests.
-  const late = waitsFor.filter((name) => name !== region);
+  const late = waitsFor.filter((name) => name !== regionOfScope(region));
   return late.length === 0 ? "" : `edges or routers in ${late.join(" and ")} do not follow yet`;
 }
 

@@ -14,6 +14,7 @@
  */
 import type { Condition, OutsideAct, PlanStep, StepAct } from "../../../core/model/plan.ts";
 import type { Run, RunEnd, StepProgress } from "../../../core/model/run.ts";
+import { regionOfScope } from "../../../core/model/scope.ts";
 import type { StatusView } from "../../../core/model/status.ts";
 import type { SpanMs, WallMs } from "../../../core/model/time.ts";
 import { whyNotDone, whyPaused } from "./measure.ts";
@@ -321,7 +322,9 @@ export function undoOf(step: PlanStep, run: Pick<Run, "steps" | "progress">): St
       );
     }
     case "switchover":
-      return act.from === null ? null : { kind: "failback", dataStore: act.dataStore, toRegion: act.from };
+      return act.from === null
+        ? null
+        : { kind: "failback", dataStore: act.dataStore, toRegion: regionOfScope(act.from) };
     case "failback":
       return { kind: "switchover", dataStore: act.dataStore, from: act.toRegion, toRegion: null };
     case "degrade":

@@ -1,0 +1,52 @@
+/** What maintenance applies to: a region, or one of its hosts. A host may have its region's name, so it is written `REGION:HOST`. */
+import { hostOf } from "./hosts.ts";
+import type { HostName, RegionName } from "./id.ts";
+import type { RegionView, StatusView } from "./status.ts";
+import type { Placed } from "./topology.ts";
+
+/** Drain records and plans have it in their field `region`. No route has a host's scope as its region, so that drain moves no request. */
+export type Scope = string;
+
+/** A topology or a status. */
+interface Named {
+  readonly regions: readonly {
+    readonly name: RegionName;
+    readonly hosts?: readonly { readonly name: HostName }[];
+  }[];
+}
+
+export const isHostScope = (scope: Scope) => scope.includes(":");
+
+export const regionOfScope = (scope: Scope): RegionName => scope.split(":")[0] ?? scope;
+
+export const scopeOf = (placed: Placed): Scope => `${placed.region}:${hostOf(placed)}`;
+
+/** The scope of exactly this host. A region that lists no hosts is its own. */
+export function hostScope({ regions }: Named, hostName: HostName): Scope {
+  const region = regions.find(({ hosts }) => hosts?.some(({ name }) => name === hostName));
+  return region ? scopeOf({ region: region.name, hostName }) : hostName;
+}
+
+export function isInScope(scope: Scope, placed: Placed): boolean {
+  return scope === placed.region || scope === scopeOf(placed);
+}
+
+export function isInAnyScope(scopes: ReadonlySet<Scope>, placed: Placed): boolean {
+  return scopes.size > 0 && (scopes.has(placed.region) || scopes.has(scopeOf(placed)));
+}
+
+/** Every region and every listed host, with its scope as its name, and only the drains that were ordered for that scope. */
+export function scopeViews({ regions }: Pick<StatusView, "regions">): readonly RegionView[] {
+  return regions.flatMap((region) => [
+    region,
+    ...(region.hosts ?? []).map((host) => ({
+      ...host,
+      name: scopeOf({ region: region.name, hostName: host.name }),
+      drains: (host.drains ?? []).filter(({ isOfHost }) => isOfHost),
+    })),
+  ]);
+}
+
+export function scopeView(view: Pick<StatusView, "regions">, scope: Scope): RegionView | undefined {
+  return scopeViews(view).find(({ name }) => name === scope);
+}
