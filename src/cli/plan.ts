@@ -1,9 +1,12 @@
 /** The plan of `holdfast apply`, for people and as JSON. */
 
-import { ownMember } from "../agent/process/own-member.ts";
+import { membersOnlyIn, ownMember } from "../agent/process/own-member.ts";
+import { hostOf } from "../core/model/hosts.ts";
 import { ledIn } from "../core/model/needed.ts";
 import type { HostLacks } from "../core/model/rollout.ts";
+import { hostScope } from "../core/model/scope.ts";
 import type { StatusView } from "../core/model/status.ts";
+import { hostViews } from "../core/model/status.ts";
 import type { Topology } from "../core/model/topology.ts";
 import { type Change, diffTopologies } from "../core/spec/diff.ts";
 import {
@@ -53,14 +56,18 @@ export function planOf(
         leading: new Set(
           status.dataStores.flatMap(({ phase, holder }) => (phase === "released" ? [] : (holder ?? []))),
         ),
-        alive: new Set(status.regions.filter(({ agentAlive }) => agentAlive).map(({ name }) => name)),
+        alive: new Set(
+          hostViews(status)
+            .filter(({ agentAlive }) => agentAlive)
+            .map(({ name }) => name),
+        ),
       }),
       ...lacks.flatMap(({ refused }) => refused),
     ],
     costs: whatItCosts(before, after),
     lasting: whatLasts(changes),
     missing: lacks.flatMap(({ missing }) => missing),
-    byHand: [...hostWork(before, after), ...processWork(before, after, status)],
+    byHand: [...hostWork(before, after), ...etcdWork(before, after), ...processWork(before, after, status)],
   };
 }
 
@@ -68,7 +75,7 @@ export function planOf(
 function hostWork(before: Topology, after: Topology): readonly HandWork[] {
   const { joining, leaving } = hostChanges(before, after);
   const membersOf = (region: string) =>
-    before.dataStores.flatMap(({ members }) => members.filter((member) => member.region === region));
+    before.dataStores.flatMap(({ members }) => members.filter((member) => hostOf(member) === region));
   return [
     ...joining.map((region) => ({
       region,
@@ -90,6 +97,22 @@ function hostWork(before: Topology, after: Topology): readonly HandWork[] {
   ];
 }
 
+/** A member of etcd moves between hosts that keep running. */
+function etcdWork(before: Topology, after: Topology): readonly HandWork[] {
+  return [
+    ...membersOnlyIn(after, before).map(({ name }) => ({
+      region: name,
+      command: "holdfast join",
+      because: 'starts its member of etcd, if "holdfast init" has set that up',
+    })),
+    ...membersOnlyIn(before, after).map(({ name }) => ({
+      region: name,
+      command: "systemctl disable --now holdfast-etcd",
+      because: "its member leaves etcd; also move /etc/holdfast/etcd and /var/lib/holdfast/etcd away",
+    })),
+  ];
+}
+
 function processesOf(topology: Topology, region: string): readonly string[] {
   const own = ownMember(topology, region) === null ? [] : ["etcd"];
   return ["agent", ...processesIn(topology, region).filter((name) => name !== "agent"), ...own].map(
@@ -106,8 +129,10 @@ function processWork(before: Topology, after: Topology, status: StatusView): rea
 
 const verbs = { start: "enable --now", stop: "disable --now", restart: "restart" } as const;
 
-function handWork({ region, process, act, name }: ProcessChange, { dataStores }: StatusView): HandWork {
-  const moves = ledIn({ dataStores }, region).map((store) => `"holdfast switchover ${store.name}"`);
+function handWork({ region, process, act, name }: ProcessChange, status: StatusView): HandWork {
+  const moves = ledIn(status, hostScope(status, region)).map(
+    (store) => `"holdfast switchover ${store.name}"`,
+  );
   const first =
     process === "fencer" && act !== "start" && moves.length > 0
       ? `; ${moves.join(" and ")} first, since this ends its primary`

@@ -1,6 +1,7 @@
-/** Which regions of a topology live on this host: a command can know only their folders and programs. */
+/** Which hosts of a topology are this machine: a command can know only their folders and programs. */
 import { dirname } from "node:path";
 import { addressesOf, ownAddresses } from "../agent/process/addresses.ts";
+import { hostOf, hostsOf } from "../core/model/hosts.ts";
 import type { RegionName } from "../core/model/id.ts";
 import type { Topology } from "../core/model/topology.ts";
 import { isLocal } from "../core/spec/decoding/units.ts";
@@ -15,13 +16,14 @@ export async function regionsHere(
   secretsDir: string,
 ): Promise<RegionsHere> {
   const own = regionOf(dirname(secretsDir));
-  if (own !== null && regions.some(({ name }) => name === own)) return new Set([own]);
+  if (own !== null && [...regions, ...hostsOf({ regions })].some(({ name }) => name === own))
+    return new Set([own]);
   const hosts = [
-    ...regions.flatMap(({ name, agent }) => (agent ? [[name, agent.host] as const] : [])),
+    ...hostsOf({ regions }).map(({ name, agent }) => [name, agent.host] as const),
     ...dataStores.flatMap(({ members }) =>
-      members.map(({ region, address }) => [region, address.host] as const),
+      members.map((member) => [hostOf(member), member.address.host] as const),
     ),
-    ...edges.map(({ region, admin }) => [region, admin.host] as const),
+    ...edges.map((edge) => [hostOf(edge), edge.admin.host] as const),
   ];
   const addresses = new Set(ownAddresses());
   const found = await Promise.all(

@@ -1,13 +1,13 @@
 /** What the agents say of a topology, for commands that work without them too. */
 import { AgentClient, operatorConnector } from "../adapters/client.ts";
-import type { StatusView } from "../core/model/status.ts";
+import { hostsOf } from "../core/model/hosts.ts";
+import type { RegionView, StatusView } from "../core/model/status.ts";
 import type { Address, Topology } from "../core/model/topology.ts";
-import { votingRegions } from "../core/model/voters.ts";
 import { readToken } from "../host/token.ts";
 
 /** Of the first agent that answers; null: none does, or there is no token. */
 export async function statusOf(topology: Topology, tokenFile: string): Promise<StatusView | null> {
-  for (const { agent } of votingRegions(topology)) {
+  for (const { agent } of hostsOf(topology)) {
     const view = await statusAt(agent, tokenFile, 1000);
     if (view !== null) return view;
   }
@@ -16,13 +16,15 @@ export async function statusOf(topology: Topology, tokenFile: string): Promise<S
 
 /** The same, but only agents that answer now are alive: the last heartbeat of a host that has just left is still fresh. */
 export async function statusOfAll(topology: Topology, tokenFile: string): Promise<StatusView | null> {
-  const voters = votingRegions(topology);
+  const voters = hostsOf(topology);
   const views = await Promise.all(voters.map(({ agent }) => statusAt(agent, tokenFile, 3000)));
   const view = views.find((one) => one !== null);
   if (view === undefined) return null;
   const silent = voters.filter((_, at) => views[at] === null).map(({ name }) => name);
+  const checked = <T extends RegionView>(host: T): T =>
+    silent.includes(host.name) ? { ...host, agentAlive: false } : host;
   const regions = view.regions.map((one) =>
-    silent.includes(one.name) ? { ...one, agentAlive: false } : one,
+    one.hosts ? { ...one, hosts: one.hosts.map(checked) } : checked(one),
   );
   return { ...view, regions };
 }

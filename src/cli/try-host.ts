@@ -7,9 +7,9 @@ import { makeId, nearestFolder } from "../adapters/adapters.ts";
 import type { HostNeeds } from "../agent/process/guests/question.ts";
 import { ownMember } from "../agent/process/own-member.ts";
 import { type Diagnostic, diagnostic, worstOf } from "../core/model/diagnostic.ts";
+import { hostsOf } from "../core/model/hosts.ts";
 import type { Topology } from "../core/model/topology.ts";
 import { version } from "../core/model/version.ts";
-import { votingRegions } from "../core/model/voters.ts";
 import { fitBandwidth, fitCores, fitSpace, rate } from "../core/spec/analysis/fit.ts";
 import { lint } from "../core/spec/analysis/lint.ts";
 import { complain } from "./connect.ts";
@@ -59,7 +59,7 @@ export async function tryHost(text: string, given: GivenHost): Promise<void> {
   const loop = watchLoop(topology);
   const [links] = await Promise.all([
     Promise.all(
-      votingRegions(topology)
+      hostsOf(topology)
         .filter(({ name }) => name !== region)
         .map((other) => agentLines(topology, other, measureForMs)),
     ),

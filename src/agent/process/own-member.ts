@@ -1,7 +1,8 @@
-/** The member of etcd on the host of a region, as the topology names it. */
+/** The member of etcd on a host, as the topology names it. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { urlOf } from "../../core/model/address.ts";
+import { hostNamed } from "../../core/model/hosts.ts";
 import type { Topology } from "../../core/model/topology.ts";
 
 export interface OwnMember {
@@ -16,15 +17,26 @@ export interface OwnMember {
  */
 export const hasOwnEtcd = (secretsDir: string) => existsSync(join(secretsDir, "etcd-ca.key"));
 
-/** null: no endpoint is on the host of this region. The port for peers follows that for clients. */
-export function ownMember({ store, regions }: Topology, region: string): OwnMember | null {
-  const host = regions.find(({ name }) => name === region)?.agent?.host;
+/** null: no endpoint is on this host. The port for peers follows that for clients. */
+export function ownMember({ store, regions }: Topology, hostName: string): OwnMember | null {
+  const host = hostNamed({ regions }, hostName)?.agent.host;
   if (store.kind !== "etcd" || host === undefined) return null;
   for (const endpoint of store.endpoints) {
     const { protocol, hostname, port } = new URL(endpoint);
     if (hostname.replace(/^\[|\]$/g, "") !== host) continue;
     const peer = urlOf({ host, port: Number(port || 2379) + 1 }).replace(/^http:/, protocol);
-    return { name: region, client: endpoint, peer };
+    return { name: hostName, client: endpoint, peer };
   }
   return null;
+}
+
+/**
+ * Members that `one` has and `other` lacks, on hosts that both have at the same address. Only in regions that list hosts: in earlier
+ * releases, the endpoints did not have to name every member.
+ */
+export function membersOnlyIn(one: Topology, other: Topology): readonly OwnMember[] {
+  return one.regions
+    .flatMap(({ hosts = [] }) => hosts)
+    .filter(({ name, agent }) => hostNamed(other, name)?.agent.host === agent.host && !ownMember(other, name))
+    .flatMap(({ name }) => ownMember(one, name) ?? []);
 }

@@ -1,4 +1,4 @@
-/** What a new topology means for etcd: whether agents can use the endpoints that it names, and which members go with their regions. */
+/** What a new topology means for etcd: whether agents can use the endpoints that it names, and which members leave. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { askEtcd, EtcdCluster, openMarkedStore, readEtcdSecrets } from "../../adapters/adapters.ts";
 import { recordKeys } from "../../core/model/record.ts";
@@ -6,7 +6,7 @@ import type { Topology } from "../../core/model/topology.ts";
 import { hostChanges } from "../../core/spec/plan.ts";
 import { decodeRollout } from "../../features/rollout/record.ts";
 import type { Log } from "../../runtime/log.ts";
-import { hasOwnEtcd, type OwnMember, ownMember } from "./own-member.ts";
+import { hasOwnEtcd, membersOnlyIn, type OwnMember, ownMember } from "./own-member.ts";
 
 const answerWithinMs = 2000;
 
@@ -41,7 +41,7 @@ const triesBeforeAlarm = 4;
 const owed = new Map<string, OwnMember>();
 
 /**
- * Lets go of the members that "holdfast join" added for regions that are no longer part of the topology. Each of them would count as one
+ * Lets go of the members that "holdfast join" added and that the topology no longer has. Each of them would count as one
  * that has failed, so this goes on until it is done, or until `now` is no longer in force. An etcd of somebody else stays as it is. Never
  * rejects.
  */
@@ -58,6 +58,7 @@ export async function releaseMembers(
     const member = ownMember(before, region);
     if (member !== null) owed.set(member.peer, member);
   }
+  for (const member of membersOnlyIn(before, now)) owed.set(member.peer, member);
   for (const { peer, client } of owed.values()) if (endpoints.includes(client)) owed.delete(peer);
   for (let tries = 1; isInForce() && owed.size > 0; tries++) {
     const failures = await release(now, endpoints, secretsDir, log, isInForce).catch((error: Error) => [
@@ -66,7 +67,7 @@ export async function releaseMembers(
     if (owed.size === 0) return;
     if (tries === triesBeforeAlarm && failures.length > 0) {
       const names = [...owed.values()].map(({ name }) => name).join(", ");
-      const text = `etcd still counts the member of ${names}, whose region is gone; this agent tries again until it does not`;
+      const text = `etcd still counts the member of ${names}, which has left the topology; this agent tries again until it does not`;
       log("alarm", text, { error: failures.join("; ") });
     }
     const { first, longest } = releaseEveryMs;

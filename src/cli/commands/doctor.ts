@@ -5,8 +5,8 @@ import { type Command, InvalidArgumentError, Option } from "commander";
 import { makeId } from "../../adapters/adapters.ts";
 import { type Diagnostic, worstOf } from "../../core/model/diagnostic.ts";
 import { doctorJson, severityNames } from "../../core/model/diagnostic-json.ts";
+import { hostsOf } from "../../core/model/hosts.ts";
 import type { Address, Topology } from "../../core/model/topology.ts";
-import { votingRegions } from "../../core/model/voters.ts";
 import { parseAddress } from "../../core/spec/decoding/units.ts";
 import { complain } from "../connect.ts";
 import { backupLines } from "../doctor/backup-lines.ts";
@@ -121,11 +121,9 @@ async function run(file: string, options: Options): Promise<void> {
   const { topology } = loaded;
   const { region } = options;
   const here = region === undefined ? await regionsHere(topology, options.secretsDir) : new Set([region]);
-  if (region !== undefined && !topology.regions.some(({ name }) => name === region))
-    return complain(
-      `no region ${region}; known regions: ${topology.regions.map(({ name }) => name).join(", ")}`,
-      exit.invalid,
-    );
+  const known = topology.regions.flatMap((one) => (one.hosts ?? [one]).map(({ name }) => name));
+  if (region !== undefined && !known.includes(region))
+    return complain(`no region ${region}; known regions: ${known.join(", ")}`, exit.invalid);
   if (!options.json) process.stderr.write(`measuring for ${options.for / 1000} s\n`);
   const id = makeId();
   const loop = watchLoop(topology);
@@ -137,7 +135,7 @@ async function run(file: string, options: Options): Promise<void> {
       forMs: options.for,
       electionMs: options.etcdElection,
     }),
-    Promise.all(votingRegions(topology).map((one) => agentLines(topology, one, options.for))),
+    Promise.all(hostsOf(topology).map((one) => agentLines(topology, one, options.for))),
     pause(options.for),
   ]);
   const host = loop();

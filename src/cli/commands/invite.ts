@@ -1,4 +1,4 @@
-/** `holdfast invite`: make a token with which the host of another region joins. */
+/** `holdfast invite`: make a token with which another host joins. */
 import type { Command } from "commander";
 import { orComplain } from "../connect.ts";
 import { type HostFolders, hostOptions } from "../setup/host.ts";
@@ -6,8 +6,8 @@ import { type HostFolders, hostOptions } from "../setup/host.ts";
 export function register(program: Command): void {
   program
     .command("invite")
-    .description("print the command with which the host of another region joins; it works once, for an hour")
-    .argument("<region>", "region in holdfast.yaml whose host shall join")
+    .description("print the command with which another host joins; it works once, for an hour")
+    .argument("<host>", "host in holdfast.yaml, or a region that is one host")
     .addOption(hostOptions.configDir())
     .addOption(hostOptions.stateDir())
     .action(async (region: string, options: HostFolders) => {

@@ -9,7 +9,10 @@ export function register(program: Command): void {
   program
     .command("join")
     .description("set up this host with an invitation: fetch topology, secrets and certificates, and start")
-    .argument("<token>", 'token that "holdfast init" or "holdfast invite" has printed')
+    .argument(
+      "[token]",
+      'token that "holdfast init" or "holdfast invite" has printed; not needed on a host that has joined',
+    )
     .addOption(hostOptions.configDir())
     .addOption(hostOptions.stateDir())
     .addOption(hostOptions.user())
@@ -18,10 +21,11 @@ export function register(program: Command): void {
     .addOption(networkOptions.peerNetworks())
     .option("--no-start", "write the files only")
     .option("--try", "measure whether this host fits, and change nothing: the invitation stays valid")
-    .action(async (token: string, options: GivenJoin & { readonly try?: boolean }) => {
-      const work = options.try
-        ? (await import("../try-host.ts")).tryHost
-        : (await import("../setup/join.ts")).join;
-      await orComplain(() => work(token, options));
+    .action(async (token: string | undefined, options: GivenJoin & { readonly try?: boolean }) => {
+      await orComplain(async () =>
+        options.try
+          ? (await import("../try-host.ts")).tryHost(token ?? "", options)
+          : (await import("../setup/join.ts")).join(token, options),
+      );
     });
 }

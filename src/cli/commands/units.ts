@@ -110,7 +110,7 @@ function neededIn({ region, topology: file }: Options): readonly UnitName[] | nu
   const loaded = region === undefined ? null : loadTopology(file);
   if (region === undefined || loaded?.kind !== "valid") return usual;
   const { topology } = loaded;
-  const known = topology.regions.map(({ name }) => name);
+  const known = topology.regions.flatMap((one) => (one.hosts ?? [one]).map(({ name }) => name));
   if (!known.includes(region)) {
     complain(`no region ${region} in ${file}; known regions: ${known.join(", ")}`, exit.invalid);
     return null;

@@ -4,6 +4,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { listBackups } from "../../adapters/adapters.ts";
 import type { Diagnostic } from "../../core/model/diagnostic.ts";
+import { hostOf } from "../../core/model/hosts.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { fitBackups } from "../../core/spec/analysis/fit-backups.ts";
@@ -20,7 +21,7 @@ export async function backupLines(
     if (!policy) continue;
     const folder = join(policy.folder, name);
     // Without a folder here, an unknown host is not the one that keeps them.
-    if (!(regions?.has(policy.region) ?? existsSync(folder))) continue;
+    if (!(regions?.has(hostOf(policy)) ?? existsSync(folder))) continue;
     const what = `backups: ${name}`;
     try {
       const kept = await listBackups(folder);

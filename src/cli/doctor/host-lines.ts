@@ -14,7 +14,8 @@ import {
 import { hiddenNames, meetingHosts } from "../../agent/process/addresses.ts";
 import { urlOf } from "../../core/model/address.ts";
 import type { Diagnostic } from "../../core/model/diagnostic.ts";
-import type { Topology } from "../../core/model/topology.ts";
+import { hostOf } from "../../core/model/hosts.ts";
+import type { Placed, Topology } from "../../core/model/topology.ts";
 import type { VotingRegion } from "../../core/model/voters.ts";
 import {
   fitDrift,
@@ -110,7 +111,7 @@ export async function diskLines(
   regions: RegionsHere,
   id: string,
 ): Promise<readonly Diagnostic[]> {
-  const here = (one: { readonly region: string }) => regions?.has(one.region) ?? true;
+  const here = (one: Placed) => regions?.has(hostOf(one)) ?? true;
   const paths: readonly (readonly [name: string, path: string])[] = [
     ...dataStores.flatMap(({ members }) =>
       members.filter(here).map((member) => [member.name, member.dataDir] as const),
@@ -181,7 +182,7 @@ export async function partLines(topology: Topology, regions: RegionsHere): Promi
   const { isRoot, cgroup, watchdog } = lookAtParts();
   const members = topology.dataStores
     .flatMap((store) => store.members)
-    .filter((member) => regions?.has(member.region) ?? true);
+    .filter((member) => regions?.has(hostOf(member)) ?? true);
   // Existing data needs its own major version; new data can use the newest.
   const majors = new Set(members.map(({ dataDir }) => majorOf(dataDir)));
   if (majors.size > 1) majors.delete(undefined);

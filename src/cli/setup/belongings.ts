@@ -7,7 +7,8 @@ import { existsSync, lstatSync, readdirSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { hasOwnEtcd } from "../../agent/process/own-member.ts";
 import { membersIn, walCopiesIn } from "../../agent/units.ts";
-import type { Topology } from "../../core/model/topology.ts";
+import { hostOf } from "../../core/model/hosts.ts";
+import type { Placed, Topology } from "../../core/model/topology.ts";
 import { loginFiles } from "../login/login-file.ts";
 import { installedUnits, needrestartFile, unitFolder } from "../systemd-units.ts";
 import { filesIn, type HostFolders, usualConfigDir } from "./host.ts";
@@ -56,9 +57,9 @@ export function belongingsOf(host: HostFolders, topology: Topology | null, regio
   const { HOME } = process.env;
   const files = filesIn(configDir);
   const members = topology === null ? [] : membersIn(topology, region);
-  const ofRegion = (one: { readonly region: string }) => one.region === region;
-  const edges = topology?.edges.filter(ofRegion) ?? [];
-  const routers = topology?.routers?.filter(ofRegion) ?? [];
+  const isHere = (one: Placed) => hostOf(one) === region;
+  const edges = topology?.edges.filter(isHere) ?? [];
+  const routers = topology?.routers?.filter(isHere) ?? [];
   const stateDirs = [...[...edges, ...routers].map((one) => one.stateDir), stateDir];
   const inState = listed(stateDir);
   const databases = new Set([

@@ -3,6 +3,7 @@ import { existsSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import type { OwnMember } from "../../agent/process/own-member.ts";
 import { membersIn } from "../../agent/units.ts";
+import { hostOf } from "../../core/model/hosts.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import type { HostFolders } from "./host.ts";
 
@@ -10,9 +11,9 @@ import type { HostFolders } from "./host.ts";
  * WALCOPY-4, for a host that joins as a new one: data that began again from its archive is the same cluster, and counts its epochs from 1.
  * Returns what was moved, for people.
  */
-export function setEarlierWalAside({ dataStores }: Topology, region: string): readonly string[] {
+export function setEarlierWalAside({ dataStores }: Topology, hostName: string): readonly string[] {
   return dataStores.flatMap(({ name, walCopy }) => {
-    const path = walCopy?.region === region ? join(walCopy.folder, name) : "";
+    const path = walCopy && hostOf(walCopy) === hostName ? join(walCopy.folder, name) : "";
     if (!existsSync(path)) return [];
     const aside = `${path}.of-cluster-until-${new Date().toISOString().replace(/[-:]|\.\d+/g, "")}`;
     renameSync(path, aside);
@@ -20,18 +21,18 @@ export function setEarlierWalAside({ dataStores }: Topology, region: string): re
   });
 }
 
-/** Why a host without a topology cannot become `region`, with advice; empty: it can. `member`: of etcd, which is to run here. */
+/** Why a host without a topology cannot become `hostName`, with advice; empty: it can. `member`: of etcd, which is to run here. */
 export function whyUsedBefore(
   { configDir, stateDir }: HostFolders,
   topology: Topology,
-  region: string,
+  hostName: string,
   member: OwnMember | null,
 ): string {
   const back = `or put ${configDir} of that installation back`;
   // Its etcd would go on with records, and other members, that the new secrets do not fit.
   if (member !== null && existsSync(join(stateDir, "etcd", "member")))
     return `${stateDir} has the control store of an earlier installation: move the folder away, ${back}`;
-  const data = membersIn(topology, region).find(({ dataDir }) => existsSync(join(dataDir, "PG_VERSION")));
+  const data = membersIn(topology, hostName).find(({ dataDir }) => existsSync(join(dataDir, "PG_VERSION")));
   return data === undefined
     ? ""
     : `${data.dataDir} has the database of an earlier installation, which a new one does not touch: move it and ${data.dataDir}.holdfast away, ${back}`;

@@ -8,6 +8,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { issueLeaf, makeAuthority } from "../../adapters/adapters.ts";
 import { ownAddresses } from "../../agent/process/addresses.ts";
+import { hostNamed } from "../../core/model/hosts.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { readTextFile } from "../../host/files/text-file.ts";
@@ -34,7 +35,7 @@ export async function makeEtcdAuthority(secretsDir: string, topology: Topology):
 export async function makeEtcdCertificate(
   secretsDir: string,
   topology: Topology,
-  region: string,
+  hostName: string,
 ): Promise<void> {
   const [keyFile, certificateFile] = [join(secretsDir, files.key), join(secretsDir, files.certificate)];
   if (existsSync(certificateFile) || !existsSync(join(secretsDir, files.authorityKey))) return;
@@ -42,9 +43,9 @@ export async function makeEtcdCertificate(
     certificate: readTextFile(join(secretsDir, files.authority)),
     key: readTextFile(join(secretsDir, files.authorityKey)),
   };
-  const host = topology.regions.find(({ name }) => name === region)?.agent?.host ?? "";
+  const host = hostNamed(topology, hostName)?.agent.host ?? "";
   const { certificate, key } = await issueLeaf(authority, {
-    identity: agentOf(topology.name, region),
+    identity: agentOf(topology.name, hostName),
     // A member compares the address that another one connects from, which may be any of its host.
     hosts: [...new Set([host, "127.0.0.1", ...ownAddresses()])],
     forMs: validForMs,

@@ -51,6 +51,9 @@ export async function joinCluster(
     } else {
       // A member that lost its disk has forgotten its votes, so a host that takes its place must be another member.
       await cluster.removeStarted(own.peer);
+      // The host that this one replaces may have had another address.
+      const former = (await cluster.members()).find(({ name }) => name === own.name);
+      if (former !== undefined) await cluster.remove(former.peerUrls[0] ?? "");
     }
     const members = await cluster.addLearner(own.peer, performance.now() + addWithinMs);
     const others = members.filter(({ peerUrls }) => !peerUrls.includes(own.peer));

@@ -1,6 +1,7 @@
 /** Waits for the agents of a new installation, and tells how far they are. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { StatusView } from "../../core/model/status.ts";
+import { hostViews } from "../../core/model/status.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { statusOf } from "../status-of.ts";
 
@@ -42,12 +43,7 @@ export function isProtected(view: Pick<StatusView, "dataStores" | "regions">): b
   return copied.some(({ takeover }) => takeover !== undefined && takeover.needs !== "repair");
 }
 
-/** Without the regions that have none. */
-export function absentAgents({ regions }: Pick<StatusView, "regions">): readonly string[] {
-  return absentIn({ regions: regions.filter(({ hasAgent }) => hasAgent !== false) });
-}
-
-/** Regions whose agents have not been heard of. */
-export function absentIn({ regions }: Pick<StatusView, "regions">): readonly string[] {
-  return regions.filter(({ agentAlive }) => !agentAlive).map(({ name }) => name);
+/** Hosts whose agents have not been heard of. */
+export function absentAgents(view: Pick<StatusView, "regions">): readonly string[] {
+  return hostViews(view).flatMap(({ name, agentAlive }) => (agentAlive ? [] : [name]));
 }

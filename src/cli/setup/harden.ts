@@ -4,6 +4,7 @@ import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { nearestFolder, readAuthority, readTrust, trustFolderOf } from "../../adapters/adapters.ts";
 import { filesReadBy, whyNotShared } from "../../agent/prepared-edge.ts";
+import { hostOf } from "../../core/model/hosts.ts";
 import type { Edge, Topology } from "../../core/model/topology.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { edgeUser, findProgram, unitFolder } from "../systemd-units.ts";
@@ -19,10 +20,10 @@ import {
 import { say } from "./say.ts";
 
 /** For `init` and `join`, on a new host. The host works without it, so an obstacle is only a warning. */
-export function hardenNewHost(topology: Topology, region: string, host: HostFolders): void {
+export function hardenNewHost(topology: Topology, hostName: string, host: HostFolders): void {
   // As with the units, an installation in other folders leaves the system alone.
   if (host.configDir !== usualConfigDir || runnerOf(host.stateDir) === null) return;
-  const obstacles = harden(topology, region, host);
+  const obstacles = harden(topology, hostName, host);
   if (obstacles.length > 0)
     process.stderr.write(
       `warning: this host runs without least privilege, because ${obstacles.join("; ")}. Afterwards run "holdfast harden"\n`,
@@ -30,10 +31,11 @@ export function hardenNewHost(topology: Topology, region: string, host: HostFold
 }
 
 /** Takes effect when the processes next start. Returns the obstacles, each with its fix; then only the account may have been created. */
-export function harden(topology: Topology, region: string, host: HostFolders): readonly string[] {
-  const edges = topology.edges.filter((edge) => edge.region === region);
+export function harden(topology: Topology, hostName: string, host: HostFolders): readonly string[] {
+  const edges = topology.edges.filter((edge) => hostOf(edge) === hostName);
   const obstacles = edges.flatMap((edge) => findObstacles(topology, edge, host));
-  if (edges.length > 1) obstacles.push(`${region} has ${edges.length} edges, and the units run one per host`);
+  if (edges.length > 1)
+    obstacles.push(`${hostName} has ${edges.length} edges, and the units run one per host`);
   if (obstacles.length > 0) return obstacles;
   const { hardened } = filesIn(host.configDir);
   if (existsSync(hardened)) return [];
@@ -47,10 +49,10 @@ export function harden(topology: Topology, region: string, host: HostFolders): r
 }
 
 /** The edge must be stopped. Its account stays. */
-export function undoHardening(topology: Topology, region: string, host: HostFolders): void {
+export function undoHardening(topology: Topology, hostName: string, host: HostFolders): void {
   const [account, runner] = [findUser(edgeUser), runnerOf(host.stateDir)];
   if (account !== null && runner !== null)
-    for (const edge of topology.edges.filter((one) => one.region === region))
+    for (const edge of topology.edges.filter((one) => hostOf(one) === hostName))
       giveTree(`${edge.stateDir}/.`, runner, account.uid);
   rmSync(filesIn(host.configDir).hardened, { force: true });
 }

@@ -9,7 +9,7 @@ import { readAccounts } from "../../host/accounts.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { readEnvironment } from "../../host/files/text-file.ts";
 import { fromHere } from "../place.ts";
-import { networkFile, saveHostNetwork } from "../topology/host-network.ts";
+import { networkFile } from "../topology/host-network.ts";
 
 export interface HostFolders {
   readonly configDir: string;
@@ -72,7 +72,7 @@ export function filesIn(configDir: string) {
 /** Whether the host runs with least privilege (`harden.ts`). */
 export const isHardened = (configDir: string) => existsSync(filesIn(configDir).hardened);
 
-/** The region of this host; null: it has none yet. */
+/** The name of this host, which is that of its region unless the region lists hosts; null: it has none yet. */
 export function regionOf(configDir: string): string | null {
   const { region } = filesIn(configDir);
   if (!existsSync(region)) return null;
@@ -82,7 +82,6 @@ export function regionOf(configDir: string): string | null {
 /** With the state folder, where commands find the topology that was applied. */
 export function writeRegion({ configDir, stateDir }: HostFolders, region: string): void {
   replaceFile(filesIn(configDir).region, `REGION=${region}\nHOLDFAST_STATE_DIR="${stateDir}"\n`, 0o644);
-  saveHostNetwork(configDir);
 }
 
 export const isRoot = () => process.getuid?.() === 0;

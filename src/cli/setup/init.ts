@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { knock, loadOrMakeSecrets, makeTrust, trustFolderOf } from "../../adapters/adapters.ts";
 import { ownAddresses } from "../../agent/process/addresses.ts";
 import { hasOwnEtcd, ownMember } from "../../agent/process/own-member.ts";
+import { hostNamed, hostsOf } from "../../core/model/hosts.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import type { Address, PolicyMode, Topology } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
@@ -17,13 +18,14 @@ import { passwordsKeyFile } from "../../host/witness-secrets.ts";
 import { complain } from "../connect.ts";
 import { exit } from "../exit.ts";
 import { statusOf } from "../status-of.ts";
+import { saveHostNetwork } from "../topology/host-network.ts";
 import { compileOrComplain } from "../topology/topology-file.ts";
 import { inForceOrComplain } from "../topology/topology-in-force.ts";
 import { type AwaitPart, awaitParts } from "./await-part.ts";
 import { whyUsedBefore } from "./earlier.ts";
 import { makeEtcdAuthority, makeEtcdCertificate } from "./etcd-certificates.ts";
 import { writeFirstMember } from "./etcd-member.ts";
-import { absentIn, follow, isProtected } from "./follow.ts";
+import { absentAgents, follow, isProtected } from "./follow.ts";
 import { hardenNewHost } from "./harden.ts";
 import {
   filesIn,
@@ -92,7 +94,7 @@ export async function init(given: GivenInit): Promise<void> {
       `warning: the topology keeps its mode ${topology.mode}; to change it, edit what "holdfast apply --print" prints, and apply that\n`,
     );
   const region = regionOf(configDir) ?? given.here ?? (await regionHere(topology));
-  if (region === null || !topology.regions.some(({ name }) => name === region))
+  if (region === null || ![...topology.regions, ...hostsOf(topology)].some(({ name }) => name === region))
     return complain(
       `none of the regions is this host, which has ${ownAddresses().join(", ") || "no address"}: name its region with --here, or behind NAT add --listen ADVERTISED=LOCAL`,
       exit.usage,
@@ -129,6 +131,7 @@ export async function init(given: GivenInit): Promise<void> {
     say("written", `${files.topology}: regions, data and services, with comments`);
   }
   writeRegion(options, region);
+  saveHostNetwork(configDir);
   say(hadSecrets ? "kept" : "created", `the secrets in ${files.secrets}`);
   if (member !== null) {
     await makeEtcdCertificate(files.secrets, topology, region);
@@ -182,7 +185,7 @@ function whyOther({ name, regions }: Topology, options: GivenInit): string {
   if (options.name !== undefined && options.name !== name)
     return `is that of ${name}, not of ${options.name}`;
   for (const given of [...(options.region ?? []), ...(options.witness ?? [])]) {
-    const known = regions.find((one) => one.name === given.name);
+    const known = hostNamed({ regions }, given.name) ?? regions.find((one) => one.name === given.name);
     if (known === undefined) return `has no region ${given.name}`;
     if (known.agent?.host !== given.host)
       return `has ${known.agent?.host ?? "no agent"} for ${given.name}, not ${given.host}`;
@@ -190,11 +193,10 @@ function whyOther({ name, regions }: Topology, options: GivenInit): string {
   return "";
 }
 
-/** The region whose address this host has. */
-async function regionHere({ regions }: Topology): Promise<string | null> {
+/** The host of the topology whose address this host has. */
+async function regionHere(topology: Topology): Promise<string | null> {
   const own = new Set(["127.0.0.1", "::1", ...ownAddresses()]);
-  for (const { name, agent } of regions) {
-    if (agent === undefined) continue;
+  for (const { name, agent } of hostsOf(topology)) {
     if (localHost(agent.host) !== agent.host) return name;
     const resolved = await lookup(agent.host, { all: true }).catch(() => []);
     if (resolved.some(({ address }) => own.has(address) || address === "127.0.1.1")) return name;
@@ -216,7 +218,7 @@ async function inviteOthers(
   });
   const view = options.start ? await untilUp(topology, own, token, awaitPart) : null;
   const others = votersOf(topology).filter(
-    (name) => name !== own && (view === null || absentIn(view).includes(name)),
+    (name) => name !== own && (view === null || absentAgents(view).includes(name)),
   );
   const invitations = [];
   for (const region of others)
@@ -255,11 +257,11 @@ async function untilUp(
   token: string,
   awaitPart: AwaitPart,
 ): Promise<StatusView> {
-  const address = topology.regions.find(({ name }) => name === own)?.agent;
+  const address = hostNamed(topology, own)?.agent;
   if (address !== undefined) await untilAnswered("the agent of this host", address, awaitPart);
   return awaitPart("the control store", async () => {
     const view = await statusOf(topology, token);
-    const isUp = view !== null && (address === undefined || !absentIn(view).includes(own));
+    const isUp = view !== null && (address === undefined || !absentAgents(view).includes(own));
     return isUp ? view : null;
   });
 }

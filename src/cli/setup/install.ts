@@ -14,13 +14,14 @@ import { type HostSurvey, hasSystemd, surveyHost } from "./survey.ts";
 /** The survey of the host as it is then. */
 export async function surveyAndInstall(
   topology: Topology,
-  region: string,
+  hostName: string,
   member: OwnMember | null,
   given: GivenHost,
   etcdVersion?: string,
 ): Promise<HostSurvey> {
   // PostgreSQL's package brings the user who runs everything.
-  const look = () => surveyHost(topology, region, member, withUser(given), isHostRunning(given), etcdVersion);
+  const look = () =>
+    surveyHost(topology, hostName, member, withUser(given), isHostRunning(given), etcdVersion);
   const first = await look();
   const { installer } = first;
   if (installer === null || !(given.install || (await wants(installer.join(" "))))) return first;

@@ -1,10 +1,12 @@
-/** Makes invitations for the hosts of other regions. */
+/** Makes invitations for other hosts. */
 
 import { bindToData } from "../../agent/process/etcd-settings.ts";
 import { invitationsIn, invitedForMs, writeInvitation } from "../../agent/process/guests/invitations.ts";
 import { inviterCertificate } from "../../agent/process/guests/inviter-certificate.ts";
 import { timeOf } from "../../agent/process/guests/welcome.ts";
 import { ownMember } from "../../agent/process/own-member.ts";
+import { hostNamed } from "../../core/model/hosts.ts";
+import { hostViews } from "../../core/model/status.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
 import { isWitness, whyNoPasswords } from "../../host/witness-secrets.ts";
@@ -22,7 +24,7 @@ const portAfterAgent = 2;
 /** The command for the new host, until when it works, and where this host's agent answers it. */
 export async function invite(topology: Topology, region: string, own: string, options: HostFolders) {
   const { stateDir } = options;
-  const agent = topology.regions.find(({ name }) => name === own)?.agent;
+  const agent = hostNamed(topology, own)?.agent;
   if (agent === undefined) throw new Error(`${own} has no agent, which would answer the new host`);
   const listen = { host: agent.host, port: agent.port + portAfterAgent };
   const secret = makeSecret();
@@ -56,8 +58,7 @@ export async function inviteOne(region: string, options: HostFolders): Promise<v
   if (!topology) return;
   const voters = votersOf(topology);
   if (!voters.includes(region)) return complain(whyNobody(topology, region), exit.invalid);
-  if (region === own)
-    return complain(`this is the host of ${own}: name the region of the other host`, exit.refused);
+  if (region === own) return complain(`this is the host of ${own}: name the other host`, exit.refused);
   const lacking = isWitness(topology, region) ? "" : whyNoPasswords(files.secrets);
   if (lacking !== "")
     return complain(
@@ -65,7 +66,7 @@ export async function inviteOne(region: string, options: HostFolders): Promise<v
       exit.refused,
     );
   const view = await statusOf(topology, files.token);
-  if (view?.regions.find(({ name }) => name === region)?.agentAlive)
+  if (view && hostViews(view).find(({ name }) => name === region)?.agentAlive)
     return complain(
       `${region} has a host whose agent runs: stop it there first, if another host shall take its place`,
       exit.refused,
@@ -83,10 +84,12 @@ export async function inviteOne(region: string, options: HostFolders): Promise<v
 
 /** All agents must count the same votes, so a region comes into the topology of all hosts before its own host does. */
 function whyNobody(topology: Topology, region: string): string {
-  const known = topology.regions.map(({ name }) => name);
+  const { hosts } = topology.regions.find(({ name }) => name === region) ?? {};
+  if (hosts) return `${region} lists hosts: invite one of ${hosts.map(({ name }) => name).join(", ")}`;
+  const known = [...new Set([...topology.regions.map(({ name }) => name), ...votersOf(topology)])];
   const what = known.includes(region)
     ? `${region} has no agent, which would vote: say where it listens (spec.agent)`
-    : `no region ${region}; known regions: ${known.join(", ")}. For a new one add a Region with its agent, and its member and edge if it has a database`;
+    : `no region ${region}; known regions and hosts: ${known.join(", ")}. For a new one add a Region with its agent, or an entry to the hosts of a Region, and its member and edge if it has a database`;
   return [
     what,
     "  1. holdfast apply --print > next.yaml, and write it there",

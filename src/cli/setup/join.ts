@@ -12,6 +12,7 @@ import { replaceFile } from "../../host/files/atomic-file.ts";
 import { readTextFile } from "../../host/files/text-file.ts";
 import { complain } from "../connect.ts";
 import { exit } from "../exit.ts";
+import { saveHostNetwork } from "../topology/host-network.ts";
 import { compileOrComplain } from "../topology/topology-file.ts";
 import { inForceOrComplain } from "../topology/topology-in-force.ts";
 import { setEarlierWalAside, whyUsedBefore } from "./earlier.ts";
@@ -49,20 +50,24 @@ const quietMs = 1000;
 /** The first primary is created, and copied to this host. */
 const protectedWithinMs = 300_000;
 
-export async function join(text: string, given: GivenJoin): Promise<void> {
-  const token = readToken(text);
+/** Without a token, on a host that has joined: starts what the topology has given it since, such as a member of etcd. */
+export async function join(text: string | undefined, given: GivenJoin): Promise<void> {
+  const token = text === undefined ? undefined : readToken(text);
   if (token === null) return complain(wrongToken, exit.usage);
   const unwritable = whyUnwritable(given);
   if (unwritable !== "") return complain(unwritable, exit.refused);
   const { configDir, stateDir } = given;
   const files = filesIn(configDir);
   const isKnown = existsSync(files.topology) && !existsSync(guestFile(configDir));
-  const host = isKnown ? await knownHost(token, given) : await arrive(token, given);
+  if (!isKnown && !token)
+    return complain('this host has not joined yet, and needs a token from "holdfast invite"', exit.usage);
+  const host = token && !isKnown ? await arrive(token, given) : await knownHost(token, given);
   if (host === null) return;
   const options = withUser(given);
   const { topology, region } = host;
   // It was on a disk that was lost.
   if (!existsSync(stateDir)) prepareHost(options);
+  saveHostNetwork(configDir);
 
   const member = hasOwnEtcd(files.secrets) ? ownMember(topology, region) : null;
   await makeEtcdCertificate(files.secrets, topology, region);
@@ -93,7 +98,10 @@ interface KnownHost {
 /** It is there until this host has all that it was promised: its name for the one that invited it. */
 const guestFile = (configDir: string) => pathOf(configDir, "joining");
 
-async function knownHost(token: Token, { configDir, stateDir }: HostFolders): Promise<KnownHost | null> {
+async function knownHost(
+  token: Token | undefined,
+  { configDir, stateDir }: HostFolders,
+): Promise<KnownHost | null> {
   const files = filesIn(configDir);
   const topology = inForceOrComplain(files.topology, stateDir)?.topology;
   const region = regionOf(configDir);
@@ -106,7 +114,7 @@ async function knownHost(token: Token, { configDir, stateDir }: HostFolders): Pr
     return null;
   }
   // The host that made the token may be gone, and this one needs nothing more of it.
-  const seen = await askInviter(token, { guest: makeId(), step: "look" }).catch(() => null);
+  const seen = token && (await askInviter(token, { guest: makeId(), step: "look" }).catch(() => null));
   if (seen?.kind === "seen" && seen.region !== region) {
     complain(
       `this is the host of ${region}, and the token is for ${seen.region}: type the command on the host of ${seen.region}. Nothing was changed.`,
@@ -177,7 +185,8 @@ async function tellProgress(topology: Topology, region: string, host: HostFolder
     region,
     filesIn(host.configDir).token,
     protectedWithinMs,
-    (now) => isProtected(now) || othersAbsent(now, region).length > 0,
+    (now) =>
+      (isProtected(now) && !absentAgents(now).includes(region)) || othersAbsent(now, region).length > 0,
     (text) => say("waiting", text),
   );
   if (view === null || !isEnough)

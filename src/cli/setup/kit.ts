@@ -6,6 +6,7 @@ import { chownSync, existsSync, mkdirSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { readBaggage, writeBaggage } from "../../agent/process/guests/baggage.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
+import { hostNamed } from "../../core/model/hosts.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
 import { compileTopology } from "../../core/spec/spec.ts";
@@ -71,7 +72,7 @@ function withAddresses(text: string, regions: readonly StarterRegion[]): string 
   if (compiled.kind !== "valid") return text;
   const moved = new Map(
     regions.flatMap(({ name, host }) => {
-      const old = compiled.topology.regions.find((one) => one.name === name)?.agent?.host;
+      const old = hostNamed(compiled.topology, name)?.agent.host;
       return old === undefined || old === host ? [] : [[old, host]];
     }),
   );

@@ -3,8 +3,9 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { preparedConfigFile } from "../../agent/prepared-edge.ts";
-import { hasOwnEtcd, ownMember } from "../../agent/process/own-member.ts";
+import { hasOwnEtcd } from "../../agent/process/own-member.ts";
 import { membersIn } from "../../agent/units.ts";
+import { hostOf } from "../../core/model/hosts.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
 import { readEnvironment } from "../../host/files/text-file.ts";
@@ -21,6 +22,8 @@ export interface HostProcess {
   readonly args: readonly string[];
   /** Read for each start, as systemd does: "holdfast join" may have changed it. */
   readonly env: () => Readonly<Record<string, string>>;
+  /** It is not started while this is false. */
+  readonly isWanted?: () => boolean;
   /** Absent: the host's user. */
   readonly account?: Runner;
   /** Runs before each start, which follows also if it fails. */
@@ -34,12 +37,12 @@ export interface HostProcess {
 export function processesIn(topology: Topology, region: string): readonly Exclude<ProcessName, "etcd">[] {
   return [
     ...(membersIn(topology, region).length > 0 ? (["fencer"] as const) : []),
-    ...(topology.edges.some((edge) => edge.region === region) ? (["edge"] as const) : []),
+    ...(topology.edges.some((edge) => hostOf(edge) === region) ? (["edge"] as const) : []),
     ...(votersOf(topology).includes(region) ? (["agent"] as const) : []),
   ];
 }
 
-/** `etcd` is among them if this host has a member of it, or an interrupted "holdfast join" has yet to write its settings. */
+/** `etcd` is among them if this host has a member of it, or "holdfast join" may give it one. */
 export function commandsOf(
   topology: Topology,
   region: string,
@@ -70,16 +73,14 @@ export function commandsOf(
       },
     };
   return [
-    ...(existsSync(files.etcd) || joinsLater(topology, region, files.secrets)
+    ...(existsSync(files.etcd) || hasOwnEtcd(files.secrets)
       ? [
           {
             name: "etcd" as const,
             command: "etcd",
             args: etcdArguments(stateDir),
-            env: () => {
-              if (existsSync(files.etcd)) return readEnvironment(files.etcd);
-              throw new Error('this host has not joined yet: run "holdfast join" again');
-            },
+            env: () => readEnvironment(files.etcd),
+            isWanted: () => existsSync(files.etcd),
           },
         ]
       : []),
@@ -92,10 +93,6 @@ export function commandsOf(
       ...(name === "edge" && ownAccount),
     })),
   ];
-}
-
-function joinsLater(topology: Topology, region: string, secretsDir: string): boolean {
-  return ownMember(topology, region) !== null && hasOwnEtcd(secretsDir);
 }
 
 /** As in the unit. */

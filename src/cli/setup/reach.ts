@@ -2,6 +2,7 @@
 import { knock } from "../../adapters/adapters.ts";
 import { ownMember } from "../../agent/process/own-member.ts";
 import { membersIn, walCopiesIn } from "../../agent/units.ts";
+import { hostNamed, hostOf, hostsOf } from "../../core/model/hosts.ts";
 import { groupBy } from "../../core/model/primitives/group-by.ts";
 import type { Address, Topology } from "../../core/model/topology.ts";
 import { parseOrigin } from "../../core/spec/decoding/units.ts";
@@ -17,14 +18,14 @@ export type Knock = (address: Address) => Promise<string>;
  */
 export async function closedPorts(
   topology: Topology,
-  region: string,
+  hostName: string,
   inviter: string,
   hasOwnEtcd: boolean,
   knockAt: Knock = knockByTcp,
 ): Promise<readonly string[]> {
-  const others = topology.regions.filter(({ name }) => name !== region);
+  const others = hostsOf(topology).filter(({ name }) => name !== hostName);
   const hosts = groupBy(
-    others.flatMap(({ name }) => neededIn(topology, name, region, hasOwnEtcd)),
+    others.flatMap(({ name }) => neededIn(topology, name, hostName, hasOwnEtcd)),
     ({ host }) => host,
   );
   const told = await Promise.all(
@@ -54,24 +55,24 @@ export async function silentStore({ store }: Topology, knockAt: Knock = knockByT
   return `this host gets no answer from the etcd that you run, ${store.endpoints.join(", ")}: ${problems[0]}`;
 }
 
-/** Where the processes of `region` connect to those of another one. */
+/** Where the processes of `hostName` connect to those of another one. */
 function neededIn(
   topology: Topology,
   other: string,
-  region: string,
+  hostName: string,
   hasOwnEtcd: boolean,
 ): readonly Address[] {
-  const agent = topology.regions.find(({ name }) => name === other)?.agent;
+  const agent = hostNamed(topology, other)?.agent;
   const etcd = ownMember(topology, other);
-  const members = membersIn(topology, region).length === 0 ? [] : membersIn(topology, other);
+  const members = membersIn(topology, hostName).length === 0 ? [] : membersIn(topology, other);
   return [
     ...(agent ? [agent] : []),
     ...(etcd ? [etcd.client, ...(hasOwnEtcd ? [etcd.peer] : [])] : []).flatMap(
       (url) => parseOrigin(url) ?? [],
     ),
     ...members.flatMap(({ address, gate }) => [address, gate]),
-    ...walCopiesIn(topology, region).flatMap(({ store }) =>
-      store.members.flatMap((member) => (member.region === other ? [member.address] : [])),
+    ...walCopiesIn(topology, hostName).flatMap(({ store }) =>
+      store.members.flatMap((member) => (hostOf(member) === other ? [member.address] : [])),
     ),
   ];
 }

@@ -11,6 +11,7 @@ import type { HostProcess } from "./processes.ts";
 
 /** Pauses between restarts, so that a process that cannot start does not use up the host. */
 const restartMs = { first: 100, longest: 5000 };
+const wantedEveryMs = 1000;
 /** A process that ran for so long had started well. */
 const wellMs = 10_000;
 /** How long a process may take to end after SIGTERM. */
@@ -56,6 +57,10 @@ async function keepRunning(
 ): Promise<void> {
   let pauseMs = restartMs.first;
   while (!signal.aborted) {
+    if (one.isWanted?.() === false) {
+      await sleep(wantedEveryMs, undefined, { signal }).catch(() => undefined);
+      continue;
+    }
     const startedAt = performance.now();
     const how = await runOnce(one, runner, signal).catch((error: Error) => error.message);
     if (signal.aborted) return;

@@ -7,6 +7,7 @@ import { canIssue, nearestFolder } from "../../adapters/adapters.ts";
 import { describeHidden, hiddenNames, ownAddresses } from "../../agent/process/addresses.ts";
 import type { OwnMember } from "../../agent/process/own-member.ts";
 import { membersIn } from "../../agent/units.ts";
+import { hostOf, hostsOf } from "../../core/model/hosts.ts";
 import type { Address, Topology } from "../../core/model/topology.ts";
 import { formatAddress } from "../../core/spec/decoding/units.ts";
 import { localHost } from "../../host/network/nat.ts";
@@ -44,13 +45,13 @@ export const hasSystemd = () => existsSync("/run/systemd/system");
  */
 export async function surveyHost(
   topology: Topology,
-  region: string,
+  hostName: string,
   member: OwnMember | null,
   { user, stateDir }: HostOptions,
   isRunning: boolean,
   etcdVersion?: string,
 ): Promise<HostSurvey> {
-  const hasData = membersIn(topology, region).length > 0;
+  const hasData = membersIn(topology, hostName).length > 0;
   const programs = [
     ...(hasData ? [await findPostgres()] : []),
     ...(member === null ? [] : [findEtcd(etcdVersion)]),
@@ -82,7 +83,7 @@ export async function surveyHost(
   const silent = member === null ? await silentStore(topology) : "";
   if (silent !== "") obstacles.push(silent);
   if (!isRunning) {
-    obstacles.push(...(await findTaken(topology, region, member)));
+    obstacles.push(...(await findTaken(topology, hostName, member)));
     const neededMb = (hasData ? megabytes.postgres : 0) + (member === null ? 0 : megabytes.etcd);
     const { bavail, bsize } = statfsSync(nearestFolder(stateDir) ?? "/");
     const freeMb = Math.floor((bavail * bsize) / 1e6);
@@ -99,19 +100,19 @@ const megabytes = { postgres: 100, etcd: 130 } as const;
 
 async function findTaken(
   topology: Topology,
-  region: string,
+  hostName: string,
   member: OwnMember | null,
 ): Promise<readonly string[]> {
   const wanted: readonly (readonly [string, Address])[] = [
-    ...topology.regions.flatMap(({ name, agent }) =>
-      name === region && agent ? [["the agent", agent] as const] : [],
+    ...hostsOf(topology).flatMap(({ name, agent }) =>
+      name === hostName ? [["the agent", agent] as const] : [],
     ),
-    ...membersIn(topology, region).flatMap(({ address, gate }) => [
+    ...membersIn(topology, hostName).flatMap(({ address, gate }) => [
       ["PostgreSQL", address] as const,
       ["the gate", gate] as const,
     ]),
     ...topology.edges
-      .filter((edge) => edge.region === region)
+      .filter((edge) => hostOf(edge) === hostName)
       .flatMap(({ http, admin, tcp }) =>
         [...(http ? [http] : []), admin, ...Object.values(tcp)].map((one) => ["the edge", one] as const),
       ),
@@ -125,7 +126,7 @@ async function findTaken(
   const taken: string[] = [];
   for (const [who, address] of wanted) {
     const why = await whyUnusable(address);
-    if (why === "EADDRNOTAVAIL") return [whyElsewhere(topology, region, address.host)];
+    if (why === "EADDRNOTAVAIL") return [whyElsewhere(topology, hostName, address.host)];
     if (why !== "")
       taken.push(
         `${formatAddress(address)}, for ${who}, is in use: stop what listens there ("ss -ltnp" shows it)${
@@ -136,14 +137,14 @@ async function findTaken(
   return taken;
 }
 
-function whyElsewhere({ regions }: Topology, region: string, host: string): string {
+function whyElsewhere(topology: Topology, hostName: string, host: string): string {
   const own = ownAddresses();
   if (localHost(host) !== host)
     return `cannot listen on ${localHost(host)}: this host has ${own.join(", ") || "no address"}; correct --listen`;
-  const here = regions.find(({ agent }) => agent !== undefined && own.includes(agent.host));
+  const here = hostsOf(topology).find(({ agent }) => own.includes(agent.host));
   return here === undefined
-    ? `${host} is no address of this host, which has ${own.join(", ") || "none"}: run this command on the host of ${region}, or give ${region} another address. Behind NAT, add --listen ${host}=${own[0] ?? "0.0.0.0"}`
-    : `this command is for the host of ${region}, ${host}; this is the host of ${here.name}, ${here.agent?.host}, which has a command of its own`;
+    ? `${host} is no address of this host, which has ${own.join(", ") || "none"}: run this command on the host of ${hostName}, or give ${hostName} another address. Behind NAT, add --listen ${host}=${own[0] ?? "0.0.0.0"}`
+    : `this command is for the host of ${hostName}, ${host}; this is the host of ${here.name}, ${here.agent.host}, which has a command of its own`;
 }
 
 function whyUnusable({ host, port }: Address): Promise<string> {

@@ -3,10 +3,13 @@ import { spawnSync } from "node:child_process";
 import { existsSync, rmdirSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { endForGood } from "../../adapters/adapters.ts";
+import { hasOwnEtcd } from "../../agent/process/own-member.ts";
 import { isAlive, ledIn, needsFor } from "../../core/model/needed.ts";
+import { hostScope } from "../../core/model/scope.ts";
 import type { StatusView } from "../../core/model/status.ts";
+import { hostViews } from "../../core/model/status.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import { majorityOf } from "../../core/model/voters.ts";
+import { electorateOf, isVoteQuorum } from "../../core/model/voters.ts";
 import { complain, connect } from "../connect.ts";
 import { exit } from "../exit.ts";
 import { describeFailure } from "../failure.ts";
@@ -14,6 +17,7 @@ import { askPerson } from "../input/prompt.ts";
 import { savedLogin } from "../login/login-file.ts";
 import { move } from "../maintenance.ts";
 import { statusOfAll } from "../status-of.ts";
+import { storeNeeds } from "../store-without.ts";
 import { findProgram, installedPlaces, unitFolder } from "../systemd-units.ts";
 import { inForceOrComplain } from "../topology/topology-in-force.ts";
 import { endRunning, runningIn } from "./background.ts";
@@ -68,13 +72,20 @@ export async function uninstall(given: GivenUninstall): Promise<void> {
   const isForced = given.force === true;
   // A host on which all has ended already is needed by nobody.
   const hasProcesses = runningIn(host.stateDir) !== null || units.some((unit) => is("is-active", unit));
-  const runsHere = view !== null && (hasProcesses || isAlive(view, region));
+  const runsHere = view !== null && (hasProcesses || isAlive(view, hostScope(view, region)));
+  const quorums = runsHere && topology ? await quorumsNeeded(topology, view, region, configDir) : [];
   if (dryRun) {
     const servers = dataDirs.map((dataDir) => `PostgreSQL in ${dataDir}`);
     const ends = [...units.filter((unit) => !isGuard(unit)), ...servers, ...units.filter(isGuard)];
-    return tellPlan(runsHere ? firstSteps(view, region, isForced) : [], ends, belongings, purge === true);
+    return tellPlan(
+      runsHere ? firstSteps(view, region, isForced ? [] : quorums) : [],
+      ends,
+      belongings,
+      purge === true,
+    );
   }
-  const needs = runsHere ? await handOver(view, region, host, file, isForced) : [];
+  const mayLeave = runsHere && (quorums.length === 0 || isForced);
+  const needs = mayLeave ? await handOver(view, region, host, file, isForced) : quorums;
   if (needs.length > 0 && !given.force)
     return complain(
       `Nothing has ended, since this host is needed: ${needs.join("; ")}. To end it all the same: holdfast uninstall --force`,
@@ -91,30 +102,40 @@ export async function uninstall(given: GivenUninstall): Promise<void> {
 }
 
 /** `view`: from before; null: no agent had answered here. */
-function whatIsLeft({ name }: Topology, region: string, view: StatusView | null): string {
+function whatIsLeft({ name, regions }: Topology, region: string, view: StatusView | null): string {
   if (view === null) return `No host of ${name} runs, as far as this one can tell.`;
-  const others = view.regions.filter((one) => one.name !== region && one.agentAlive);
+  const others = hostViews(view).filter((one) => one.name !== region && one.agentAlive);
   if (others.length === 0) return `This was the last host of ${name} that ran.`;
   const who = others.map((one) => one.name).join(" and ");
-  if (others.length < majorityOf(view.regions.filter(({ hasAgent }) => hasAgent !== false)))
+  if (!isVoteQuorum(electorateOf({ regions }), (host) => others.some((one) => one.name === host)))
     return `Of ${name} only ${who} ${others.length === 1 ? "is" : "are"} left, too few to agree on a primary or on a change. If the control store runs on its hosts, writes stop.`;
   return `${who} of ${name} ${others.length === 1 ? "waits" : "wait"} for ${region}. For good: "holdfast apply" there, with a topology without it (a takeover needs three regions that vote). For another host in its place: "holdfast invite ${region}".`;
 }
 
 /** What `handOver` would do. */
-function firstSteps(view: StatusView, region: string, force: boolean): readonly string[] {
-  const needs = force ? [] : votesNeeded(view, region);
+function firstSteps(view: StatusView, region: string, needs: readonly string[]): readonly string[] {
   return [
     ...needs.map((because) => `without --force nothing would end, since this host is needed: ${because}`),
     ...(needs.length > 0 ? ["with --force:"] : []),
-    ...ledIn(view, region).map(({ name }) => `move    ${name}: to another region, if one can take over`),
+    ...ledIn(view, hostScope(view, region)).map(
+      ({ name }) => `move    ${name}: to another host, if one can take over`,
+    ),
   ];
 }
 
-/** Without a majority of the agents a primary ends elsewhere, too. */
-function votesNeeded(view: StatusView, region: string): readonly string[] {
+/** Without a majority of the agents or of etcd a primary ends elsewhere, too. */
+async function quorumsNeeded(
+  topology: Topology,
+  view: StatusView,
+  region: string,
+  configDir: string,
+): Promise<readonly string[]> {
   if (!view.dataStores.some(({ primary }) => primary !== null)) return [];
-  return needsFor({ ...view, dataStores: [] }, region).map(({ because }) => because);
+  const scope = hostScope(view, region);
+  const votes = needsFor({ ...view, dataStores: [] }, scope).map(({ because }) => because);
+  const { secrets } = filesIn(configDir);
+  if (votes.length > 0 || !hasOwnEtcd(secrets)) return votes;
+  return [await storeNeeds(topology, view, scope, secrets)].filter(Boolean);
 }
 
 function tellPlan(
@@ -144,9 +165,8 @@ async function handOver(
   force: boolean,
 ): Promise<readonly string[]> {
   const { token } = filesIn(configDir);
-  const needs = [...votesNeeded(view, region)];
-  if (needs.length > 0 && !force) return needs;
-  const led = ledIn(view, region);
+  const needs: string[] = [];
+  const led = ledIn(view, hostScope(view, region));
   const connection = led.length === 0 ? null : connect({ topology: file, tokenFile: token });
   if (connection === null) return needs;
   for (const { name } of led) {
@@ -161,7 +181,7 @@ async function handOver(
       move(connection, wish, "uninstall").catch(withLogin),
       sleep(handOverWithinMs[force ? "forced" : "usual"], "no member took over in time", { ref: false }),
     ]).catch((error: Error) => describeFailure(error)?.text.split("\n")[0] ?? error.message);
-    if (refused === "") say("moved", `${name}: its primary is in another region`);
+    if (refused === "") say("moved", `${name}: its primary is on another host`);
     else needs.push(`${name} has no other primary: ${refused}`);
   }
   return needs;
