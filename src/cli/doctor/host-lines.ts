@@ -15,8 +15,7 @@ import { hiddenNames, meetingHosts } from "../../agent/process/addresses.ts";
 import { urlOf } from "../../core/model/address.ts";
 import type { Diagnostic } from "../../core/model/diagnostic.ts";
 import { hostOf } from "../../core/model/hosts.ts";
-import type { Placed, Topology } from "../../core/model/topology.ts";
-import type { VotingRegion } from "../../core/model/voters.ts";
+import type { Host, Placed, Topology } from "../../core/model/topology.ts";
 import {
   fitDrift,
   fitFsync,
@@ -46,7 +45,7 @@ export async function nameLines(topology: Topology): Promise<readonly Diagnostic
 /** Round trips to an agent, and its clock at the beginning and at the end. */
 export async function agentLines(
   { profile }: Topology,
-  { name, agent }: VotingRegion,
+  { name, agent }: Host,
   forMs: number,
 ): Promise<readonly Diagnostic[]> {
   const url = `${urlOf(agent)}/livez`;

@@ -3,7 +3,7 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { preparedConfigFile } from "../../agent/prepared-edge.ts";
-import { hasOwnEtcd } from "../../agent/process/own-member.ts";
+import { hasOwnEtcd, ownMember } from "../../agent/process/own-member.ts";
 import { membersIn } from "../../agent/units.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { Topology } from "../../core/model/topology.ts";
@@ -79,8 +79,11 @@ export function commandsOf(
             name: "etcd" as const,
             command: "etcd",
             args: etcdArguments(stateDir),
-            env: () => readEnvironment(files.etcd),
-            isWanted: () => existsSync(files.etcd),
+            env: () => {
+              if (existsSync(files.etcd)) return readEnvironment(files.etcd);
+              throw new Error('this host has not joined yet: run "holdfast join" again');
+            },
+            isWanted: () => existsSync(files.etcd) || ownMember(topology, region) !== null,
           },
         ]
       : []),

@@ -1,3 +1,4 @@
+import { hostOf } from "./hosts.ts";
 import { groupBy } from "./primitives/group-by.ts";
 import { isHostScope, isInAnyScope, isInScope, type Scope, scopeView, scopeViews } from "./scope.ts";
 import { copiesOf, type DataStoreView, hostViews, type RegionView, type StatusView } from "./status.ts";

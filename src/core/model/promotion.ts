@@ -2,8 +2,9 @@
 
 import type { MemberName, RegionName } from "./id.ts";
 import { type MemberReport, replayLeftMaxBytes } from "./record.ts";
+import { isInAnyScope } from "./scope.ts";
 import type { SpanMs } from "./time.ts";
-import { type DataStore, regionOf } from "./topology.ts";
+import type { DataStore } from "./topology.ts";
 
 /** PROOF-1. Any this many of the published standbys together have every acknowledged write. */
 export function copiesNeeded(durable: { acknowledgements: number; standbys: readonly unknown[] }): number {
@@ -48,6 +49,7 @@ export function isAvoided(
   member: MemberName,
   report: MemberReport | undefined,
 ): boolean {
-  const isUnfit = drained.has(regionOf(dataStore, member) ?? "") || report?.storage?.condition === "slow";
+  const isDrained = dataStore.members.some((one) => one.name === member && isInAnyScope(drained, one));
+  const isUnfit = isDrained || report?.storage?.condition === "slow";
   return isUnfit && dataStore.replication === "synchronous";
 }
