@@ -128,7 +128,10 @@ function isCoupled({ name }: PendingSetting): boolean {
 /** RESTART-1. A member whose agent is heard is usually back within seconds, as after a change of primary. */
 function tooFew({ dataStore, lease, reports }: RestartFacts, next: MemberName): RestartDecision | null {
   const standbys = dataStore.members.map(({ name }) => name).filter((name) => name !== lease.holder);
-  const others = standbys.filter((name) => name !== next && isStreaming(lease, reports.get(name)));
+  const isFollower = (name: MemberName) => lease.durable.followers?.some(({ member }) => member === name);
+  const others = standbys.filter(
+    (name) => name !== next && !isFollower(name) && isStreaming(lease, reports.get(name)),
+  );
   const needed = dataStore.replication === "synchronous" ? dataStore.acknowledgements : 1;
   // Commits wait for the copy of the WAL while the only standby restarts.
   const away = copiesIn(dataStore)

@@ -50,7 +50,7 @@ export function whyNotApplicable(before: Topology, after: Topology, facts: Runni
         next && (["region", "hostName", "address", "gate", "dataDir"] as const).filter(differs(member, next));
       if (moved && moved.length > 0)
         found.push(
-          `${moved.join(" and ").replace("hostName", "host")} of ${member.name} would change while it runs: apply a file without this member, then one with its new place`,
+          `${moved.join(" and ").replace("hostName", "host")} of ${member.name} would change while it runs: apply a file without this member, then one with its new place. To replace its host in one step, give the host and the member new names`,
         );
     }
   }

@@ -214,3 +214,16 @@ test("a standby that commits do not wait for is back when it streams", () => {
   assert.equal(decideRestart(after).kind, "wait");
   assert.equal(decideRestart({ ...after, spares: ["pg-central"] }).kind, "turn");
 });
+
+test("RESTART-1: a follower does not stand in for the standby that commits wait for", () => {
+  const base = facts();
+  const members = [...dataStore.members, { name: "pg-lost" }] as DataStore["members"];
+  const { standbys } = lease.durable;
+  const durable = { ...lease.durable, standbys: standbys.slice(0, 1), followers: standbys.slice(1) };
+  const decision = decideRestart({
+    ...base,
+    dataStore: { ...dataStore, members },
+    lease: { ...lease, durable },
+  });
+  assert.equal(decision.kind, "refuse");
+});
