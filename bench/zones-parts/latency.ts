@@ -7,7 +7,9 @@ import { discover, findOsUser } from "../../src/adapters/adapters.ts";
 import type { Installation } from "../../test/cli/installation/installation.ts";
 import { median } from "../parts/median.ts";
 
-const rounds = 5;
+/** Short turns, so that a busy moment of the disk affects all paths alike. */
+const commitsPerTurn = 100;
+const measureForMs = 20_000;
 
 /** Path -> median in ms. The client runs on the machine west, which must have the primary. */
 export async function commitLatencies(site: Installation): Promise<Readonly<Record<string, number>>> {
@@ -23,9 +25,9 @@ export async function commitLatencies(site: Installation): Promise<Readonly<Reco
   writeFileSync(script, "insert into commits values (1);\n");
   for (const { url } of paths)
     await on(site, "west", "psql", url, "-c", "create table if not exists commits (n int)");
-  for (let round = 0; round < rounds; round++)
+  for (const until = performance.now() + measureForMs; performance.now() < until; )
     for (const { url, medians } of paths) {
-      const run = on(site, "west", "pgbench", "-n", "-T1", "-f", script, "--log", url);
+      const run = on(site, "west", "pgbench", "-n", `-t${commitsPerTurn}`, "-f", script, "--log", url);
       await run;
       const log = join(site.home, `pgbench_log.${run.child.pid}`);
       const lines = readFileSync(log, "utf8").trim().split("\n");

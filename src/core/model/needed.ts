@@ -1,3 +1,11 @@
+/**
+ * Why a host, or all hosts of a region, may not be switched off now, from what an agent says.
+ *
+ * - Without them every data store has a primary, and as many streaming standbys as commits wait for; one at least.
+ * - Without them a majority of the regions votes, since no member takes over without one.
+ * - Other hosts in maintenance count as switched off: they may be at any moment.
+ */
+
 import { hostOf } from "./hosts.ts";
 import { groupBy } from "./primitives/group-by.ts";
 import { isHostScope, isInAnyScope, isInScope, type Scope, scopeView, scopeViews } from "./scope.ts";
