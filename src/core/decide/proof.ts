@@ -68,7 +68,7 @@ export function trustedCopies(
   // SURVIVE-2
   for (const { member, incarnation } of lease.durable.followers ?? []) {
     const report = reports.get(member);
-    if (report?.incarnation !== incarnation || report.epoch < (lease.primary?.epoch ?? 0)) continue;
+    if (report?.incarnation !== incarnation || report.floor < (lease.primary?.epoch ?? 0)) continue;
     if (hasLastPosition(lease, report)) copies.push({ member, position: report.position });
     else if (report.seal?.basis === basis) copies.push({ member, position: report.seal.position });
   }

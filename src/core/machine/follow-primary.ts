@@ -145,7 +145,7 @@ function knownPrefix(draft: DataStoreDraft, lease: SeenLease, sight: MemberInspe
     (copy) => copy.member === draft.member && copy.incarnation === sight.incarnation,
   );
   // A follower that was put back to an earlier epoch may have another history (SURVIVE-2).
-  if (hasNeighbours(draft.dataStore) && sight.epoch < claim.primaryEpoch) return null;
+  if (hasNeighbours(draft.dataStore) && sight.floor < claim.primaryEpoch) return null;
   return published ? lease.record.durable.position : null;
 }
 

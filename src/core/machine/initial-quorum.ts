@@ -44,7 +44,7 @@ function companionsOf(turn: Transition, draft: DataStoreDraft, before: LeaseReco
     const report = reportOf(turn, host, name);
     if (report?.incarnation !== incarnation || report.floor > primary.epoch) continue;
     const isFollower = durable.followers?.some((copy) => copy.member === name);
-    if (isFollower && (report.epoch < primary.epoch || report.position + caughtUpBytes < end)) continue;
+    if (isFollower && (report.floor < primary.epoch || report.position + caughtUpBytes < end)) continue;
     const ended = durable.final && name === primary.member;
     if (!ended && (report.state !== "standby" || name === before?.holder)) continue;
     // It may have taken over more than it was sealed with (PROOF-8).
