@@ -6,6 +6,7 @@
  *   have piled up.
  * - After a conflicting write, `record-changed` with the current record arrives before the reply.
  */
+
 import type { Command } from "../core/machine/command.ts";
 import type {
   AgentEvent,
@@ -348,10 +349,9 @@ export class Agent {
         const { edge, gate } = this.#site;
         const { table } = command.table;
         kernel.after(millis(this.#chance.between(1, 5)), () => {
-          const region = this.region;
           gate?.process.deliver(() => {
             for (const route of Object.values(table.stores))
-              if (route.writer?.region !== region) gate.see(route.epoch);
+              if (route.writer?.member !== this.#site.postgres?.name) gate.see(route.epoch);
           });
           if (!edge) return this.tell({ kind: "table-applied", generation: table.generation });
           edge.process.deliver(() => {

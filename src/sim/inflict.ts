@@ -1,4 +1,6 @@
 /** Applies faults to a world, and removes them at the end. */
+
+import { regionOfHost } from "../core/model/hosts.ts";
 import type { LeaseRecord, RequestRecord } from "../core/model/record.ts";
 import { recordKeys } from "../core/model/record.ts";
 import { restartAfter } from "./agent.ts";
@@ -413,14 +415,16 @@ export class Inflictor {
   }
 
   /** Writes a person's request into the store, as the API does. */
-  ask(kind: RequestRecord["kind"], toRegion: string | null): void {
+  ask(kind: RequestRecord["kind"], host: string | null): void {
     const world = this.#world;
+    const member = host !== null && world.options.shape.layout ? world.site(host).postgres : null;
     world.request({
       schema: 1,
       id: `${kind}-${++this.#requests}`,
       kind,
       dataStore: storeName,
-      toRegion,
+      toRegion: host && regionOfHost(world.topology, host),
+      ...(member && { toMember: member.name }),
       ifEpoch: 0,
       by: "operator",
       why: "the simulator asks",

@@ -34,12 +34,14 @@
  * TRAP-9. No older record overwrites a newer one.
  * TRAP-10. No standby follows a primary that has not committed.
  */
+
 import { askedByItself } from "../core/machine/failback.ts";
 import type { AgentState } from "../core/machine/state.ts";
 import type { LeaseRecord, RequestRecord } from "../core/model/record.ts";
 import { recordKeys, splitKey } from "../core/model/record.ts";
 import type { RoutingTable, SignedTable } from "../core/model/routing.ts";
 import type { Topology } from "../core/model/topology.ts";
+import { regionOf } from "../core/model/topology.ts";
 import type { Ablation } from "./ablation.ts";
 import type { Agent } from "./agent.ts";
 import type { Write } from "./clients.ts";
@@ -82,6 +84,8 @@ export class Oracle {
   committedEpochs = 0;
   /** The last epoch for which a person accepted loss. SAFE-1 no longer covers the writes acknowledged before it. */
   lossAcceptedEpoch = 0;
+  /** The last epoch that was claimed within the RPO of a data store that survives a zone. */
+  rpoEpoch = 0;
   highestCommitted = 0;
   /** The lease as the last committed primary left it, which a claim must preserve (TRAP-7). */
   evidence: LeaseRecord | null = null;
@@ -178,6 +182,8 @@ export class Oracle {
       this.#claims.set(after.epoch, after.holder);
       kernel.tell("part", "lease", `epoch ${after.epoch} is claimed for ${after.holder}: ${after.because}`);
       if (after.because.includes("accepts the loss of writes")) this.lossAcceptedEpoch = after.epoch;
+      if (this.#world.options.shape.survive && after.lossAt === after.epoch && after.lossMaxMs)
+        this.rpoEpoch = after.epoch;
       if (before) this.#checkFenced(before, after);
     } else if (before?.phase !== after.phase) {
       if (after.phase === "vacant") this.#checkEnded(after, quiet);
@@ -189,6 +195,7 @@ export class Oracle {
     if (after.phase === "committed") {
       this.#renewedAt = kernel.now;
       this.#checkDurable(after);
+      this.#checkNearby(after);
       const risen =
         before?.phase === "committed" &&
         before.epoch === after.epoch &&
@@ -205,6 +212,14 @@ export class Oracle {
   }
 
   #writtenAt: Micros = 0;
+
+  /** SURVIVE-1: commits that survive a zone never wait for another region. */
+  #checkNearby({ holder, durable }: LeaseRecord): void {
+    const store = this.#world.topology.dataStores[0];
+    if (!store?.survive) return;
+    const far = durable.standbys.find(({ member }) => regionOf(store, member) !== regionOf(store, holder));
+    if (far) this.#violate("SURVIVE-1", `commits of ${holder} wait for ${far.member} in another region`);
+  }
 
   /**
    * LEASE-4: the writer of `vacant` has fenced its member and confirmed it. HOLDER-8: on a copy of the host it has only waited for a whole
@@ -262,7 +277,8 @@ export class Oracle {
     for (const other of this.#written) {
       if (other.acknowledged < 0) continue;
       if (holds(timeline, Number.POSITIVE_INFINITY, other, other.acknowledged)) continue;
-      if (store.replication === "asynchronous") this.#checkRpo(timeline, other, store.rpoMs);
+      if (store.replication === "asynchronous" || other.epoch < this.rpoEpoch)
+        this.#checkRpo(timeline, other, store.rpoMs);
       else if (!this.#world.options.ablation.synchronousSet)
         this.#violate(
           "SAFE-1",
@@ -391,12 +407,12 @@ export class Oracle {
     if (position > timeline.acknowledged) timeline.acknowledged = position;
     this.#written.add(timeline);
     const store = this.#world.topology.dataStores[0];
-    if (store?.replication === "asynchronous") {
+    if (store?.replication === "asynchronous" || store?.survive) {
       // Commits in flight during a pause are acknowledged at the moment of waking, before anything can hold them.
       if (kernel.now - site.wokeAt < wakingFor) return;
       timeline.recent.push([position, kernel.now]);
       if (timeline.recent.length > 4000) timeline.recent.splice(0, 2000);
-      return;
+      if (!store.survive) return;
     }
     if (this.#world.options.ablation.synchronousSet) return;
     const lease = this.#world.store.records.get(recordKeys.lease(storeName))?.record as LeaseRecord | null;
@@ -444,7 +460,7 @@ export class Oracle {
     const now = this.#timelineOf(this.highestCommitted);
     const store = this.#world.topology.dataStores[0];
     if (store?.replication !== "synchronous" || this.#world.options.ablation.synchronousSet || !now) return;
-    if (this.lossAcceptedEpoch > timeline.epoch) return;
+    if (Math.max(this.lossAcceptedEpoch, this.rpoEpoch) > timeline.epoch) return;
     if (!holds(now, Number.POSITIVE_INFINITY, timeline, position))
       this.#violate(
         "SAFE-1",
@@ -456,7 +472,7 @@ export class Oracle {
   onMoved(told: Write, now: Write): void {
     const store = this.#world.topology.dataStores[0];
     if (store?.replication !== "synchronous" || this.#world.options.ablation.synchronousSet) return;
-    if (this.lossAcceptedEpoch > told.timeline.epoch || this.#wipes > 0) return;
+    if (Math.max(this.lossAcceptedEpoch, this.rpoEpoch) > told.timeline.epoch || this.#wipes > 0) return;
     this.#world.kernel.hit("a session moved");
     if (!holds(now.timeline, now.position, told.timeline, told.position))
       this.#violate(

@@ -1,4 +1,5 @@
 /** The parts of a region except its agent: those that the agent controls, and those that clients write to. */
+
 import type { Edge } from "./edge.ts";
 import type { Fencer } from "./fencer.ts";
 import type { Gate } from "./gate.ts";
@@ -8,6 +9,7 @@ import type { Operations } from "./operations.ts";
 import type { Postgres } from "./postgres.ts";
 
 export interface Place {
+  /** Name of the host. Without a `layout` each host is a region. */
   readonly region: string;
   readonly host: Host;
   /** When a process in the region last resumed or started. A fencer needs some milliseconds after that. */

@@ -1,4 +1,5 @@
 /** The plan of a run: a world, its faults, the end of the faults, and the expected result. */
+
 import type { Ablation } from "./ablation.ts";
 import type { Fault, FaultKind } from "./fault.ts";
 import type { WorldOptions } from "./world.ts";
@@ -14,6 +15,8 @@ export interface Plan {
   readonly resumesWithin: { readonly after: number; readonly span: number } | null;
   /** Most changes of primary after the first start (SAFE-12); null: any number. */
   readonly changesMax: number | null;
+  /** Until the faults end, the primary stays in its first region and no write is lost (CLAIM-3). Absent: it may leave. */
+  readonly staysLocal?: boolean;
 }
 
 /** Too much happens for a promise of times, and everything is healed. */

@@ -4,6 +4,7 @@
  */
 
 import type { MemberOp } from "../core/machine/command.ts";
+import { hostOf } from "../core/model/hosts.ts";
 import type { MemberInspection } from "../core/model/inspection.ts";
 import type { Random } from "../core/model/primitives/random.ts";
 import type { Member } from "../core/model/topology.ts";
@@ -90,7 +91,7 @@ export class Postgres {
     this.#cluster = cluster;
     this.member = member;
     this.isWalCopy = isWalCopy;
-    this.region = member.region;
+    this.region = hostOf(member);
     this.volume = new Volume(cluster.kernel);
     this.#chance = cluster.kernel.chance(`postgres ${member.name}`);
   }

@@ -1,6 +1,8 @@
 /** Runs a plan: the faults take place, then everything is healed, and the service must recover. */
+
 import type { LeaseRecord } from "../core/model/record.ts";
 import { recordKeys } from "../core/model/record.ts";
+import { regionOf } from "../core/model/topology.ts";
 import type { Coverage } from "./coverage.ts";
 import { forGood } from "./fault.ts";
 import { Inflictor } from "./inflict.ts";
@@ -40,6 +42,7 @@ export function run(plan: Plan, coverage?: Coverage): RunResult {
   if (plan.resumesWithin !== null) expectWrites(world, plan.resumesWithin.after, plan.resumesWithin.span);
   try {
     kernel.run(plan.healAt);
+    if (plan.staysLocal) expectLocal(world);
     if (!kernel.violation) settle(world, inflictor, plan);
     const changes = oracle.committedEpochs - 1;
     if (plan.changesMax !== null && changes > plan.changesMax)
@@ -91,6 +94,20 @@ function expectWrites(world: World, after: Micros, span: Micros): void {
   });
 }
 
+function expectLocal({
+  kernel,
+  oracle,
+  topology: {
+    dataStores: [store],
+  },
+}: World): void {
+  const holder = oracle.evidence?.holder ?? "";
+  if (oracle.rpoEpoch > 0)
+    kernel.violate("SURVIVE-4", `${holder} took over with a loss that could be avoided`);
+  else if (store && regionOf(store, holder) !== store.members[0]?.region)
+    kernel.violate("CLAIM-3", `${holder} took over although a neighbour could`);
+}
+
 /** The liveness phase, in steps, so that a run ends soon after it has recovered. */
 function settle(world: World, inflictor: Inflictor, plan: Plan): void {
   const { kernel, oracle } = world;
@@ -102,7 +119,7 @@ function settle(world: World, inflictor: Inflictor, plan: Plan): void {
   let healedAt = kernel.now;
   let askedPerson = false;
   for (;;) {
-    kernel.run(kernel.now + seconds(2));
+    kernel.run(kernel.now + seconds(plan.world.shape.layout ? 0.5 : 2));
     if (kernel.violation) return;
     const since = kernel.now - healedAt;
     const writing = oracle.lastAckAt > kernel.now - seconds(1) && oracle.lastAckAt > healedAt;

@@ -1,8 +1,10 @@
 /** The shapes of simulated worlds: the number of regions, members and voters, and the settings of the data store. */
 
 import type { StoragePolicy } from "../core/model/database/storage.ts";
+import { hostOf, placeOf, regionOfHost } from "../core/model/hosts.ts";
 import { type LeaseProfile, leaseProfiles, type ProfileName } from "../core/model/profile.ts";
 import type { DataStore, PolicyMode, Topology } from "../core/model/topology.ts";
+import { votersOf } from "../core/model/voters.ts";
 
 export interface Shape {
   readonly profile: ProfileName;
@@ -33,6 +35,11 @@ export interface Shape {
   readonly hasWalCopy?: boolean;
   /** Absent: agents do not measure storage, like versions before 0.4.0. */
   readonly storage?: StoragePolicy;
+  /** The zone of each host, by region, such as `["abc", "ab", "a"]`. All numbers above then count hosts. Absent: one host per region. */
+  readonly layout?: readonly string[];
+  /** Number of hosts, counted from the last of the first region, that an agent knows only after its restart. Absent: none. */
+  readonly addedHosts?: number;
+  readonly survive?: "zone";
 }
 
 export const plainShape: Shape = {
@@ -57,7 +64,30 @@ export function fileOf(shape: Shape, index: number, lives: number): Topology {
   const { newcomers = 0, witnesses } = shape;
   const knows = lives > 1 || index >= shape.members + witnesses - newcomers;
   const profile = lives > 1 ? shape.profile : (shape.profileBefore ?? shape.profile);
-  return topologyOf({ ...shape, profile, witnesses: knows ? witnesses : witnesses - newcomers });
+  const topology = topologyOf({ ...shape, profile, witnesses: knows ? witnesses : witnesses - newcomers });
+  const added = shape.addedHosts ? (topology.regions[0]?.hosts ?? []).slice(-shape.addedHosts) : [];
+  const isKnown = (host: string) => !added.some(({ name }) => name === host);
+  if (added.length === 0 || lives > 1 || !isKnown(votersOf(topology)[index] ?? "")) return topology;
+  return {
+    ...topology,
+    digest: `${topology.digest}-before`,
+    regions: topology.regions.map((one) => ({
+      ...one,
+      hosts: (one.hosts ?? []).filter(({ name }) => isKnown(name)),
+    })),
+    dataStores: topology.dataStores.map((one) => ({
+      ...one,
+      members: one.members.filter((member) => isKnown(hostOf(member))),
+    })),
+  };
+}
+
+/** The first host has the name of its region, and runs the region's service and its member of etcd. */
+function hostsFor(region: string, zones: string) {
+  return zones.split("").map((zone, index) => {
+    const name = index === 0 ? region : `${region}-${index + 1}`;
+    return { name, zone, agent: { host: name, port: 7000 } };
+  });
 }
 
 /** Of the two topology files that agents may have. */
@@ -67,7 +97,7 @@ export function longestLease({ profile, profileBefore = profile }: Shape): Lease
 }
 
 export function topologyOf(shape: Shape): Topology {
-  const count = shape.members + shape.witnesses;
+  const count = shape.layout?.length ?? shape.members + shape.witnesses;
   const regions = places.slice(0, count).map((name, index) => ({
     name,
     jurisdiction: shape.foreignRegion && index === shape.members - 1 ? "elsewhere" : "here",
@@ -75,7 +105,9 @@ export function topologyOf(shape: Shape): Topology {
     failureDomains: {},
     capacityRps: 0,
     agent: { host: name, port: 7000 },
+    ...(shape.layout && { hosts: hostsFor(name, shape.layout[index] ?? "") }),
   }));
+  const on = (hostName: string) => placeOf({ region: regionOfHost({ regions }, hostName), hostName });
   const bystanders = Array.from({ length: shape.bystanders ?? 0 }, (_, index) => ({
     name: `bystander-${index + 1}`,
     jurisdiction: "here",
@@ -83,9 +115,9 @@ export function topologyOf(shape: Shape): Topology {
     failureDomains: {},
     capacityRps: 0,
   }));
-  const holding = regions.slice(0, shape.members).map((region) => region.name);
+  const holding = votersOf({ regions }).slice(0, shape.members);
   const keeper = shape.hasWalCopy ? regions.at(-1)?.name : undefined;
-  const serving = [...holding, ...bystanders.map(({ name }) => name)];
+  const serving = [...new Set(holding.map((host) => on(host).region)), ...bystanders.map(({ name }) => name)];
   const dataStore: DataStore = {
     name: storeName,
     engine: "postgresql",
@@ -93,13 +125,14 @@ export function topologyOf(shape: Shape): Topology {
     acknowledgements: shape.replication === "synchronous" ? shape.acknowledgements : 0,
     strict: shape.strict,
     rpoMs: shape.rpoMs,
+    ...(shape.survive && { survive: shape.survive }),
     jurisdictions: shape.foreignRegion ? ["here"] : [],
     ...(keeper && {
       walCopy: { name: `wal-${keeper}`, region: keeper, host: keeper, folder: "/var/lib/holdfast/wal" },
     }),
     members: holding.map((region) => ({
       name: `pg-${region}`,
-      region,
+      ...on(region),
       address: { host: region, port: 5432 },
       gate: { host: region, port: 6432 },
       dataDir: `/var/lib/holdfast/${region}`,
@@ -143,7 +176,7 @@ export function topologyOf(shape: Shape): Topology {
     ],
     edges: holding.slice(0, shape.edges).map((region) => ({
       name: `edge-${region}`,
-      region,
+      ...on(region),
       http: { host: region, port: 8443 },
       admin: { host: region, port: 7001 },
       tcp: { [storeName]: { host: region, port: 5433 } },

@@ -5,32 +5,17 @@ import type { ProfileName } from "../core/model/profile.ts";
 import { type Ablation, nothingAblated } from "./ablation.ts";
 import { type Fault, type FaultKind, fault, faultKinds, forGood } from "./fault.ts";
 import { focusedPlans } from "./focus.ts";
+import { firstHostSeed, hostPlan } from "./host-plans.ts";
 import { millis, seconds } from "./kernel.ts";
 import { isFair, nothingPromised, type Plan } from "./plan.ts";
+import { faultFor, leftOut } from "./random-faults.ts";
 import { plainShape, type Shape } from "./shapes.ts";
 import { withStorageFaults } from "./storage-plans.ts";
 import type { WorldOptions } from "./world.ts";
 
-/** Faults that come from plans of their own, or from a function below that adds them. */
-const leftOut: ReadonlySet<FaultKind> = new Set([
-  "store-restored",
-  "damage",
-  "reseed",
-  "disk-full",
-  "restart",
-  "snapshot",
-  "clone",
-  "resume",
-  "resend",
-  "storage-stalled",
-  "storage-slow",
-  "storage-overloaded",
-  "cpu-starved",
-]);
-const lastsLong: ReadonlySet<FaultKind> = new Set(["kill-region", "isolate", "cut", "store-down"]);
-
 /** `profile`: instead of the one that the seed has. */
 export function planFor(seed: number, tellStory = false, profile?: ProfileName): Plan {
+  if (firstHostSeed <= seed) return hostPlan(seed, tellStory);
   const chance = new Random(seed, "plan");
   const ablation = ablationFor(chance);
   const drawn = shapeFor(chance);
@@ -229,48 +214,6 @@ function brokenFor(chance: Random, { shape, ablation, store }: WorldOptions): Fa
     ["kill-region", "isolate", "pause-region", "pause-postgres", "disk-hung", "crash-agent"] as const
   ).filter((kind) => isFair(kind, ablation, 1) && (kind !== "isolate" || store === "etcd"));
   return fault(chance.pick(kinds), 0, { a: chance.below(shape.members) });
-}
-
-function faultFor(chance: Random, kind: FaultKind, shape: Shape, from: number, span: number): Fault {
-  const regions = shape.members + shape.witnesses;
-  const reactive = chance.chance(0.25);
-  const struck = {
-    kind,
-    a: reactive && chance.chance(0.5) ? -1 : chance.chance(0.4) ? 0 : chance.below(regions),
-    b: chance.below(regions),
-    lasts: millis(lastsLong.has(kind) ? chance.skewed(200, 20_000) : chance.skewed(20, 15_000)),
-    size: sizeFor(chance, kind),
-  };
-  if (!reactive) return { ...struck, at: from + chance.below(span) };
-  return {
-    ...struck,
-    at: millis(chance.skewed(1, 2000)) - millis(1),
-    after: {
-      moment: chance.pick(["claimed", "promoted", "committed", "vacant"] as const),
-      count: chance.between(2, 4),
-    },
-  };
-}
-
-function sizeFor(chance: Random, kind: FaultKind): number {
-  switch (kind) {
-    case "delay":
-      return chance.skewed(10, 3000);
-    case "loss":
-      return chance.pick([0.01, 0.1, 0.5]);
-    case "flap":
-      return chance.skewed(20, 2000);
-    case "store-slow":
-      return chance.skewed(5, 2000);
-    case "store-loses-replies":
-      return chance.pick([0.1, 0.5, 1]);
-    case "disk-slow":
-      return chance.skewed(3, 100);
-    case "clock-jump":
-      return chance.pick([-3_600_000, 3_600_000, 1000]);
-    default:
-      return 0;
-  }
 }
 
 function ablationFor(chance: Random): Ablation {

@@ -3,7 +3,9 @@
 import type { Command } from "../core/machine/command.ts";
 import type { AgentEvent, AgentEventBody, SharedRecord } from "../core/machine/event.ts";
 import type { AgentState } from "../core/machine/state.ts";
+import { hostOf, hostsOf } from "../core/model/hosts.ts";
 import { recordKeys } from "../core/model/record.ts";
+import { votersOf, votingRegions } from "../core/model/voters.ts";
 import type { Ablation } from "./ablation.ts";
 import { Agent, type AgentOptions } from "./agent.ts";
 import { Client, type Write } from "./clients.ts";
@@ -34,6 +36,8 @@ export interface WorldOptions {
   readonly drift: number;
   /** Converts records to text and back, as in production, to find what JSON cannot express. */
   readonly asText?: boolean;
+  /** Between regions. Absent: 2 to 30 ms. */
+  readonly oneWayMs?: number;
   readonly coverage?: Coverage;
   /** Region whose agent looks to the others like version 0.1.0. Absent: none. */
   readonly firstVersionIn?: string;
@@ -70,17 +74,20 @@ export class World {
     this.topology = topologyOf(options.shape);
     this.coverage = options.coverage ?? null;
     const { kernel } = this;
-    const regions = this.topology.regions.flatMap(({ name, agent }) => (agent ? [name] : []));
+    const regions = votersOf(this.topology);
+    const homes = hostsOf(this.topology).map(({ region }) => regions.indexOf(region));
     const chance = kernel.chance("world");
-    const distance = regions.map(() => chance.between(2, 30));
-    this.network = new Network(kernel, regions, (a, b) =>
-      a === b ? 60 : millis(((distance[a] as number) + (distance[b] as number)) / 2),
-    );
+    const distance = regions.map(() => options.oneWayMs ?? chance.between(2, 30));
+    this.network = new Network(kernel, regions, (a, b) => {
+      const [from = 0, to = 0] = [homes[a], homes[b]];
+      if (from === to) return a === b ? 60 : 500;
+      return millis(((distance[from] as number) + (distance[to] as number)) / 2);
+    });
     this.store = new SharedStore({
       kernel,
       network: this.network,
       kind: options.store,
-      regions,
+      regions: votingRegions(this.topology).map(({ name }) => name),
       isUp: (region) => this.sites.get(region)?.host.up ?? true,
       asText: options.asText ?? false,
       onApplied: (key, before, after) => this.#onStored(key, before, after),
@@ -120,7 +127,7 @@ export class World {
     const rate = 1 + (chance.fraction() * 2 - 1) * options.drift;
     const host = new Host(kernel, region, rate, chance.between(1000, 1_000_000));
     const { members = [], walCopy } = this.topology.dataStores[0] ?? {};
-    const member = members.find((candidate) => candidate.region === region);
+    const member = members.find((candidate) => hostOf(candidate) === region);
     const isWalCopy = walCopy?.region === region;
     const copy = isWalCopy ? walCopy : member;
     const postgres = copy ? new Postgres(this.#cluster, copy, isWalCopy) : null;
@@ -138,7 +145,7 @@ export class World {
               site.agent.tell({ kind: "fencer-fired", member: postgres.name, epoch }),
             )
           : null,
-      edge: this.topology.edges.some((edge) => edge.region === region)
+      edge: this.topology.edges.some((edge) => hostOf(edge) === region)
         ? new Edge(textDigest, () => kernel.hit("an edge refused a table"))
         : null,
     };
@@ -223,7 +230,7 @@ export class World {
     const route = edge.table?.stores[storeName];
     if (!route?.writer || route.changing) return null;
     this.oracle.onForwarded(edge, route.epoch);
-    return this.site(route.writer.region);
+    return this.site(route.writer.gate.host);
   }
 
   /** Whether a probe from `from` reaches the service in `region`. */
@@ -240,8 +247,8 @@ export class World {
     const edge = this.site(region).edge;
     const route = edge?.table?.stores[dataStore];
     if (!edge || !route?.writer) return edge ? "the edge's table names no writer" : "";
-    const { gate, postgres } = this.site(route.writer.region);
-    if (!this.network.both(region, route.writer.region)) return "the writer cannot be reached";
+    const { gate, postgres } = this.site(route.writer.gate.host);
+    if (!this.network.both(region, route.writer.gate.host)) return "the writer cannot be reached";
     if (!gate?.admits()) return "the writer's gate is closed";
     return postgres?.isPrimary && postgres.process.running && !postgres.disk.frozen
       ? ""

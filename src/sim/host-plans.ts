@@ -1,0 +1,151 @@
+/** Plans for regions with several hosts. They are short, because a run costs the square of its number of agents. */
+
+import { Random } from "../core/model/primitives/random.ts";
+import { nothingAblated } from "./ablation.ts";
+import { type Fault, type FaultKind, fault, faultKinds } from "./fault.ts";
+import { type Micros, millis, seconds } from "./kernel.ts";
+import { isFair, nothingPromised, type Plan } from "./plan.ts";
+import { faultFor, leftOut } from "./random-faults.ts";
+import { plainShape, type Shape } from "./shapes.ts";
+import type { WorldOptions } from "./world.ts";
+
+/** Seeds from here on have such regions. */
+export const firstHostSeed = 2_000_000_000;
+
+/** The last region is a witness. */
+const layouts = ["ab a a", "ab a a", "ab a a", "ab ab a", "abc a a", "aab a a", "abc ab a", "ab a ab"];
+
+/** After the first start, when all standbys are published. */
+const from = seconds(5);
+
+export function shapeWith(layout: readonly string[], survive: "zone" | "region"): Shape {
+  const members = layout.slice(0, -1).join("").length;
+  const shape = { ...plainShape, layout, members, edges: members, witnesses: layout.at(-1)?.length ?? 0 };
+  return survive === "zone" ? { ...shape, survive, rpoMs: 2000 } : shape;
+}
+
+export function hostPlan(seed: number, tellStory: boolean): Plan {
+  const chance = new Random(seed, "hosts");
+  const layout = chance.pick(layouts).split(" ");
+  const variant = chance.below(10);
+  const shape: Shape = {
+    ...shapeWith(layout, variant < 5 ? "zone" : "region"),
+    profile: "fast",
+    strict: chance.chance(0.2),
+    ...(variant === 8 && { hasWalCopy: true }),
+    ...(variant === 9 && { replication: "asynchronous", rpoMs: 2000 }),
+  };
+  const world: WorldOptions = {
+    ...{ seed, shape, tellStory, store: "etcd", ablation: nothingAblated, asText: seed % 50 === 0 },
+    ...{ clients: shape.members, thinkMs: chance.pick([50, 200, 200]), drift: chance.pick([0, 0.0049]) },
+  };
+  const hosts = layout.flatMap((zones, region) => zones.split("").map((zone) => ({ region, zone })));
+  const scene: Scene = {
+    ...{ chance, world, at: from + chance.below(millis(300)) },
+    where: (test) => hosts.flatMap((host, index) => (test(host) ? [index] : [])),
+  };
+  return {
+    ...nothingPromised,
+    world,
+    ...chance.pick([oneLoss, split, split, lagThenLoss, mixed, mixed])(scene),
+  };
+}
+
+interface Scene {
+  readonly chance: Random;
+  readonly world: WorldOptions;
+  /** When the first fault begins. */
+  readonly at: Micros;
+  /** Indexes of hosts. The first primary is on host 0, in zone `a` of region 0. */
+  readonly where: (test: (host: { readonly region: number; readonly zone: string }) => boolean) => number[];
+}
+
+type Faults = Pick<Plan, "faults" | "healAt"> & Partial<Plan>;
+
+/** The primary's host, zone or region is lost, or the second region. Writes must continue. */
+function oneLoss({ chance, world: { shape }, at, where }: Scene): Faults {
+  const scope = chance.pick(["host", "zone", "region", "other region"] as const);
+  const lost = {
+    host: [0],
+    zone: where(({ region, zone }) => region === 0 && zone === "a"),
+    region: where(({ region }) => region === 0),
+    "other region": where(({ region }) => region === 1),
+  }[scope];
+  const lasts = seconds(6);
+  const isSynchronous = shape.replication === "synchronous";
+  const faults = lost.map((a) => fault("kill-region", at, { a, lasts }));
+  // A neighbour that misses the last commits, or whose agent is late.
+  if (scope === "host" && chance.chance(0.5))
+    faults.push(
+      shape.survive
+        ? fault("pause-agent", at, { a: 1, lasts: seconds(2.4) })
+        : fault("cut", at - millis(150), { b: 1, lasts }),
+    );
+  const after = scope === "other region" ? at + seconds(3) : at;
+  const mayWait = scope === "other region" && (shape.strict || !isSynchronous);
+  return {
+    faults,
+    healAt: at + lasts,
+    resumesWithin: mayWait ? null : { after, span: at + lasts - after },
+    staysLocal: isSynchronous && scope !== "region",
+  };
+}
+
+/** Two sides that ignore the borders of regions. That of the primary loses the control store, and relies on promises. */
+function split({ chance, world, at, where }: Scene): Faults {
+  const side = [...new Set([0, ...where(() => chance.chance(0.5))])];
+  const others = where(() => true).filter((index) => !side.includes(index));
+  const lasts = millis(chance.between(1200, 4000));
+  const cuts = chance.chance(0.5)
+    ? side.flatMap((a) => others.map((b) => fault("cut", at, { a, b, lasts })))
+    : [];
+  const faults = [...cuts, ...side.map((a) => fault("store-deaf", at, { a, lasts }))];
+  if (chance.chance(0.7)) return { faults, healAt: at + lasts };
+  // Meanwhile a host is added: agents read the new file one after the other.
+  const restarts = where(() => true).map((a) =>
+    fault("crash-agent", at - seconds(2) + chance.below(lasts + seconds(1.5)), { a, lasts: millis(50) }),
+  );
+  return {
+    world: { ...world, shape: { ...world.shape, addedHosts: 1 } },
+    faults: [...faults, ...restarts],
+    healAt: at + lasts,
+  };
+}
+
+/** Some standbys fall behind, and then the primary is lost, alone or with its region. */
+function lagThenLoss({ chance, at, where }: Scene): Faults {
+  const lostAt = at + millis(chance.between(100, 4000));
+  const healAt = lostAt + seconds(4);
+  const kind = chance.pick(["cut", "delay"] as const);
+  const lags = where(({ region }) => region < 2 && chance.chance(region === 0 ? 0.3 : 0.8))
+    .filter((b) => b > 0)
+    .map((b) => fault(kind, at, { b, lasts: healAt - at, size: chance.between(100, 4000) }));
+  const lost = chance.chance(0.3) ? [0] : where(({ region }) => region === 0);
+  const kills = lost.map((a) =>
+    fault("kill-region", lostAt + chance.below(millis(50)), { a, lasts: seconds(4) }),
+  );
+  return { faults: [...lags, ...kills], healAt };
+}
+
+/** Faults of every kind around a change of primary. */
+function mixed({ chance, world: { shape }, at }: Scene): Faults {
+  const span = seconds(4);
+  const kinds = (Object.keys(faultKinds) as FaultKind[]).filter(
+    (kind) => !leftOut.has(kind) && isFair(kind, nothingAblated, chance.fraction()),
+  );
+  const kind = chance.pick([
+    "kill-region",
+    "kill-postgres",
+    "isolate",
+    "pause-region",
+    "switchover",
+  ] as const);
+  const first: Fault = fault(kind, at, {
+    a: kind === "switchover" ? chance.between(1, shape.members - 1) : 0,
+    lasts: span,
+  });
+  const more = Array.from({ length: chance.between(1, 6) }, () =>
+    faultFor(chance, chance.pick(kinds), shape, at - seconds(1), span),
+  );
+  return { faults: [first, ...more], healAt: at + span };
+}
