@@ -56,6 +56,7 @@ writeFileSync(join(root, "dist", "src", "console", "console.js"), await consoleS
 // Of the libraries in that script.
 for (const file of ["preact/LICENSE", "htm/LICENSE"])
   cpSync(join(root, "node_modules", file), join(root, "dist", "src", "console", file));
+await (await import("./bundle-edge.mjs")).bundleEdge(root);
 // A packed `prepare` runs nowhere, and yet npm warns of it at each installation.
 if (env.npm_lifecycle_event === "prepack") rename("prepare", "prepared");
 
