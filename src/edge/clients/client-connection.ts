@@ -20,8 +20,9 @@ import { readOpening } from "./proxy-protocol.ts";
 import { hasBareLineFeed, parseRequestHead, type RequestHead } from "./request-head.ts";
 import { reset } from "./reset.ts";
 import type { RequestHandler, Responder, Switched } from "./responder.ts";
-import { acceptWithSlab, kept } from "./slab.ts";
+import { acceptWithSlab, kept, writeDirect } from "./slab.ts";
 import type { WebSocketEnd } from "./websocket.ts";
+import { flushSoon } from "./write-batch.ts";
 
 /** Largest body that is written together with its head. Copying a larger one costs more than a second buffer. */
 const oneWriteUpToBytes = 16 * 1024;
@@ -70,6 +71,8 @@ export class ClientConnection implements Responder {
   #phase: Phase = "head";
   /** Bytes that are read and not yet parsed. */
   #unread: Buffer | null = null;
+  /** A complete response that waits for its batch. It is sent before anything else happens on the connection. */
+  #unsent = "";
   #head: RequestHead | null = null;
   #chunks: Buffer[] = [];
   /** Made for the first request with a body, because most connections have none. */
@@ -132,6 +135,7 @@ export class ClientConnection implements Responder {
   destroy(): void {
     if (this.#phase === "over") return;
     this.#phase = "over";
+    this.flush();
     // A normal close would make a truncated response look complete.
     const isCut = this.#endsBy === "closing" && (this.#isAnswering || this.#socket.writableLength > 0);
     if (isCut) reset(this.#socket);
@@ -167,6 +171,7 @@ export class ClientConnection implements Responder {
   // --- the request ---
 
   #read(bytes: Buffer): void {
+    this.flush();
     if (this.#isLingering) {
       if (this.#end !== null) this.#end.onBytes?.(bytes);
       else
@@ -333,9 +338,9 @@ export class ClientConnection implements Responder {
     if (!this.#isAnswering) return;
     const text = this.#headText(status, headers);
     const hasBody = body !== null && this.#head?.method !== "HEAD";
-    if (!hasBody) this.#socket.write(text, "latin1");
+    if (!hasBody) this.#writeWhole(text);
     // In one write and as text, because a second buffer would need `writev`, which costs more than the copy.
-    else if (body.length <= oneWriteUpToBytes) this.#socket.write(text + body.toString("latin1"), "latin1");
+    else if (body.length <= oneWriteUpToBytes) this.#writeWhole(text + body.toString("latin1"));
     else {
       this.#socket.cork();
       this.#socket.write(text, "latin1");
@@ -343,6 +348,21 @@ export class ClientConnection implements Responder {
       this.#socket.uncork();
     }
     this.#answered();
+  }
+
+  #writeWhole(text: string): void {
+    if (this.#keepsAlive && this.#unread === null) {
+      flushSoon(this);
+      this.#unsent = text;
+    } else this.#socket.write(text, "latin1");
+  }
+
+  flush(): void {
+    if (this.#unsent === "") return;
+    writeDirect(this.#socket, this.#unsent);
+    this.#unsent = "";
+    if (this.#socket.writableLength > 0)
+      this.deadline = Math.max(this.deadline, this.#owner.roughNow + this.#owner.limits.takenWithinMs);
   }
 
   /** Begins a streamed response. Without a length it is chunked, or ends with the connection (HTTP/1.0). */

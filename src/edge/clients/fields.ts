@@ -3,8 +3,13 @@ import { STATUS_CODES } from "../../host/network/http.ts";
 
 /** The status line and the fields of an HTTP/1.1 head, without the empty line. */
 export function responseHeadText(status: number, headers: readonly string[]): string {
-  let text = `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ""}\r\n`;
-  for (let at = 0; at < headers.length; at += 2) text += `${headers[at]}: ${headers[at + 1]}\r\n`;
+  return withFields(`HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ""}\r\n`, headers);
+}
+
+export function withFields(firstLine: string, headers: readonly string[]): string {
+  let text = firstLine;
+  // biome-ignore lint/style/useTemplate: a template converts each part to a string again, and takes a quarter longer
+  for (let at = 0; at < headers.length; at += 2) text = text + headers[at] + ": " + headers[at + 1] + "\r\n";
   return text;
 }
 

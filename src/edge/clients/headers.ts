@@ -66,9 +66,11 @@ function isDisguised(lower: string): boolean {
 /** Spelling -> kind. Clients use few spellings, so that this saves the conversion to lower case. */
 const known = new Map<string, Kind>();
 
-export function kindOf(name: string): Kind {
+/** null: the name is no token. */
+export function kindOf(name: string): Kind | null {
   const found = known.get(name);
   if (found !== undefined) return found;
+  if (!tokenPattern.test(name)) return null;
   const lower = name.toLowerCase();
   const isOurs = stripped.has(lower) || lower.startsWith("x-holdfast-") || isDisguised(lower);
   const kind =
@@ -108,14 +110,4 @@ export function valueBehind(line: string, at: number): string {
 
 function isBlank(code: number): boolean {
   return code === 32 || code === 9;
-}
-
-/** Names that are known to be tokens. Clients send few different ones; limited, because they can send any. */
-const soundNames = new Set<string>();
-
-export function isToken(name: string): boolean {
-  if (soundNames.has(name)) return true;
-  if (!tokenPattern.test(name)) return false;
-  if (soundNames.size < 1000 && name.length <= 64) soundNames.add(copied([name])[0] as string);
-  return true;
 }

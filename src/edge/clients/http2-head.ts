@@ -9,7 +9,7 @@
  */
 import type { OutgoingHttpHeaders } from "node:http2";
 import { headMaxBytes } from "./client-limits.ts";
-import { isToken, saneValue } from "./headers.ts";
+import { kindOf, saneValue } from "./headers.ts";
 import type { RefusedHead } from "./request-head.ts";
 
 /** The only pseudo-header fields of a request (RFC 9113 section 8.3.1). */
@@ -46,7 +46,7 @@ export function headTextOf(fields: readonly string[]): string | RefusedHead {
       continue;
     }
     isPastPseudo = true;
-    if (!isToken(name) || name !== name.toLowerCase())
+    if (kindOf(name) === null || name !== name.toLowerCase())
       return bad("a field whose name is no token in lower case");
     else if (ofOneConnection.has(name) || (name === "te" && value !== "trailers"))
       return bad(`${name} has no meaning in HTTP/2`);

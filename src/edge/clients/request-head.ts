@@ -8,7 +8,7 @@
 import { isUtf8 } from "node:buffer";
 import { fieldsMax } from "./client-limits.ts";
 import type { ClientPeer } from "./client-peer.ts";
-import { isToken, kindOf, removeNamed, saneValue, valueBehind } from "./headers.ts";
+import { kindOf, removeNamed, saneValue, valueBehind } from "./headers.ts";
 import { webSocketKeyOf } from "./websocket.ts";
 
 export interface RequestHead {
@@ -117,10 +117,11 @@ export function parseRequestHead(
     const line = end < 0 ? text.slice(begin) : text.slice(begin, end);
     const colon = line.indexOf(":");
     const name = line.slice(0, Math.max(0, colon));
-    if (!isToken(name)) return bad("a field whose name is no token");
+    const kind = kindOf(name);
+    if (kind === null) return bad("a field whose name is no token");
     const value = valueBehind(line, colon + 1);
     if (!saneValue.test(value)) return bad("control characters in a field");
-    switch (kindOf(name)) {
+    switch (kind) {
       case "host":
         if (host !== null || !saneHost.test(value)) return bad("two hosts, or one that is no host");
         host = value;

@@ -5,7 +5,7 @@
  * lengths, a length beside a transfer coding, and codings other than `chunked`.
  */
 import type { RetryHint } from "../../core/traffic/repeat.ts";
-import { isServicesOwn, isToken, kindOf, removeNamed, saneValue, valueBehind } from "./headers.ts";
+import { isServicesOwn, kindOf, removeNamed, saneValue, valueBehind } from "./headers.ts";
 
 export interface ParsedHead {
   readonly status: number;
@@ -45,10 +45,11 @@ export function parseResponseHead(text: string): ParsedHead | string {
     const line = end < 0 ? text.slice(begin) : text.slice(begin, end);
     const colon = line.indexOf(":");
     const name = line.slice(0, Math.max(0, colon));
-    if (!isToken(name)) return "a field whose name is no token";
+    const kind = kindOf(name);
+    if (kind === null) return "a field whose name is no token";
     const value = valueBehind(line, colon + 1);
     if (!saneValue.test(value)) return `control characters in the field ${name}`;
-    switch (kindOf(name)) {
+    switch (kind) {
       case "length":
         if (contentLength !== null || !digits.test(value)) return "two lengths, or one that is no number";
         contentLength = Number(value);

@@ -6,7 +6,7 @@
  *
  * - SLAB-1. The bytes that `onBytes` gets are valid only during the call. `kept` copies them for later.
  */
-import { readSync } from "node:fs";
+import { readSync, writeSync } from "node:fs";
 import { connect, type OnReadOpts, Socket, type TcpNetConnectOpts } from "node:net";
 import { TLSSocket } from "node:tls";
 
@@ -68,6 +68,20 @@ export function readReceived(socket: Socket, onBytes: OnBytes): boolean {
     // There is nothing more, or the other side has reset the connection.
   }
   return false;
+}
+
+/** Like `socket.write(text, "latin1")`, but bypasses Node's stream, and its `bytesWritten`, for what the kernel accepts at once. */
+export function writeDirect(socket: Socket, text: string): void {
+  // The handle of a TLS socket has the descriptor of the connection below it.
+  const isDirect = !(socket instanceof TLSSocket) && socket.writable && socket.writableLength === 0;
+  const fd = isDirect ? (((socket as unknown as Inside)._handle as Handle | null)?.fd ?? -1) : -1;
+  let written = 0;
+  try {
+    if (0 <= fd) written = writeSync(fd, text, null, "latin1");
+  } catch {
+    // The stream waits if the kernel's buffer is full, and reports a broken connection.
+  }
+  if (written < text.length) socket.write(text.slice(written), "latin1");
 }
 
 interface Handle {

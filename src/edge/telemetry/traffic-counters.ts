@@ -53,13 +53,19 @@ const statuses = [1, 2, 3, 4, 5].map((first) => `${first}xx`);
 export class TrafficCounters {
   readonly #metrics: Metrics;
   readonly #rows = new Map<string, Row>();
+  /** The row that each service used last, which saves building and hashing a key for most requests. */
+  readonly #lastRows = new Map<string, Row>();
 
   constructor(metrics: Metrics) {
     this.#metrics = metrics;
   }
 
   answered(asked: Asked, { status, code, seconds, isLate }: Answered): void {
-    const row = this.#row(asked);
+    let row = this.#lastRows.get(asked.service);
+    if (row?.labels.region !== asked.region || row.labels.class !== asked.class) {
+      row = this.#row(asked);
+      this.#lastRows.set(asked.service, row);
+    }
     const counted = this.#under(row, asked.generation);
     counted.statuses[Math.floor(status / 100) - 1]?.add();
     row.seconds.observe(seconds);

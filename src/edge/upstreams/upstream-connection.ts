@@ -17,10 +17,12 @@ import { dialInstance, type InstanceAddress } from "../../host/instances/instanc
 import { trustOfThisHost } from "../../host/network/certificate-authorities.ts";
 import type { CallBody } from "../clients/call-body.ts";
 import { ChunkedReader } from "../clients/chunked.ts";
+import { withFields } from "../clients/fields.ts";
 import { hasBareLineFeed } from "../clients/request-head.ts";
 import { type ParsedHead, parseResponseHead } from "../clients/response-head.ts";
-import { connectWithSlab, kept, readReceived } from "../clients/slab.ts";
+import { connectWithSlab, kept, readReceived, writeDirect } from "../clients/slab.ts";
 import { isAcceptOf, type WebSocketEnd } from "../clients/websocket.ts";
+import { flushSoon } from "../clients/write-batch.ts";
 
 /** Node's own servers allow 16 KiB. */
 const headMaxBytes = 64 * 1024;
@@ -99,6 +101,8 @@ export class UpstreamConnection implements UpstreamChannel {
   readonly #isDirect: boolean;
   #isClosed = false;
   #isRequestSent = true;
+  /** A request without a body that waits for its batch. */
+  #unsent = "";
   /** Bytes of a streamed body that were sent; and of the body and the answer together, how many `hasMoved` has seen. */
   #fedBytes = 0;
   #seenBytes = 0;
@@ -233,19 +237,24 @@ export class UpstreamConnection implements UpstreamChannel {
     if (this.#isClosed) return;
     const { request } = receiver;
     const { body, headers } = request;
-    let text = `${request.method} ${request.path} HTTP/1.1\r\n`;
-    for (let at = 0; at < headers.length; at += 2) text += `${headers[at]}: ${headers[at + 1]}\r\n`;
+    const text = withFields(`${request.method} ${request.path} HTTP/1.1\r\n`, headers);
     if (body === null) {
       // RFC 9110 section 8.6: a method that usually has a body declares an empty one.
       const needsLength =
         request.method !== "GET" && request.method !== "HEAD" && request.method !== "OPTIONS";
-      this.#socket.write(needsLength ? `${text}content-length: 0\r\n\r\n` : `${text}\r\n`, "latin1");
+      flushSoon(this);
+      this.#unsent = needsLength ? `${text}content-length: 0\r\n\r\n` : `${text}\r\n`;
     } else if (Buffer.isBuffer(body)) {
       this.#socket.cork();
       this.#socket.write(`${text}content-length: ${body.length}\r\n\r\n`, "latin1");
       this.#socket.write(body, this.#written);
       this.#socket.uncork();
     } else this.#stream(text, body, request.bodyLength);
+  }
+
+  flush(): void {
+    if (!this.#isClosed) writeDirect(this.#socket, this.#unsent);
+    this.#unsent = "";
   }
 
   #stream(head: string, body: Readable, length: number | null): void {
@@ -276,7 +285,7 @@ export class UpstreamConnection implements UpstreamChannel {
   }
 
   #read(bytes: Buffer): void {
-    if (!this.#receiver) {
+    if (!this.#receiver || this.#unsent !== "") {
       // UPSTREAM-3.
       if (this.#end === null) this.destroy();
       else this.#end.onBytes?.(bytes);

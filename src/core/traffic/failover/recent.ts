@@ -48,7 +48,7 @@ export class RecentResponses {
   #slotAt(now: InstantMs) {
     const second = Math.floor(now / 1000);
     const slot = this.#slots[second % seconds];
-    invariant(slot !== undefined, `no slot for the instant ${now}`);
+    invariant(slot !== undefined, "every instant has a slot");
     if (slot.second !== second)
       Object.assign(slot, { second, responses: 0, failed: 0, slow: 0, overdue: 0, sumMs: 0 });
     return slot;

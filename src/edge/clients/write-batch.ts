@@ -1,0 +1,34 @@
+/**
+ * Delays small writes until the event loop has handled the other sockets that are readable now. Nothing waits for a timer.
+ *
+ * Writes that follow each other wake their readers less often, and the kernel's code and ours displace each other less in the CPU's caches.
+ */
+
+/** More: the peers have nothing to do while the edge fills a batch. Fewer: more CPU time per request. */
+const batchMax = 16;
+
+interface Writer {
+  flush(): void;
+}
+
+let batch: Writer[] = [];
+let isScheduled = false;
+
+export function flushSoon(writer: Writer): void {
+  if (batchMax <= batch.length) flushAll();
+  batch.push(writer);
+  if (isScheduled) return;
+  isScheduled = true;
+  setImmediate(endTurn);
+}
+
+function endTurn(): void {
+  isScheduled = false;
+  flushAll();
+}
+
+function flushAll(): void {
+  const due = batch;
+  batch = [];
+  for (const writer of due) writer.flush();
+}
