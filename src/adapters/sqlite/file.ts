@@ -1,7 +1,7 @@
 /**
  * The control store as one SQLite file: records, one global revision, and a log of the latest changes.
  *
- * SQLITE-1. Each write raises the revision by one in its own transaction, and adds one row to `change`. So the log has no gaps,
+ * SQLITE-1. Each write raises the revision by one, and adds one row to `change` in the same transaction. So the log has no gaps,
  *     and its oldest row shows from where a watch can continue.
  * - Nothing here waits. A call that meets another process's lock throws, and `isBusy` recognises the error.
  *
@@ -108,16 +108,18 @@ export class ControlFile implements Disposable {
     }));
   }
 
-  /** `conflict` and `succeeded` are certain. An error that `isBusy` recognises means that nothing was written. */
+  /** Only inside `together`. The outcome is certain once that has returned. */
   compareAndSwap(key: string, expect: Revision, value: string | null, orValue?: string): CasOutcome {
-    return this.#inTransaction("BEGIN IMMEDIATE", (): CasOutcome => {
-      const current = this.get(key);
-      const fits =
-        (current?.revision ?? 0) === expect || (orValue !== undefined && current?.value === orValue);
-      if (!fits) return { kind: "conflict", current };
-      if (current === null && value === null) return { kind: "succeeded", revision: this.#revision() };
-      return { kind: "succeeded", revision: this.#write(key, value) };
-    });
+    const current = this.get(key);
+    const fits = (current?.revision ?? 0) === expect || (orValue !== undefined && current?.value === orValue);
+    if (!fits) return { kind: "conflict", current };
+    if (current === null && value === null) return { kind: "succeeded", revision: this.#revision() };
+    return { kind: "succeeded", revision: this.#write(key, value) };
+  }
+
+  /** Commits all writes of `work` at once, or none. An error that `isBusy` recognises means that nothing was written. */
+  together<T>(work: () => T): T {
+    return this.#inTransaction("BEGIN IMMEDIATE", work);
   }
 
   /** The changes of keys under `prefix` after `from`, or a snapshot if the log does not reach back that far. */

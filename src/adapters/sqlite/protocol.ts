@@ -45,7 +45,7 @@ export type FromThread =
   | { readonly kind: "opened" }
   /** The file cannot be opened; the thread ends. */
   | { readonly kind: "refused"; readonly failure: Failure }
-  | { readonly kind: "answer"; readonly id: number; readonly answer: Answer }
+  | { readonly kind: "answers"; readonly answers: readonly (readonly [id: number, answer: Answer])[] }
   | {
       readonly kind: "changes";
       readonly id: number;

@@ -227,8 +227,8 @@ class SqliteStore implements Store {
   #receive(message: Exclude<FromThread, { kind: "opened" | "refused" }>): void {
     const now = performance.now();
     switch (message.kind) {
-      case "answer":
-        this.#pending.get(message.id)?.resolve(message.answer);
+      case "answers":
+        for (const [id, answer] of message.answers) this.#pending.get(id)?.resolve(answer);
         return;
       case "changes":
         this.#ids
@@ -333,7 +333,8 @@ class SqliteStore implements Store {
 
   #tell(message: ToThread): void {
     this.#port.postMessage(message);
-    ring(this.#bell);
+    // After the caller's other requests, so that the thread finds them all and commits once.
+    queueMicrotask(() => ring(this.#bell));
   }
 
   #toError(answer: Answer, attempt: string): StoreError {

@@ -42,6 +42,8 @@ const RETRY_SPREAD_MS = 1.5;
 const PLACE_CHECK_MS = 500;
 /** Pause between attempts to reopen the file after a failure. */
 const REOPEN_MS = 100;
+/** Characters of the values in one commit: dozens of leases, but no large routing table, which a nearly full disk refuses first. */
+const GROUP_LENGTH_MAX = 32 * 1024;
 
 interface Waiting {
   readonly id: number;
@@ -93,8 +95,7 @@ function run(): void {
     Atomics.wait(options.bell, 0, heard, pauseMs());
   }
   file?.[Symbol.dispose]();
-  for (const { id } of waiting)
-    say({ kind: "answer", id, answer: { kind: "failed", failure: closed, certain: true } });
+  fail(waiting, closed, true);
   say({ kind: "closed" });
   port.close();
 }
@@ -154,33 +155,49 @@ function listen(): void {
 function serveRequests(): void {
   let placeChecked = false;
   let writersLocked = false;
-  const requests = waiting.splice(0);
-  for (const item of requests) {
-    if (isGivenUp(item.ticket)) continue;
-    if (writersLocked && item.request.kind === "compare-and-swap") {
-      waiting.push(item);
+  for (const group of grouped(waiting.splice(0).filter(({ ticket }) => !isGivenUp(ticket)))) {
+    const writes = group[0]?.request.kind === "compare-and-swap";
+    if (writersLocked && writes) {
+      waiting.push(...group);
       continue;
     }
-    if (!begin(item.ticket)) continue;
+    const begun = group.filter(({ ticket }) => begin(ticket));
     try {
       const open = opened();
       if (!placeChecked) open.checkPlace();
       placeChecked = true;
-      const answer = perform(open, item.request);
-      if (answer.kind === "swap" && answer.outcome.kind === "succeeded") servedVersion = null;
-      say({ kind: "answer", id: item.id, answer });
+      const work = () => begun.map(({ id, request }) => [id, perform(open, request)] as const);
+      say({ kind: "answers", answers: writes ? open.together(work) : work() });
+      if (writes) servedVersion = null;
     } catch (error) {
       if (isBusy(error)) {
-        putBack(item.ticket);
-        waiting.push(item);
+        for (const { ticket } of begun) putBack(ticket);
+        waiting.push(...begun);
         writersLocked = true;
-        continue;
-      }
-      const failure = noteFailure(error);
-      const certain = error instanceof FileFailure || item.request.kind !== "compare-and-swap";
-      say({ kind: "answer", id: item.id, answer: { kind: "failed", failure, certain } });
+      } else fail(begun, noteFailure(error), error instanceof FileFailure || !writes);
     }
   }
+}
+
+/** Consecutive small writes form one group, and share a commit. Every other request is alone. */
+function grouped(requests: readonly Waiting[]): readonly (readonly Waiting[])[] {
+  const groups: Waiting[][] = [];
+  let free = 0;
+  for (const item of requests) {
+    const { request } = item;
+    const length = request.kind === "compare-and-swap" ? (request.value?.length ?? 0) : GROUP_LENGTH_MAX;
+    if (free <= length) {
+      groups.push([]);
+      free = GROUP_LENGTH_MAX;
+    }
+    groups.at(-1)?.push(item);
+    free -= length;
+  }
+  return groups;
+}
+
+function fail(requests: readonly Waiting[], failure: Failure, certain: boolean): void {
+  say({ kind: "answers", answers: requests.map(({ id }) => [id, { kind: "failed", failure, certain }]) });
 }
 
 function perform(open: ControlFile, request: Request): Answer {
@@ -217,7 +234,9 @@ function serveSubscriptions(): void {
       servedVersion = more ? null : version;
       changedAt = now;
     }
-    if (servedVersion !== null && PROGRESS_MS < now - progressAt) {
+    // Early after a change, which wakes the caller anyway.
+    const progressMs = changedAt === now ? PROGRESS_MS / 2 : PROGRESS_MS;
+    if (servedVersion !== null && progressMs < now - progressAt) {
       say({ kind: "progress", upTo: [...subscriptions].map(([id, { cursor }]) => [id, cursor] as const) });
       progressAt = now;
     }
