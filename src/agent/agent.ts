@@ -143,6 +143,7 @@ export function startAgent(options: AgentOptions): Agent {
     speaks,
     topology,
     at: parts.clock.now(),
+    alignsRenewals: true,
     ...(options.delays && { delays: options.delays }),
   };
   options.onStart?.(start);

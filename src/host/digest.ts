@@ -1,7 +1,7 @@
 /** Digests, which show whether two texts are the same without sending them. */
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 
 /** SHA-256, 64 hexadecimal digits. */
 export function digest(text: string | Uint8Array): string {
-  return createHash("sha256").update(text).digest("hex");
+  return hash("sha256", text);
 }

@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { openSqliteStore } from "../../src/adapters/sqlite/sqlite.ts";
+import { systemClock } from "../../src/adapters/system/clock.ts";
 import { createStoreWrites } from "../../src/agent/loop/store-writes.ts";
 import type { AgentParts } from "../../src/agent/parts.ts";
 import type { AgentEventBody } from "../../src/core/machine/event.ts";
@@ -21,9 +22,9 @@ async function reply(store: Store, ...expected: number[]) {
   const told: AgentEventBody[] = [];
   let replaced = 0;
   const writes = createStoreWrites(
-    { store } as AgentParts,
+    { store, clock: systemClock } as AgentParts,
     (event) => told.push(event),
-    within,
+    new AbortController().signal,
     () => replaced++,
   );
   for (const expect of expected) {

@@ -62,7 +62,7 @@ export function createPerformer(options: PerformerOptions): Performer {
   const within = (timeoutMs: number, ...others: AbortSignal[]) =>
     parts.clock.timeout(timeoutMs, stopping.signal, ...others);
 
-  const { swap, reply, publish } = createStoreWrites(parts, tell, within, options.onReplaced);
+  const { swap, reply, publish } = createStoreWrites(parts, tell, stopping.signal, options.onReplaced);
 
   /** SINGLETON-2: an operation after which the lease is vacated succeeds only when the member's singletons are gone too. */
   const runWithSingletons = async (

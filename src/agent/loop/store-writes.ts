@@ -11,13 +11,13 @@ import { encodeTable, whyNotPublishable } from "../store/table-text.ts";
 type StoreWrite = Extract<Command, { kind: "write" | "publish" }>;
 
 /**
- * `within`: a signal that aborts after so many milliseconds, or when the agent stops. `onReplaced`: the control store has another history
+ * `stopping`: aborts when the agent stops. `onReplaced`: the control store has another history
  * than the one that this agent knows, because somebody restored a backup while it ran.
  */
 export function createStoreWrites(
   parts: AgentParts,
   tell: (event: AgentEventBody) => void,
-  within: (timeoutMs: number) => AbortSignal,
+  stopping: AbortSignal,
   onReplaced: () => void,
 ) {
   /** Why the newest table is not in the control store; empty: it is. */
@@ -26,11 +26,25 @@ export function createStoreWrites(
   /** The latest revision that a write of this agent has expected. */
   let latest: Revision = 0;
 
+  const calls = new Set<AbortController>();
+  stopping.addEventListener("abort", () => {
+    for (const call of calls) call.abort(stopping.reason);
+  });
+
   const swap = async ({ expect, timeoutMs }: StoreWrite, key: string, value: string, orValue?: string) => {
     latest = Math.max(latest, expect);
     // Others may be expected before the answer.
     const before = latest;
-    const outcome = await parts.store.compareAndSwap(key, expect, value, within(timeoutMs), orValue);
+    // Not `clock.timeout`, whose timer cannot be cancelled, and would wake the agent once more for each write.
+    const call = new AbortController();
+    const cancel = parts.clock.after(timeoutMs, () =>
+      call.abort(new DOMException("the write timed out", "TimeoutError")),
+    );
+    calls.add(call);
+    const outcome = await parts.store.compareAndSwap(key, expect, value, call.signal, orValue).finally(() => {
+      cancel();
+      calls.delete(call);
+    });
     // An older copy of the store may lack the record. Then no conflict shows its revision, but the next write does.
     if (outcome.kind === "succeeded" && outcome.revision <= before) onReplaced();
     return outcome;

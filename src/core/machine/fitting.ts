@@ -18,11 +18,10 @@ export function followFit(turn: Transition, before: AgentState): void {
   const { delays, dataStores, topology, timing } = turn.state;
   if (delays === undefined) return;
   turn.state.delays = withDelay(delays, turn.at, delayOf(turn, before));
-  let { leaseMs: shortestMs, renewMs: beatMs } = topology.profile;
-  for (const { lease } of Object.values(dataStores)) {
-    const profile = inForce(lease?.record, topology.profile);
-    if (profile.leaseMs < shortestMs) ({ leaseMs: shortestMs, renewMs: beatMs } = profile);
-  }
+  let { leaseMs } = topology.profile;
+  for (const { lease } of Object.values(dataStores))
+    leaseMs = Math.min(leaseMs, lease?.record.leaseMs ?? leaseMs);
+  const { leaseMs: shortestMs, renewMs: beatMs } = inForce({ leaseMs }, topology.profile);
   if (timing.beatMs !== beatMs) turn.state.timing = fittedTiming(topology.profile, shortestMs);
 }
 

@@ -22,6 +22,7 @@ import { companions } from "./initial-quorum.ts";
 import { advanceAsking } from "./lease-extension.ts";
 import { writeLease } from "./lease-write.ts";
 import { relinquish } from "./relinquish.ts";
+import { nextRenewalAt } from "./renewal-schedule.ts";
 import { advanceQuorum, publishedPosition, tracksRpo, withFlushed } from "./replication-quorum.ts";
 import { takeUpReseed } from "./reseed.ts";
 import { isRestoring } from "./restore.ts";
@@ -346,7 +347,7 @@ function renewIfDue(turn: Transition, draft: DataStoreDraft): void {
   if (!tenure || !lease) return;
   if (draft.write) return;
   if (turn.at < tenure.nextRenewAt) return wakeBy(draft, tenure.nextRenewAt);
-  const nextRenewAt = turn.at + profileOf(turn, draft).renewMs;
+  const nextRenewAt = nextRenewalAt(turn, profileOf(turn, draft).renewMs);
   patchTenure(draft, { nextRenewAt });
   const { durable } = lease.record;
   const record = {

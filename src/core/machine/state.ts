@@ -57,6 +57,8 @@ export interface AgentState {
   readonly timing: Timing;
   /** With fitted leases: by how much this agent was late. Absent: the profile is fixed. */
   readonly delays?: Delays;
+  /** Absent in recordings of versions that renewed each lease on its own schedule. */
+  readonly alignsRenewals?: boolean;
   readonly startedAt: InstantMs;
   readonly nextId: number;
   /** When the agent must wake the machine next. */
@@ -348,6 +350,7 @@ export function initialState(options: {
   readonly storeTimeoutMs?: SpanMs;
   /** Measured before this start. Absent: nothing was. */
   readonly delays?: KeptDelays;
+  readonly alignsRenewals?: boolean;
 }): AgentState {
   const { self, boot, speaks, topology, at } = options;
   const dataStores: Record<StoreName, DataStoreState> = {};
@@ -394,6 +397,7 @@ export function initialState(options: {
     topology,
     timing: timing(topology.profile, options.storeTimeoutMs),
     ...(topology.profile.name === "fitted" && { delays: delaysFrom(options.delays, at) }),
+    ...(options.alignsRenewals && { alignsRenewals: true }),
     startedAt: at,
     nextId: 1,
     wakeAt: at,

@@ -81,7 +81,14 @@ function textOfFields(fields: object, written: Readonly<Record<string, string>> 
   return `{${all.map(([key, text]) => `${JSON.stringify(key)}:${text}`).join(",")}}`;
 }
 
+function isPlainJson(value: unknown): boolean {
+  if (typeof value === "number") return Number.isFinite(value);
+  return typeof value !== "object" || value === null || Object.values(value).every(isPlainJson);
+}
+
 function textOf(value: unknown): string {
+  // A replacer costs more than this search.
+  if (isPlainJson(value)) return JSON.stringify(value);
   return JSON.stringify(value, (_key, part: unknown) =>
     typeof part === "number" && !Number.isFinite(part) ? { $number: String(part) } : part,
   );

@@ -1,0 +1,32 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import fc from "fast-check";
+import { nextRenewalAt } from "../../../src/core/machine/renewal-schedule.ts";
+import type { AgentState } from "../../../src/core/machine/state.ts";
+
+const renewMs = 300;
+const phases = fc.array(fc.integer({ min: 0, max: renewMs - 1 }), { minLength: 1, maxLength: 20 });
+
+/** Renews leases for ten seconds with timers that are `lateMs` late. Returns the number of schedules that are left. */
+function schedulesAfter(dueAt: readonly number[], lateMs: number, alignsRenewals: boolean): number {
+  const tenures = dueAt.map((nextRenewAt) => ({ nextRenewAt }));
+  const dataStores = Object.fromEntries(tenures.map((tenure, index) => [index, { tenure }]));
+  const state = { dataStores, alignsRenewals } as unknown as AgentState;
+  for (let at = 0; at < 10_000; ) {
+    at = Math.min(...tenures.map(({ nextRenewAt }) => nextRenewAt)) + lateMs;
+    for (const tenure of tenures) {
+      if (at < tenure.nextRenewAt) continue;
+      tenure.nextRenewAt = nextRenewalAt({ at, state }, renewMs);
+      assert.ok(at < tenure.nextRenewAt && tenure.nextRenewAt <= at + renewMs);
+    }
+  }
+  return new Set(tenures.map(({ nextRenewAt }) => nextRenewAt)).size;
+}
+
+test("the leases of an agent come to share one schedule, and no renewal is postponed for that", () => {
+  fc.assert(fc.property(phases, fc.nat(20), (dueAt, lateMs) => schedulesAfter(dueAt, lateMs, true) === 1));
+});
+
+test("in the recording of an older version each lease keeps its own schedule", () => {
+  assert.equal(schedulesAfter([0, 100, 200], 0, false), 3);
+});
