@@ -235,7 +235,7 @@ export class Inspector {
         timeoutMs,
       );
       await this.#lookForSettings(row, timeoutMs);
-      if (!row.standby) this.#unlogged.look();
+      if (row.inserted !== null) this.#unlogged.look(row.inserted);
       await this.#connections.look(timeoutMs);
       await this.settings.look(row.standby ? "standby" : "primary", row.loaded, timeoutMs);
       const passwords = await this.#lookForPasswords(timeoutMs);

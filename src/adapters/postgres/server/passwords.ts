@@ -33,13 +33,22 @@ const lookAtVerifiers: Prepared = {
   text: "select rolname as role, rolpassword as verifier from pg_authid where rolcanlogin and rolpassword is not null",
 };
 
+/** By role, the last verifier and password that matched. Comparing them again would take 4,096 rounds of PBKDF2 every few seconds. */
+const matchedOn = new WeakMap<Server, Map<string, string>>();
+
 /** Takes the valid passwords from the member's own copy. True: the database differs from the secrets file. */
 export async function comparePasswords(server: Server, timeoutMs: number): Promise<boolean> {
   const { conf, secrets } = server.place;
   const rows = await server.watch<{ role: string; verifier: string }>(lookAtVerifiers, timeoutMs);
+  const matched = matchedOn.get(server) ?? new Map<string, string>();
+  matchedOn.set(server, matched);
   const has = async (role: string, password: string, isNeeded = false) => {
     const row = rows.find((each) => each.role === role);
-    return row === undefined ? !isNeeded : await hasPassword(row.verifier, password);
+    if (row === undefined) return !isNeeded;
+    const pair = `${row.verifier} ${password}`;
+    if (matched.get(role) !== pair && !(await hasPassword(row.verifier, password))) return false;
+    matched.set(role, pair);
+    return true;
   };
   const isNew = await has("replicator", secrets.replicator);
   if (isNew && server.files.replicatorPassword !== secrets.replicator)

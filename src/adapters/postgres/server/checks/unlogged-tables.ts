@@ -34,6 +34,8 @@ export class UnloggedTables {
   #folders: ReadonlyMap<string, Folder> = new Map();
   #asked = "";
   #askAt = 0;
+  /** The WAL position at which there was no such table. Creating one writes WAL, so an idle cluster is not searched again. */
+  #noneAt = "";
   /** `orders.public.carts`, ten at most. */
   found: readonly string[] = [];
 
@@ -41,18 +43,20 @@ export class UnloggedTables {
     this.#server = server;
   }
 
-  /** Looks beside its caller. */
-  look(): void {
+  /** Looks beside its caller. `position`: where the primary inserts WAL. */
+  look(position: string): void {
+    if (position === this.#noneAt) return;
     const startedAt = performance.now();
     const rest = () => this.#beside.waitFor(Math.max(everyMs, restTimes * (performance.now() - startedAt)));
-    this.#beside.run(0, () => this.#look().finally(rest));
+    this.#beside.run(0, () => this.#look(position).finally(rest));
   }
 
-  async #look(): Promise<void> {
+  async #look(position: string): Promise<void> {
     const folders = new Map<string, Folder>();
     for (const path of await databaseFolders(this.#server.dataDir)) folders.set(path, await this.#read(path));
     this.#folders = folders;
     const full = [...folders].filter(([, { files }]) => files !== "");
+    this.#noneAt = full.length === 0 ? position : "";
     const asked = JSON.stringify(full.map(([path, { files }]) => [path, files]));
     if (asked === this.#asked && (full.length === 0 || performance.now() < this.#askAt)) return;
     const ids = full.map(([path]) => path.slice(path.lastIndexOf("/") + 1));

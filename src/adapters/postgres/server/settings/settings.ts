@@ -303,9 +303,9 @@ function hbaAddress(host: string): string {
  */
 export function standbyName(member: MemberName, epoch: Epoch): string {
   const plain = member.toLowerCase().replace(/[^a-z0-9_-]/g, "_");
+  if (plain === member && plain.length <= 40) return `${plain}_e${epoch}`;
   const digest = createHash("sha256").update(member).digest("hex").slice(0, 8);
-  const name = plain === member && plain.length <= 40 ? plain : `${plain.slice(0, 40)}_${digest}`;
-  return `${name}_e${epoch}`;
+  return `${plain.slice(0, 40)}_${digest}_e${epoch}`;
 }
 
 /** No standby has this name: standbyName always ends in an epoch of digits. */
