@@ -1,3 +1,4 @@
+/** Writes that share a commit of the SQLite store keep their own outcomes. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { DatabaseSync } from "node:sqlite";

@@ -1,3 +1,4 @@
+/** The renewals of several leases converge on one schedule. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";

@@ -1,3 +1,4 @@
+/** Batched and direct writes lose and reorder nothing. */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
