@@ -9,13 +9,12 @@
  * leases, which cost most: agents begin after an hour without delays (`--profile balanced`: as on a new host). Patroni wants root
  * and its packages (`scripts/install-test-parts.sh --peers`).
  */
-import { execFileSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { packageFolder } from "../src/host/program-file.ts";
 import { startIdleSystem } from "./footprint-parts/holdfast.ts";
+import { compiled } from "./parts/compiled.ts";
 import { benchFlags, numberFlag } from "./parts/flags.ts";
 import { processorSeconds } from "./parts/processor.ts";
 import { writeResults } from "./parts/results.ts";
@@ -33,18 +32,15 @@ const values = benchFlags(import.meta.url, {
 });
 const seconds = numberFlag("seconds", values.seconds);
 const settle = numberFlag("settle", values.settle);
-const program = values.program ?? compiled();
-
-function compiled(): string {
-  execFileSync(process.execPath, [join(packageFolder, "scripts", "build.mjs")], { stdio: "inherit" });
-  return join(packageFolder, "dist", "src", "cli", "cli.js");
-}
+const program = values.program ?? compiled("src/cli/cli.js");
 
 interface Row {
   readonly system: string;
   readonly process: string;
   readonly "memory MB": number;
   readonly "core %": number;
+  /** A stall of the machine lengthens fitted leases or moves primaries, and both lower the cost. */
+  readonly leases?: string;
 }
 
 async function measure(system: string, processes: Readonly<Record<string, number>>): Promise<Row[]> {
@@ -75,7 +71,9 @@ for (const stores of values.stores.split(",").map((text) => numberFlag("stores",
       const system = await startIdleSystem(folder, { stores, program: file, profile: values.profile });
       try {
         const name = `${which}, ${stores} data ${stores === 1 ? "store" : "stores"}`;
-        rows.push(...(await measure(name, system.processes)));
+        const measured = await measure(name, system.processes);
+        const leases = await system.leases();
+        rows.push(...measured.map((row) => ({ ...row, leases })));
       } finally {
         await system.close();
       }

@@ -14,6 +14,7 @@ import { join } from "node:path";
 import { request } from "undici";
 import { percentile } from "../src/core/model/primitives/percentile.ts";
 import { measureBusyRatio } from "./edge-parts/wrk.ts";
+import { compiled } from "./parts/compiled.ts";
 import { benchFlags, numberFlag } from "./parts/flags.ts";
 import { median } from "./parts/median.ts";
 import { writeResults } from "./parts/results.ts";
@@ -222,10 +223,12 @@ async function benchRestart() {
   const table = makeTable({ generation: 1, drained: null, ports: origins, services });
   await first.router.apply(table, AbortSignal.timeout(60_000));
   await first.stop();
+  // As it is installed. From the sources, most of the time goes into loading modules and stripping their types.
+  const main = compiled("src/edge/main.js");
   const tookMs: number[] = [];
   for (let run = 0; run < restarts; run++) {
     const began = performance.now();
-    const again = await startEdgePlane(place);
+    const again = await startEdgePlane(place, main);
     const answer = await request(again.url, { headers: { host: `${services[0]}.example` } });
     const said = await answer.body.text();
     tookMs.push(performance.now() - began);

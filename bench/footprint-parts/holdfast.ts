@@ -17,6 +17,8 @@ const wholeWithinMs = 300_000;
 export interface IdleSystem {
   /** Of the region that leads, by role. */
   readonly processes: Readonly<Record<(typeof roles)[number], number>>;
+  /** How many leases that region holds now, and their length if it is fitted. */
+  leases(): Promise<string>;
   close(): Promise<void>;
 }
 
@@ -73,8 +75,13 @@ export async function startIdleSystem(folder: string, options: IdleOptions): Pro
     const processes = { agent: first, fencer: start("west", "fencer"), edge: start("west", "edge") };
     for (const region of regions.slice(1)) for (const role of roles) start(region, role);
     const token = readFileSync(join(folder, "secrets", "token"), "utf8").trim();
-    await untilWhole(`http://127.0.0.1:${agents.west}`, token);
-    return { processes, close };
+    const status = () => statusOf(`http://127.0.0.1:${agents.west}`, token);
+    await untilWhole(status);
+    const leases = async () => {
+      const held = (await status())?.dataStores.filter(({ primary }) => primary?.region === "west") ?? [];
+      return held[0]?.fitted ? `${held.length} of ${held[0].fitted.leaseMs} ms` : String(held.length);
+    };
+    return { processes, leases, close };
   } catch (error) {
     await close();
     throw error;
@@ -90,12 +97,16 @@ function unitEnvironment(): Record<string, string> {
   );
 }
 
-async function untilWhole(agent: string, token: string): Promise<void> {
+function statusOf(agent: string, token: string): Promise<StatusView | null> {
+  return fetch(`${agent}/v1/status`, { headers: { authorization: `Bearer ${token}` } })
+    .then((response) => response.json() as Promise<StatusView>)
+    .catch(() => null);
+}
+
+async function untilWhole(status: () => Promise<StatusView | null>): Promise<void> {
   const until = performance.now() + wholeWithinMs;
   for (;;) {
-    const view = (await fetch(`${agent}/v1/status`, { headers: { authorization: `Bearer ${token}` } })
-      .then((answer) => answer.json())
-      .catch(() => null)) as StatusView | null;
+    const view = await status();
     if (view?.dataStores?.every(({ members }) => members.filter((one) => one.streaming).length === 2)) return;
     if (until < performance.now()) throw new Error("not every standby streams in time");
     await sleep(500);

@@ -18,7 +18,7 @@ const privateKey = pair.privateKey.export({ type: "pkcs8", format: "pem" }) as s
 /** Those of `signed`. */
 export const keys = { bench: pair.publicKey.export({ type: "spki", format: "der" }).toString("base64") };
 export const adminToken = "only-for-this-benchmark";
-const main = fileURLToPath(new URL("../../src/edge/main.ts", import.meta.url));
+const sources = fileURLToPath(new URL("../../src/edge/main.ts", import.meta.url));
 
 export interface BenchEdge {
   readonly httpPort: number;
@@ -47,13 +47,15 @@ export interface EdgeState {
 export interface EdgeOptions {
   /** The only one that it may run on. */
   readonly core?: string;
+  /** The edge's program. Default: the sources. */
+  readonly main?: string | undefined;
   /** Over what is usual. */
   readonly config?: Readonly<Record<string, unknown>>;
 }
 
 export async function startEdge(
   folder: string,
-  { core, config: more = {} }: EdgeOptions = {},
+  { core, main = sources, config: more = {} }: EdgeOptions = {},
 ): Promise<BenchEdge> {
   const stateDir = join(folder, "edge");
   mkdirSync(stateDir, { recursive: true });

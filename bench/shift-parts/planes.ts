@@ -35,8 +35,8 @@ export async function startOrigins(folder: string): Promise<Ports & { stop(): Pr
   return { west, central, stop: () => end(child) };
 }
 
-export async function startEdgePlane(folder: string): Promise<BenchPlane> {
-  const edge = await startEdge(folder);
+export async function startEdgePlane(folder: string, main?: string): Promise<BenchPlane> {
+  const edge = await startEdge(folder, { main });
   const router = new EdgeRouter({ admin: edge.admin, token: adminToken });
   const stop = async () => {
     await router.close();
