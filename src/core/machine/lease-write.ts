@@ -10,7 +10,7 @@ import { hostsOf } from "../model/hosts.ts";
 import type { HostName } from "../model/id.ts";
 import type { LeaseRecord } from "../model/record.ts";
 import { recordKeys } from "../model/record.ts";
-import type { SpanMs } from "../model/time.ts";
+import type { InstantMs, SpanMs } from "../model/time.ts";
 import { loneVoterOf, votersNext } from "../model/voters.ts";
 import type { WriteOutcome } from "./event.ts";
 import { confirmedAt } from "./guards.ts";
@@ -140,4 +140,18 @@ export function confirmRenewal(draft: DataStoreDraft, write: LeaseWrite): void {
   if (!tenure || tenure.epoch !== write.record.epoch) return;
   // All others were to replace an earlier revision, so none of them can stand any more (TRAP-8).
   patchTenure(draft, { renewedAt: Math.max(tenure.renewedAt, write.sentAt), unanswered: [] });
+}
+
+/**
+ * When a lease that is renewed now is due again: after `renewMs`, or earlier together with another lease of this agent, but never later.
+ * Renewals at the same instant share a wake-up, a commit of the embedded store and a request to the gates.
+ */
+export function nextRenewalAt({ at, state }: Pick<Transition, "at" | "state">, renewMs: SpanMs): InstantMs {
+  let dueAt = at + renewMs;
+  if (!state.alignsRenewals) return dueAt;
+  // Less than half, so that of any two schedules at least one joins the other.
+  const earliestAt = at + renewMs / 3;
+  for (const { tenure } of Object.values(state.dataStores))
+    if (tenure && earliestAt <= tenure.nextRenewAt) dueAt = Math.min(dueAt, tenure.nextRenewAt);
+  return dueAt;
 }

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { nextRenewalAt } from "../../../src/core/machine/renewal-schedule.ts";
+import { nextRenewalAt } from "../../../src/core/machine/lease-write.ts";
 import type { AgentState } from "../../../src/core/machine/state.ts";
 
 const renewMs = 300;
