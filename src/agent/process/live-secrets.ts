@@ -4,6 +4,8 @@ import { passwordsDigest, type SecretsFolder } from "../../adapters/adapters.ts"
 export type LivePasswords = ReturnType<typeof livePasswords>;
 
 export function livePasswords(secrets: SecretsFolder) {
+  /** Every inspection asks for the digest. */
+  let last: (Pick<SecretsFolder, "token" | "postgres"> & { readonly digest: string }) | undefined;
   return {
     get admin() {
       return secrets.postgres.admin;
@@ -19,7 +21,11 @@ export function livePasswords(secrets: SecretsFolder) {
     },
     /** A witness has none to compare, and holds up no change of passwords. */
     get digest() {
-      return secrets.hasPasswords ? passwordsDigest(secrets) : undefined;
+      if (!secrets.hasPasswords) return undefined;
+      const { token, postgres } = secrets;
+      if (last?.token !== token || last.postgres !== postgres)
+        last = { token, postgres, digest: passwordsDigest(secrets) };
+      return last.digest;
     },
   };
 }
