@@ -66,6 +66,8 @@ const gateOrder = z.object({
   lostRegions: z.array(z.string()).default([]),
 });
 
+const gateOrders = z.array(gateOrder);
+
 const readersOrder = z.object({
   member: z.string(),
   epoch: z.number().int().nonnegative(),
@@ -178,44 +180,41 @@ export class AdminServer {
           ),
         };
       case "PUT /v1/trust": {
-        const because = await this.#world.trust.take(signedTrust.parse(JSON.parse(await readText(request))));
+        const because = await this.#world.trust.take(await readJson(request, signedTrust));
         return { status: because === "" ? 200 : 409, body: { number: this.#world.trust.number, because } };
       }
       case "GET /v1/certificate":
         return { status: 200, body: this.#world.certificate.view };
       case "PUT /v1/certificate": {
         const { certificate, trust } = this.#world;
-        const because = await certificate.take(
-          signedTrust.parse(JSON.parse(await readText(request))),
-          trust.keys,
-        );
+        const because = await certificate.take(await readJson(request, signedTrust), trust.keys);
         return { status: because === "" ? 200 : 409, body: { because } };
       }
       case "POST /v1/gate":
-        return this.#atGate(request, gateOrder, async (gate, order) => {
-          const refusal = await gate.order(order, order.lostRegions);
-          this.#world.countOrder(order.member, refusal === "" ? "obeyed" : "refused");
-          return obeyed(refusal);
-        });
+        return this.#order(await readJson(request, gateOrder));
+      case "POST /v1/gates": {
+        const orders = await readJson(request, gateOrders);
+        return { status: 200, body: await Promise.all(orders.map((order) => this.#order(order))) };
+      }
       case "POST /v1/gate/readers":
-        return this.#atGate(request, readersOrder, async (gate, order) =>
+        return this.#atGate(await readJson(request, readersOrder), async (gate, order) =>
           obeyed(await gate.orderReaders(order)),
         );
       case "POST /v1/gate/drain":
-        return this.#atGate(request, drainRequest, async (gate, { waitMs }) => ({
+        return this.#atGate(await readJson(request, drainRequest), async (gate, { waitMs }) => ({
           open: await gate.drain(waitMs),
         }));
       case "POST /v1/gate/prepare":
-        return this.#atGate(request, nextTold, async (gate, { next }) => ({
+        return this.#atGate(await readJson(request, nextTold), async (gate, { next }) => ({
           told: await gate.prepareMoves(next),
         }));
       case "PUT /v1/fault": {
-        const { forMs, ...fault } = faultOrder.parse(JSON.parse(await readText(request)));
+        const { forMs, ...fault } = await readJson(request, faultOrder);
         this.#world.inject({ ...fault, until: monotonicNow() + forMs });
         return { status: 200, body: { forMs } };
       }
       case "POST /v1/roles": {
-        const { dataStore, ...terms } = rolesTold.parse(JSON.parse(await readText(request)));
+        const { dataStore, ...terms } = await readJson(request, rolesTold);
         this.#world.knowRoles(dataStore, terms);
         return { status: 200, body: { roles: Object.keys(terms.storedKeys).length } };
       }
@@ -224,13 +223,19 @@ export class AdminServer {
     }
   }
 
+  #order(order: z.infer<typeof gateOrder>): Promise<Answer> {
+    return this.#atGate(order, async (gate) => {
+      const refusal = await gate.order(order, order.lostRegions);
+      this.#world.countOrder(order.member, refusal === "" ? "obeyed" : "refused");
+      return obeyed(refusal);
+    });
+  }
+
   /** What the gate of a member answers to an order; `T`: the order, checked. */
   async #atGate<T extends { readonly member: string }>(
-    request: IncomingMessage,
-    orders: z.ZodType<T>,
+    order: T,
     act: (gate: GateControl, order: T) => object | Promise<object>,
   ): Promise<Answer> {
-    const order = orders.parse(JSON.parse(await readText(request)));
     const gate = this.#world.gates.get(order.member);
     if (!gate) return { status: 404, body: { error: `this edge has no gate for member ${order.member}` } };
     const body = await act(gate, order);
@@ -258,8 +263,8 @@ function holderAnswer(outcome: HolderOutcome): Answer {
   return { status, body: outcome };
 }
 
-async function readText(request: IncomingMessage): Promise<string> {
-  return textOf(await readBytes(request));
+async function readJson<T>(request: IncomingMessage, shape: z.ZodType<T>): Promise<T> {
+  return shape.parse(JSON.parse(textOf(await readBytes(request))));
 }
 
 /** Reads the body into shared memory, so that another thread can read a big table without a copy. */

@@ -1,12 +1,11 @@
 /** The port `gate`, implemented by the edge process beside a member. */
 import type { MemberName } from "../../core/model/id.ts";
 import type { NextPrimary, SessionSight } from "../../core/model/session.ts";
-import type { InstantMs, SpanMs } from "../../core/model/time.ts";
+import type { SpanMs } from "../../core/model/time.ts";
 import type { Gate, GateOrder, ReadersOrder } from "../../ports/router.ts";
 import { AdminClient, type EdgeClientOptions, EdgeError } from "./admin-client.ts";
+import { GateOrders, orderTimeoutMs } from "./gate-orders.ts";
 
-/** An order uses loopback and no disk. An edge that takes longer is stopped, and its gate closes by its own clock (LEASE-7). */
-const orderTimeoutMs: SpanMs = 500;
 /** A drain is requested in short parts, so that the last count is known when the caller gives up. */
 const drainPieceMs: SpanMs = 100;
 /** More than a gate takes (`gate-side.ts`). */
@@ -14,20 +13,16 @@ const prepareTimeoutMs: SpanMs = 10_000;
 
 export class EdgeGate implements Gate {
   readonly #client: AdminClient;
+  readonly #orders: GateOrders;
 
   constructor(options: EdgeClientOptions) {
     this.#client = new AdminClient(options);
+    this.#orders = new GateOrders(this.#client, options);
   }
 
   /** Rejects with `EdgeError` if the edge did not answer. The order may have taken effect, and may be repeated. */
   async order(order: GateOrder): Promise<boolean> {
-    const wire = { ...order, holdAt: instant(order.holdAt), cutAt: instant(order.cutAt) };
-    const { status, body } = await this.#client.call(
-      "POST",
-      "/v1/gate",
-      wire,
-      AbortSignal.timeout(orderTimeoutMs),
-    );
+    const { status, body } = await this.#orders.send(order);
     if (status === 200) return true;
     if (status === 409) return false;
     throw unexpected("order", status, body);
@@ -83,11 +78,6 @@ export class EdgeGate implements Gate {
   close(): Promise<void> {
     return this.#client.close();
   }
-}
-
-/** JSON has no infinity, so null stands for an instant that never comes. */
-function instant(at: InstantMs): number | null {
-  return at === Number.POSITIVE_INFINITY ? null : at;
 }
 
 function unexpected(what: string, status: number, body: unknown): EdgeError {
