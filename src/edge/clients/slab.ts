@@ -72,20 +72,34 @@ export function readReceived(socket: Socket, onBytes: OnBytes): boolean {
 
 /** Like `socket.write(text, "latin1")`, but bypasses Node's stream, and its `bytesWritten`, for what the kernel accepts at once. */
 export function writeDirect(socket: Socket, text: string): void {
-  // The handle of a TLS socket has the descriptor of the connection below it.
-  const isDirect = !(socket instanceof TLSSocket) && socket.writable && socket.writableLength === 0;
-  const fd = isDirect ? (((socket as unknown as Inside)._handle as Handle | null)?.fd ?? -1) : -1;
-  let written = 0;
-  try {
-    if (0 <= fd) written = writeSync(fd, text, null, "latin1");
-  } catch {
-    // The stream waits if the kernel's buffer is full, and reports a broken connection.
-  }
+  const written = socket.writable && socket.writableLength === 0 ? writeToKernel(socket, text) : 0;
   if (written < text.length) socket.write(text.slice(written), "latin1");
 }
 
+/** Only while nothing waits in the socket's stream. Returns the number of bytes that were sent, which is 0 without internals of Node. */
+export function writeToKernel(socket: Socket, piece: Piece): number {
+  // Not a subclass: the descriptor of a TLS socket carries the encrypted bytes.
+  if (socket.constructor !== Socket || socket.connecting) return 0;
+  const handle = (socket as { _handle?: Handle | null })._handle;
+  if (!handle) return 0;
+  handle.knownFd ??= handle.fd ?? -1;
+  const fd = handle.knownFd;
+  if (fd < 0) return 0;
+  try {
+    return typeof piece === "string"
+      ? writeSync(fd, piece, null, "latin1")
+      : writeSync(fd, piece, 0, piece.length);
+  } catch {
+    // The stream waits for room, or reports the error.
+    return 0;
+  }
+}
+
+/** A socket drops its handle when it closes the descriptor. */
 interface Handle {
   readonly fd?: number;
+  /** Ours, because reading `fd` is a call into C++. */
+  knownFd?: number;
   /** Of TLS: the connection below. */
   readonly _parent?: { readonly fd?: number };
   /** Of TLS: takes encrypted bytes. */

@@ -1,15 +1,7 @@
 /** Writes the bytes of SQL sessions. A stream allocates a request and schedules a tick for each write, so it is used only when a write must wait. */
-import { writeSync } from "node:fs";
-import { Socket } from "node:net";
-import { kept, type Piece } from "../clients/slab.ts";
+import type { Socket } from "node:net";
+import { kept, type Piece, writeToKernel } from "../clients/slab.ts";
 import { LocalSocket } from "./local-socket.ts";
-
-/** An internal of Node; without it, the stream is used. A socket drops its handle when it closes the descriptor. */
-interface Handle {
-  readonly fd?: number;
-  /** Ours, because reading `fd` is a call into C++. */
-  knownFd?: number;
-}
 
 /**
  * Like `socket.write`. A string has one byte per character; a buffer must be valid only during the call if it is from the slab.
@@ -29,19 +21,5 @@ function sendAtOnce(socket: Socket, piece: Piece): number {
     return socket.trySend(typeof piece === "string" ? Buffer.from(piece, "latin1") : kept(piece))
       ? piece.length
       : 0;
-  // Not a subclass: the descriptor of a TLS socket carries the encrypted bytes.
-  if (socket.constructor !== Socket || socket.connecting) return 0;
-  const handle = (socket as { _handle?: Handle | null })._handle;
-  if (!handle) return 0;
-  handle.knownFd ??= handle.fd ?? -1;
-  const fd = handle.knownFd;
-  if (fd < 0) return 0;
-  try {
-    return typeof piece === "string"
-      ? writeSync(fd, piece, null, "latin1")
-      : writeSync(fd, piece, 0, piece.length);
-  } catch {
-    // The stream waits for room, or reports the error.
-    return 0;
-  }
+  return writeToKernel(socket, piece);
 }
