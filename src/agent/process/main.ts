@@ -53,6 +53,8 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
   const { region, stateDir, file } = options;
   comeFirst();
   leaveParserUnoptimized();
+  // The young generation has 2 MB: waking four threads costs more than collecting it.
+  setFlagsFromString("--no-parallel-scavenge");
   mkdirSync(stateDir, { recursive: true });
   const logger = createLogger({
     level: "info",
