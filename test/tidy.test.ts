@@ -128,13 +128,14 @@ test("the core and the decisions of features know no clock, no chance, no timer,
 
 test("features, the runtime and the lease loop take time from the Clock port, and write through the runtime", () => {
   const simulated = house.filter(({ file }) =>
-    /^src\/(features\/|runtime\/|agent\/(agent\.ts|loop\/))/.test(file),
+    /^src\/(features\/|runtime\/|agent\/(agent\.ts|(loop|history|orders|traffic|singletons)\/))/.test(file),
   );
   const realTime =
     /\bDate\.now\b|\bset(Timeout|Interval|Immediate)\b|\bperformance\.|\bAbortSignal\.timeout\b|node:timers/;
   assert.deepEqual(found(simulated, realTime), []);
-  const features = house.filter(({ file }) => file.startsWith("src/features/"));
-  assert.deepEqual(found(features, /\.compareAndSwap\(/), []);
+  // The lease machine decides for itself what an unknown outcome means.
+  const writers = house.filter(({ file }) => /^src\/(features\/|agent\/(?!loop\/))/.test(file));
+  assert.deepEqual(found(writers, /\.compareAndSwap\(/), []);
 });
 
 test("no decision hangs on the words of a reason of ours", () => {

@@ -235,10 +235,7 @@ export function startAgent(options: AgentOptions): Agent {
       }),
     };
   };
-  const trafficFailover = createTrafficFailover({
-    ...{ topology, region, parts, view, signal: stopping.signal },
-    state: controller.state,
-  });
+  const trafficFailover = createTrafficFailover(runtime, { ...options, view, state: controller.state });
   const liveDrills: LiveDrills = createLiveDrills(runtime, {
     ...{ topology, region, boot: options.boot, parts, view, state: controller.state },
     whyNoEvacuation: (service, from) => whyNoEvacuation(controller.state(), service, from, parts.clock),
@@ -246,7 +243,6 @@ export function startAgent(options: AgentOptions): Agent {
   const trail = startTrail(view, runtime, options.seenBefore);
   const notifying: Notifying = startAlerts(runtime, { topology, region, parts, trail, view });
   const watching = watchStore(parts.store, heard, parts.log, stopping.signal, (record) => {
-    trafficFailover.hear(record);
     for (const listener of runtime.listeners) listener(record);
     options.onOther?.(record);
   });

@@ -19,7 +19,7 @@ export interface AccessParts {
   readonly topology: Topology;
   readonly people: People;
   readonly audit: Audit;
-  readonly clock: Pick<Clock, "wall">;
+  readonly clock: Clock;
   readonly signingKey: () => { readonly publicKey: string; sign(text: string): string };
   /** Absent: this host has none. */
   readonly clientSecret?: () => string | null;
@@ -46,7 +46,7 @@ export function createAccess(parts: AccessParts): Access & PeopleHandlers {
     services: topology.services,
     epochOf: (dataStore) => state()?.dataStores[dataStore]?.lease?.record.epoch ?? 0,
     note: (note) => audit.note(note),
-    propose: (proposal) => people.propose(proposal, AbortSignal.timeout(writeMs)),
+    propose: (proposal) => people.propose(proposal, clock.timeout(writeMs)),
     viewPeople: () => viewPeople(people.record, clock.wall()),
     async changePeople(change, by) {
       const now = state();
@@ -57,7 +57,7 @@ export function createAccess(parts: AccessParts): Access & PeopleHandlers {
           "HOLDFAST_REQUEST_CONFLICT",
           'an agent was never heard of, or is of a version that has no user accounts: "holdfast status" shows which',
         );
-      const outcome = await people.change(change, by, AbortSignal.timeout(writeMs));
+      const outcome = await people.change(change, by, clock.timeout(writeMs));
       if (outcome.kind === "changed") return { number: outcome.record.number, token: outcome.token };
       return problem(codes[outcome.kind], outcome.because);
     },
@@ -92,7 +92,7 @@ export function createAccess(parts: AccessParts): Access & PeopleHandlers {
       return opened;
     },
     async takeProposal(id, judge) {
-      const taken = await people.takeProposal(id, judge, AbortSignal.timeout(writeMs));
+      const taken = await people.takeProposal(id, judge, clock.timeout(writeMs));
       if (!("because" in taken)) return taken;
       const { kind, because } = taken;
       return problem(kind === "refused" ? "HOLDFAST_REQUEST_UNKNOWN" : codes[kind], because);

@@ -270,7 +270,7 @@ export class Audit {
   async #prune(): Promise<void> {
     for (const [n, revision] of [...this.#revisions]) {
       if (this.#head.n - this.#storedMax < n) continue;
-      await this.#parts.store.compareAndSwap(recordKeys.audit(n), revision, null, this.#soon());
+      await writeUntilKnown(this.#parts, recordKeys.audit(n), revision, null, this.#soon());
       this.#revisions.delete(n);
     }
   }

@@ -1,12 +1,12 @@
 /** The records of traffic failover in the control store: what each agent has found, and the evacuations of the last day. */
+
 import { z } from "zod";
 import type { RegionName } from "../../core/model/id.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { InstantMs } from "../../core/model/time.ts";
 import { readAs } from "../../host/files/read-as.ts";
-import type { StoredRecord } from "../../ports/store.ts";
-import { writeUntilKnown } from "../../runtime/writes.ts";
-import type { AgentParts } from "../parts.ts";
+import { watchRecords } from "../../runtime/records.ts";
+import type { Runtime } from "../../runtime/runtime.ts";
 
 const about = { service: z.string(), region: z.string() };
 
@@ -27,14 +27,15 @@ const movesShape = z.looseObject({
 });
 
 export type TrafficReport = z.infer<typeof reportShape>;
-export type Move = z.infer<typeof movesShape>["moves"][number];
+type Moves = z.infer<typeof movesShape>;
+export type Move = Moves["moves"][number];
 
+const noMoves: Moves = { schema: 1, moves: [] };
 export const emptyReport: TrafficReport = { schema: 1, held: [], failing: [], dependencies: {} };
 
 export interface TrafficRecords {
-  hear(record: StoredRecord): void;
   reportOf(region: RegionName): TrafficReport;
-  /** Writes this agent's report if more than its numbers has changed, or those are old. Rejects if the store does not respond. */
+  /** Writes this agent's report if more than its numbers has changed, or those are old. */
   publish(report: TrafficReport): Promise<void>;
   /** `heardAt`: when this agent heard of the newest. */
   moves(): { readonly all: readonly Move[]; readonly heardAt: InstantMs };
@@ -48,53 +49,41 @@ const numbersEveryMs = 10_000;
 /** Some 400 kB. A region that fails more services than this has its oldest moves forgotten early. */
 const movesMax = 4000;
 
-export function createTrafficRecords(
-  region: RegionName,
-  { store, clock }: Pick<AgentParts, "store" | "clock">,
-): TrafficRecords {
-  const reports = new Map<string, { readonly report: TrafficReport; readonly revision: number }>();
-  let moves = { all: [] as readonly Move[], revision: 0, heardAt: Number.NEGATIVE_INFINITY };
+export function createTrafficRecords(region: RegionName, runtime: Runtime): TrafficRecords {
+  const { clock } = runtime;
+  const reports = watchRecords(
+    runtime,
+    recordKeys.traffic(""),
+    (text) => readAs<TrafficReport>(reportShape, text) ?? emptyReport,
+  );
+  const evacuations = watchRecords(
+    runtime,
+    recordKeys.evacuations,
+    (text) => readAs<Moves>(movesShape, text) ?? noMoves,
+  );
   let publishedAt = Number.NEGATIVE_INFINITY;
-
-  const hear = ({ key, value, revision }: StoredRecord) => {
-    if (key === recordKeys.evacuations && moves.revision < revision)
-      moves = {
-        all: readAs<{ moves: Move[] }>(movesShape, value)?.moves ?? [],
-        revision,
-        heardAt: clock.now(),
-      };
-    if (key.startsWith(recordKeys.traffic("")) && (reports.get(key)?.revision ?? 0) < revision)
-      reports.set(key, { report: readAs<TrafficReport>(reportShape, value) ?? emptyReport, revision });
-  };
-  const reportOf = (name: RegionName) => reports.get(recordKeys.traffic(name))?.report ?? emptyReport;
-
-  const write = async (key: string, expect: number, record: object): Promise<boolean> => {
-    const value = JSON.stringify(record);
-    const outcome = await writeUntilKnown({ store, clock }, key, expect, value, clock.timeout(writeWithinMs));
-    if (outcome.kind === "succeeded") hear({ key, value, revision: outcome.revision });
-    if (outcome.kind !== "conflict") return outcome.kind === "succeeded";
-    if (outcome.current) hear(outcome.current);
-    // The record was deleted.
-    else if (key === recordKeys.evacuations) moves = { ...moves, revision: 0 };
-    else reports.delete(key);
-    return false;
+  const reportOf = (name: RegionName) => reports.seen.get(recordKeys.traffic(name))?.record ?? emptyReport;
+  const moves = () => {
+    const { record = noMoves, revision = 0, seenAt } = evacuations.seen.get(recordKeys.evacuations) ?? {};
+    return { all: record.moves, revision, heardAt: seenAt ?? Number.NEGATIVE_INFINITY };
   };
 
   return {
-    hear,
     reportOf,
     async publish(report) {
       const before = reportOf(region);
       const isDue =
         publishedAt + numbersEveryMs <= clock.now() && JSON.stringify(report) !== JSON.stringify(before);
       if (!isDue && gistOf(report) === gistOf(before)) return;
-      const key = recordKeys.traffic(region);
-      if (await write(key, reports.get(key)?.revision ?? 0, report)) publishedAt = clock.now();
+      const { kind } = await reports.update(recordKeys.traffic(region), () => report);
+      if (kind === "succeeded") publishedAt = clock.now();
     },
-    moves: () => moves,
-    addMove(move) {
-      const kept = moves.all.filter(({ at }) => move.at - dayMs < at).slice(1 - movesMax);
-      return write(recordKeys.evacuations, moves.revision, { schema: 1, moves: [...kept, move] });
+    moves,
+    async addMove(move) {
+      const { all, revision } = moves();
+      const kept = all.filter(({ at }) => move.at - dayMs < at).slice(1 - movesMax);
+      const record = { ...noMoves, moves: [...kept, move] };
+      return (await evacuations.write(recordKeys.evacuations, revision, record)).kind === "succeeded";
     },
   };
 }

@@ -19,7 +19,7 @@ import {
   type RegionFacts,
   settleMs,
 } from "../../core/traffic/failover/evacuation.ts";
-import type { StoredRecord } from "../../ports/store.ts";
+import type { Runtime } from "../../runtime/runtime.ts";
 import type { AgentParts } from "../parts.ts";
 import { brakeFactsOf, type DrainState, writeDrain } from "./automatic-drains.ts";
 import { createDependencyChecks } from "./dependency-checks.ts";
@@ -33,12 +33,9 @@ interface Options {
   readonly parts: Pick<AgentParts, "store" | "clock" | "planes" | "prober" | "log" | "plans">;
   readonly state: () => DrainState;
   readonly view: () => StatusView;
-  readonly signal: AbortSignal;
 }
 
 export interface TrafficFailover {
-  hear(record: StoredRecord): void;
-  /** Never rejects. */
   look(): Promise<void>;
   /** `living`: the regions whose reports count. */
   view(living: readonly RegionName[]): TrafficView;
@@ -48,11 +45,11 @@ export const trafficEveryMs = 1000;
 /** Of each kind in a report. */
 const reportedMax = 100;
 
-export function createTrafficFailover(options: Options): TrafficFailover {
-  const { topology, region: host, parts, state, signal } = options;
+export function createTrafficFailover(runtime: Runtime, options: Options): TrafficFailover {
+  const { topology, region: host, parts, state } = options;
   const self = regionOfHost(topology, host);
-  const { clock } = parts;
-  const records = createTrafficRecords(host, parts);
+  const { clock, signal } = runtime;
+  const records = createTrafficRecords(host, runtime);
   const measurements = new Measurements(topology, host, parts);
   const checkJourneys = createSyntheticChecks(self, parts);
   const dependencies = createDependencyChecks(self, parts);
@@ -200,11 +197,7 @@ export function createTrafficFailover(options: Options): TrafficFailover {
   };
 
   return {
-    hear: records.hear,
-    look: () =>
-      look().catch((error: unknown) =>
-        parts.log("warning", "traffic failover skipped a round", { because: String(error) }),
-      ),
+    look,
     view(living) {
       const others = living.filter((name) => name !== host).map(records.reportOf);
       return {
