@@ -4,8 +4,6 @@ import { readFileSync } from "node:fs";
 import { setTimeout as pause } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { findFreePorts } from "../../src/adapters/adapters.ts";
-import { compileTopology } from "../../src/core/spec/spec.ts";
-import { digest } from "../../src/host/digest.ts";
 import { monotonicNow } from "../../src/host/monotonic.ts";
 import { Dev } from "../../src/lab/dev/dev.ts";
 import { faultDurationMs } from "../../src/lab/faults.ts";
@@ -55,11 +53,6 @@ export class Run {
       command: ["env", `USER_PASSWORD=${password}`, "sh", script, location],
       ...{ folder, port, signal, own: null, healthPath: null },
       ...{ dumps: [], requests: [], headers: {}, perSecond: 0 },
-      compile(text, file) {
-        const compiled = compileTopology({ text, file, baseDir: "/" }, digest);
-        if (compiled.kind === "valid") return compiled.topology;
-        throw new Error(compiled.problems.map(({ message }) => message).join("; "));
-      },
       say: (text) => console.error(`${name}: ${text}`),
       show: () => undefined,
     });

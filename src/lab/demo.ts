@@ -1,4 +1,5 @@
 /** The main use in one command: a service in three regions, load, a fault, and the proof that clients noticed nothing. */
+
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
@@ -11,7 +12,7 @@ import { DrillControl } from "./control.ts";
 import { rehearse } from "./demo-drill.ts";
 import type { FaultName } from "./faults.ts";
 import { mountMemberDisks } from "./hung-disk.ts";
-import { layOut } from "./layout.ts";
+import { compileLayout, layOut } from "./layout.ts";
 import { type Load, startLoad } from "./load.ts";
 import type { LiveStats } from "./load-stats.ts";
 import { NameClient } from "./name-client.ts";
@@ -48,8 +49,8 @@ export interface DemoOptions {
   readonly rates: { readonly orders: number; readonly reads: number };
   readonly version: string;
   readonly say: (text: string) => void;
-  /** Compiles the text of a topology. Throws an error with everything that is wrong. */
-  readonly compile: (text: string, file: string) => Topology;
+  /** Lets a benchmark change the topology. */
+  readonly compile?: typeof compileLayout;
   readonly signal: AbortSignal;
 }
 
@@ -87,7 +88,7 @@ export async function startDemo(options: DemoOptions): Promise<Demo> {
   });
   prepareFolders(layout);
   if (options.delaysMs !== undefined) await giveDelays(layout, options.delaysMs);
-  const topology = options.compile(layout.topologyText, layout.topologyFile);
+  const topology = (options.compile ?? compileLayout)(layout.topologyText, layout.topologyFile);
   const secrets = loadOrMakeSecrets(layout.secretsDir);
   if (options.tls) await makeTrust(trustFolderOf(layout.secretsDir), topology.name);
   const control = new DrillControl();

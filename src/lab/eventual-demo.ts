@@ -1,4 +1,5 @@
 /** `holdfast demo --eventual`: two regions that hear nothing of each other both go on selling, and what their carts have afterwards. */
+
 import { once } from "node:events";
 import { mkdirSync, mkdtempSync, readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -7,15 +8,13 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Client } from "pg";
 import { loadOrMakeSecrets } from "../adapters/adapters.ts";
 import { sharingRole } from "../core/model/database/postgres.ts";
-import type { Topology } from "../core/model/topology.ts";
-import { layOut } from "./layout.ts";
+import { compileLayout, layOut } from "./layout.ts";
 import { prepareFolders, World } from "./world.ts";
 
 export interface EventualDemo {
   readonly say: (text: string) => void;
   /** For what is to be read afterwards. */
   readonly print: (text: string) => void;
-  readonly compile: (text: string, file: string) => Topology;
   readonly signal: AbortSignal;
   /** It goes on until the signal aborts, and commands find it by this file; null: it ends by itself. */
   readonly stateFile: string | null;
@@ -33,7 +32,7 @@ const rows = "select product, quantity, note from cart_items order by product";
 const add = (product: string, quantity: number) =>
   `insert into cart_items values (7, '${product}', ${quantity}) on conflict (cart, product) do update set quantity = cart_items.quantity + ${quantity}`;
 
-export async function showEventual({ say, print, compile, signal, stateFile }: EventualDemo): Promise<void> {
+export async function showEventual({ say, print, signal, stateFile }: EventualDemo): Promise<void> {
   const root = mkdtempSync(join(tmpdir(), "holdfast-"));
   const layout = await layOut({
     ...({ root, profile: "fast", witness: false, store: "embedded", rtoMs: 5000 } as const),
@@ -44,7 +43,7 @@ export async function showEventual({ say, print, compile, signal, stateFile }: E
   const secrets = loadOrMakeSecrets(layout.secretsDir);
   const world = new World({
     layout,
-    topology: compile(layout.topologyText, layout.topologyFile),
+    topology: compileLayout(layout.topologyText, layout.topologyFile),
     secrets: { token: secrets.token, publicKeys: secrets.publicKeys, appPassword: secrets.postgres.app },
     withService: false,
     say,

@@ -5,9 +5,9 @@ import { writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { monotonicNow } from "../host/monotonic.ts";
 import { programFile } from "../host/program-file.ts";
+import { signalTo } from "../host/signal.ts";
 import { faultFileOf, grayFaultMs, grayFaults, noGrayFault } from "./gray-faults.ts";
 import { hangDisk } from "./hung-disk.ts";
-import { signalTo } from "./signal.ts";
 import type { World } from "./world.ts";
 
 export const faultTexts = {

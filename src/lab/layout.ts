@@ -1,8 +1,11 @@
 /** The layout of a lab: folders, ports, names, and the topology that describes them. */
+
 import { join } from "node:path";
 import { findFreePorts } from "../adapters/adapters.ts";
 import type { ProfileName } from "../core/model/profile.ts";
-import type { PolicyMode } from "../core/model/topology.ts";
+import type { PolicyMode, Topology } from "../core/model/topology.ts";
+import { compileTopology } from "../core/spec/spec.ts";
+import { digest } from "../host/digest.ts";
 import { type Composition, composeTopology } from "./compose.ts";
 
 export interface LabLayout {
@@ -252,4 +255,11 @@ export async function layOutRegions(options: {
       member: isWitness ? null : { name: `pg-${short}`, dataDir: join(dir, `pg-${short}`, "data") },
     };
   });
+}
+
+/** Compiles a lab's topology. Throws an error with everything that is wrong. */
+export function compileLayout(text: string, file: string): Topology {
+  const compiled = compileTopology({ text, file, baseDir: "/" }, digest);
+  if (compiled.kind === "valid") return compiled.topology;
+  throw new Error(compiled.problems.map(({ message, hint }) => `${message}; ${hint}`).join("\n"));
 }

@@ -2,12 +2,14 @@
  * One request, sent as a careful client would: to the nearest edge first, then at once to the next, and never twice if that is
  * unsafe.
  */
+
 import { Resolver } from "node:dns/promises";
 import { Agent, request as httpRequest, type IncomingMessage } from "node:http";
 import type { LookupFunction } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { InstantMs, SpanMs } from "../core/model/time.ts";
 import { deferred } from "../host/deferred.ts";
+import { jsonIfAny } from "../host/files/json.ts";
 import { monotonicNow } from "../host/monotonic.ts";
 
 /** A location of clients with the edges that they know, nearest first, as DNS would return several addresses. */
@@ -190,11 +192,7 @@ interface Attempt {
 }
 
 function parse(body: Buffer): unknown {
-  try {
-    return JSON.parse(body.toString("utf8"));
-  } catch {
-    return null;
-  }
+  return jsonIfAny(body.toString("utf8"));
 }
 
 function classOf(error: Error): string {

@@ -3,7 +3,9 @@
  *
  * `npm start` starts a shell, which starts Node, which may start others: in new sessions, and with parents that have died.
  */
-import { readdirSync, readFileSync } from "node:fs";
+
+import { readdirSync } from "node:fs";
+import { textIn } from "../host/files/best-effort.ts";
 
 /** The environment of a command that can be found again. */
 export function markedEnvironment(env: NodeJS.ProcessEnv, mark: string): NodeJS.ProcessEnv {
@@ -19,11 +21,6 @@ export function markedWith(mark: string): readonly number[] {
 }
 
 function hasVariable(pid: number, wanted: string): boolean {
-  try {
-    const text = readFileSync(`/proc/${pid}/environ`, "latin1");
-    // A zombie has no environment any more.
-    return text.startsWith(wanted) || text.includes(`\0${wanted}`);
-  } catch {
-    return false;
-  }
+  // A zombie has no environment any more.
+  return `\0${textIn(`/proc/${pid}/environ`)}`.includes(`\0${wanted}`);
 }

@@ -4,9 +4,9 @@ import { closeSync, lstatSync, mkdirSync, openSync, readFileSync, statSync } fro
 import { setPriority, tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { signalTo } from "../host/signal.ts";
 import { markedEnvironment, markedWith } from "./marked-processes.ts";
 import { ownUserId } from "./net/enclosure.ts";
-import { signalTo } from "./signal.ts";
 
 export type Role = "agent" | "door" | "edge" | "etcd" | "fencer" | "service";
 

@@ -5,8 +5,11 @@
  * The lab holds the other end of this process's standard input. When it closes, the reaper reads the processes from the lab's
  * state file, resumes and kills them, and ends the PostgreSQL of every data folder (SAFE-15).
  */
-import { readFileSync, rmSync } from "node:fs";
+
+import { rmSync } from "node:fs";
 import { endForGood } from "../adapters/postgres/server/process/terminate.ts";
+import { jsonIn } from "../host/files/best-effort.ts";
+import { signalProcess } from "../host/singleton-processes.ts";
 import { markedWith } from "./marked-processes.ts";
 import { removeDisksBelow, thawDisksBelow } from "./net/disk.ts";
 import { removeNetwork } from "./net/network.ts";
@@ -26,22 +29,11 @@ process.stdin.on("close", () => void reap());
 
 async function reap(): Promise<void> {
   if (!stateFile) process.exit(2);
-  let state: LabState;
-  try {
-    state = JSON.parse(readFileSync(stateFile, "utf8")) as LabState;
-  } catch {
-    process.exit(1);
-  }
+  const state = jsonIn<LabState>(stateFile) ?? process.exit(1);
   if (removeFolder) thawDisksBelow(removeFolder);
   // Fencers last, because they guard their members until the end.
   for (const { pid, mark } of state.processes)
-    for (const each of mark === undefined ? [pid] : markedWith(mark)) {
-      try {
-        process.kill(each, "SIGKILL");
-      } catch {
-        // The process is gone already.
-      }
-    }
+    for (const each of mark === undefined ? [pid] : markedWith(mark)) signalProcess(each, "SIGKILL");
   for (const { dataDir } of state.members) await endForGood(dataDir).catch(() => undefined);
   let isNetworkGone = true;
   try {

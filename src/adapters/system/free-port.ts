@@ -1,7 +1,8 @@
 /** Finds free ports that no outgoing connection will take before they are used, for the lab and for tests. */
+
 import { randomInt } from "node:crypto";
-import { readFileSync } from "node:fs";
 import { createServer, type Server } from "node:net";
+import { textIn } from "../../host/files/best-effort.ts";
 
 /** Below are the ports of well-known services. */
 const lowest = 10_000;
@@ -31,14 +32,9 @@ export async function findFreePorts(count: number, host = "127.0.0.1"): Promise<
 }
 
 function firstEphemeral(): number {
-  try {
-    const [first] = readFileSync("/proc/sys/net/ipv4/ip_local_port_range", "utf8").trim().split(/\s+/);
-    const port = Number(first);
-    // If the range begins lower, too few ports are left below it, and any port will do.
-    return lowest + 1000 <= port ? port : ephemeralDefault;
-  } catch {
-    return ephemeralDefault;
-  }
+  const port = Number.parseInt(textIn("/proc/sys/net/ipv4/ip_local_port_range"), 10);
+  // If the range begins lower, too few ports are left below it, and any port will do.
+  return lowest + 1000 <= port ? port : ephemeralDefault;
 }
 
 /** null: the port is in use. */

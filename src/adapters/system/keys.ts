@@ -25,7 +25,6 @@ export interface SigningKey {
 }
 
 export interface VerifyingKeys {
-  readonly keyIds: readonly string[];
   /** False for an unknown key, a wrong signature, or one that is not base64. */
   verify(text: string, keyId: string, signature: string): boolean;
 }
@@ -73,7 +72,6 @@ export function verifyingKeys(pems: readonly string[]): VerifyingKeys {
     keys.set(keyIdOf(key), key);
   }
   return {
-    keyIds: [...keys.keys()],
     verify(text, keyId, signature) {
       const key = keys.get(keyId);
       if (key === undefined) return false;

@@ -1,7 +1,9 @@
 /** Starts a process for one task of an archive, and ends it with the agent. */
+
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { HoldfastError } from "../../core/model/error-code.ts";
+import { jsonIfAny } from "../../host/files/json.ts";
 import { programFile } from "../../host/program-file.ts";
 import type { ArchiveOutcome, RunArchiveTask } from "../../ports/archive-tasks.ts";
 
@@ -51,9 +53,5 @@ export function archiveTasks({ secretsDir, pgBin, pgUser }: Omit<TaskInput, "ord
 }
 
 function parsed(text: string): TaskAnswer | null {
-  try {
-    return JSON.parse(text) as TaskAnswer;
-  } catch {
-    return null;
-  }
+  return jsonIfAny(text) as TaskAnswer | null;
 }

@@ -3,9 +3,11 @@
  * that is mended. Until then the agent monitors and votes without it; nobody renews the member's lease, so its fencer kills it when the
  * lease ends.
  */
+
 import { existsSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { isDiskFailure, readAdoption } from "../../adapters/adapters.ts";
+import { messageOf } from "../../core/model/error-code.ts";
 import type { MemberName } from "../../core/model/id.ts";
 import type { Member } from "../../core/model/topology.ts";
 import type { Log } from "../../runtime/log.ts";
@@ -32,8 +34,6 @@ function isReplaced(member: Member, error: unknown): boolean {
 
 const hasRun = ({ dataDir }: Member) => existsSync(`${dataDir}.holdfast/member.json`);
 const isReleased = ({ dataDir }: Member) => readAdoption(`${dataDir}.holdfast`)?.phase === "released";
-
-const messageOf = (error: unknown) => (error instanceof Error ? error.message : String(error));
 
 /** Rejects if `open` does, except where a person or the disk can mend it meanwhile. */
 export async function openMembers(

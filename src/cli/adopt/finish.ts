@@ -1,4 +1,5 @@
 /** `holdfast adopt --finish`: hand the writes of a primary that others run over to the member that copies it. */
+
 import { spawn } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
 import {
@@ -16,8 +17,9 @@ import {
 import { complain } from "../connect.ts";
 import { exit, exitWith } from "../exit.ts";
 import { paintFor } from "../output/paint.ts";
+import { printJson } from "../output/print.ts";
 import { statusOf } from "../status-of.ts";
-import { entranceOf, type FromOptions, type Place, print, say } from "./options.ts";
+import { entranceOf, type FromOptions, type Place, say } from "./options.ts";
 import { obstacleLines } from "./report.ts";
 
 export async function finish(place: Place, options: FromOptions): Promise<void> {
@@ -36,7 +38,7 @@ export async function finish(place: Place, options: FromOptions): Promise<void> 
   const notes = isFollowing && !options.oldIsGone ? await findHandoverNotes(handover) : [];
   if (options.dryRun || 0 < obstacles.length) {
     if (options.json)
-      print({ dataStore: store.name, member: member.name, phase: handover.phase, obstacles, notes });
+      printJson({ dataStore: store.name, member: member.name, phase: handover.phase, obstacles, notes });
     else {
       const lines = [
         `${member.name} takes over the writes of ${where}, which pause for 1 to 2 s (4 s on a busy host); ${howStopped(where, options)}`,

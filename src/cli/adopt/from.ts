@@ -1,4 +1,5 @@
 /** `holdfast adopt --from` and `--cancel`: copy a primary that others run, or stop that. */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import { InvalidArgumentError } from "commander";
 import {
@@ -15,9 +16,10 @@ import type { DataStore, Member, Topology } from "../../core/model/topology.ts";
 import { complain } from "../connect.ts";
 import { exit, exitWith } from "../exit.ts";
 import { paintFor } from "../output/paint.ts";
+import { printJson } from "../output/print.ts";
 import { statusOf } from "../status-of.ts";
 import { finish } from "./finish.ts";
-import { type FromOptions, type Place, print, say } from "./options.ts";
+import { type FromOptions, type Place, say } from "./options.ts";
 import { copyReportLines } from "./report.ts";
 
 /** For the command line. */
@@ -53,7 +55,8 @@ async function begin(place: Place, options: FromOptions, others: readonly Obstac
   const isBlocked = 0 < obstacles.length;
   if (options.dryRun || isBlocked) {
     const { survey, later } = looked;
-    if (options.json) print({ dataStore: store.name, member: member.name, phase: "none", ...survey, later });
+    if (options.json)
+      printJson({ dataStore: store.name, member: member.name, phase: "none", ...survey, later });
     else process.stdout.write(`${copyReportLines(place, looked, paintFor(process.stdout)).join("\n")}\n`);
     if (isBlocked) exitWith(exit.refused);
     return;

@@ -1,6 +1,8 @@
 /** What the parts of `holdfast adopt` share: options, the place in the topology, output. */
+
 import type { DataStore, Member, Topology } from "../../core/model/topology.ts";
 import { formatAddress } from "../../core/spec/decoding/units.ts";
+import { printJson } from "../output/print.ts";
 
 export interface FromOptions {
   readonly from?: string;
@@ -31,10 +33,6 @@ export function entranceOf({ topology, store, member }: Place): string {
 }
 
 export function say({ json }: Pick<FromOptions, "json">, text: string, outcome: object): void {
-  if (json) print(outcome);
+  if (json) printJson(outcome);
   else process.stdout.write(`${text}\n`);
-}
-
-export function print(value: object): void {
-  process.stdout.write(`${JSON.stringify(value, null, 2)}\n`);
 }

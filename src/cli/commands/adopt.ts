@@ -1,4 +1,5 @@
 /** `holdfast adopt`: make a running PostgreSQL cluster the first primary of a data store, in its own folder. */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Command, Option } from "commander";
 import {
@@ -11,12 +12,13 @@ import {
 } from "../../adapters/adapters.ts";
 import type { DataStore, Member, Topology } from "../../core/model/topology.ts";
 import { adoptFrom, readFrom } from "../adopt/from.ts";
-import { entranceOf, type FromOptions, type Place, print, say } from "../adopt/options.ts";
+import { entranceOf, type FromOptions, type Place, say } from "../adopt/options.ts";
 import { reportLines } from "../adopt/report.ts";
 import { complain, orComplain } from "../connect.ts";
 import { exit, exitWith } from "../exit.ts";
 import { parseSpan } from "../input/span.ts";
 import { paintFor } from "../output/paint.ts";
+import { printJson } from "../output/print.ts";
 import { fromHere } from "../place.ts";
 import { statusOf } from "../status-of.ts";
 import { defaultFile } from "../topology/topology-file.ts";
@@ -131,7 +133,7 @@ async function run(name: string, options: Options): Promise<void> {
     const all = { ...found, survey: { ...found.survey, obstacles } };
     const isBlocked = 0 < obstacles.length;
     if (options.dryRun || isBlocked) {
-      if (options.json) print({ dataStore: name, member: member.name, phase: "none", ...all.survey });
+      if (options.json) printJson({ dataStore: name, member: member.name, phase: "none", ...all.survey });
       else process.stdout.write(`${reportLines(place, all, paintFor(process.stdout)).join("\n")}\n`);
       if (isBlocked) exitWith(exit.refused);
       return;

@@ -1,4 +1,5 @@
 /** `holdfast apply`: bring a topology to all regions, one after the other, while they run. */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import type { AgentClient } from "../../adapters/client.ts";
@@ -21,6 +22,7 @@ import { askPerson } from "../input/prompt.ts";
 import { reasonOption } from "../input/reason.ts";
 import { parseSpan } from "../input/span.ts";
 import { paintFor } from "../output/paint.ts";
+import { printJson } from "../output/print.ts";
 import { describePlan, planOf } from "../plan.ts";
 import { canAsk } from "../setup/questions.ts";
 import { defaultFile, tellDoubts, topologyOrComplain } from "../topology/topology-file.ts";
@@ -120,7 +122,7 @@ async function apply(file: string, options: Options): Promise<void> {
   const keepsProfile = before.profile.name === loaded.topology.profile.name;
   if (keepsProfile && told.every(({ digest }) => digest === loaded.topology.digest)) {
     const silent = asked.filter(({ answer }) => answer === null).map(({ region }) => region);
-    if (options.json && !options.dryRun) tellAsJson(running.rollout);
+    if (options.json && !options.dryRun) printJson(running.rollout);
     return say(
       silent.length === 0
         ? "Every region runs this topology already."
@@ -153,12 +155,7 @@ async function apply(file: string, options: Options): Promise<void> {
   const number = view.rollout?.number ?? 0;
   say(`\nTopology ${number} is on its way; Ctrl-C does not stop it, "holdfast apply --take-back" does`);
   if (options.wait) await follow(connection, number, options, false, isAsked);
-  else if (options.json) tellAsJson(view.rollout);
-}
-
-/** One object, whatever came of it; null: nothing was ever applied. */
-function tellAsJson(rollout: RolloutView | null): void {
-  process.stdout.write(`${JSON.stringify(rollout, null, 2)}\n`);
+  else if (options.json) printJson(view.rollout);
 }
 
 /** The documents that say something of data. All agents read them at once, so they get no more than they need. */
@@ -201,7 +198,7 @@ async function follow(
       say(`${rollout.regions[reached - 1]} takes it (${reached} of ${rollout.regions.length})`);
     }
     if (rollout?.ended) {
-      if (options.json) tellAsJson(rollout);
+      if (options.json) printJson(rollout);
       const isDone = (rollout.ended.how === "taken-back") === wantsBack;
       if (rollout.ended.how === "kept" && rollout.confirmWithinMs === 0) await tellRefused(connection);
       return isDone ? say(lastSentence(rollout)) : complain(lastSentence(rollout), exit.failed);
@@ -209,7 +206,7 @@ async function follow(
     if (rollout && awaitsPerson(rollout) && options.confirm !== true) {
       const left = describeSpan(rollout.confirmWithinMs);
       await tellRefused(connection);
-      if (options.json) return tellAsJson(rollout);
+      if (options.json) return printJson(rollout);
       if (!isAsked)
         return say(
           `Every region that answers has topology ${number}. Confirm it within ${left}, or it is rolled back: holdfast apply --confirm`,

@@ -31,6 +31,7 @@ import { parseSpan } from "../input/span.ts";
 import { columns } from "../output/columns.ts";
 import { severityInks } from "../output/diagnostics.ts";
 import { type Paint, paintFor } from "../output/paint.ts";
+import { printJson } from "../output/print.ts";
 import { fromHere, secretsDir } from "../place.ts";
 import { regionsHere } from "../regions-here.ts";
 import { openHere, say } from "../restore/from-archive.ts";
@@ -163,7 +164,7 @@ async function take(options: TakeOptions): Promise<void> {
       const removed = options.keep === undefined ? [] : await pruneBackups(folder, options.keep);
       await note(folder, { kind: "backup-taken", ...taken.record, name: taken.name, unlisted: undefined });
       for (const name of removed) await note(folder, { kind: "backup-removed", name });
-      if (options.json) return print({ ...taken, removed });
+      if (options.json) return printJson({ ...taken, removed });
       const { record } = taken;
       if (!record) return;
       process.stdout.write(
@@ -202,7 +203,7 @@ async function test(wanted: string, options: TestOptions): Promise<void> {
     await note(folder, { kind: "backup-tested", ...result, rowsOf: undefined });
     // Only what this command has written: anything may lie beside a backup.
     for (const path of [backup.folder, `${folder}/journal.jsonl`]) giveToOwnerOf(folder, path);
-    if (options.json) print(result);
+    if (options.json) printJson(result);
     else process.stdout.write(`${describeTest(backup, result, paintFor(process.stdout))}\n`);
     if (result.outcome === "failed") exitWith(exit.damaged);
   });
@@ -244,7 +245,7 @@ async function list(options: ListOptions): Promise<void> {
         return `${paint("bold", `${dataStore} in the archive ${place}`)}\n${problem ? `  not read: ${problem}` : indented(rows)}`;
       }),
     ];
-    if (options.json) print({ dataStores: all, archives });
+    if (options.json) printJson({ dataStores: all, archives });
     else process.stdout.write(`${tables.join("\n")}\n`);
     // Where a backup directory exists, it alone decides the exit code, as scripts expect.
     if (all.length === 0 && archives.every(({ backups }) => backups.length === 0))
@@ -369,10 +370,6 @@ function table(
           "  the topology has no backup policy (spec.backups), so Holdfast gives no warning when backups are too old",
         ]),
   ].join("\n");
-}
-
-function print(value: object): void {
-  process.stdout.write(`${JSON.stringify(value, null, 2)}\n`);
 }
 
 function parseKeep(text: string): number {

@@ -1,11 +1,10 @@
 /** `holdfast demo`: three regions, a service, load, and whatever you take away from it. */
+
 import { existsSync, readdirSync, rmdirSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { leaseProfiles, type ProfileName } from "../../core/model/profile.ts";
 import { version } from "../../core/model/version.ts";
-import { compileTopology } from "../../core/spec/spec.ts";
-import { digest } from "../../host/digest.ts";
 import { type Demo, startDemo, writeReport } from "../../lab/demo.ts";
 import { archiveIn } from "../../lab/dropped-table.ts";
 import { showEventual } from "../../lab/eventual-demo.ts";
@@ -14,13 +13,13 @@ import { whyNoHungDisk } from "../../lab/hung-disk.ts";
 import { keepEvidence } from "../../lab/kept-evidence.ts";
 import { LiveView } from "../../lab/live.ts";
 import { isLabState, runningDemoOf } from "../../lab/net/state-file.ts";
-import { prepareEnvironment } from "../../lab/own-environment.ts";
 import { brokeSafety } from "../../lab/report.ts";
 import { renderReportPage } from "../../lab/report-page.ts";
 import { complain, demoStateFile } from "../connect.ts";
 import { exit, exitWith } from "../exit.ts";
 import { parseRpo, parseSpan } from "../input/span.ts";
 import { summarizeReport } from "../lab/report-summary.ts";
+import { beginSession, quitSoon, untilAborted } from "../lab/session.ts";
 import { paintFor } from "../output/paint.ts";
 
 interface Options {
@@ -151,10 +150,7 @@ function ratesOf(options: Options, command: Command): { readonly orders: number;
 }
 
 async function run(options: Options, command: Command): Promise<void> {
-  prepareEnvironment();
-  const stop = new AbortController();
-  const interrupt = () => stop.abort(new Error("interrupted"));
-  process.on("SIGINT", interrupt).on("SIGTERM", interrupt).on("SIGHUP", interrupt);
+  const { stop, elapsed } = beginSession();
   const occupied = whyOccupied(options);
   if (occupied !== null) return complain(occupied, exit.invalid);
   const withDisks = options.fault === "disk-hang";
@@ -171,20 +167,10 @@ async function run(options: Options, command: Command): Promise<void> {
       exit.refused,
     );
 
-  const startedAt = Date.now();
-  const compile = (text: string, file: string) => {
-    const compiled = compileTopology({ text, file, baseDir: "/" }, digest);
-    if (compiled.kind === "valid") return compiled.topology;
-    throw new Error(
-      compiled.problems
-        .map((problem) => `${problem.line}:${problem.column} ${problem.message}; ${problem.hint}`)
-        .join("\n"),
-    );
-  };
   let view: LiveView | null = null;
   const say = (text: string) => {
     if (view) view.say(text);
-    else process.stderr.write(`${((Date.now() - startedAt) / 1000).toFixed(1).padStart(6)} s  ${text}\n`);
+    else process.stderr.write(`${elapsed()}  ${text}\n`);
   };
   let demo: Demo | null = null;
   let isShown = false;
@@ -192,7 +178,7 @@ async function run(options: Options, command: Command): Promise<void> {
     if (options.eventual) {
       const print = (text: string) => void process.stdout.write(text);
       const stateFile = options.load || options.once ? null : options.state;
-      await showEventual({ say, print, compile, signal: stop.signal, stateFile });
+      await showEventual({ say, print, signal: stop.signal, stateFile });
       isShown = true;
       return;
     }
@@ -214,7 +200,6 @@ async function run(options: Options, command: Command): Promise<void> {
       rates: ratesOf(options, command),
       version,
       say,
-      compile,
       signal: stop.signal,
     });
     if (options.once) await rehearseOnce(demo, options, say);
@@ -224,11 +209,7 @@ async function run(options: Options, command: Command): Promise<void> {
         say(
           `ready: "holdfast status --state ${options.state}", "holdfast drill run region-kill --state ${options.state}"; Ctrl-C stops and removes everything`,
         );
-      await new Promise<void>((resolve) =>
-        stop.signal.aborted
-          ? resolve()
-          : stop.signal.addEventListener("abort", () => resolve(), { once: true }),
-      );
+      await untilAborted(stop.signal);
     }
   } catch (error) {
     if (!stop.signal.aborted) complain(`the demo ended: ${(error as Error).message}`, exit.failed);
@@ -239,8 +220,7 @@ async function run(options: Options, command: Command): Promise<void> {
     await demo?.close();
     if (options.state === demoStateFile) removeIfEmpty(dirname(demoStateFile));
     if (stop.signal.aborted && (options.once || !(demo || isShown))) exitWith(exit.interrupted);
-    // undici and pg keep sockets of processes that are gone for a while: nothing is left to wait for.
-    setTimeout(() => process.exit(), 250).unref();
+    quitSoon();
   }
 }
 

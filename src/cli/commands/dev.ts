@@ -1,11 +1,9 @@
 /** `holdfast dev`: a service of your own in three regions of this machine, and the truth about what a lost region does to it. */
+
 import { existsSync } from "node:fs";
 import { createServer } from "node:net";
 import { join, resolve } from "node:path";
 import { type Command, InvalidArgumentError, Option } from "commander";
-import type { Topology } from "../../core/model/topology.ts";
-import { compileTopology } from "../../core/spec/spec.ts";
-import { digest } from "../../host/digest.ts";
 import { packageFolder } from "../../host/program-file.ts";
 import { writeReport } from "../../lab/demo.ts";
 import { checkContract } from "../../lab/dev/contract.ts";
@@ -14,9 +12,9 @@ import { type DevFault, drill } from "../../lab/dev/drill.ts";
 import { parseRequest, type Shape } from "../../lab/dev/shape.ts";
 import type { Finding, Verdict } from "../../lab/dev/verdict.ts";
 import { whyNoHungDisk } from "../../lab/hung-disk.ts";
-import { prepareEnvironment } from "../../lab/own-environment.ts";
 import { complain } from "../connect.ts";
 import { type ExitCode, exit, exitWith } from "../exit.ts";
+import { beginSession, quitSoon, untilAborted } from "../lab/session.ts";
 import { type Ink, paintFor } from "../output/paint.ts";
 import { defaultFile, topologyOrComplain } from "../topology/topology-file.ts";
 
@@ -124,17 +122,10 @@ async function run(command: readonly string[], options: Options): Promise<void> 
       `port ${options.port ?? portsFrom} is in use: end what listens there, or choose another one with --port`,
       exit.refused,
     );
-  prepareEnvironment();
-  const stop = new AbortController();
-  const interrupt = () => stop.abort(new Error("interrupted"));
-  process.on("SIGINT", interrupt).on("SIGTERM", interrupt).on("SIGHUP", interrupt);
+  const { stop, elapsed } = beginSession();
   const endsByItself = options.once === true || options.check === true;
-  const startedAt = Date.now();
   const paint = paintFor(process.stderr);
-  const say = (text: string) =>
-    void process.stderr.write(
-      `${paint("bold", `${((Date.now() - startedAt) / 1000).toFixed(1).padStart(6)} s`)}  ${text}\n`,
-    );
+  const say = (text: string) => void process.stderr.write(`${paint("bold", elapsed())}  ${text}\n`);
   const width = 12;
   const inks: Ink[] = ["blue", "green", "yellow"];
   const regions: string[] = [];
@@ -152,7 +143,6 @@ async function run(command: readonly string[], options: Options): Promise<void> 
       headers: options.header ?? {},
       perSecond: options.rate,
       withDisks,
-      compile,
       say,
       show: (region, line) => {
         if (!regions.includes(region)) regions.push(region);
@@ -182,8 +172,7 @@ async function run(command: readonly string[], options: Options): Promise<void> 
     say("stopping everything");
     await dev?.close();
     exitWith(stop.signal.aborted && (endsByItself || !dev) ? exit.interrupted : code);
-    // Sockets to processes that are gone stay open for a while: nothing is left to wait for.
-    setTimeout(() => process.exit(), 250).unref();
+    quitSoon();
   }
 }
 
@@ -215,10 +204,7 @@ async function live(dev: Dev, say: (text: string) => void, stop: AbortController
     for (const key of data.toString()) void press(key);
   });
   hint();
-  await new Promise<void>((resolve) => {
-    if (signal.aborted) return resolve();
-    signal.addEventListener("abort", () => resolve(), { once: true });
-  });
+  await untilAborted(signal);
   if (process.stdin.isTTY) process.stdin.setRawMode(false);
   process.stdin.pause();
 }
@@ -253,12 +239,6 @@ function describe({ survived, headline, findings }: Verdict): string {
 function inLines(text: string): readonly string[] {
   const width = Math.max(60, Math.min(120, process.stdout.columns || 120) - 6);
   return text.match(new RegExp(`\\S.{0,${width - 1}}(?=\\s|$)`, "g")) ?? [text];
-}
-
-function compile(text: string, file: string): Topology {
-  const compiled = compileTopology({ text, file, baseDir: "/" }, digest);
-  if (compiled.kind === "valid") return compiled.topology;
-  throw new Error(compiled.problems.map(({ message, hint }) => `${message}; ${hint}`).join("\n"));
 }
 
 /** null: the wanted one is in use. */

@@ -1,4 +1,5 @@
 /** `holdfast lab`: three regions with networks of their own on this machine, what can happen to them, and a verdict. */
+
 import { join, resolve } from "node:path";
 import { Argument, type Command, InvalidArgumentError, Option } from "commander";
 import { leaseProfiles } from "../../core/model/profile.ts";
@@ -14,9 +15,10 @@ import { exit } from "../exit.ts";
 import { parseRpo, parseSpan } from "../input/span.ts";
 import { breakByHand, endLabs, heal } from "../lab/by-hand.ts";
 import { chaos } from "../lab/chaos.ts";
-import { inLab, interrupted, isPossible, mayMakeNetworks, noLinks, plain, quitSoon } from "../lab/in-lab.ts";
+import { inLab, isPossible, mayMakeNetworks, noLinks, plain } from "../lab/in-lab.ts";
 import { run } from "../lab/run.ts";
 import { defaultFolder, namesIn } from "../lab/scenario-folder.ts";
+import { interrupted, quitSoon, untilAborted } from "../lab/session.ts";
 
 interface UpOptions {
   readonly profile: Scenario["topology"]["profile"];
@@ -132,9 +134,7 @@ async function up(options: UpOptions): Promise<void> {
         "",
       ].join("\n"),
     );
-    await new Promise<void>((resolve) =>
-      signal.aborted ? resolve() : signal.addEventListener("abort", () => resolve(), { once: true }),
-    );
+    await untilAborted(signal);
   });
   if (because !== null && because !== interrupted) complain(`the lab ended: ${because}`, exit.failed);
   quitSoon();

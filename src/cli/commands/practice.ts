@@ -1,4 +1,5 @@
 /** `holdfast practice`: an outage in a demo, for a person who finds out what it is and ends it. */
+
 import { readFileSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { createInterface } from "node:readline";
@@ -9,13 +10,12 @@ import { entryIn } from "../../core/people/chain.ts";
 import { userName } from "../../host/accounts.ts";
 import { type Demo, startDemo } from "../../lab/demo.ts";
 import { runningDemoOf } from "../../lab/net/state-file.ts";
-import { prepareEnvironment } from "../../lab/own-environment.ts";
 import { type PracticeNames, startNameServer } from "../../lab/practice/name-server.ts";
 import { callable, outages } from "../../lab/practice/outages.ts";
 import { type PracticeEvent, practiceReport, practiceReview, practise } from "../../lab/practice/practice.ts";
 import { complain, demoStateFile } from "../connect.ts";
 import { exit, exitWith } from "../exit.ts";
-import { compile } from "../lab/in-lab.ts";
+import { beginSession } from "../lab/session.ts";
 
 export function register(program: Command): void {
   program
@@ -31,14 +31,11 @@ export function register(program: Command): void {
 }
 
 async function run(number: string | undefined, options: { readonly json?: string }): Promise<void> {
-  prepareEnvironment();
   const outage = outages[number ? Number(number) - 1 : Math.floor(Math.random() * outages.length)];
   if (!outage) return;
   if (runningDemoOf(demoStateFile) !== null)
     return complain("a demo runs in this folder already: end it, or practise in another one", exit.refused);
-  const stop = new AbortController();
-  const giveUp = () => stop.abort(new Error("given up"));
-  process.on("SIGINT", giveUp).on("SIGTERM", giveUp).on("SIGHUP", giveUp);
+  const { stop } = beginSession();
   const lines = createInterface({ input: process.stdin });
   const say = (text: string) =>
     void process.stdout.write(`${new Date().toISOString().slice(11, 19)}  ${text}\n`);
@@ -49,7 +46,7 @@ async function run(number: string | undefined, options: { readonly json?: string
     demo = await startDemo({
       ...{ profile: "balanced", mode: "approve", witness: false, store: "embedded", rtoMs: 10_000, rpoMs: 0 },
       ...{ folder: null, stateFile: resolve(demoStateFile), withLoad: false, version, signal: stop.signal },
-      ...{ withNames: true, rates: { orders: 0, reads: 0 }, compile, say: () => undefined },
+      ...{ withNames: true, rates: { orders: 0, reads: 0 }, say: () => undefined },
       startResolver: async (_, layout) => {
         names = await startNameServer(layout);
         return names;

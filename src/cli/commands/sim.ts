@@ -1,4 +1,5 @@
 /** `holdfast sim`: run the agents' state machine in a simulated world with faults, and report broken invariants. */
+
 import { writeFileSync } from "node:fs";
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { HoldfastError } from "../../core/model/error-code.ts";
@@ -16,6 +17,7 @@ import { planFor } from "../../sim/swarm.ts";
 import { storyText } from "../../sim/tell.ts";
 import { orComplain } from "../connect.ts";
 import { exit, exitWith } from "../exit.ts";
+import { print } from "../output/print.ts";
 
 interface Options {
   readonly seed?: number;
@@ -143,10 +145,6 @@ function reportText(report: HuntReport, tookS: number, options: Options): string
           .map(({ seed, violation }) => `BROKEN ${violation?.invariant} by seed ${seed}: ${violation?.text}`)
           .join("\n"),
   ].join("\n\n");
-}
-
-function print(text: string): void {
-  process.stdout.write(`${text}\n`);
 }
 
 function hex(digest: number): string {

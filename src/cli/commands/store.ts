@@ -1,4 +1,5 @@
 /** `holdfast store migrate`: move all records from one control store to another while the agents are stopped. */
+
 import { existsSync } from "node:fs";
 import type { Command } from "commander";
 import { makeId, migrate, openMarkedStore, placeOf, undo } from "../../adapters/adapters.ts";
@@ -6,6 +7,7 @@ import { timing } from "../../core/machine/timing.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { complain, orComplain } from "../connect.ts";
 import { exit, exitWith } from "../exit.ts";
+import { printJson } from "../output/print.ts";
 import { secretsDir } from "../place.ts";
 import { topologyOrComplain } from "../topology/topology-file.ts";
 
@@ -66,7 +68,7 @@ async function run(fromFile: string, toFile: string, options: Options): Promise<
         return null;
       });
       const { kind, because } = await undo({ from: source, to: { name: place, store }, id: makeId() });
-      if (options.json) print({ outcome: kind, because: [because] });
+      if (options.json) printJson({ outcome: kind, because: [because] });
       if (kind === "refused") return complain(`cannot undo the move: ${because}`, exit.refused);
       if (!options.json) process.stdout.write(`${because}\n`);
       return;
@@ -101,7 +103,8 @@ function tell(
     holder,
   }));
   const because = "because" in outcome ? [outcome.because].flat() : [];
-  if (json) print({ outcome: outcome.kind, from, to, records: moving?.others.size ?? 0, leases, because });
+  if (json)
+    printJson({ outcome: outcome.kind, from, to, records: moving?.others.size ?? 0, leases, because });
   const lines = leases.map(
     ({ dataStore, epoch, phase, holder }) => `  ${dataStore}: epoch ${epoch}, ${phase}, ${holder}`,
   );
@@ -139,10 +142,6 @@ function whyNotPair(from: Topology, to: Topology): string | null {
     (a.kind === "embedded" && b.kind === "embedded" && a.path === b.path) ||
     (a.kind === "etcd" && b.kind === "etcd" && a.endpoints.some((one) => b.endpoints.includes(one)));
   return same ? `both files name the same control store, ${placeOf(a)}: there is nothing to move` : null;
-}
-
-function print(value: object): void {
-  process.stdout.write(`${JSON.stringify(value, null, 2)}\n`);
 }
 
 /** Control stores that are open, and closed when the command ends. */

@@ -1,4 +1,5 @@
 /** `holdfast lab chaos`: rounds of random faults in one lab. */
+
 import { resolve } from "node:path";
 import { groupBy } from "../../core/model/primitives/group-by.ts";
 import { chanceFrom } from "../../core/model/primitives/random.ts";
@@ -8,8 +9,9 @@ import type { Verdict } from "../../lab/scenarios/verdict.ts";
 import { type Played, tableOf } from "../../lab/scenarios/verdict-text.ts";
 import { complain } from "../connect.ts";
 import { exit, exitWith } from "../exit.ts";
-import { inLab, interrupted, isPossible, mayMakeNetworks, noLinks, plain, quitSoon } from "./in-lab.ts";
+import { inLab, isPossible, mayMakeNetworks, noLinks, plain } from "./in-lab.ts";
 import { codeOf, playKeeping, writeJson } from "./playing.ts";
+import { interrupted, quitSoon } from "./session.ts";
 
 interface ChaosOptions {
   readonly for?: number;

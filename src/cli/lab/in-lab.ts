@@ -1,16 +1,14 @@
 /** Runs code inside a lab: checks the machine, starts the lab, and always removes it. */
-import { compileTopology } from "../../core/spec/spec.ts";
-import { digest } from "../../host/digest.ts";
+
 import { disksFor, type LabDisks } from "../../lab/net/disk.ts";
 import { enclose, ownEnclosure, whyNoEnclosure } from "../../lab/net/enclosure.ts";
-import { prepareEnvironment } from "../../lab/own-environment.ts";
 import { type Lab, startLab } from "../../lab/scenarios/lab.ts";
 import { whatLabsMiss } from "../../lab/scenarios/requirements.ts";
 import type { Scenario } from "../../lab/scenarios/scenario.ts";
 import { complain } from "../connect.ts";
 import { exit } from "../exit.ts";
+import { beginSession, interrupted } from "./session.ts";
 
-export const interrupted = "interrupted";
 export const plain: Scenario["topology"] = {
   profile: "fast",
   witness: false,
@@ -26,14 +24,8 @@ export async function inLab(
   wanted: Pick<Scenario, "topology" | "links" | "faults"> & { readonly disks?: LabDisks | null },
   act: (lab: Lab, signal: AbortSignal, say: Say) => Promise<void>,
 ): Promise<string | null> {
-  prepareEnvironment();
-  const stop = new AbortController();
-  const interrupt = () => stop.abort(new Error(interrupted));
-  const signals = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
-  for (const signal of signals) process.on(signal, interrupt);
-  const startedAt = Date.now();
-  const say = (text: string) =>
-    void process.stderr.write(`${((Date.now() - startedAt) / 1000).toFixed(1).padStart(6)} s  ${text}\n`);
+  const { stop, elapsed, release } = beginSession();
+  const say = (text: string) => void process.stderr.write(`${elapsed()}  ${text}\n`);
   let lab: Lab | null = null;
   let because: string | null = null;
   try {
@@ -44,27 +36,17 @@ export async function inLab(
     const withBackups = faults.some((one) => one.fault === "backup");
     const { signal } = stop;
     const parts = { disks, withClocks, withNames, withBackups };
-    lab = await startLab({ topology, links, ...parts, rtoMs: 60_000, say, signal, compile });
+    lab = await startLab({ topology, links, ...parts, rtoMs: 60_000, say, signal });
     await act(lab, stop.signal, say);
   } catch (error) {
     because = (error as Error).message;
   } finally {
     say("stopping all processes, removing all networks");
     await lab?.close();
-    for (const signal of signals) process.off(signal, interrupt);
+    release();
   }
   // An interrupt during the removal counts too: the caller must not start the next lab.
   return stop.signal.aborted ? interrupted : because;
-}
-
-/** Throws with all that is wrong. */
-export function compile(text: string, file: string) {
-  const compiled = compileTopology({ text, file, baseDir: "/" }, digest);
-  if (compiled.kind === "invalid")
-    throw new Error(
-      `the lab's topology is not valid: ${compiled.problems.map(({ message }) => message).join("; ")}`,
-    );
-  return compiled.topology;
 }
 
 /** False after printing what this machine lacks and setting the exit code. */
@@ -87,9 +69,4 @@ export function mayMakeNetworks(): boolean {
   if (because === null) enclose();
   complain(`the lab cannot run here: ${because}`, exit.unreachable);
   return false;
-}
-
-/** Ends the process: undici and pg would keep it alive with sockets to stopped processes. */
-export function quitSoon(): void {
-  setTimeout(() => process.exit(), 250).unref();
 }

@@ -1,4 +1,5 @@
 /** Runs a scenario, prints its verdict, keeps logs of a failure, and chooses the exit code. */
+
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { keepLogs } from "../../lab/scenarios/keep-logs.ts";
@@ -8,7 +9,7 @@ import type { Verdict } from "../../lab/scenarios/verdict.ts";
 import { describeVerdict, type Played } from "../../lab/scenarios/verdict-text.ts";
 import { type ExitCode, exit } from "../exit.ts";
 import { paintFor } from "../output/paint.ts";
-import { interrupted } from "./in-lab.ts";
+import { interrupted } from "./session.ts";
 
 /** Prints a failed verdict, and keeps the logs if the scenario failed or could not run; the lab's other files are removed. */
 export async function playKeeping(folder: string | undefined, options: PlayOptions): Promise<Verdict> {

@@ -1,4 +1,5 @@
 /** `holdfast lab run`: run scenarios, each in a new lab, and report their verdicts. */
+
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { readTextFile } from "../../host/files/text-file.ts";
@@ -9,9 +10,10 @@ import { describeVerdict, type Played, tableOf } from "../../lab/scenarios/verdi
 import { complain } from "../connect.ts";
 import { exit, exitWith } from "../exit.ts";
 import { paintFor } from "../output/paint.ts";
-import { inLab, interrupted, isPossible, mayMakeNetworks, quitSoon } from "./in-lab.ts";
+import { inLab, isPossible, mayMakeNetworks } from "./in-lab.ts";
 import { codeOf, playKeeping, writeJson } from "./playing.ts";
 import { defaultFolder, namesIn } from "./scenario-folder.ts";
+import { interrupted, quitSoon } from "./session.ts";
 
 interface RunOptions {
   readonly all?: boolean;

@@ -1,15 +1,14 @@
 /** Asks each host about the steps of all plans, and prints which would fail. */
+
 import { troublesIn } from "../../features/plans/decisions/troubles.ts";
-import { type ConnectOptions, complain, connect, orComplain } from "../connect.ts";
+import { askAgents, type ConnectOptions, complain } from "../connect.ts";
 import { exit } from "../exit.ts";
 
 export async function checkPlans(
   name: string | undefined,
   options: ConnectOptions & { readonly json?: boolean },
 ): Promise<void> {
-  const connection = connect(options);
-  if (!connection) return;
-  await orComplain(async () => {
+  await askAgents(options, async (connection) => {
     const told = await connection.askEach((client) => client.checkPlans());
     const heard = told.flatMap(({ answer }) => answer ?? []);
     if (heard.length === 0)

@@ -1,10 +1,18 @@
 /** Starts plans, follows them, and brings the answers of people. Agents carry a plan on, whether this command lives or not. */
+
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { RunAnswer, RunStepView, RunView } from "../../core/model/run.ts";
 import { runText, stepText } from "../../features/plans/decisions/run-view.ts";
 import { userName } from "../../host/accounts.ts";
-import { type Connection, type ConnectOptions, complain, connect, orComplain, orNotYet } from "../connect.ts";
+import {
+  askAgents,
+  type Connection,
+  type ConnectOptions,
+  complain,
+  orComplain,
+  orNotYet,
+} from "../connect.ts";
 import { type ExitCode, exit, exitWith } from "../exit.ts";
 import { askPerson } from "../input/prompt.ts";
 import { canAsk } from "../setup/questions.ts";
@@ -28,9 +36,7 @@ const exitCodes: Readonly<Record<string, ExitCode>> = {
 export async function startPlan(plan: string, options: RunOptions): Promise<void> {
   const { reason: why = "", planned, unplanned } = options;
   if (planned && unplanned) return complain("give either --planned or --unplanned", exit.usage);
-  const connection = connect(options);
-  if (!connection) return;
-  await orComplain(async () => {
+  await askAgents(options, async (connection) => {
     const now = planned ? "planned" : unplanned ? "unplanned" : undefined;
     const key = randomUUID();
     const run = await connection.ask((client) => client.startRun({ plan, now, by: userName(), why }, key));
@@ -100,9 +106,7 @@ export async function listRuns(
   id: string | undefined,
   options: ConnectOptions & { readonly json?: boolean },
 ): Promise<void> {
-  const connection = connect(options);
-  if (!connection) return;
-  await orComplain(async () => {
+  await askAgents(options, async (connection) => {
     const all = await connection.ask((client) => client.runs());
     if (id !== undefined) {
       const found = all.find((run) => run.id === id);
@@ -124,9 +128,7 @@ export async function answerRun(
   answer: RunAnswer,
   options: ConnectOptions & { readonly step?: string; readonly reason?: string; readonly json?: boolean },
 ): Promise<void> {
-  const connection = connect(options);
-  if (!connection) return;
-  await orComplain(async () => {
+  await askAgents(options, async (connection) => {
     const { step, reason: why = "" } = options;
     const body = { step, answer, by: userName(), why };
     tell(await connection.ask((client) => client.answerRun(id, body)), options.json === true);

@@ -12,6 +12,7 @@ import type { Service, Topology } from "../../core/model/topology.ts";
 import type { PlaneView, RoutersView } from "../../core/model/traffic/plane.ts";
 import { votersOf } from "../../core/model/voters.ts";
 import { countsOf, difference } from "../../core/review/request-counts.ts";
+import { jsonIfAny } from "../../host/files/json.ts";
 import { sayWhy } from "../../host/network/failure.ts";
 import { answerText } from "../../host/network/response-text.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -313,11 +314,7 @@ interface PrometheusResponse {
 
 /** Empty if it is no JSON: Prometheus refuses a login in plain text, and proxies in front of it send HTML. */
 function prometheusResponseIn(text: string): PrometheusResponse {
-  try {
-    return (JSON.parse(text) as PrometheusResponse | null) ?? {};
-  } catch {
-    return {};
-  }
+  return jsonIfAny(text) ?? {};
 }
 
 function describeStatus(status: number): string {

@@ -4,6 +4,7 @@
  * The first region starts alone, so that what the command does to its database (migrations) is done once. The others follow when it
  * answers.
  */
+
 import { randomBytes } from "node:crypto";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -51,7 +52,6 @@ export interface DevOptions {
   readonly perSecond: number;
   /** Whether each member gets a volume that can hang. Needs root. */
   readonly withDisks?: boolean;
-  readonly compile: (text: string, file: string) => Topology;
   readonly say: (text: string) => void;
   /** A line that the service has printed. */
   readonly show: (region: string, line: string) => void;

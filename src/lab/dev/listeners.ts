@@ -1,5 +1,7 @@
 /** Finds where the processes of a service listen, whatever port and address they have chosen: from /proc, as `ss -ltnp` does. */
-import { existsSync, readdirSync, readFileSync, readlinkSync } from "node:fs";
+
+import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { linkOf } from "../../host/files/best-effort.ts";
 import { markedWith } from "../marked-processes.ts";
 import type { Address } from "./relay.ts";
 
@@ -58,14 +60,6 @@ function socketsOf(pid: number): ReadonlyMap<string, string> {
     );
   } catch {
     return new Map();
-  }
-}
-
-function linkOf(path: string): string {
-  try {
-    return readlinkSync(path);
-  } catch {
-    return "";
   }
 }
 

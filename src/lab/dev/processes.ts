@@ -1,4 +1,5 @@
 /** The processes of `holdfast dev` besides those of every lab: the edge in front, the doors, and the service itself. */
+
 import { randomBytes } from "node:crypto";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -7,6 +8,7 @@ import { writeEdgeConfig } from "../../agent/units.ts";
 import { defaultRole, ownRoles } from "../../core/model/database/postgres.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { programFile } from "../../host/program-file.ts";
+import { compileLayout } from "../layout.ts";
 import type { ProcessSpec } from "../process.ts";
 import { prepareFolders } from "../world.ts";
 import { environmentOf, wordsOf } from "./command.ts";
@@ -33,7 +35,6 @@ export async function prepare(
     readonly own: Topology | null;
     readonly port: number;
     readonly healthPath: string | null;
-    readonly compile: (text: string, file: string) => Topology;
   },
   { names, variables }: Surroundings,
 ): Promise<Prepared> {
@@ -56,7 +57,7 @@ export async function prepare(
   });
   const { layout, front } = places;
   prepareFolders(layout);
-  const topology = options.compile(layout.topologyText, layout.topologyFile);
+  const topology = compileLayout(layout.topologyText, layout.topologyFile);
   const { token, publicKeys, postgres } = loadOrMakeSecrets(layout.secretsDir);
   // The default role has its password in another file.
   const isDefault = client.role === defaultRole;

@@ -1,4 +1,5 @@
 /** A request that is sent to a service again and again, and the words in it by which its rows can be found. */
+import { jsonIfAny } from "../../host/files/json.ts";
 
 export interface Shape {
   readonly method: string;
@@ -84,10 +85,6 @@ function isFree(value: string): boolean {
 }
 
 function isJson(body: string): boolean {
-  try {
-    const value: unknown = JSON.parse(body);
-    return typeof value === "object" && value !== null && !Array.isArray(value);
-  } catch {
-    return false;
-  }
+  const value = jsonIfAny(body);
+  return typeof value === "object" && value !== null && !Array.isArray(value);
 }

@@ -6,12 +6,14 @@
  * - LABDISK-2. Mounts below a lab's folder belong to that lab, and so do processes whose arguments name such a mount. The command
  *       that removes the folder finds them there, without any record.
  */
+
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdirSync, readdirSync, readFileSync, statfsSync } from "node:fs";
+import { mkdirSync, readdirSync, statfsSync } from "node:fs";
 import { join, sep } from "node:path";
 import type { SpanMs } from "../../core/model/time.ts";
-import { signalTo } from "../signal.ts";
+import { commandLineOf, textIn } from "../../host/files/best-effort.ts";
+import { signalTo } from "../../host/signal.ts";
 import { findTool, runTool, tryTool, waitHere } from "./tool.ts";
 
 /** Enough for PostgreSQL and a journal of ext4, and small enough to fill in a moment. */
@@ -264,23 +266,13 @@ function disksBelow(folder: string): string[] {
 }
 
 function mounted(): string[] {
-  try {
-    const lines = readFileSync("/proc/mounts", "utf8").split("\n");
-    return lines.map((line) => line.split(" ")[1] ?? "");
-  } catch {
-    return [];
-  }
+  const lines = textIn("/proc/mounts").split("\n");
+  return lines.map((line) => line.split(" ")[1] ?? "");
 }
 
 function faultsBelow(folder: string): number[] {
   return readdirSync("/proc").flatMap((entry) => {
-    try {
-      const words = readFileSync(`/proc/${entry}/cmdline`, "utf8").split("\0");
-      return words.includes(mark) && words.some((word) => word.startsWith(folder + sep))
-        ? [Number(entry)]
-        : [];
-    } catch {
-      return [];
-    }
+    const words = commandLineOf(entry);
+    return words.includes(mark) && words.some((word) => word.startsWith(folder + sep)) ? [Number(entry)] : [];
   });
 }

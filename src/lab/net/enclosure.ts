@@ -10,10 +10,11 @@
  */
 
 import { randomUUID } from "node:crypto";
-import { readdirSync, readFileSync } from "node:fs";
+import { readdirSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { execve } from "../../host/become.ts";
-import { signalTo } from "../signal.ts";
+import { jsonIn, textIn } from "../../host/files/best-effort.ts";
+import { signalTo } from "../../host/signal.ts";
 import type { LabState } from "./state-file.ts";
 import { findTool, pathOfTools, tryTool } from "./tool.ts";
 
@@ -67,7 +68,7 @@ const probe = "ip link add probe type bridge && nft add table inet probe && ip n
 
 /** null: this process is in no enclosure. */
 export function ownEnclosure(): Enclosure | null {
-  return readMarker(marker);
+  return jsonIn<Enclosure>(marker);
 }
 
 /** Id of the user who owns these processes, also inside an enclosure. */
@@ -162,23 +163,11 @@ function environment(): NodeJS.ProcessEnv {
 }
 
 function enclosureOf(pid: number): Enclosure | null {
-  return readMarker(`/proc/${pid}/root${marker}`);
-}
-
-function readMarker(file: string): Enclosure | null {
-  try {
-    return JSON.parse(readFileSync(file, "utf8")) as Enclosure;
-  } catch {
-    return null;
-  }
+  return jsonIn<Enclosure>(`/proc/${pid}/root${marker}`);
 }
 
 function readSetting(name: string): string | null {
-  try {
-    return readFileSync(`/proc/sys/${name.replaceAll(".", "/")}`, "utf8").trim();
-  } catch {
-    return null;
-  }
+  return textIn(`/proc/sys/${name.replaceAll(".", "/")}`).trim() || null;
 }
 
 /** Root in an enclosure cannot mount disks. */

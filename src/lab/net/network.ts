@@ -11,8 +11,8 @@
  * - NETWORK-2. Each namespace belongs to one lab: all processes in it were started by that lab, and end with it.
  * - NETWORK-3. The machine's own link is never cut, so that processes in an isolated region can still be inspected.
  */
-import { readFileSync } from "node:fs";
-import { signalTo } from "../signal.ts";
+import { textIn } from "../../host/files/best-effort.ts";
+import { signalTo } from "../../host/signal.ts";
 import { installFilter } from "./filter.ts";
 import type { NetworkPlace } from "./place.ts";
 import { runTool, tryTool, waitHere } from "./tool.ts";
@@ -192,9 +192,5 @@ export function leftOverNetworks(): NetworkRecord[] {
 }
 
 function isAlive(pid: number): boolean {
-  try {
-    return !/^State:\s+[ZX]/m.test(readFileSync(`/proc/${pid}/status`, "utf8"));
-  } catch {
-    return false;
-  }
+  return /^State:\s+[^ZX\s]/m.test(textIn(`/proc/${pid}/status`));
 }

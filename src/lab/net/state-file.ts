@@ -1,7 +1,9 @@
 /** The state file of a running lab for other commands (`--state FILE`): its addresses and processes. */
+
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { replaceFile } from "../../host/files/atomic-file.ts";
+import { commandLineOf } from "../../host/files/best-effort.ts";
 import { readBounded } from "../../host/files/bounded-file.ts";
 import type { NetworkRecord } from "./network.ts";
 
@@ -80,11 +82,7 @@ function isState(state: Partial<LabState> | null): boolean {
 export function runningDemoOf(file: string): number | null {
   if (!isLabState(resolve(file))) return null;
   const { pid } = JSON.parse(readFileSync(resolve(file), "utf8")) as LabState;
-  try {
-    // Another process may have its id by now.
-    const words = readFileSync(`/proc/${pid}/cmdline`, "utf8").split("\0");
-    return ["demo", "dev", "lab"].some((name) => words.includes(name)) ? pid : null;
-  } catch {
-    return null;
-  }
+  // Another process may have its id by now.
+  const words = commandLineOf(pid);
+  return ["demo", "dev", "lab"].some((name) => words.includes(name)) ? pid : null;
 }

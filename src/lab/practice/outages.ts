@@ -1,7 +1,7 @@
 /** Outages that regions have really seen, for people who practise: what they notice, whom they can call, and what it was. */
 import { readFileSync, writeFileSync } from "node:fs";
+import { signalTo } from "../../host/signal.ts";
 import { inject } from "../faults.ts";
-import { signalTo } from "../signal.ts";
 import type { World } from "../world.ts";
 import type { PracticeNames } from "./name-server.ts";
 

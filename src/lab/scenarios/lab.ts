@@ -1,4 +1,5 @@
 /** Starts and stops a lab with real networks between regions: namespaces, etcd, PostgreSQL, agents, fencers, edges and the service. */
+
 import type { ChildProcess } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -9,7 +10,7 @@ import { timing } from "../../core/machine/timing.ts";
 import type { ProfileName } from "../../core/model/profile.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { archiveIn, untilBackedUp } from "../dropped-table.ts";
-import { type LabLayout, layOut, regionNames } from "../layout.ts";
+import { compileLayout, type LabLayout, layOut, regionNames } from "../layout.ts";
 import { type LabDisks, makeDisk, removeDisksBelow, settle } from "../net/disk.ts";
 import { asPlainUser, ownEnclosure, ownUserId } from "../net/enclosure.ts";
 import { areLinksPlain, makeDistantNetwork } from "../net/hub.ts";
@@ -50,8 +51,8 @@ export interface LabOptions {
   /** The RTO of the service in the topology. */
   readonly rtoMs: number;
   readonly say: (text: string) => void;
-  /** Compiles the text of a topology. Throws an error with everything that is wrong. */
-  readonly compile: (text: string, file: string) => Topology;
+  /** Lets a benchmark change the topology. */
+  readonly compile?: typeof compileLayout;
   readonly signal: AbortSignal;
 }
 
@@ -118,7 +119,7 @@ export async function startLab(options: LabOptions): Promise<Lab> {
       return wanted && member ? dirname(member.dataDir) : [];
     });
     for (const disk of disks) makeDisk(disk, wanted?.canBeSlow);
-    const topology = options.compile(layout.topologyText, layout.topologyFile);
+    const topology = (options.compile ?? compileLayout)(layout.topologyText, layout.topologyFile);
     const secrets = loadOrMakeSecrets(layout.secretsDir);
     world = new World({
       layout,

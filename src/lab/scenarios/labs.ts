@@ -1,9 +1,12 @@
 /** Finds the labs of this machine, running or left behind, and ends them. */
-import { closeSync, lstatSync, mkdirSync, openSync, readdirSync, readFileSync, rmSync } from "node:fs";
+
+import { closeSync, lstatSync, mkdirSync, openSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { endForGood } from "../../adapters/adapters.ts";
+import { commandLineOf, jsonIn } from "../../host/files/best-effort.ts";
+import { signalTo } from "../../host/signal.ts";
 import { regionNames } from "../layout.ts";
 import { removeDisksBelow, thawDisksBelow } from "../net/disk.ts";
 import { endEnclosure, isEnclosedIn, ownUserId, processesOf } from "../net/enclosure.ts";
@@ -16,7 +19,6 @@ import {
 } from "../net/network.ts";
 import type { LabState } from "../net/state-file.ts";
 import { dropClocksOfTheDead } from "../net/wall-clock.ts";
-import { signalTo } from "../signal.ts";
 
 const user = ownUserId();
 const isRoots = user === 0;
@@ -42,7 +44,7 @@ export function findLabs(): FoundLab[] {
   for (const network of networks)
     found.set(network.slot, { slot: network.slot, network, state: null, isRunning: false });
   for (const file of stateFiles()) {
-    const state = readState(join(labsFolder, file));
+    const state = jsonIn<LabState>(join(labsFolder, file));
     if (!state?.network) continue;
     const { network } = state;
     found.set(network.slot, { slot: network.slot, network, state, isRunning: isRunning(state) });
@@ -59,7 +61,7 @@ export async function takeDown(lab: FoundLab): Promise<void> {
     while (isRunning(lab.state) && performance.now() < until) await sleep(100);
     if (isRunning(lab.state)) process.kill(lab.state.pid, "SIGKILL");
   }
-  const state = readState(stateFile) ?? lab.state;
+  const state = jsonIn<LabState>(stateFile) ?? lab.state;
   const root = state === null ? null : dirname(state.topologyFile);
   if (root !== null) thawDisksBelow(root);
   // First kills the processes that would restart PostgreSQL, and then stops PostgreSQL in order, so that it frees its shared
@@ -117,21 +119,9 @@ function isOurs(folder: string): boolean {
   );
 }
 
-function readState(file: string): LabState | null {
-  try {
-    return JSON.parse(readFileSync(file, "utf8")) as LabState;
-  } catch {
-    return null;
-  }
-}
-
 /** Whether this id still belongs to the lab, because the kernel reuses ids and the caller will kill the process. */
 function isRunning({ pid, enclosure }: LabState): boolean {
   if (enclosure !== undefined) return isEnclosedIn(enclosure, pid);
-  try {
-    const words = readFileSync(`/proc/${pid}/cmdline`, "utf8").split("\0");
-    return words.includes("lab") && words.some((word) => /cli\.ts$|holdfast/.test(word));
-  } catch {
-    return false;
-  }
+  const words = commandLineOf(pid);
+  return words.includes("lab") && words.some((word) => /cli\.ts$|holdfast/.test(word));
 }

@@ -1,6 +1,7 @@
 /** Machines as network namespaces of the lab: near each other, far apart, or behind NAT. */
 import type { ChildProcess } from "node:child_process";
 import { join } from "node:path";
+import { signalTo } from "../../../src/host/signal.ts";
 import { heal, swallow } from "../../../src/lab/net/filter.ts";
 import { makeDistantNetwork } from "../../../src/lab/net/hub.ts";
 import {
@@ -13,7 +14,6 @@ import {
 } from "../../../src/lab/net/network.ts";
 import type { NetworkPlace } from "../../../src/lab/net/place.ts";
 import { runTool } from "../../../src/lab/net/tool.ts";
-import { signalTo } from "../../../src/lab/signal.ts";
 
 /** The same behind every gateway, so that a private address that leaks reaches the wrong machine. */
 export const privateAddress = "192.168.7.2";

@@ -1,12 +1,13 @@
 /** What in a cluster itself would break its adoption. */
 
-import { existsSync, lstatSync, readdirSync, readFileSync } from "node:fs";
+import { existsSync, lstatSync, readdirSync } from "node:fs";
 import { statfs } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { Client } from "pg";
 import { ownRoles } from "../../../core/model/database/postgres.ts";
 import { describeSize } from "../../../core/model/primitives/describe.ts";
 import type { Member } from "../../../core/model/topology.ts";
+import { commandLineOf, namesIn } from "../../../host/files/best-effort.ts";
 import { type EarlyRow, lookAtEarly, mendEarly, whoCommits } from "../server/checks/early-commits.ts";
 import type { OsUser } from "../server/os-user.ts";
 import { adoptedDatabase } from "../server/storage/adopted-settings.ts";
@@ -149,15 +150,6 @@ export function findUnreadable(
     }));
 }
 
-/** Empty for a folder that has gone meanwhile. */
-function namesIn(folder: string): readonly string[] {
-  try {
-    return readdirSync(folder);
-  } catch {
-    return [];
-  }
-}
-
 /** Bytes that its user may still write there; null: the file system does not say. A folder that is to be made counts as the one above. */
 export async function freeIn(folder: string): Promise<number | null> {
   const found = await statfs(folder).catch(() => null);
@@ -180,9 +172,5 @@ function findManager(dataDir: string): string | null {
 
 /** The program, and the script that it runs. Empty for a process that has ended. */
 function wordsOf(pid: string): readonly string[] {
-  try {
-    return readFileSync(`/proc/${pid}/cmdline`, "utf8").split("\0").slice(0, 2);
-  } catch {
-    return [];
-  }
+  return commandLineOf(pid).slice(0, 2);
 }

@@ -3,20 +3,20 @@
  *
  * RESTORE-3. An interrupted restore goes on where it was: the copy at the file that was not whole, the recovery from its last checkpoint.
  */
-import { existsSync, statfsSync } from "node:fs";
+
+import { existsSync } from "node:fs";
 import { mkdir, readdir, readFile, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { percentOf, progressOf, type RestoreProgress, usualRates } from "../../../core/archive/estimate.ts";
 import type { RestoreRates } from "../../../core/model/archive.ts";
 import { formatLsn, parseLsn } from "../../../core/model/database/lsn.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
-import { describeSize } from "../../../core/model/primitives/describe.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import type { ClockReadings } from "../../../ports/clock.ts";
 import type { Objects } from "../../../ports/objects.ts";
+import { requireRoom } from "../backup/files.ts";
 import { findLinks, ScratchServer } from "../backup/scratch-server.ts";
 import type { WalEdit } from "../backup/wal-tablespaces.ts";
-import { DatabaseError } from "../database-error.ts";
 import { FolderSink } from "../replication/base-backup.ts";
 import { readControlFile, readNeeded } from "../server/coupled-settings.ts";
 import { findBarrier, findOsUser, type OsUser } from "../server/os-user.ts";
@@ -261,14 +261,4 @@ const walMaxBytes = 5 * 2 ** 30;
 /** The real data may be on the same disk, and must not run out of space. */
 export function neededBytes({ backup, segments, segmentBytes }: RestorePlan): number {
   return backup.bytes + Math.min(walMaxBytes, segments.length * segmentBytes);
-}
-
-function requireRoom(folder: string, bytes: number): void {
-  const { bavail, bsize } = statfsSync(folder);
-  const free = bavail * bsize;
-  if (bytes <= free) return;
-  throw new DatabaseError(
-    "HOLDFAST_BACKUP_NO_ROOM",
-    `${describeSize(bytes)} are needed in ${folder}, but its disk has only ${describeSize(free)} free`,
-  );
 }

@@ -6,6 +6,7 @@
  */
 
 import { defaultDatabase, defaultRole, type PostgresWishes } from "../../../core/model/database/postgres.ts";
+import { messageOf } from "../../../core/model/error-code.ts";
 import { secondOf } from "../../../core/model/secrets.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import { alike, hasPassword, verifierOf } from "./passwords.ts";
@@ -74,7 +75,7 @@ export class DeclaredObjects {
       await makeDeclared(this.#server, passwords, isNew, problems);
       this.#passwords = text;
     } catch (error) {
-      problems.push(`cannot check the databases and roles of the topology: ${reasonOf(error)}`);
+      problems.push(`cannot check the databases and roles of the topology: ${messageOf(error)}`);
     } finally {
       this.#isBusy = false;
     }
@@ -93,7 +94,7 @@ async function makeDeclared(
 ): Promise<void> {
   const { store } = server.place.conf;
   const session = server.openSession("holdfast-declared");
-  const tell = (what: string) => (error: unknown) => void problems.push(`${what}: ${reasonOf(error)}`);
+  const tell = (what: string) => (error: unknown) => void problems.push(`${what}: ${messageOf(error)}`);
   try {
     await makeRoles(session, store, passwords, problems);
     const rows = await ask<{ name: string }>(session, "select datname as name from pg_database");
@@ -145,7 +146,7 @@ async function makeRoles(
     for (const group of memberOf)
       if (!members.some((row) => row.name === name && row.of === group))
         await ask(session, `grant ${quoteIdentifier(group)} to ${quoteIdentifier(name)}`).catch((error) => {
-          problems.push(`cannot make role ${name} a member of ${group}: ${reasonOf(error)}`);
+          problems.push(`cannot make role ${name} a member of ${group}: ${messageOf(error)}`);
         });
     // The password of this role has always been in `postgres.json`.
     if (!login || name === defaultRole) continue;
@@ -203,7 +204,7 @@ async function fill(
         () => server.note(`created extension ${extension} in database ${database}`),
         (error: unknown) =>
           problems.push(
-            `cannot create extension ${extension} in database ${database}: ${reasonOf(error)}; install it on the host of every member`,
+            `cannot create extension ${extension} in database ${database}: ${messageOf(error)}; install it on the host of every member`,
           ),
       );
     }
@@ -214,8 +215,4 @@ async function fill(
 
 function ask<R extends Record<string, unknown>>(session: Session, text: string): Promise<readonly R[]> {
   return session.query<R>(text, [], statementWithinMs);
-}
-
-function reasonOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

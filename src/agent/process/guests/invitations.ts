@@ -5,13 +5,14 @@
  * - The same host may ask again, since an answer may be lost on its way.
  * - The secret itself is in no file: an invitation bears its digest as its name.
  */
+
 import { createHash } from "node:crypto";
-import { mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { WallMs } from "../../../core/model/time.ts";
 import type { Address } from "../../../core/model/topology.ts";
 import { replaceFile } from "../../../host/files/atomic-file.ts";
-import { readTextIfAny } from "../../../host/files/text-file.ts";
+import { jsonIn, namesIn } from "../../../host/files/best-effort.ts";
 
 export interface Invitation {
   readonly region: string;
@@ -44,7 +45,7 @@ export function writeInvitation(folder: string, secret: string, invitation: Invi
 /** Also of those that were used or are over. Removes what is too old to be asked for. */
 export function readInvitations(folder: string, now: WallMs): readonly Invitation[] {
   return filesIn(folder).flatMap((file) => {
-    const found = read<Invitation>(join(folder, file));
+    const found = jsonIn<Invitation>(join(folder, file));
     if (found !== null && now < found.until + keptForMs) return [found];
     for (const name of [file, takenFile(file)]) rmSync(join(folder, name), { force: true });
     return [];
@@ -52,7 +53,7 @@ export function readInvitations(folder: string, now: WallMs): readonly Invitatio
 }
 
 export function findInvitation(folder: string, secret: string): Invitation | null {
-  return read<Invitation>(join(folder, `${idOf(secret)}.json`));
+  return jsonIn<Invitation>(join(folder, `${idOf(secret)}.json`));
 }
 
 /** Who has taken the invitation; `guest`, if nobody had before (INVITE-1). */
@@ -68,24 +69,11 @@ export function takeInvitation(folder: string, secret: string, guest: string, at
 
 /** null: nobody has. */
 export function whoTook(folder: string, secret: string): Taken | null {
-  return read<Taken>(join(folder, takenFile(`${idOf(secret)}.json`)));
+  return jsonIn<Taken>(join(folder, takenFile(`${idOf(secret)}.json`)));
 }
 
 const takenFile = (file: string) => file.replace(/\.json$/, ".taken");
 
 function filesIn(folder: string): readonly string[] {
-  try {
-    return readdirSync(folder).filter((name) => name.endsWith(".json"));
-  } catch {
-    return [];
-  }
-}
-
-/** null: there is none, or it was never written whole. */
-function read<T>(path: string): T | null {
-  try {
-    return JSON.parse(readTextIfAny(path) ?? "null") as T | null;
-  } catch {
-    return null;
-  }
+  return namesIn(folder).filter((name) => name.endsWith(".json"));
 }

@@ -16,9 +16,7 @@ export function doubles(drafts: Drafts): readonly Breach[] {
     ...repeated(domainsOf(drafts)),
     ...drafts.Topology.slice(1).map((draft) => second(drafts, draft)),
     ...repeated(membersOf(drafts)),
-    ...drafts.Service.flatMap((service) =>
-      [urlsOf, journeysOf, dependenciesOf, classesOf, levelsOf].flatMap((of) => repeated(of(service))),
-    ),
+    ...drafts.Service.flatMap((service) => [urlsOf(service), ...namedListsOf(service)].flatMap(repeated)),
   ];
 }
 
@@ -77,24 +75,6 @@ function second(drafts: Drafts, draft: Draft<"Topology">): Breach {
   return { draft, path: ["kind"], message: "found a second Topology", hint: "one file describes one", first };
 }
 
-function membersOf(drafts: Drafts): readonly Unique[] {
-  return drafts.DataStore.flatMap((draft) =>
-    (draft.spec.members ?? []).flatMap((member, index) =>
-      member?.name === undefined
-        ? []
-        : [
-            {
-              draft,
-              path: ["spec", "members", index, "name"],
-              key: member.name,
-              what: `the member name ${quote(member.name)}`,
-              hint: "members are unique within the topology, also across data stores",
-            },
-          ],
-    ),
-  );
-}
-
 function urlsOf(draft: Draft<"Service">): readonly Unique[] {
   return (draft.spec.endpoints ?? []).flatMap((endpoint, index) =>
     endpoint?.url === undefined
@@ -114,66 +94,30 @@ function urlsOf(draft: Draft<"Service">): readonly Unique[] {
   );
 }
 
-function journeysOf(draft: Draft<"Service">): readonly Unique[] {
-  return (draft.spec.journeys ?? []).flatMap((journey, index) =>
-    journey?.name === undefined
-      ? []
-      : [
-          {
-            draft,
-            path: ["spec", "journeys", index, "name"],
-            key: journey.name,
-            what: `the journey ${quote(journey.name)}`,
-            hint: "journeys are unique within their service",
-          },
-        ],
+function membersOf(drafts: Drafts): readonly Unique[] {
+  const hint = "members are unique within the topology, also across data stores";
+  return drafts.DataStore.flatMap((draft) =>
+    namesIn(draft, ["members"], draft.spec.members, "member name", hint),
   );
 }
 
-function dependenciesOf(draft: Draft<"Service">): readonly Unique[] {
-  return (draft.spec.dependsOn ?? []).flatMap((each, index) =>
-    each?.name === undefined
-      ? []
-      : [
-          {
-            draft,
-            path: ["spec", "dependsOn", index, "name"],
-            key: each.name,
-            what: `the dependency ${quote(each.name)}`,
-            hint: "dependencies are unique within their service",
-          },
-        ],
-  );
+function namedListsOf(draft: Draft<"Service">): readonly (readonly Unique[])[] {
+  const { journeys, dependsOn, classes, levels } = draft.spec;
+  const hint = "are unique within their service";
+  return [
+    namesIn(draft, ["journeys"], journeys, "journey", `journeys ${hint}`),
+    namesIn(draft, ["dependsOn"], dependsOn, "dependency", `dependencies ${hint}`),
+    namesIn(draft, ["classes"], classes, "class", `classes ${hint}`),
+    namesIn(draft, ["levels", "steps"], levels?.steps, "level", `levels ${hint}`),
+  ];
 }
 
-function classesOf(draft: Draft<"Service">): readonly Unique[] {
-  return (draft.spec.classes ?? []).flatMap((each, index) =>
-    each?.name === undefined
-      ? []
-      : [
-          {
-            draft,
-            path: ["spec", "classes", index, "name"],
-            key: each.name,
-            what: `the class ${quote(each.name)}`,
-            hint: "classes are unique within their service",
-          },
-        ],
-  );
-}
+type NamedList = readonly ({ readonly name?: string | undefined } | undefined)[] | null | undefined;
 
-function levelsOf(draft: Draft<"Service">): readonly Unique[] {
-  return (draft.spec.levels?.steps ?? []).flatMap((step, index) =>
-    step?.name === undefined
-      ? []
-      : [
-          {
-            draft,
-            path: ["spec", "levels", "steps", index, "name"],
-            key: step.name,
-            what: `the level ${quote(step.name)}`,
-            hint: "levels are unique within their service",
-          },
-        ],
-  );
+function namesIn(draft: Draft<KindName>, at: Path, list: NamedList, noun: string, hint: string): Unique[] {
+  return (list ?? []).flatMap((item, index) => {
+    if (item?.name === undefined) return [];
+    const path = ["spec", ...at, index, "name"];
+    return { draft, path, key: item.name, what: `the ${noun} ${quote(item.name)}`, hint };
+  });
 }

@@ -1,5 +1,7 @@
 /** The position and the upstream of a standby, as its server reports them. */
+
 import { type Lsn, parseLsn } from "../../../../core/model/database/lsn.ts";
+import { signalTo } from "../../../../host/signal.ts";
 import { DatabaseError } from "../../database-error.ts";
 import type { Server } from "../server.ts";
 import type { Prepared } from "../session.ts";
@@ -68,9 +70,5 @@ export async function positionOfStandby(server: Server): Promise<Lsn> {
  * `sync_replication_slots` off first, or the server starts another.
  */
 export function endSlotSync({ slot_sync: pid }: Pick<StandbyRow, "slot_sync">): void {
-  try {
-    if (pid !== null) process.kill(pid, "SIGTERM");
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== "ESRCH") throw error;
-  }
+  if (pid !== null) signalTo(pid, "SIGTERM");
 }

@@ -1,4 +1,5 @@
 /** Starts one PostgreSQL server that keeps running after its agent ends, and reports how the start went. */
+
 import { type ChildProcess, spawn } from "node:child_process";
 import {
   closeSync,
@@ -13,6 +14,7 @@ import {
 } from "node:fs";
 import { getPriority, setPriority } from "node:os";
 import { dirname, join } from "node:path";
+import { signalTo } from "../../../../host/signal.ts";
 import { DatabaseError } from "../../database-error.ts";
 import type { OsUser } from "../os-user.ts";
 import type { Binaries } from "./binaries.ts";
@@ -212,12 +214,8 @@ export async function runTool(request: {
 
 /** Tells one process of a server to read its settings again. */
 export function tellToReload(pid: number): void {
-  try {
-    process.kill(pid, "SIGHUP");
-  } catch (error) {
-    // A WAL receiver may have ended in the meantime, and then needs no settings.
-    if ((error as NodeJS.ErrnoException).code !== "ESRCH") throw error;
-  }
+  // A WAL receiver may have ended in the meantime, and then needs no settings.
+  signalTo(pid, "SIGHUP");
 }
 
 /** Finds the main process of a member's server at each look, without reading all of /proc each time. */

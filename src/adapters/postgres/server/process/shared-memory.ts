@@ -2,25 +2,19 @@
  * Removes the System V shared memory segment of a killed server. The segment has 56 bytes, and a machine can have some 4,000.
  * Normally the next start in the same folder removes it, but a replaced folder has no next start.
  */
+
 import { execFile } from "node:child_process";
-import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { textIn } from "../../../../host/files/best-effort.ts";
 
 /**
  * Call this only when no process of the server is left. Line 7 of the pid file names the segment; an orderly shutdown removes
  * that file. After a reboot another server may have a segment with the same id.
  */
 export async function dropSharedMemory(dataDir: string): Promise<void> {
-  let lines: readonly string[];
-  let table: string;
-  try {
-    lines = readFileSync(join(dataDir, "postmaster.pid"), "utf8").split("\n");
-    table = readFileSync("/proc/sysvipc/shm", "utf8");
-  } catch {
-    // A segment of unknown origin stays until the next boot.
-    return;
-  }
-  const segment = findSegment(lines, table);
+  // A segment of unknown origin stays until the next boot.
+  const lines = textIn(join(dataDir, "postmaster.pid")).split("\n");
+  const segment = findSegment(lines, textIn("/proc/sysvipc/shm"));
   if (segment !== null)
     await new Promise<void>((resolve) => execFile("ipcrm", ["-m", segment], () => resolve()));
 }

@@ -1,9 +1,10 @@
 /** Starts a server and waits until it accepts connections, for as long as its recovery makes progress. */
+
 import type { ChildProcess } from "node:child_process";
-import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { MemberName } from "../../../../core/model/id.ts";
 import type { SpanMs } from "../../../../core/model/time.ts";
+import { textIn } from "../../../../host/files/best-effort.ts";
 import { DatabaseError } from "../../database-error.ts";
 import { until } from "../../until.ts";
 import { type Launch, launch, readLogTail, treePlace } from "./postmaster.ts";
@@ -79,11 +80,7 @@ function recoversAt(dataDir: string): string {
 
 /** As the postmaster says in its own file: `starting`, `ready`, `standby`, `stopping`; empty: nothing yet. */
 export function statusOf(dataDir: string): string {
-  try {
-    return readFileSync(join(dataDir, "postmaster.pid"), "utf8").split("\n")[7]?.trim() ?? "";
-  } catch {
-    return "";
-  }
+  return textIn(join(dataDir, "postmaster.pid")).split("\n")[7]?.trim() ?? "";
 }
 
 /** Detects that a position has not moved for a while. */

@@ -1,5 +1,7 @@
 /** Ends a PostgreSQL for good: with a shutdown if possible, and by force otherwise. One that was killed leaves files in /dev/shm. */
+
 import { setTimeout as sleep } from "node:timers/promises";
+import { signalProcess } from "../../../../host/singleton-processes.ts";
 import { endTree, findTree, type TreePlace } from "./process-tree.ts";
 import { dropSharedMemory } from "./shared-memory.ts";
 
@@ -11,8 +13,8 @@ export async function endForGood(dataDir: string): Promise<boolean> {
   const place = placeOf(dataDir);
   const tree = findTree(place);
   for (const { pid, isPostmaster } of tree) {
-    signalTo(pid, "SIGCONT");
-    if (isPostmaster) signalTo(pid, "SIGINT");
+    signalProcess(pid, "SIGCONT");
+    if (isPostmaster) signalProcess(pid, "SIGINT");
   }
   const until = performance.now() + orderlyMs;
   while (findTree(place).length > 0 && performance.now() < until) await sleep(20);
@@ -23,12 +25,4 @@ export async function endForGood(dataDir: string): Promise<boolean> {
 
 export function placeOf(dataDir: string): TreePlace {
   return { dataDir, pidFile: `${dataDir}/postmaster.pid` };
-}
-
-function signalTo(pid: number, signal: NodeJS.Signals): void {
-  try {
-    process.kill(pid, signal);
-  } catch {
-    // The process is gone already.
-  }
 }

@@ -8,6 +8,7 @@
 
 import { readdir, realpath, rm, statfs } from "node:fs/promises";
 import { join } from "node:path";
+import { messageOf } from "../../../../core/model/error-code.ts";
 import type { MemberInspection } from "../../../../core/model/inspection.ts";
 import type { InstantMs } from "../../../../core/model/time.ts";
 import { Beside } from "../../beside.ts";
@@ -65,7 +66,7 @@ export class DiskTrouble {
     if (!isIoError(error)) return;
     const restMs = Math.min(restMaxMs, restFirstMs * 2 ** Math.min(this.#failures, 10));
     this.#failures += 1;
-    this.#because = textOf(error);
+    this.#because = messageOf(error);
     this.#restUntil = this.#now() + restMs;
   }
 
@@ -78,7 +79,7 @@ export class DiskTrouble {
       await writeDurable(this.#probe, "x".repeat(8192), this.#account);
       await rm(this.#probe, { force: true });
     } catch (cause) {
-      throw this.#error(`${failed} and accepts no writes (${textOf(cause)}): ${advice}`, cause);
+      throw this.#error(`${failed} and accepts no writes (${messageOf(cause)}): ${advice}`, cause);
     }
     // DISK-2
     const leftMs = this.#restUntil - this.#now();
@@ -97,10 +98,6 @@ export function isIoError(error: unknown): boolean {
   const { code } = error as NodeJS.ErrnoException;
   if (code === "HOLDFAST_PG_START" && saidByServer.test(error.message)) return true;
   return (code !== undefined && ownCodes.includes(code)) || isIoError(error.cause);
-}
-
-function textOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }
 
 /** Free space on the disks of a member. WAL and tablespaces may have disks of their own, through links in the data folder. */
