@@ -44,7 +44,7 @@ export interface Cluster {
   readonly onStarted: (member: Postgres) => void;
 }
 
-const walBytesOfWrite = 200;
+export const walBytesOfWrite = 200;
 const walBytesOfCanary = 136;
 const walBytesOfShutdown = 120;
 /** `wal_retrieve_retry_interval` as Holdfast sets it. */

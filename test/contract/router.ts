@@ -45,6 +45,8 @@ export function routerContract(
   newPlace: (request: RouterPlaceRequest) => Promise<RouterPlace>,
   /** Said aloud in the test report; false: run. */
   skip: string | false = false,
+  /** False: a model that serves no requests, and passes only the cases about tables. */
+  { hasHttp = true } = {},
 ): void {
   void suite(`router contract: ${name}`, { skip }, () => {
     const inCase = (fact: string, body: (it: Case) => Promise<void>): void => {
@@ -81,7 +83,7 @@ export function routerContract(
         const first = signed(make(1));
         assert.deepEqual(await router.apply(first, deadline()), { kind: "applied", generation: 1 });
         assert.deepEqual(await router.current(deadline()), first);
-        assert.equal(await ask(), "west");
+        if (hasHttp) assert.equal(await ask(), "west");
       },
     );
 
@@ -105,7 +107,7 @@ export function routerContract(
           assert.equal(outcome.kind === "refused" && outcome.generation, 5);
         }
         assert.deepEqual(await router.current(deadline()), current);
-        assert.equal(await ask(), "west");
+        if (hasHttp) assert.equal(await ask(), "west");
       },
     );
 
@@ -134,28 +136,30 @@ export function routerContract(
         make(2, { regions: drained }),
       ])
         assert.equal((await router.apply(signed(bad), deadline())).kind, "refused");
-      assert.equal(await ask(), "west");
+      if (hasHttp) assert.equal(await ask(), "west");
     });
 
-    inCase("requests follow each table, away and back", async ({ router, make, ask }) => {
-      const drained = { west: "drained", central: "active", east: "standby" } as const;
-      for (let generation = 1; generation <= 6; generation += 2) {
-        await router.apply(signed(make(generation)), deadline());
-        await until(async () => (await ask()) === "west", "west serves");
-        await router.apply(signed(make(generation + 1, { regions: drained })), deadline());
-        await until(async () => (await ask()) === "central", "central serves");
-      }
-    });
+    if (hasHttp)
+      inCase("requests follow each table, away and back", async ({ router, make, ask }) => {
+        const drained = { west: "drained", central: "active", east: "standby" } as const;
+        for (let generation = 1; generation <= 6; generation += 2) {
+          await router.apply(signed(make(generation)), deadline());
+          await until(async () => (await ask()) === "west", "west serves");
+          await router.apply(signed(make(generation + 1, { regions: drained })), deadline());
+          await until(async () => (await ask()) === "central", "central serves");
+        }
+      });
 
-    inCase("a service that is off is refused, and comes back", async ({ router, make, place, ask }) => {
-      const on = make(1);
-      const off = { orders: { ...on.services.orders!, mode: "off" as const } };
-      await router.apply(signed(on), deadline());
-      await router.apply(signed(make(2, { services: off })), deadline());
-      await until(async () => (await fetch(place.base())).status === 503, "it is refused");
-      await router.apply(signed(make(3)), deadline());
-      await until(async () => (await ask().catch(() => "")) === "west", "west serves");
-    });
+    if (hasHttp)
+      inCase("a service that is off is refused, and comes back", async ({ router, make, place, ask }) => {
+        const on = make(1);
+        const off = { orders: { ...on.services.orders!, mode: "off" as const } };
+        await router.apply(signed(on), deadline());
+        await router.apply(signed(make(2, { services: off })), deadline());
+        await until(async () => (await fetch(place.base())).status === 503, "it is refused");
+        await router.apply(signed(make(3)), deadline());
+        await until(async () => (await ask().catch(() => "")) === "west", "west serves");
+      });
 
     inCase("two that apply at once leave the greater table in force", async ({ place, router, make }) => {
       const other = await place.open();
@@ -179,9 +183,10 @@ export function routerContract(
         const drained = { west: "drained", central: "active", east: "standby" } as const;
         await router.apply(signed(make(1)), deadline());
         await router.apply(signed(make(2, { regions: drained })), deadline());
-        await until(async () => (await ask()) === "central", "central serves");
+        if (hasHttp) await until(async () => (await ask()) === "central", "central serves");
         await place.restart();
-        await until(async () => (await ask().catch(() => "")) === "central", "central serves again");
+        if (hasHttp)
+          await until(async () => (await ask().catch(() => "")) === "central", "central serves again");
         const again = await place.open();
         try {
           assert.equal((await again.current(deadline()))?.table.generation, 2);

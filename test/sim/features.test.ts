@@ -1,7 +1,9 @@
 /** Whole agents on virtual time: each feature survives the death of its agent at every step, under random faults. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { isThorough } from "../thorough.ts";
+import { archiving } from "./agents/archiving.ts";
 import { crashRun, type Stage } from "./agents/crash-run.ts";
 import { maintenance, planRun, restoreInPlace, rollout } from "./agents/scenarios.ts";
 
@@ -9,6 +11,7 @@ const scenarios = {
   "a restore in place": restoreInPlace,
   "a plan run": planRun,
   maintenance,
+  ...(isThorough && { archiving }),
   "a rollout": (stage: Stage) => rollout(stage, false),
   "the rollback of a broken topology": (stage: Stage) => rollout(stage, true),
 };

@@ -1,15 +1,16 @@
 /** The ports to one region's member, fencer, gate, edge and peers, on the models of the simulator. */
+
 import type { AgentParts, MemberParts } from "../../../src/agent/parts.ts";
 import { createPlanes } from "../../../src/agent/planes.ts";
-import type { MemberOp } from "../../../src/core/machine/command.ts";
 import { speaks } from "../../../src/core/model/formats.ts";
 import type { MemberInspection } from "../../../src/core/model/inspection.ts";
 import type { Clock } from "../../../src/ports/clock.ts";
-import type { Router } from "../../../src/ports/router.ts";
 import { raiseFloor } from "../../../src/sim/disk.ts";
 import { millis } from "../../../src/sim/kernel.ts";
 import type { Timeline } from "../../../src/sim/timeline.ts";
 import type { Site, World } from "../../../src/sim/world.ts";
+import { simulatedDatabase } from "./database.ts";
+import { simulatedRouter } from "./router.ts";
 import type { Life } from "./store.ts";
 
 /** Data that was restored beside a member. It is on the host's disk, and survives its agent. */
@@ -37,23 +38,10 @@ export function hostParts(world: World, site: Site, disk: HostDisk, life: Life, 
     });
   const ask = <T>(respond: () => T) => call<T>((reply) => reply(respond()));
 
-  const operate =
-    (kind: MemberOp["kind"]) =>
-    (request: object, signal = request as AbortSignal) =>
-      call((reply) => {
-        const op = { ...(signal !== request && request), kind } as MemberOp;
-        const isWanted = () => !signal.aborted && (kind !== "rejoin" || life.isAlive());
-        const giveUp = () => {
-          if (kind === "stop-in-order") postgres.kill();
-          reply({ kind: "unknown", because: "no response in time" });
-        };
-        signal.addEventListener("abort", giveUp);
-        site.agent.operations++;
-        operations.perform(op, isWanted, (outcome) => {
-          signal.removeEventListener("abort", giveUp);
-          reply({ how: "followed", divergence: null, ...outcome });
-        });
-      });
+  const database = simulatedDatabase({
+    ...{ postgres, operations, call, members: world.members, isAgentAlive: life.isAlive },
+    onOperation: () => site.agent.operations++,
+  });
 
   /** Puts the restored data in the place of the member's own. `initialize` then starts it. */
   const swapInRestored = (epoch: number) => {
@@ -81,16 +69,15 @@ export function hostParts(world: World, site: Site, disk: HostDisk, life: Life, 
 
   const member = {
     database: {
+      ...database,
       inspect: () =>
         ask(() => ({ ...postgres.inspect(), ...(disk.restored && { restored: disk.restored }) })),
       initialize(request: { readonly epoch: number; readonly restores?: true }, signal: AbortSignal) {
         if (request.restores && life.isAlive()) swapInRestored(request.epoch);
-        return operate("initialize")(request, signal);
+        return database.initialize(request, signal);
       },
-      ...{ rejoin: operate("rejoin"), startSealed: operate("start-sealed"), seal: operate("seal") },
-      ...{ follow: operate("follow"), promote: operate("promote"), setQuorum: operate("set-quorum") },
-      ...{ freeze: operate("freeze"), thaw: operate("thaw"), prepareStop: operate("prepare-stop") },
-      ...{ stopInOrder: operate("stop-in-order"), end: operate("end"), onLost() {}, expect() {} },
+      onLost() {},
+      expect() {},
       roleKeys: async () => ({ storedKeys: { app: "key" } }),
       answer: async () => "",
       remember: ({ epoch, publication }: { readonly epoch: number; readonly publication: number }) =>
@@ -119,17 +106,11 @@ export function hostParts(world: World, site: Site, disk: HostDisk, life: Life, 
     },
   } satisfies MemberParts;
 
-  const router = {
-    abilities: {} as Router["abilities"],
-    apply: ({ table }) =>
-      ask(() => {
-        for (const route of Object.values(table.stores))
-          if (route.writer?.region !== region) gate.see(route.epoch);
-        const kind = edge.apply(table) ? "applied" : "refused";
-        return { kind, because: "it is older", generation: edge.table?.generation ?? 0 };
-      }),
-    look: () => ask(() => ({ speaks, table: edge.table, drift: [] })),
-  } as Partial<Router> as Router;
+  const router = simulatedRouter(edge, ask, ({ table }) => {
+    for (const route of Object.values(table.stores))
+      if (route.writer?.region !== region) gate.see(route.epoch);
+    return true;
+  });
 
   const probe = (url: string) =>
     ask(() => {

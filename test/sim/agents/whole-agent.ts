@@ -1,4 +1,5 @@
 /** The production agent, with its lease loop and all its controllers, as a process of a simulated world. */
+
 import { type Agent as RunningAgent, startAgent } from "../../../src/agent/agent.ts";
 import type { AgentParts } from "../../../src/agent/parts.ts";
 import type { AgentEventBody } from "../../../src/core/machine/event.ts";
@@ -6,6 +7,7 @@ import type { Topology } from "../../../src/core/model/topology.ts";
 import { type Rollout, startRollout } from "../../../src/features/rollout/controller.ts";
 import type { TopologyInForce } from "../../../src/features/rollout/record.ts";
 import type { Clock } from "../../../src/ports/clock.ts";
+import type { MemberWal } from "../../../src/ports/member-wal.ts";
 import type { Seal } from "../../../src/ports/secrets.ts";
 import type { Log } from "../../../src/runtime/log.ts";
 import { createRuntime } from "../../../src/runtime/runtime.ts";
@@ -27,8 +29,8 @@ export interface Hooks {
     life: Life,
   ): { readonly run?: NonNullable<AgentParts["plans"]>["commands"]["run"] } & Pick<
     AgentParts,
-    "runArchiveTask"
-  >;
+    "runArchiveTask" | "openPlace"
+  > & { readonly wal?: MemberWal };
 }
 
 const seal: Seal = {
@@ -87,8 +89,11 @@ export class WholeAgent extends Agent {
       // The runtime logs exceptions and goes on, but these are defects.
       if (/is not a function|Cannot read prop/.test(line)) kernel.violate("exception", line);
     };
-    const { run = async () => ({ kind: "done", because: "" }) as const, ...effects } =
-      hooks.effects?.(this, life) ?? {};
+    const {
+      run = async () => ({ kind: "done", because: "" }) as const,
+      wal,
+      ...effects
+    } = hooks.effects?.(this, life) ?? {};
     const parts: AgentParts = {
       ...{ clock, store, log, digest: textDigest, isSigned: () => true, ...effects },
       ...hostParts(world, site, disk, life, clock),
@@ -105,6 +110,7 @@ export class WholeAgent extends Agent {
         },
       },
     };
+    for (const { database } of parts.members.values()) Object.assign(database, { wal });
     const launch = () => {
       const crash = (what: string) => (error?: unknown) => kernel.violate(what, `in ${region}: ${error}`);
       this.state = null;
