@@ -17,6 +17,7 @@ import type { Topology } from "../core/model/topology.ts";
 import { type Notifying, startAlerts } from "../features/alerts/controller.ts";
 import { alertStatus } from "../features/alerts/diagnostics.ts";
 import { startArchiving } from "../features/archive/controller.ts";
+import { type MajorUpgrades, startMajorUpgrades } from "../features/major-upgrade/controller.ts";
 import { startRestoring } from "../features/restore/controller.ts";
 import { type SecretsKeeper, startSecrets } from "../features/secrets/controller.ts";
 import type { PeerAnswer, PeerQuestion, SealNotice } from "../ports/peers.ts";
@@ -89,6 +90,7 @@ export interface Agent {
   readonly reviews: Reviews;
   readonly rehearsals: Rehearsals;
   readonly liveDrills: LiveDrills;
+  readonly majorUpgrades: MajorUpgrades;
   readonly demand: Demand;
   readonly planning: Planning;
   /** The last day of all that it looks at again and again. */
@@ -213,6 +215,7 @@ export function startAgent(options: AgentOptions): Agent {
   const losses = createLosses(runtime);
   const archiving = startArchiving(runtime, { region, parts, state: controller.state, wasHeard });
   if (parts.runArchiveTask) startRestoring(runtime, controller.state, archiving.view, parts.runArchiveTask);
+  const majorUpgrades = startMajorUpgrades(runtime, { ...controller, parts, archiving });
   const healthProblems = new Map<string, string>();
   const view = (): StatusView => {
     const archives = archiving.view();
@@ -302,6 +305,7 @@ export function startAgent(options: AgentOptions): Agent {
     reviews,
     rehearsals: createRehearsals(parts),
     liveDrills,
+    majorUpgrades,
     demand,
     planning,
     checks: () => [...journeys.history(), ...dependencies.history()],

@@ -182,6 +182,10 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
     faults: () => agent.liveDrills.all(),
     injectFault: (body, signal) => agent.liveDrills.start(body, signal),
     stopFault: (by, signal) => agent.liveDrills.stop(by, signal),
+    majorUpgrades: () => agent.majorUpgrades.all(),
+    upgradeMajor: (body, signal) => agent.majorUpgrades.submit(body, signal),
+    upgradePiece: async (member, index) =>
+      (await parts.members.get(member)?.database.majorUpgrade?.readPiece(index)) ?? null,
     fileDrill: (body, by, signal) => agent.rehearsals.file(body, by, signal),
     trends: async () =>
       trendsOf({

@@ -26,6 +26,8 @@ const program = new Command("holdfast")
 // In place: the lab starts this process again with the same arguments.
 process.argv.splice(2, Number.POSITIVE_INFINITY, ...withoutNoun(process.argv.slice(2)));
 const [asked = "", next = ""] = process.argv.slice(2);
+// Otherwise `upgrade` would take the option --to of its subcommand.
+program.enablePositionalOptions(asked === "upgrade" && next === "postgres");
 const isKnown = Object.hasOwn(commands, asked);
 const meant = isKnown ? null : meantCommand(asked);
 if (meant !== null) {

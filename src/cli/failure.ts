@@ -18,6 +18,7 @@ const exitCodes: Partial<Record<ErrorCode, ExitCode>> = {
   HOLDFAST_STORE_MOVE_UNKNOWN: exit.unknown,
   HOLDFAST_DRAIN_REFUSED: exit.refused,
   HOLDFAST_DRILL_REFUSED: exit.refused,
+  HOLDFAST_UPGRADE_REFUSED: exit.refused,
   HOLDFAST_MESSAGE_NOT_TAKEN: exit.refused,
   HOLDFAST_REQUEST_CONFLICT: exit.refused,
   HOLDFAST_REQUEST_FORBIDDEN: exit.refused,

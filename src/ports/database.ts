@@ -9,6 +9,7 @@ import type { RoleKeys } from "../core/model/session.ts";
 import type { SpanMs } from "../core/model/time.ts";
 import type { Address } from "../core/model/topology.ts";
 import type { KeptVersions } from "./kept-versions.ts";
+import type { MajorUpgrade } from "./major-upgrade.ts";
 import type { MemberWal } from "./member-wal.ts";
 import type { ReadWalTail } from "./wal-tail.ts";
 
@@ -66,6 +67,8 @@ export interface Database {
   readonly readSealed?: ReadWalTail;
   /** For archives. Absent: it has none to give. */
   readonly wal?: MemberWal;
+  /** Absent: it has no database. */
+  readonly majorUpgrade?: MajorUpgrade;
   /** Inspects the member; never rejects. Without an answer in `timeoutMs` its state is `hung` (processes exist) or `stopped`. */
   inspect(timeoutMs: SpanMs): Promise<MemberInspection>;
   /** Calls `tell` when the connection to the member breaks: it may have crashed, so inspect it at once. */
@@ -98,6 +101,8 @@ export interface Database {
       readonly divergence: Divergence | null;
     }>
   >;
+  /** Stops the member, keeps its data, and puts the copy `to` from beside it in its place. Idempotent. */
+  switchData(request: { readonly to: Incarnation }, signal: AbortSignal): Promise<Outcome<object>>;
   /** Starts existing data as a standby without an upstream. */
   startSealed(
     request: { readonly basis: number },

@@ -36,5 +36,11 @@ export interface Peers {
   ask(region: RegionName, question: PeerQuestion, signal: AbortSignal): Promise<PeerAnswer>;
   /** WAL from the copy beside the agent of `region`. */
   readWal(region: RegionName, question: WalQuestion, signal: AbortSignal): Promise<WalPiece>;
+  /** See `MajorUpgrade.readPiece`. */
+  readUpgradePiece(
+    agent: string,
+    piece: { readonly member: string; readonly index: number },
+    signal: AbortSignal,
+  ): Promise<Buffer>;
   close(): Promise<void>;
 }

@@ -17,7 +17,7 @@ type Running<Effect, Report> = Task<Effect, Report> & { readonly cancel: AbortCo
 export interface Controller<Facts, R, Effect, Report> {
   /** For the log. */
   readonly name: string;
-  readonly everyMs: SpanMs;
+  readonly everyMs: SpanMs | (() => SpanMs);
   write(key: string, expect: Revision, record: R): Promise<CasOutcome>;
   /** The facts of each subject, such as a run or a data store. Each is decided before the next one is read. */
   observe(tasks: Tasks<Effect, Report>): Iterable<Facts> | AsyncIterable<Facts>;

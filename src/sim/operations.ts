@@ -89,6 +89,8 @@ export class Operations {
           this.#member.seal(op.basis);
           succeed({ position: this.#member.disk.position });
         });
+      case "switch-data":
+        return fail("there is no other data");
       case "take-wal":
         if (!this.#member.isStandby) return fail("it is not a running standby");
         return takes(5, 300, () => {

@@ -5,6 +5,7 @@ import { test } from "node:test";
 import { isThorough } from "../thorough.ts";
 import { archiving } from "./agents/archiving.ts";
 import { crashRun, type Stage } from "./agents/crash-run.ts";
+import { majorUpgrade } from "./agents/major-upgrade.ts";
 import { maintenance, planRun, restoreInPlace, rollout } from "./agents/scenarios.ts";
 
 const scenarios = {
@@ -31,6 +32,14 @@ for (const [name, scenario] of Object.entries(scenarios))
       }
     context.diagnostic(`${runs} runs`);
   });
+
+// `test/full/sim/major-upgrade.test.ts` kills agents at each of its steps.
+test("a major upgrade succeeds, or returns to the old version if the standbys do not start", async () => {
+  for (const variant of ["plain", "standbys-fail"] as const) {
+    const run = await crashRun((stage) => majorUpgrade(stage, variant), 1, 0);
+    assert.equal(run.violation, null, run.story.join("\n"));
+  }
+});
 
 test("a seed gives the same run of whole agents each time", async () => {
   assert.deepEqual(await crashRun(restoreInPlace, 2, 2), await crashRun(restoreInPlace, 2, 2));

@@ -9,6 +9,7 @@ import type {
 } from "../../core/model/access/users.ts";
 import { urlOf } from "../../core/model/address.ts";
 import type { LostVersion } from "../../core/model/database/active-active.ts";
+import type { UpgradeBody, UpgradeRecord } from "../../core/model/database/major-upgrade.ts";
 import { type ErrorCode, errorCodes, HoldfastError } from "../../core/model/error-code.ts";
 import type { PlanChecksView, PlansView } from "../../core/model/plan.ts";
 import type { RequestRecord } from "../../core/model/record.ts";
@@ -154,6 +155,12 @@ export class AgentClient {
   readonly injectFault = (body: FaultBody) => this.#call<FaultOrder>("POST", "/v1/faults", body);
 
   readonly stopFault = (by: string) => this.#call<FaultOrder>("POST", "/v1/faults/stop", { by });
+
+  readonly majorUpgrades = () => this.#call<readonly UpgradeRecord[]>("GET", "/v1/major-upgrades");
+
+  /** The same id starts one run. */
+  readonly upgradeMajor = (body: UpgradeBody) =>
+    this.#call<UpgradeRecord>("POST", "/v1/major-upgrades", body);
 
   readonly plans = () => this.#call<PlansView>("GET", "/v1/plans");
 

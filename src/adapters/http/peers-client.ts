@@ -90,12 +90,25 @@ export class PeersClient implements Peers {
     );
   }
 
-  async readWal(region: RegionName, question: WalQuestion, signal: AbortSignal): Promise<WalPiece> {
+  readWal(region: RegionName, question: WalQuestion, signal: AbortSignal): Promise<WalPiece> {
+    return this.#read(region, "wal", question, signal) as Promise<WalPiece>;
+  }
+
+  async readUpgradePiece(region: RegionName, piece: object, signal: AbortSignal): Promise<Buffer> {
+    return (await this.#read(region, "upgrade-piece", piece, signal)).bytes;
+  }
+
+  async #read(
+    region: RegionName,
+    route: "wal" | "upgrade-piece",
+    question: object,
+    signal: AbortSignal,
+  ): Promise<{ readonly bytes: Buffer }> {
     const address = this.#options.agents[region];
-    const tried = `cannot read WAL from the agent of ${region}`;
+    const tried = `cannot read ${route === "wal" ? "WAL" : "the upgraded files"} from the agent of ${region}`;
     if (address === undefined)
       throw new HoldfastError("HOLDFAST_PEER_UNREACHABLE", `${tried}: the topology has no such region`);
-    const answer = await request(`${urlOf(address)}/v1/peer/wal`, {
+    const answer = await request(`${urlOf(address)}/v1/peer/${route}`, {
       method: "POST",
       headers: { "content-type": "application/json", authorization: `Bearer ${this.#options.token}` },
       body: JSON.stringify(question),
@@ -110,7 +123,7 @@ export class PeersClient implements Peers {
         "HOLDFAST_PEER_ANSWER",
         `${tried}: status ${answer.statusCode}, ${text.slice(0, 300)}`,
       );
-    const piece = JSON.parse(text) as Omit<WalPiece, "bytes"> & { readonly bytes: string };
+    const piece = JSON.parse(text) as { readonly bytes: string };
     return { ...piece, bytes: Buffer.from(piece.bytes, "base64") };
   }
 

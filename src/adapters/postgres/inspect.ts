@@ -397,7 +397,7 @@ export class Inspector {
 
   get #remarks(): readonly Remark[] {
     const unread = this.#file.memory.role === "primary" ? this.slots.unread : null;
-    return [this.tails.beforeRestore, unread].filter((remark) => remark !== null);
+    return [this.tails.beforeRestore, this.tails.otherVersion, unread].filter((remark) => remark !== null);
   }
 
   #blank(): MemberInspection {

@@ -1,4 +1,5 @@
 /** Opens one PostgreSQL member on this host: finds its programs, judges its settings, and reads what is known of it. */
+
 import { createHash } from "node:crypto";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -7,6 +8,7 @@ import type { Member } from "../../core/model/topology.ts";
 import { peerNetworks } from "../../host/network/nat.ts";
 import type { Database } from "../../ports/database.ts";
 import { DatabaseError } from "./database-error.ts";
+import { finishSwitch } from "./major-upgrade/directories.ts";
 import type { OpenRequest } from "./open-request.ts";
 import { PostgresMember } from "./postgres.ts";
 import { findBarrier, findOsUser } from "./server/os-user.ts";
@@ -66,6 +68,7 @@ export async function openMember(request: OpenRequest, asked?: Programs): Promis
       { retryable: true, cause },
     );
   });
+  await finishSwitch(member.dataDir, file);
   const { overrides, refused } = await judgeSettings({ ...request, settings, found }, { binaries, account });
   const conf = {
     member,

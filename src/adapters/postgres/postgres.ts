@@ -28,6 +28,8 @@ import { DatabaseError } from "./database-error.ts";
 import { LostVersions } from "./eventual/kept-versions.ts";
 import { SharedTables } from "./eventual/shared-tables.ts";
 import { Inspector } from "./inspect.ts";
+import { finishSwitch, switchData } from "./major-upgrade/directories.ts";
+import { PostgresUpgrade } from "./major-upgrade/major-upgrade.ts";
 import type { OpenRequest } from "./open-request.ts";
 import { Operations } from "./operations.ts";
 import { Ownership } from "./ownership.ts";
@@ -68,6 +70,7 @@ export class PostgresMember implements Database {
   readonly #ownership: Ownership;
   readonly #upkeep: Upkeep;
   readonly wal: MemberWal;
+  readonly majorUpgrade: PostgresUpgrade;
   readonly kept: LostVersions | undefined;
   /** null: its tables are its own. */
   readonly #sharedTables: SharedTables | null;
@@ -91,6 +94,7 @@ export class PostgresMember implements Database {
       mark: (primary, signal) => markPrimary(server, primary, signal),
       keepFrom: (position) => keepFrom(server, position),
     };
+    this.majorUpgrade = new PostgresUpgrade(server, file);
     this.kept = request.store.shared && new LostVersions(server);
     this.#sharedTables = request.store.shared ? new SharedTables(server) : null;
     this.#copyPace = new CopyPace(() => request.clock.now());
@@ -212,6 +216,17 @@ export class PostgresMember implements Database {
       } finally {
         this.#operations.activity = "";
       }
+    });
+  }
+
+  switchData({ to }: Parameters<Database["switchData"]>[0], signal: AbortSignal) {
+    this.#upkeep.forgetRole();
+    return this.#operations.run("switchData", signal, async (both) => {
+      this.#forerunners.close();
+      this.#commits.forget();
+      await switchData(this.#server, this.#file, to, both);
+      this.#inspector.tails.lookSoon();
+      return {};
     });
   }
 
@@ -405,6 +420,7 @@ export class PostgresMember implements Database {
     this.#operations.abort("the agent lets go of the member");
     await this.#sharedTables?.rest();
     await this.#operations.over;
+    await this.majorUpgrade.close();
     this.#forerunners.close();
     this.#commits.close();
     this.#inspector.close();
@@ -416,6 +432,7 @@ export class PostgresMember implements Database {
     await this.#server.cleared;
     signal.throwIfAborted();
     if (what === "initialize" || what === "rejoin") await this.#copyOfOld.forgetRemoved();
+    if (what === "rejoin") await finishSwitch(this.#server.dataDir, this.#file);
     // The old primary has handed its writes over to another member.
     if (joining.has(what) && this.#copyOfOld.handover?.phase === "following") await this.#copyOfOld.end();
     if (!beforeAdoption.has(what) && this.#ownership.isOthers())

@@ -1,6 +1,7 @@
 /** Which act a request is, and on what, from its route and body. */
 
 import type { PeopleChange, PeopleRecord, Subject } from "../../core/model/access/users.ts";
+import type { UpgradeBody } from "../../core/model/database/major-upgrade.ts";
 import type { DrillBody } from "../../core/model/review/drill.ts";
 import { type FaultBody, faultText } from "../../core/model/review/fault.ts";
 import type { TopologyBody } from "../../core/model/rollout.ts";
@@ -87,6 +88,12 @@ export function actOf(
       const subject =
         fault.kind === "primary-crash" ? { dataStore: fault.dataStore } : { service: fault.service };
       return { act, on: { ...subject, region: where }, did: `drill: ${faultText(body as FaultBody)}` };
+    }
+    case "upgradeMajor": {
+      const { action, to } = body as UpgradeBody;
+      const other = action === "roll-back" ? "roll-back-upgrade" : "try-upgrade";
+      const did = `major upgrade: ${action}${to ? ` (PostgreSQL ${to})` : ""}`;
+      return { act: action === "upgrade" || action === "drop-old" ? act : other, on, did };
     }
     case "signEvidence":
       return { act, on, did: `sign evidence ${digest((body as { readonly sums: string }).sums)}` };

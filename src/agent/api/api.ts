@@ -203,6 +203,15 @@ export function createApi(options: ApiOptions): Api {
     handlers.seal(body);
     return c.body(null, 204);
   });
+  serve("majorUpgrades", (c) => c.json(handlers.majorUpgrades()));
+  serve("upgradeMajor", async (c, { body }) => {
+    const outcome = await handlers.upgradeMajor(body, within(c));
+    return outcome.kind === "refused" ? problemResponse(outcome.problem) : c.json(outcome.record);
+  });
+  serve("upgradePiece", async (c, { body }) => {
+    const bytes = await handlers.upgradePiece(body.member, body.index);
+    return found(c, "piece", bytes && { bytes: bytes.toString("base64") });
+  });
   serve("wal", async (c, { body }) => {
     const piece = await handlers.wal(body, c.req.raw.signal);
     return found(c, "copy of the WAL", piece && { ...piece, bytes: piece.bytes.toString("base64") });

@@ -17,6 +17,7 @@ import type { DrainBody, LevelBody, RequestBody, StatusView } from "../../core/m
 import type { LevelRecord } from "../../core/model/traffic/degradation.ts";
 import type { DrainRecord } from "../../core/model/traffic/drain.ts";
 import type { RoutersView } from "../../core/model/traffic/plane.ts";
+import type { MajorUpgrades } from "../../features/major-upgrade/controller.ts";
 import type { RunOutcome } from "../../features/plans/requests.ts";
 import type { SecretsOutcome } from "../../features/secrets/controller.ts";
 import type { PeerAnswer, PeerQuestion, SealNotice, WalQuestion } from "../../ports/peers.ts";
@@ -72,6 +73,9 @@ export interface ApiHandlers {
   faults(): readonly FaultOrder[];
   injectFault(body: FaultBody, signal: AbortSignal): Promise<FaultOutcome>;
   stopFault(by: string, signal: AbortSignal): Promise<FaultOutcome>;
+  majorUpgrades: MajorUpgrades["all"];
+  upgradeMajor: MajorUpgrades["submit"];
+  upgradePiece(member: string, index: number): Promise<Buffer | null>;
   trends(): Promise<TrendsView>;
   readiness(): Promise<ReadinessView>;
   plans(): PlansView;

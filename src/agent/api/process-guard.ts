@@ -24,7 +24,12 @@ export interface ProcessTrust {
 const open: ReadonlySet<string> = new Set(
   [routes.live, routes.ready, routes.metrics, routes.openapi].map(({ path }) => path),
 );
-const ofAgents: ReadonlySet<string> = new Set([routes.peer.path, routes.seal.path, routes.wal.path]);
+const ofAgents: ReadonlySet<string> = new Set([
+  routes.peer.path,
+  routes.seal.path,
+  routes.wal.path,
+  routes.upgradePiece.path,
+]);
 
 /** `isShared`: whether a token is the one of all processes. */
 export function guardProcesses(app: Hono, trust: ProcessTrust, isShared: (c: Context) => boolean): void {

@@ -3,6 +3,7 @@
 import { z } from "zod";
 import type { Act } from "../../core/people/rules.ts";
 import { alertRoutes } from "../../features/alerts/routes.ts";
+import { majorUpgradeRoutes } from "../../features/major-upgrade/routes.ts";
 import { planRoutes } from "../../features/plans/routes.ts";
 import { rolloutRoutes } from "../../features/rollout/routes.ts";
 import { secretsRoutes } from "../../features/secrets/routes.ts";
@@ -235,6 +236,7 @@ export const routes = {
   },
   ...reviewRoutes,
   ...faultRoutes,
+  ...majorUpgradeRoutes,
   ...planRoutes,
   ...peopleRoutes,
   openapi: {

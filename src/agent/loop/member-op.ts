@@ -105,6 +105,8 @@ export async function runOp(
       const outcome = await database.promote(op, signal);
       return { ...outcome, op: op.kind };
     }
+    case "switch-data":
+      return plain(await database.switchData(op, signal));
     case "follow":
       return plain(await database.follow(op, signal));
     case "set-quorum":

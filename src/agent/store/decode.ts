@@ -33,6 +33,16 @@ function word<const Known extends string>(known: readonly Known[]) {
 const copy = z.looseObject({ member: z.string().min(1), incarnation: z.string().min(1) });
 const publishedCopy = copy.extend({ flushed: whole.optional() });
 
+const durable = z.looseObject({
+  acknowledgements: whole,
+  standbys: z.array(publishedCopy).max(100),
+  position: whole,
+  final: z.boolean(),
+  publication: whole.optional(),
+  followers: z.array(publishedCopy).max(100).optional(),
+  rpo: z.looseObject({ position: whole, maxMs: z.number().nonnegative() }).optional(),
+});
+
 const leaseRecord = z.looseObject({
   schema: z.literal(1),
   epoch: whole.min(1),
@@ -48,19 +58,21 @@ const leaseRecord = z.looseObject({
       asked: z.literal(true).optional(),
     })
     .nullable(),
-  durable: z.looseObject({
-    acknowledgements: whole,
-    standbys: z.array(publishedCopy).max(100),
-    position: whole,
-    final: z.boolean(),
-    publication: whole.optional(),
-    followers: z.array(publishedCopy).max(100).optional(),
-    rpo: z.looseObject({ position: whole, maxMs: z.number().nonnegative() }).optional(),
-  }),
+  durable,
   handover: z.looseObject({ to: z.string().min(1), request: z.string() }).nullable(),
   voters: z.array(z.string()).optional(),
   lossAt: whole.optional(),
   lossMaxMs: z.number().nonnegative().optional(),
+  cutover: z
+    .looseObject({
+      id: z.string(),
+      epoch: whole,
+      members: z.record(z.string(), z.looseObject({ from: z.string(), to: z.string() })),
+      intactSince: whole,
+      before: z.looseObject({ incarnation: z.string(), durable }).optional(),
+      reverted: z.string().optional(),
+    })
+    .optional(),
   restored: z.looseObject({ at: whole, request: z.string() }).optional(),
   leaseMs: z.number().positive().max(600_000).optional(),
   storageMoves: z

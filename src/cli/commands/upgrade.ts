@@ -5,6 +5,7 @@ import { hostViews } from "../../core/model/status.ts";
 import { firstVersion, version } from "../../core/model/version.ts";
 import { askAgents, type Connection, type ConnectOptions, complain, withConnection } from "../connect.ts";
 import { exit } from "../exit.ts";
+import { registerPostgres } from "../upgrade/postgres.ts";
 import { newest, planUpgrade, type UpgradePlan, type UpgradeRow } from "../upgrade/upgrade-plan.ts";
 
 interface Options extends ConnectOptions {
@@ -14,7 +15,7 @@ interface Options extends ConnectOptions {
 }
 
 export function register(program: Command): void {
-  withConnection(
+  const upgrade = withConnection(
     program
       .command("upgrade")
       .description("show which version runs where, and which host to upgrade next; changes nothing"),
@@ -41,6 +42,7 @@ export function register(program: Command): void {
           complain(`do not upgrade ${plan.next} now: without it ${plan.waitsFor.join("; ")}`, exit.refused);
       }),
     );
+  registerPostgres(upgrade);
 }
 
 function parseVersion(text: string): string {

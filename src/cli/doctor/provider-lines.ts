@@ -2,7 +2,7 @@
 
 import { surveyProvider } from "../../adapters/adapters.ts";
 import { servedNames } from "../../agent/units.ts";
-import { firstTable } from "../../core/machine/first-table.ts";
+import { firstTable } from "../../core/machine/routing.ts";
 import type { Diagnostic } from "../../core/model/diagnostic.ts";
 import type { DnsZone, Topology } from "../../core/model/topology.ts";
 import { digest } from "../../host/digest.ts";

@@ -1,6 +1,6 @@
 /** Size of a topology's routing table, compared with the largest value that the control store accepts. */
 import { encodeTable, tableBytesMax, whyNotPublishable } from "../../agent/store/table-text.ts";
-import { firstTable } from "../../core/machine/first-table.ts";
+import { firstTable } from "../../core/machine/routing.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import type { Place, Problem } from "../../core/spec/decoding/problem.ts";
 

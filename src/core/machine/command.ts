@@ -129,6 +129,8 @@ export type MemberOp =
       /** A standby in the same region, from which a new copy is taken first. */
       readonly neighbour?: Upstream;
     }
+  /** CUTOVER-2. `to`: an incarnation. */
+  | { readonly kind: "switch-data"; readonly to: string }
   | { readonly kind: "start-sealed"; readonly basis: Revision }
   | { readonly kind: "seal"; readonly basis: Revision }
   /** PROOF-8: adds to a sealed copy the WAL that the sealed copy `from` has more, up to `position`. It may end before, to be repeated. */

@@ -1,5 +1,6 @@
 /** Events that an agent passes to its machine: one closed union. Each has the instant at which it happened on this host. */
 
+import type { CutoverOrder } from "../model/database/cutover.ts";
 import type { Lsn } from "../model/database/lsn.ts";
 import type { Neighbours } from "../model/formats.ts";
 import type { Epoch, MemberName, RegionName, Revision, ServiceName, StoreName } from "../model/id.ts";
@@ -80,6 +81,7 @@ export type AgentEventBody =
     }
   /** All data planes of this region have the table of this generation, or a later one. */
   | { readonly kind: "table-applied"; readonly generation: number }
+  | { readonly kind: "cutover-ordered"; readonly dataStore: StoreName; readonly order: CutoverOrder | null }
   /** Reports of the edges and fencers beside this agent about themselves, and the data planes that are silent; sent only after a change. */
   | {
       readonly kind: "neighbours-heard";

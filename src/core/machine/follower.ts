@@ -20,6 +20,7 @@ import { describeSpan } from "../model/primitives/describe.ts";
 import type { LeaseRecord } from "../model/record.ts";
 import { adoptAgain, beginAgain, bootstrap } from "./bootstrap.ts";
 import { claimIfRight, sealOwn } from "./claiming.ts";
+import { advanceCutover } from "./cutover.ts";
 import { expectPrimary, followPrimary } from "./follow-primary.ts";
 import { reportsOf } from "./reports.ts";
 import { touchRouting } from "./routing.ts";
@@ -34,6 +35,7 @@ export function advanceFollower(turn: Transition, draft: DataStoreDraft): void {
   }
   if (lease.record.phase === "unknown" || lease.record.phase === "released")
     return leaveAlone(turn, draft, lease);
+  if (advanceCutover(turn, draft, lease)) return;
   const over = lease.record.phase === "vacant" || isExpired(lease, turn.state.topology.profile, turn.at);
   if (!over) {
     // Strictly later (LEASE-1): a microsecond after the last instant at which it still counts.

@@ -133,6 +133,12 @@ function takeOpEffect(
       // LEASE-4. An end for an earlier lease, before the copy was replaced, does not prove the end of this member.
       if (draft.tenure?.over) patchTenure(draft, { ended: true, nextRenewAt: turn.at });
       return;
+    case "switch-data":
+      // After a failure, only an inspection can tell which data the member has.
+      return see({
+        ...(ok ? { state: "stopped", incarnation: op.to } : { state: "unknown", incarnation: null }),
+        ...{ position: 0, epoch: 0, sealedBasis: 0, sealedPosition: 0, streaming: false },
+      });
     case "take-wal":
       if (!ok || outcome.position === undefined) return;
       // As a copy of its own it ends where it was sealed.

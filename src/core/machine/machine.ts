@@ -129,6 +129,11 @@ function absorb(turn: Transition, event: AgentEvent): void {
     case "table-applied":
       takeApplied(turn, event.generation);
       return forAll(turn, () => {});
+    case "cutover-ordered":
+      touchRouting(turn);
+      return forAll(turn, (draft) => {
+        if (draft.dataStore.name === event.dataStore) draft.cutover = event.order;
+      });
     case "neighbours-heard":
       turn.state.neighbours = event.neighbours;
       turn.state.silentPlanes = event.silent;

@@ -5,13 +5,16 @@ import { everyAgentReads } from "../model/formats.ts";
 import { hostsIn } from "../model/hosts.ts";
 import type { Generation, RegionName, ServiceName } from "../model/id.ts";
 import type { LeaseRecord } from "../model/record.ts";
-import type { SignedTable } from "../model/routing.ts";
+import type { RoutingTable, SignedTable } from "../model/routing.ts";
 import { type InstantMs, NEVER } from "../model/time.ts";
+import type { Topology } from "../model/topology.ts";
 import { type LevelRecord, orderedLevel } from "../model/traffic/degradation.ts";
 import type { DrainRecord } from "../model/traffic/drain.ts";
 import { electorateOf, votersOf } from "../model/voters.ts";
+import type { Digest } from "../traffic/accept.ts";
 import { compileTable, type RoutingFacts, type StoreFact } from "../traffic/compile.ts";
 import { outgrowsFirstVersion } from "../traffic/size.ts";
+import { extraHoldMs } from "./cutover.ts";
 import { drainsOf, trialsOf } from "./drains.ts";
 import type { WriteOutcome } from "./event.ts";
 import { vantageOf } from "./sights.ts";
@@ -225,17 +228,19 @@ function factsOf(turn: Transition): RoutingFacts {
     }
     const fork = record.primary?.fork;
     const history = {
-      intactSince: Math.max(record.lossAt ?? 0, record.restored?.at ?? 0),
+      intactSince: Math.max(record.lossAt ?? 0, record.restored?.at ?? 0, record.cutover?.intactSince ?? 0),
       ...(fork && { fork }),
     };
+    const holdMs = extraHoldMs(current);
     // During a claim the table still names the last primary. It is fenced, and edges need its name to hold requests.
     stores[current.dataStore.name] = committed
-      ? { epoch: record.epoch, writer: record.holder, changing: record.handover !== null, history }
+      ? { epoch: record.epoch, writer: record.holder, changing: record.handover !== null, history, holdMs }
       : {
           epoch: record.primary?.epoch ?? 0,
           writer: record.primary?.member ?? null,
           changing: true,
           history,
+          holdMs,
         };
   }
   const vantages = electorateOf(topology).flatMap((hosts) => {
@@ -290,4 +295,10 @@ export function touchHealth(turn: Transition): void {
 /** When the next comparison may happen. */
 export function nextTableAt({ retryAt, restUntil }: Routing): InstantMs {
   return Math.max(retryAt, restUntil ?? retryAt);
+}
+
+/** The first routing table of a topology, used to compute its size before anything runs. */
+export function firstTable(topology: Topology, digest: Digest): RoutingTable {
+  const facts = { regions: {}, stores: {}, health: {}, modes: {} };
+  return compileTable({ topology, facts, previous: null, issuedAt: 0, issuedBy: "", digest });
 }

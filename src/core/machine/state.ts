@@ -7,6 +7,7 @@ import type { StorageHold } from "../decide/storage.ts";
 import { type Delays, delaysFrom, type KeptDelays } from "../lease/fit.ts";
 import type { SeenLease } from "../lease/lease.ts";
 import type { Ask } from "../model/ask.ts";
+import type { CutoverOrder } from "../model/database/cutover.ts";
 import type { Lsn } from "../model/database/lsn.ts";
 import type { StorageMove } from "../model/database/storage.ts";
 import type { Neighbours } from "../model/formats.ts";
@@ -164,6 +165,8 @@ export interface DataStoreState {
   readonly leaseRevision: Revision;
   /** The last claim that this agent saw, with the claimer's copy at that time. */
   readonly claim: SeenClaim | null;
+  /** Absent or null: no feature asks for a cutover. */
+  readonly cutover?: CutoverOrder | null;
   /** The last end that a holder reported directly (FOLLOWER-6), with the `boot` of its agent. */
   readonly toldEnd: { readonly boot: string; readonly epoch: Epoch; readonly basis: Revision } | null;
   /** Basis of this agent's last claim: the position of its copy at that time, and the person who approved it; empty: none. */
@@ -288,7 +291,7 @@ export interface PlannedChange {
   readonly to: MemberName;
   readonly log: readonly SagaEntry[];
   /** The same member goes on as the primary, after a restart or with restored data. Absent: another one takes over. */
-  readonly inPlace?: "restart" | "restore";
+  readonly inPlace?: "restart" | "restore" | "cutover";
 }
 
 /** The member beside this agent. */

@@ -105,6 +105,8 @@ function takeUpRequest(turn: Transition, draft: DataStoreDraft, record: LeaseRec
   const restore = readyRestore(turn, draft);
   if (restore !== null)
     return beginChange(turn, draft, { request: restore, to: record.holder, inPlace: "restore" });
+  if (draft.cutover?.stopEpoch === record.epoch)
+    return beginChange(turn, draft, { request: draft.cutover.id, to: record.holder, inPlace: "cutover" });
   const restart = advanceRestart(turn, draft, record);
   if (restart !== null)
     return beginChange(turn, draft, { request: restart, to: record.holder, inPlace: "restart" });

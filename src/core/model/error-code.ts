@@ -556,6 +556,11 @@ export const errorCodes = {
     retryable: false,
     advice: "Check the Host header, and the hosts of the services in the topology.",
   },
+  HOLDFAST_UPGRADE_REFUSED: {
+    means: "This step of a major upgrade of PostgreSQL cannot start now. Nothing was changed.",
+    retryable: false,
+    advice: "The message names the reason. See docs/guide/major-upgrades.md.",
+  },
   HOLDFAST_WORK_TOO_LONG: {
     means: "The service stopped working on the request before its commit, so nothing was committed.",
     retryable: true,

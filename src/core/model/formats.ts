@@ -28,6 +28,7 @@ export const formats = {
   drains: "regions that operators have drained are left out of routing tables",
   versions: "a region's requests may be routed to another version of a service, which routing tables mark",
   "wal-copies": "a copy of the WAL alone may be among those that commits wait for",
+  "major-upgrades": "the lease may replace the data of all members, and edges hold clients longer meanwhile",
   archives: "agents take turns at archiving, and tell one another how far they are",
   instances: "an endpoint may have several instances, discovered or private ones, and speak HTTP/2",
   faults: "agents and edges inject the fault of a live drill, and every agent stops it in time",
@@ -38,6 +39,7 @@ export const formats = {
 /** Forms that edges read too: an agent says that it reads one when each edge does to which it hands tables. */
 const ofTables: ReadonlySet<string> = new Set<FormatName>([
   "open-tables",
+  "major-upgrades",
   "versions",
   "faults",
   "instances",

@@ -71,6 +71,8 @@ export interface LeaseRecord {
   readonly lossMaxMs?: SpanMs | undefined;
   /** The last epoch that was claimed with restored data, and the request for it (RESTORE-4). Absent: none, or that claim was given up. */
   readonly restored?: { readonly at: Epoch; readonly request: string } | undefined;
+  /** The last replacement of all data directories. Absent: there was none. */
+  readonly cutover?: Cutover | undefined;
   /** Moves because of stalled or slow storage in the last 24 hours. Absent: none, or version 0.1.0 dropped them. */
   readonly storageMoves?: readonly StorageMove[] | undefined;
   /** Why the record was last changed other than by renewal: one sentence for people. */
@@ -118,6 +120,19 @@ export interface CopyRef {
   readonly incarnation: Incarnation;
   /** Published copies: up to where the primary saw it flush (PROOF-7). Absent: not yet, or an older version wrote this. */
   readonly flushed?: Lsn | undefined;
+}
+
+/** CUTOVER-1 */
+export interface Cutover {
+  readonly id: string;
+  /** The last epoch of the replaced data. */
+  readonly epoch: Epoch;
+  readonly members: Readonly<Record<MemberName, { readonly from: Incarnation; readonly to: Incarnation }>>;
+  /** The first epoch after the last cutover that lost writes; 0: none has. */
+  readonly intactSince: Epoch;
+  /** What the lease said of the replaced data. Absent: it has returned to that data, and `reverted` says why (CUTOVER-3). */
+  readonly before?: { readonly incarnation: Incarnation; readonly durable: DurableSet } | undefined;
+  readonly reverted?: string | undefined;
 }
 
 export interface Handover {
@@ -405,6 +420,8 @@ export const recordKeys = {
   evacuations: "evacuations",
   /** How a place of an archive stands: see `archive.ts`. Read by `agent/archive/` alone. */
   archive: (store: StoreName, place: string) => `archive/${store}/${place}`,
+  /** See `database/major-upgrade.ts`. Read by `features/major-upgrade/` alone. */
+  majorUpgrade: (store: StoreName) => `upgrade/${store}`,
   /** A plan that is carried out, or was: see `model/run.ts`. Read by `agent/plans/` alone. */
   run: (id: string) => `run/${id}`,
   /** What the host of a region found when it last tried the steps of plans. Read by `features/plans/diagnostics.ts` alone. */

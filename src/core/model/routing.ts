@@ -48,6 +48,8 @@ export interface StoreRoute {
   } | null;
   /** True during a planned change: edges hold unsafe requests that they have not sent yet. */
   readonly changing: boolean;
+  /** Edges hold SQL sessions this much longer than usual, for a planned pause. */
+  readonly holdMs?: number | undefined;
   /** Absent: SQL session continuity is off for this data store, or an agent before 0.4 has published the table. */
   readonly history?: StoreHistory | undefined;
 }

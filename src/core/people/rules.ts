@@ -83,6 +83,20 @@ export const rules = {
     roles: operators,
     needsSecond: true,
   },
+  "try-upgrade": {
+    means: "check, rehearse or cancel a major upgrade of PostgreSQL",
+    roles: operators,
+    movesNothing: true,
+  },
+  "upgrade-postgres": {
+    means: "upgrade PostgreSQL to a later major version, or drop the old data",
+    roles: operators,
+  },
+  "roll-back-upgrade": {
+    means: "return to the data from before a major upgrade",
+    roles: operators,
+    needsSecond: true,
+  },
   confirm: { means: "confirm as the second user", roles: approvers },
   "see-secrets": {
     means: "read ages and digests of secrets",

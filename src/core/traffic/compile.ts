@@ -20,6 +20,7 @@ import type {
 import type { WallMs } from "../model/time.ts";
 import type { DataStore, Service, Topology } from "../model/topology.ts";
 import { type Drain, drainName, keptShare, type Trial } from "../model/traffic/drain.ts";
+import { answerWithinMs } from "../model/traffic/rules.ts";
 import { rulesOf } from "../model/traffic/traffic-failover.ts";
 import { type Digest, digestOf } from "./accept.ts";
 import { inCanonicalOrder, isSameJson } from "./canonical.ts";
@@ -53,6 +54,7 @@ export interface StoreFact {
   /** Committed primary, or null. */
   readonly writer: string | null;
   readonly changing: boolean;
+  readonly holdMs?: number | undefined;
   readonly history?: StoreHistory | undefined;
 }
 
@@ -83,7 +85,14 @@ export function compileTable(request: CompileArguments): RoutingTable {
   const degrades = topology.services.some(({ levels }) => levels !== undefined && levels.automatic > 0);
   const places = degrades ? placesOf(topology) : new Map();
   const isLarge = outgrowsFirstVersion(topology);
-  const isSteady = isLarge && previous?.topology === topology.digest && isSameJson(previous.regions, regions);
+  const hasLongHold = [stores, previous?.stores ?? {}].some((all) =>
+    Object.values(all).some(({ holdMs }) => holdMs),
+  );
+  const isSteady =
+    isLarge &&
+    !hasLongHold &&
+    previous?.topology === topology.digest &&
+    isSameJson(previous.regions, regions);
   const services = Object.fromEntries(
     topology.services.map((service) => {
       const known = previous?.services[service.name];
@@ -99,6 +108,13 @@ export function compileTable(request: CompileArguments): RoutingTable {
   const orders = Object.fromEntries(followed.map((order) => [drainName(order), order.number]));
   const drains = followed.length === 0 ? undefined : orders;
   return issue(request, { regions, stores, services, drains });
+}
+
+/** During a planned pause, a request waits at the edge, or in the service for its SQL session. */
+function withLongerHold({ rules, dataStores }: Service, { stores }: RoutingFacts): Service["rules"] {
+  const holdMs = Math.max(0, ...dataStores.map((name) => stores[name]?.holdMs ?? 0));
+  if (holdMs === 0 || rules.holdMaxMs === 0) return rules;
+  return { ...rules, holdMaxMs: rules.holdMaxMs + holdMs, answerTimeoutMs: answerWithinMs(rules) + holdMs };
 }
 
 /** In mode `observe` edges send no request to another region for a comparison. */
@@ -179,6 +195,7 @@ function storeRoute(
     epoch: known.epoch,
     writer: allowed ? { member: member.name, region: member.region, gate: member.gate } : null,
     changing: known.changing,
+    ...(fact?.holdMs && { holdMs: fact.holdMs }),
     ...(hasContinuity && known.history && { history: known.history }),
   };
 }
@@ -245,7 +262,7 @@ function serviceRoute(
     dataStores: service.dataStores,
     targets: alive.some(isReachable) ? alive : targets,
     allow: service.allow,
-    rules: service.rules,
+    rules: withLongerHold(service, facts),
     ...(service.traffic && { traffic: service.traffic }),
     ...(service.grpc && { grpc: service.grpc }),
     ...(relayed.length > 0 && { relayed: relayed.map(targetOf) }),

@@ -13,6 +13,7 @@ const storeRoute = z.object({
   epoch: whole,
   writer: z.object({ member: z.string(), region: z.string(), gate: address }).nullable(),
   changing: z.boolean(),
+  holdMs: spanMs.optional(),
   history: z
     .object({ intactSince: whole, fork: z.object({ timeline: whole, parent: whole, at: whole }).optional() })
     .optional(),

@@ -79,7 +79,8 @@ export class TcpRoutes {
     const connections = new Set<RouteConnection>();
     const options = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000 };
     const server = createServer(options, (client) => {
-      const connection = new RouteConnection(client, this.#holdMaxMs);
+      const { holdMs = 0 } = this.#table?.stores[route.config.dataStore] ?? {};
+      const connection = new RouteConnection(client, this.#holdMaxMs + holdMs);
       connections.add(connection);
       client.once("close", () => connections.delete(connection));
       connection.follow(route.target);

@@ -43,6 +43,8 @@ interface Options {
 
 export interface Archiving {
   view(): readonly ArchiveView[];
+  /** The position up to which every destination has the WAL; infinite without an archive. */
+  archivedUpTo(dataStore: DataStore): number;
 }
 
 export function startArchiving(runtime: Runtime, { region, parts, state, wasHeard }: Options): Archiving {
@@ -89,9 +91,13 @@ export function startArchiving(runtime: Runtime, { region, parts, state, wasHear
       const shipped = await shipping.ship(wal, source, claim).catch((error) => shipping.fail(error, now));
       const after = recordOf(dataStore.name, place);
       if (!shipped || after?.by !== region) return;
-      if (shipped.isComplete) void upkeep?.runDue(wal, source, after);
-      else loop.wake();
+      if (!shipped.isComplete) loop.wake();
+      else if (!source.isStopped) void upkeep?.runDue(wal, source, after);
     });
+    // A major upgrade holds clients until the last WAL of the old version is archived.
+    runtime.listeners.add(
+      (changed) => changed.key === recordKeys.majorUpgrade(dataStore.name) && loop.wake(),
+    );
   };
 
   for (const dataStore of dataStores)
@@ -124,6 +130,8 @@ export function startArchiving(runtime: Runtime, { region, parts, state, wasHear
   runtime.every("keeping WAL for the archives", keepEveryMs, keep);
 
   return {
+    archivedUpTo: ({ name, archive }) =>
+      Math.min(...(archive?.places ?? []).map((place) => recordOf(name, place)?.upTo?.position ?? 0)),
     view: () =>
       dataStores.flatMap((dataStore) =>
         (dataStore.archive?.places ?? []).map((place) =>

@@ -130,6 +130,16 @@ export function fakeHandlers(more: Partial<ApiHandlers> = {}): FakeHandlers {
     ],
     incident: async (id) => (id === "i1" ? { id } : null),
     seal: (notice) => void fake.notices.push(notice),
+    majorUpgrades: () => [],
+    upgradeMajor: async (body) => ({
+      kind: "succeeded",
+      record: {
+        ...body,
+        ...{ schema: 1, action: "check", at: 0, epoch: 1, primary: "pg-west" },
+        ...{ phase: "checking", members: {}, failure: "" },
+      },
+    }),
+    upgradePiece: () => Promise.resolve(null),
     wal: () => Promise.resolve(null),
     async peer(question) {
       fake.questions.push(question);

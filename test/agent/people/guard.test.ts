@@ -125,6 +125,11 @@ const asked: Readonly<Record<GuardedAct, readonly [method: string, path: string,
   degrade: ["PUT", "/v1/levels/orders", { ...said, level: 1 }],
   apply: ["POST", "/v1/topology", { ...said, act: "apply", text: "x", after: "" }],
   "rotate-passwords": ["POST", "/v1/secrets", { by: "x", act: "rotate", name: "app", after: 0 }],
+  "upgrade-postgres": [
+    "POST",
+    "/v1/major-upgrades",
+    { id: "one", dataStore: "orders-db", action: "upgrade", to: 18, by: "x", why: "a test" },
+  ],
   "inject-fault": [
     "POST",
     "/v1/faults",

@@ -56,6 +56,12 @@ const bodies: Readonly<Record<string, Readonly<Partial<Record<Act, object>>>>> =
   breakGlass: { "break-glass": { by: "x", why: "a test", forMs: 0 } },
   peer: { process: question },
   wal: { process: { copy: "orders-db-wal", from: 0, length: 1 } },
+  upgradePiece: { process: { member: "pg-west", index: 0 } },
+  upgradeMajor: {
+    "upgrade-postgres": { id: "one", dataStore: "orders-db", action: "upgrade", by: "x", why: "a test" },
+    "try-upgrade": { id: "one", dataStore: "orders-db", action: "check", by: "x", why: "a test" },
+    "roll-back-upgrade": { id: "one", dataStore: "orders-db", action: "roll-back", by: "x", why: "a test" },
+  },
   seal: { process: {} },
 };
 

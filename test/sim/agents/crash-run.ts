@@ -18,7 +18,7 @@ export interface Stage {
   violate(rule: string, text: string): void;
 }
 
-export interface Scenario extends Pick<Hooks, "topology" | "effects" | "onSwitch"> {
+export interface Scenario extends Pick<Hooks, "topology" | "effects" | "database" | "onSwitch"> {
   /** Each write to a key with this prefix is a step. */
   readonly prefix: string;
   /** Called twice a second with a running agent, from when the deployment is healthy. */

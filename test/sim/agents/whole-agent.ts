@@ -7,11 +7,13 @@ import type { Topology } from "../../../src/core/model/topology.ts";
 import { type Rollout, startRollout } from "../../../src/features/rollout/controller.ts";
 import type { TopologyInForce } from "../../../src/features/rollout/record.ts";
 import type { Clock } from "../../../src/ports/clock.ts";
+import type { Database } from "../../../src/ports/database.ts";
 import type { MemberWal } from "../../../src/ports/member-wal.ts";
 import type { Seal } from "../../../src/ports/secrets.ts";
 import type { Log } from "../../../src/runtime/log.ts";
 import { createRuntime } from "../../../src/runtime/runtime.ts";
 import { Agent, type AgentOptions } from "../../../src/sim/agent.ts";
+import type { Postgres } from "../../../src/sim/postgres.ts";
 import { textDigest, type World } from "../../../src/sim/world.ts";
 import { type HostDisk, hostParts } from "./host-parts.ts";
 import { type Life, simulatedClock, simulatedStore } from "./store.ts";
@@ -23,6 +25,8 @@ export interface Hooks {
   onWoken(): void;
   onWrite(agent: WholeAgent, key: string): void;
   onSwitch?(agent: WholeAgent, next: Topology): void;
+  /** Further operations of the member. */
+  database?(agent: WholeAgent, life: Life, postgres: Postgres): Partial<Database>;
   /** Ports for the effects of a feature. */
   effects?(
     agent: WholeAgent,
@@ -110,7 +114,8 @@ export class WholeAgent extends Agent {
         },
       },
     };
-    for (const { database } of parts.members.values()) Object.assign(database, { wal });
+    for (const { database } of parts.members.values())
+      Object.assign(database, { wal }, site.postgres && hooks.database?.(this, life, site.postgres));
     const launch = () => {
       const crash = (what: string) => (error?: unknown) => kernel.violate(what, `in ${region}: ${error}`);
       this.state = null;

@@ -85,13 +85,15 @@ export function backupsOnWay(
 /** Ids of the timelines that may have led at `moment`, and whose end the data of today lacks: a restore has gone back, or none has followed. */
 export function leftAfter({ timelines }: Catalogue, moment: WallMs): readonly string[] {
   const all = [...timelines];
-  const { systemId } = all.at(-1)?.[1] ?? {};
+  const { systemId, major } = all.at(-1)?.[1] ?? {};
   return all.slice(0, -1).flatMap(([id, one]) => {
     const children = all.filter(([, { parent }]) => parent === id).map(([, child]) => child);
     // PostgreSQL writes the target of a recovery into the last line of the history.
     const isLeft = children.length === 0 || children.some(({ history }) => /LSN \S+\s*$/.test(history));
     const next = all.flatMap(([, { startedAt }]) => (one.startedAt < startedAt ? [startedAt] : []));
-    return one.systemId === systemId && isLeft && moment <= Math.min(...next) ? [id] : [];
+    // A major upgrade gives the data store a new system identifier.
+    const isOurs = one.systemId === systemId || one.major !== major;
+    return isOurs && isLeft && moment <= Math.min(...next) ? [id] : [];
   });
 }
 

@@ -1,7 +1,7 @@
 /**
  * Chooses what a data store is restored from: the base backup, the timeline, and where its recovery stops.
  *
- * RESTORE-7. A moment is restored from the history that led at that moment, also if a restore in place has left it since.
+ * RESTORE-7. A moment is restored from the history that led at that moment, also if a restore in place or a major upgrade has left it since.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { segmentName } from "../../../core/archive/layout.ts";
@@ -64,13 +64,16 @@ export async function planRestore(
 /** RESTORE-7 */
 async function planOnce(place: Objects, to: WallMs | null, signal: AbortSignal): Promise<RestorePlan> {
   const catalogue = await readCatalogue(place, signal);
-  let plan = await planOnWay(place, catalogue, [...catalogue.timelines.keys()].at(-1) ?? "", to, signal);
-  if (to !== null)
-    for (const id of leftAfter(catalogue, to)) {
-      if (backupsOnWay(catalogue, id).every(({ endedAt }) => to < endedAt)) continue;
-      const other = await planOnWay(place, catalogue, id, to, signal);
-      if (plan.ledAt < other.ledAt) plan = { ...other, isLeft: true };
-    }
+  const newest = [...catalogue.timelines.keys()].at(-1) ?? "";
+  const hasBackup = (id: string) => backupsOnWay(catalogue, id).some(({ endedAt }) => endedAt <= (to ?? 0));
+  const left = to === null ? [] : leftAfter(catalogue, to).filter(hasBackup);
+  // No backup of the newest cluster reaches back before a major upgrade.
+  const [first = newest, ...others] = hasBackup(newest) ? [newest, ...left] : left;
+  let plan = { ...(await planOnWay(place, catalogue, first, to, signal)), isLeft: first !== newest };
+  for (const id of others) {
+    const other = await planOnWay(place, catalogue, id, to, signal);
+    if (plan.ledAt < other.ledAt) plan = { ...other, isLeft: true };
+  }
   if (plan.stop.isIncluded && !plan.isLeft) await requireNewest(place, catalogue, signal);
   requireWitnessed(place, catalogue, plan);
   return plan;

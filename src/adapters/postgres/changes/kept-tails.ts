@@ -7,7 +7,7 @@ import type { WritesAside } from "../../../core/model/database/loss.ts";
 import type { Remark } from "../../../core/model/remark.ts";
 import type { LostTransaction } from "../../../ports/database.ts";
 import { Beside } from "../beside.ts";
-import { asideName } from "../server/storage/occupied.ts";
+import { asideName, keptVersionPrefix } from "../server/storage/occupied.ts";
 
 const everyMs = 10_000;
 /** More would fill the agent's record. The oldest are shown once newer ones are gone. */
@@ -24,6 +24,7 @@ export class KeptTails {
   former = "";
   /** The same of data that a restore has set aside; null: there is none. */
   beforeRestore: Remark | null = null;
+  otherVersion: Remark | null = null;
 
   /** `dataDir`: former data stays on its disk, and so may lie there. */
   constructor(folder: string, dataDir: string) {
@@ -52,8 +53,11 @@ export class KeptTails {
     const near = (await readdir(this.#near).catch(() => [])).map((name) => join(this.#near, name));
     const before = await findKept(this.#folder, this.#near);
     this.beforeRestore = before.length === 0 ? null : await keptRemark(before);
+    const versions = near.filter((path) => path.includes(keptVersionPrefix));
+    const text = `its data of another PostgreSQL version is kept in ${versions.join(" and ")}: "holdfast upgrade postgres STORE --drop-old" frees the space`;
+    this.otherVersion = versions.length === 0 ? null : { key: "other-version", urgency: null, text };
     const kept = [...names.map((name) => join(this.#folder, name)), ...near].filter(
-      (path) => !before.includes(path) && existsSync(join(path, "PG_VERSION")),
+      (path) => ![...before, ...versions].includes(path) && existsSync(join(path, "PG_VERSION")),
     );
     this.former =
       kept.length === 0

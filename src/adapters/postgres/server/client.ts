@@ -100,6 +100,11 @@ export function agentOptions(major: number): string {
   });
 }
 
+/** PGOPTIONS for PostgreSQL's own programs as the superuser. They set their search path themselves, and may wait for locks. */
+export function toolOptions(major: number): string {
+  return `${agentOptions(major)} ${optionsOf({ ...defaults, idle_session_timeout: 0, role: "none" })}`;
+}
+
 function optionsOf(settings: SessionSettings): string {
   return Object.entries(settings)
     .map(([name, value]) => `-c ${name}=${String(value).replace(/[\\ ]/g, "\\$&")}`)

@@ -238,7 +238,7 @@ class WalCopyDatabase implements Database {
     this.#memory = nothing;
     this.#folder = await WalFolder.open(this.#path, segmentBytes);
     note(
-      `${this.#path} had the WAL of another cluster, as of an earlier installation: it is in ${aside} now, and nothing needs it; remove it when you do not need it either`,
+      `${this.#path} had the WAL of another cluster, as of an earlier installation or PostgreSQL version: it is in ${aside} now, and nothing needs it; remove it when you do not need it either`,
     );
   }
 
@@ -388,6 +388,7 @@ class WalCopyDatabase implements Database {
   readonly restart = cannot;
   readonly stopInOrder = cannot;
   readonly takeWal = cannot;
+  readonly switchData = cannot;
   readonly logins = tellsNothing;
   readonly roleKeys = tellsNothing;
   readonly answer = tellsNothing;

@@ -12,6 +12,7 @@ export const guardedActs = [
   "apply",
   "rotate-passwords",
   "inject-fault",
+  "upgrade-postgres",
 ] as const;
 export type GuardedAct = (typeof guardedActs)[number];
 

@@ -126,7 +126,7 @@ export class ContinuityLink {
     this.#loss ??= {
       epoch,
       lastWord: isProven ? (continuity.hasOpenBlock ? rolledBack : notExecuted) : null,
-      timer: setTimeout(() => this.giveUp("its recovery took too long"), this.#host.config.holdMaxMs),
+      timer: setTimeout(() => this.giveUp("its recovery took too long"), this.#host.holdMaxMs),
     };
     return restore;
   }

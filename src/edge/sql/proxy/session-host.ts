@@ -22,10 +22,10 @@ export interface SessionHost<Session> {
   readonly config: {
     readonly region: RegionName;
     /** How long a connection waits for a writer, at most. */
-    readonly holdMaxMs: number;
     readonly tls: SqlTls | null;
     readonly gates: GateDialer;
   };
+  readonly holdMaxMs: number;
   readonly route: StoreRoute | null;
   /** null: its clients write, at the primary. */
   readonly copies: Copies | null;

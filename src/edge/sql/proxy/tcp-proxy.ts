@@ -141,6 +141,10 @@ export class TcpProxy implements SessionHost<TcpSession> {
     for (const session of this.#sessions) session.writerExpected();
   }
 
+  get holdMaxMs(): number {
+    return this.config.holdMaxMs + (this.#route?.holdMs ?? 0);
+  }
+
   get expected(): ExpectedWriter | null {
     return this.#expected;
   }

@@ -307,7 +307,7 @@ export class TcpSession implements SqlClientOwner {
   }
 
   #seek(move: SessionMove | null, left: Copy | null, leave?: (upstream: Socket) => void): Search {
-    const timer = setTimeout(() => this.#refuse(search), this.#host.config.holdMaxMs);
+    const timer = setTimeout(() => this.#refuse(search), this.#host.holdMaxMs);
     const search: Search = { move, left, timer, pauses: 0 };
     this.#enter({ kind: "pausing", search }, leave);
     return search;
@@ -489,7 +489,7 @@ export class TcpSession implements SqlClientOwner {
     // Who only reads may do so twice.
     const isOnItsWay = this.#host.copies === null && this.#memory.unanswered.keptBytes > 0;
     if (isOnItsWay) this.#leftGate = upstream;
-    const withinMs = isOnItsWay ? this.#host.config.holdMaxMs : undefined;
+    const withinMs = isOnItsWay ? this.#host.holdMaxMs : undefined;
     const search = this.#seek(move, copy, (gate) => closeInOrder(gate, withinMs));
     const early = this.#early;
     // An edge that has not heard of the change would not hear either that it was cancelled.

@@ -18,6 +18,8 @@ export function afterShipping(before: ArchiveRecord, shipment: Shipment): Partia
   const { upTo, begins, gap, keys, isRestored, startedAt } = shipment;
   const isKeyless = keylessUntil(before.keys) < keylessUntil(keys);
   const isRekeyed = before.keys !== undefined && before.keys.recipients.join() !== keys?.recipients.join();
+  const isOtherCluster =
+    before.upTo !== null && before.upTo.timeline.split("-")[0] !== upTo.timeline.split("-")[0];
   return {
     upTo,
     keys,
@@ -25,6 +27,7 @@ export function afterShipping(before: ArchiveRecord, shipment: Shipment): Partia
     isPlaceFault: undefined,
     // Backups and marks of the time that the restore has undone are not in this history.
     ...(isRestored && upTo.timeline !== before.upTo?.timeline && { backups: undefined, marks: [] }),
+    ...(isOtherCluster && { backups: undefined, marks: [], walFrom: upTo.position }),
     ...(begins !== null && { walFrom: begins }),
     // The next base backup must not need WAL from before the change of keys, and the last restore test says nothing about the new ones.
     ...((isKeyless || isRekeyed) && { walFrom: upTo.position }),

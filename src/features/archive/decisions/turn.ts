@@ -3,6 +3,7 @@
  * spare work, and keep nothing safe.
  */
 
+import { isStoppedFor } from "../../../core/machine/cutover.ts";
 import type { AgentState } from "../../../core/machine/state.ts";
 import type { ArchiveRecord } from "../../../core/model/archive.ts";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
@@ -18,6 +19,8 @@ export interface Source {
   readonly end: number;
   readonly timeline: number;
   readonly isPrimary: boolean;
+  /** The primary has stopped for a cutover, and its WAL ends here. */
+  readonly isStopped?: true;
   /** All that was acknowledged before `at` is before `end` in the WAL of the data store. */
   readonly known: { readonly end: Lsn; readonly at: InstantMs };
 }
@@ -95,10 +98,23 @@ export function givesAway(failingMs: SpanMs, others: number): boolean {
 }
 
 export function sourceIn({ dataStores, agents }: AgentState, dataStore: DataStore): Source | null {
-  const { lease, local } = dataStores[dataStore.name] ?? {};
+  const { lease, local, member, cutover } = dataStores[dataStore.name] ?? {};
   const holder = lease?.record.holder ?? "";
   const leader = agents[hostOfCopy(dataStore, holder) ?? ""];
   if (!local || !leader) return null;
+  if (cutover && lease?.record.primary && local.sight && isStoppedFor(lease.record, cutover.id)) {
+    const { primary: writer, durable } = lease.record;
+    const [end, isPrimary] = [durable.position, member === holder];
+    if (!isPrimary && local.sight.position < end) return null;
+    return {
+      writer,
+      end,
+      timeline: local.sight.timeline,
+      isPrimary,
+      isStopped: true,
+      known: { end, at: lease.seenAt },
+    };
+  }
   return sourceOf(lease?.record, local, { report: leader.record.members[holder], seenAt: leader.seenAt });
 }
 

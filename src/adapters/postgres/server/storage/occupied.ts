@@ -18,6 +18,9 @@ const harmless =
  */
 export const asideName = "holdfast-diverged";
 
+/** In that directory: data that a major upgrade or its rollback has replaced. */
+export const keptVersionPrefix = "pgsql_tmp.kept-";
+
 /** Holds a folder for each time that something was set aside. */
 export const asideIn = (stateDir: string) => join(stateDir, "diverged");
 

@@ -1,0 +1,157 @@
+/**
+ * The directories of a major upgrade, and the switch of a member from one to another. They lie on the disk of the data, under names
+ * that base backups and pg_rewind skip.
+ *
+ * MAJOR-1. pg_upgrade links the files of a scratch copy, never those of a member. So the data that a switch replaces shares no file
+ *     with the new version, and stays usable.
+ */
+import { existsSync } from "node:fs";
+import { readlink, rm, rmdir } from "node:fs/promises";
+import { dirname, join } from "node:path";
+import type { Incarnation } from "../../../core/model/id.ts";
+import { moveIn } from "../archive/restored.ts";
+import { DatabaseError } from "../database-error.ts";
+import { majorOf } from "../server/process/binaries.ts";
+import { treePlace } from "../server/process/postmaster.ts";
+import { endTree } from "../server/process/process-tree.ts";
+import { dropSharedMemory } from "../server/process/shared-memory.ts";
+import type { Server } from "../server/server.ts";
+import { setAside } from "../server/storage/data-directory.ts";
+import { makePrivateFolder, readMark, syncFolder, writeDurable } from "../server/storage/durable-file.ts";
+import type { MemberFile } from "../server/storage/member-file.ts";
+import { asideName, keptVersionPrefix } from "../server/storage/occupied.ts";
+import { discard, listFolder } from "../server/storage/own-files.ts";
+import { tablespacesOf, targetsIn } from "../server/storage/tablespaces.ts";
+
+const scratchPrefix = "pgsql_tmp.upgrade-";
+
+export interface Workspace {
+  readonly incarnation: Incarnation;
+  readonly root: string;
+  /** The scratch copy in the old version. */
+  readonly oldData: string;
+  readonly newData: string;
+}
+
+export function workspaceOf(dataDir: string, incarnation: Incarnation): Workspace {
+  const root = join(dataDir, asideName, scratchPrefix + incarnation);
+  return { incarnation, root, oldData: join(root, "old"), newData: join(root, "data") };
+}
+
+export async function createWorkspace(
+  { dataDir, place }: Server,
+  incarnation: Incarnation,
+): Promise<Workspace> {
+  const workspace = workspaceOf(dataDir, incarnation);
+  for (const path of [dirname(workspace.root), workspace.root]) await makePrivateFolder(path, place.account);
+  return workspace;
+}
+
+export function keptDataOf(dataDir: string, incarnation: Incarnation): string {
+  return join(dataDir, asideName, keptVersionPrefix + incarnation);
+}
+
+/** Written before each move, so that an interrupted switch can continue. */
+interface Switch {
+  readonly from: Incarnation;
+  readonly to: Incarnation;
+  readonly source: string;
+  readonly isAside: boolean;
+}
+
+const journalOf = ({ stateDir }: MemberFile) => join(stateDir, "switch.json");
+
+/** Stops the member, keeps its data, and puts the upgraded or kept data `to` in its place. */
+export async function switchData(
+  server: Server,
+  file: MemberFile,
+  to: Incarnation,
+  signal: AbortSignal,
+): Promise<void> {
+  const { dataDir } = server;
+  await server.end(signal);
+  await finishSwitch(dataDir, file);
+  const { incarnation: from, member } = file.memory;
+  if (from === to) return;
+  const source = [keptDataOf(dataDir, to), workspaceOf(dataDir, to).newData].find((path) => majorOf(path));
+  if (source === undefined || from === null)
+    throw new DatabaseError(
+      "HOLDFAST_PG_STATE",
+      `${member} lacks its data for the other PostgreSQL version: move ${dataDir} away, and its agent copies the primary`,
+    );
+  await dropSharedMemory(dataDir);
+  await writeDurable(journalOf(file), JSON.stringify({ from, to, source, isAside: false }), file.account);
+  await finishSwitch(dataDir, file);
+}
+
+/** Completes a switch that has begun, if there is one. */
+export async function finishSwitch(dataDir: string, file: MemberFile): Promise<void> {
+  const journal = readMark<Switch>(journalOf(file), "it records a switch between PostgreSQL versions");
+  if (journal === null) return;
+  const { from, to, source } = journal;
+  if (file.memory.incarnation === from && existsSync(source)) {
+    await file.update({ unfinished: "seed" });
+    if (!journal.isAside) {
+      await syncFolder(await setAside(dataDir, keptDataOf(dataDir, from), file.account));
+      await writeDurable(journalOf(file), JSON.stringify({ ...journal, isAside: true }), file.account);
+    }
+    await moveIn(source, dataDir);
+    await file.mark(dataDir, to);
+    await file.update({
+      incarnation: to,
+      role: "standby",
+      epoch: 0,
+      sealedBasis: 0,
+      sealedPosition: 0,
+      ownEnd: 0,
+      unfinished: "",
+    });
+  }
+  await rm(source, { recursive: true, force: true });
+  await rm(journalOf(file));
+}
+
+/** Removes all scratch copies, and the kept data that `drop` names. */
+export async function removeCopies(
+  dataDir: string,
+  file: MemberFile,
+  drop: "all" | readonly Incarnation[],
+): Promise<void> {
+  if (existsSync(journalOf(file)))
+    throw new DatabaseError(
+      "HOLDFAST_PG_STATE",
+      "a switch of its data directory is incomplete: restart its agent",
+    );
+  const parent = join(dataDir, asideName);
+  for (const { name } of await listFolder(parent)) {
+    const prefix = [scratchPrefix, keptVersionPrefix].find((one) => name.startsWith(one));
+    if (prefix === undefined) continue;
+    const incarnation = name.slice(prefix.length);
+    const kept = keptDataOf(dataDir, incarnation);
+    if (prefix === scratchPrefix) {
+      const { root, oldData, newData } = workspaceOf(dataDir, incarnation);
+      for (const data of [oldData, newData]) await release(data, dataDir);
+      if (incarnation !== file.memory.incarnation && !existsSync(kept))
+        await rm(tablespacesOf(file.stateDir, incarnation), { recursive: true, force: true });
+      await rm(root, { recursive: true, force: true, maxRetries: 3 });
+    } else if (drop === "all" || drop.includes(incarnation)) {
+      await release(kept, dataDir);
+      await discard(kept, dataDir);
+    }
+  }
+  await rmdir(parent).catch(() => undefined);
+}
+
+/** Kills a server that runs on `data`, and removes what `data` has on other disks: its WAL, and its version's part of each tablespace. */
+async function release(data: string, dataDir: string): Promise<void> {
+  if (!existsSync(data)) return;
+  await endTree(treePlace(data), AbortSignal.timeout(10_000));
+  await dropSharedMemory(data);
+  const major = majorOf(data);
+  const inUse = major === majorOf(dataDir) ? await targetsIn(dataDir) : [];
+  for (const target of await targetsIn(data))
+    for (const { name } of inUse.includes(target) ? [] : await listFolder(target))
+      if (name.startsWith(`PG_${major}_`)) await rm(join(target, name), { recursive: true, force: true });
+  const wal = await readlink(join(data, "pg_wal")).catch(() => "");
+  if (wal.includes(keptVersionPrefix)) await rm(wal, { recursive: true, force: true });
+}

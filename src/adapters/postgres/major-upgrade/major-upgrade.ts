@@ -1,0 +1,196 @@
+/** The port `major-upgrade` for a PostgreSQL member. The caller runs one step at a time. */
+import { existsSync } from "node:fs";
+import { readFile } from "node:fs/promises";
+import { join } from "node:path";
+import { formatLsn, type Lsn } from "../../../core/model/database/lsn.ts";
+import type { StepResult } from "../../../core/model/database/major-upgrade.ts";
+import type { Incarnation } from "../../../core/model/id.ts";
+import type { MajorUpgrade, ReadPiece, StepContext } from "../../../ports/major-upgrade.ts";
+import { readRecordEnd } from "../replication/wal-files.ts";
+import { toolOptions } from "../server/client.ts";
+import { readControlFile } from "../server/coupled-settings.ts";
+import { majorOf } from "../server/process/binaries.ts";
+import { runTool } from "../server/process/postmaster.ts";
+import type { Server } from "../server/server.ts";
+import { adoptedFile } from "../server/storage/adopted-settings.ts";
+import { syncTree, writeUnsynced } from "../server/storage/durable-file.ts";
+import { type MemberFile, newIncarnation } from "../server/storage/member-file.ts";
+import { tablespacesOf } from "../server/storage/tablespaces.ts";
+import { checkLosses, checkUpgrade, obstacle } from "./checks.ts";
+import { createWorkspace, keptDataOf, removeCopies, type Workspace } from "./directories.ts";
+import {
+  createCluster,
+  findUpgradePrograms,
+  type NewCluster,
+  readClusterFacts,
+  runPgUpgrade,
+} from "./pg-upgrade.ts";
+import { ScratchCopy } from "./scratch-copy.ts";
+import { applyPieces, pieceFile, writePieces } from "./standby-files.ts";
+
+/** The part of the pause that a rehearsal cannot measure: the stop, the standbys' links, the start and the promotion (`bench/major-upgrade.ts`). */
+const cutoverMs = 4000;
+
+export class PostgresUpgrade implements MajorUpgrade {
+  readonly #server: Server;
+  readonly #file: MemberFile;
+  #copied: { readonly workspace: Workspace; readonly copy: ScratchCopy } | undefined;
+  #cluster: NewCluster | undefined;
+
+  constructor(server: Server, file: MemberFile) {
+    this.#server = server;
+    this.#file = file;
+  }
+
+  async check(to: number, { signal }: StepContext): Promise<StepResult> {
+    const server = this.#server;
+    const { major } = server.place.binaries;
+    if (to <= major)
+      return {
+        major,
+        findings: [obstacle("version", `PostgreSQL ${major} is running: --to must name a later version`)],
+      };
+    const binaries = await findUpgradePrograms(server, to).catch((error: Error) => error);
+    if (binaries instanceof Error) return { major, findings: [obstacle("programs", binaries.message)] };
+    await this.clean([]);
+    try {
+      this.#cluster = await createCluster(
+        server,
+        await createWorkspace(server, newIncarnation()),
+        binaries,
+        signal,
+      );
+      return { major, findings: await checkUpgrade(server, this.#cluster, signal) };
+    } finally {
+      await this.clean([]);
+    }
+  }
+
+  async checkKept(incarnation: Incarnation): Promise<StepResult> {
+    const { dataDir, place } = this.#server;
+    const { major } = place.binaries;
+    const kept = majorOf(keptDataOf(dataDir, incarnation));
+    const refuse = (code: string, text: string) => ({ major, findings: [obstacle(code, text)] });
+    if (kept === undefined)
+      return refuse("old-data", 'the data from before the upgrade is missing: use "holdfast restore"');
+    if (major <= kept) return refuse("version", `PostgreSQL ${major} is running already`);
+    const binaries = await place.findPrograms(kept).catch((error: Error) => error);
+    return binaries instanceof Error
+      ? refuse("programs", binaries.message)
+      : { major, findings: await checkLosses(this.#server) };
+  }
+
+  async rehearse(to: number, context: StepContext): Promise<StepResult> {
+    await this.copy(to, context);
+    context.onProgress("running pg_upgrade");
+    const { copy } = this.#requireCopy();
+    const startedAt = performance.now();
+    await copy.finish(await copy.memberPosition(), context.signal);
+    await this.convert(context);
+    return { expectedPauseMs: Math.round(performance.now() - startedAt) + cutoverMs };
+  }
+
+  async copy(to: number, context: StepContext): Promise<StepResult> {
+    const server = this.#server;
+    await this.clean([]);
+    const workspace = await createWorkspace(server, newIncarnation());
+    if (this.#file.memory.role === "primary")
+      this.#cluster = await createCluster(
+        server,
+        workspace,
+        await findUpgradePrograms(server, to),
+        context.signal,
+      );
+    const copy = new ScratchCopy(server, workspace);
+    this.#copied = { workspace, copy };
+    await copy.start((await readClusterFacts(server)).limits, context);
+    // So that little is left to sync in the pause.
+    await this.#sync(workspace, context.signal);
+    return { incarnation: workspace.incarnation };
+  }
+
+  async replay(position: Lsn, { signal }: StepContext): Promise<void> {
+    const end = await this.#requireCopy().copy.finish(position, signal);
+    if (end < position)
+      throw new Error(`its WAL ends at ${formatLsn(end)}, and the primary's at ${formatLsn(position)}`);
+  }
+
+  async convert({ signal }: StepContext): Promise<StepResult> {
+    const { workspace } = this.#requireCopy();
+    if (!this.#cluster) throw new Error("it was not the primary when the upgrade began");
+    await runPgUpgrade(this.#server, this.#cluster, "link", signal);
+    const adopted = join(this.#server.dataDir, adoptedFile);
+    if (existsSync(adopted))
+      await writeUnsynced(join(workspace.newData, adoptedFile), await readFile(adopted), this.#file.account);
+    await Promise.all([writePieces(workspace, signal), this.#sync(workspace, signal)]);
+    return { position: endOfWal(workspace.newData) };
+  }
+
+  async readPiece(index: number): Promise<Buffer | null> {
+    return this.#copied ? await readFile(pieceFile(this.#copied.workspace, index)).catch(() => null) : null;
+  }
+
+  async link(read: ReadPiece, { signal }: StepContext): Promise<StepResult> {
+    const { workspace } = this.#requireCopy();
+    await applyPieces(workspace, read, this.#file.account, signal);
+    await this.#sync(workspace, signal);
+    return { position: endOfWal(workspace.newData) };
+  }
+
+  async analyze({ signal, onProgress }: StepContext): Promise<void> {
+    const { binaries, account, conf, stateDir } = this.#server.place;
+    onProgress("running vacuumdb");
+    // From version 18, pg_upgrade keeps all but extended statistics, and the first stages would replace them with worse ones.
+    const how = binaries.major < 18 ? "--analyze-in-stages" : "--analyze-only";
+    const args = [
+      "--all",
+      how,
+      "-h",
+      conf.socketDir,
+      "-p",
+      String(conf.member.address.port),
+      "-U",
+      "holdfast",
+    ];
+    const environment = { PGOPTIONS: toolOptions(binaries.major) };
+    await runTool({
+      binaries,
+      account,
+      program: join(binaries.binDir, "vacuumdb"),
+      args,
+      environment,
+      cwd: stateDir,
+      signal,
+    });
+  }
+
+  async clean(drop: "all" | readonly Incarnation[]): Promise<void> {
+    await this.close();
+    await removeCopies(this.#server.dataDir, this.#file, drop);
+  }
+
+  /** Stops the scratch servers, and leaves their files. */
+  async close(): Promise<void> {
+    await this.#copied?.copy.close();
+    await this.#cluster?.scratch[Symbol.asyncDispose]();
+    this.#copied = undefined;
+    this.#cluster = undefined;
+  }
+
+  #requireCopy() {
+    if (!this.#copied) throw new Error("its agent has restarted, and lost the scratch copy");
+    return this.#copied;
+  }
+
+  async #sync({ root, incarnation }: Workspace, signal: AbortSignal): Promise<void> {
+    const paths = [root, tablespacesOf(this.#file.stateDir, incarnation)];
+    await Promise.all(paths.filter((path) => existsSync(path)).map((path) => syncTree(path, signal)));
+  }
+}
+
+function endOfWal(data: string): Lsn {
+  const control = readControlFile(data);
+  if (control?.state !== "shut down")
+    throw new Error(`the upgraded copy in ${data} was not shut down cleanly`);
+  return readRecordEnd(data, control.timeline, control.position);
+}

@@ -1,0 +1,173 @@
+/** Runs initdb and pg_upgrade for a member's next major version. */
+import { existsSync } from "node:fs";
+import { readdir, readFile } from "node:fs/promises";
+import { availableParallelism } from "node:os";
+import { join } from "node:path";
+import { ScratchServer } from "../backup/scratch-server.ts";
+import { DatabaseError } from "../database-error.ts";
+import { toolOptions } from "../server/client.ts";
+import type { Binaries } from "../server/process/binaries.ts";
+import { runTool } from "../server/process/postmaster.ts";
+import type { Server } from "../server/server.ts";
+import { quoteSetting, type Settings } from "../server/settings/settings.ts";
+import { writeUnsynced } from "../server/storage/durable-file.ts";
+import type { Workspace } from "./directories.ts";
+
+/** What the new cluster must have in common with the old one. */
+export interface ClusterFacts {
+  readonly installUser: string;
+  readonly hasChecksums: boolean;
+  readonly segmentMegabytes: number;
+  readonly preload: string;
+  /** Limits that the data and its schema depend on. */
+  readonly limits: Settings;
+}
+
+export async function readClusterFacts(server: Server): Promise<ClusterFacts> {
+  const [facts] = await askMember<ClusterFacts>(
+    server,
+    `select (select rolname from pg_roles where oid = 10) as "installUser",
+      current_setting('data_checksums')::bool as "hasChecksums",
+      (pg_size_bytes(current_setting('wal_segment_size')) >> 20)::int as "segmentMegabytes",
+      current_setting('shared_preload_libraries') as preload,
+      (select json_object_agg(name, setting) from pg_settings where name in ('max_connections', 'max_locks_per_transaction',
+        'max_prepared_transactions', 'max_replication_slots', 'max_active_replication_origins', 'max_wal_senders', 'wal_level')) as limits`,
+  );
+  return facts as ClusterFacts;
+}
+
+/** In a session of its own, so that a slow query delays no failover. */
+export async function askMember<Row extends object>(
+  server: Server,
+  text: string,
+  database?: string,
+): Promise<readonly Row[]> {
+  const session = server.openSession("holdfast-upgrade", database);
+  try {
+    return await session.query<Row>(text, [], 300_000);
+  } finally {
+    session.close();
+  }
+}
+
+export async function findUpgradePrograms(server: Server, major: number): Promise<Binaries> {
+  const binaries = await server.place.findPrograms(major);
+  const missing = [
+    ...["pg_upgrade", "pg_dump", "pg_restore", "vacuumdb"].map((name) => join(binaries.binDir, name)),
+    join(server.place.binaries.binDir, "pg_controldata"),
+  ].find((path) => !existsSync(path));
+  if (missing === undefined) return binaries;
+  throw new DatabaseError(
+    "HOLDFAST_PG_NOT_FOUND",
+    `${missing} is missing: install the server and client packages of PostgreSQL ${server.place.binaries.major} and ${major}`,
+  );
+}
+
+export interface NewCluster {
+  readonly workspace: Workspace;
+  readonly binaries: Binaries;
+  readonly facts: ClusterFacts;
+  /** Not started. */
+  readonly scratch: ScratchServer;
+}
+
+/** Creates the empty cluster. pg_upgrade copies encoding and locale from the old one. */
+export async function createCluster(
+  server: Server,
+  workspace: Workspace,
+  binaries: Binaries,
+  signal: AbortSignal,
+): Promise<NewCluster> {
+  const { account } = server.place;
+  const { root, newData } = workspace;
+  const facts = await readClusterFacts(server);
+  // Checksums are on by default from version 18.
+  const checksums = facts.hasChecksums
+    ? ["--data-checksums"]
+    : binaries.major < 18
+      ? []
+      : ["--no-data-checksums"];
+  const args = [
+    ...["-D", newData, "-U", facts.installUser, "-A", "trust", "-E", "UTF8", "--no-locale", "--no-sync"],
+    ...[`--wal-segsize=${facts.segmentMegabytes}`, ...checksums],
+  ];
+  await runTool({ binaries, account, program: binaries.initdb, args, cwd: root, signal });
+  const scratch = await ScratchServer.prepare({ place: root, dataDir: newData, binaries, account });
+  await configure(server, newData, facts);
+  return { workspace, binaries, facts, scratch };
+}
+
+/** Some extensions cannot be dumped or restored without their preloaded library. A member empties this file at its start. */
+function configure(server: Server, data: string, { limits, preload }: ClusterFacts): Promise<void> {
+  const settings = { ...limits, shared_preload_libraries: preload, fsync: "off", jit: "off" };
+  const lines = Object.entries(settings).map(([name, value]) => `${name} = ${quoteSetting(value)}\n`);
+  return writeUnsynced(join(data, "postgresql.auto.conf"), lines.join(""), server.place.account);
+}
+
+/** `check`: only reads the running member. `link`: upgrades the stopped scratch copy, without syncing it. */
+export async function runPgUpgrade(
+  server: Server,
+  cluster: NewCluster,
+  mode: "check" | "link",
+  signal: AbortSignal,
+): Promise<void> {
+  const { workspace, binaries, facts, scratch } = cluster;
+  const { account, binaries: old, conf } = server.place;
+  const { port } = conf.member.address;
+  if (mode === "link") await configure(server, workspace.oldData, facts);
+  const args = [
+    ...[
+      "-b",
+      old.binDir,
+      "-B",
+      binaries.binDir,
+      "-D",
+      workspace.newData,
+      "-U",
+      facts.installUser,
+      "-s",
+      scratch.socketDir,
+    ],
+    ...(mode === "check"
+      ? ["--check", "-d", server.dataDir, "-p", String(port), "-P", String(port ^ 1)]
+      : ["--link", "--no-sync", "-d", workspace.oldData, "-j", String(Math.min(8, availableParallelism()))]),
+  ];
+  const output: string[] = [];
+  const program = join(binaries.binDir, "pg_upgrade");
+  const environment = { PGOPTIONS: toolOptions(old.major) };
+  try {
+    await runTool({
+      binaries,
+      account,
+      program,
+      args,
+      environment,
+      cwd: workspace.root,
+      signal,
+      onLine: (line) => output.push(line),
+    });
+  } catch (cause) {
+    signal.throwIfAborted();
+    const last = output.slice(output.findLastIndex((line) => /(^| )ok\s*$/.test(line)) + 1);
+    const reasons = [
+      ...last.filter((line) => !/pg_upgrade_output\.d|^Failure, exiting/.test(line)),
+      ...(await readReports(workspace.newData)),
+    ];
+    const text = reasons.join(" ").replace(/\s+/g, " ").slice(0, 1800) || (cause as Error).message;
+    throw new DatabaseError("HOLDFAST_PG_TOOL", `pg_upgrade: ${text}`, { cause });
+  }
+}
+
+/** pg_upgrade names the offending objects only in files, which are removed with the scratch copy. */
+async function readReports(data: string): Promise<readonly string[]> {
+  const directory = join(data, "pg_upgrade_output.d");
+  const found: string[] = [];
+  for (const name of await readdir(directory, { recursive: true }).catch(() => [])) {
+    if (!/\.(txt|log)$/.test(name)) continue;
+    const lines = (await readFile(join(directory, name), "utf8")).split("\n");
+    found.push(
+      ...lines.filter((line) => name.endsWith(".txt") || /error:|ERROR:|FATAL:/.test(line)).slice(0, 20),
+    );
+  }
+  return found;
+}

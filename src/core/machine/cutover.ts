@@ -1,0 +1,173 @@
+/**
+ * Replaces the data of all members with copies that a feature has prepared beside them (ADR 0061). The primary stops as for a
+ * switchover to itself, and the lease stays vacant until the copies are ready. An ordinary claim follows.
+ *
+ * CUTOVER-1. One compare-and-swap on the vacant lease replaces the incarnations that count (PROOF-3). Before it only the old data can
+ *     become primary, and after it only the new data. A claim that comes first cancels the cutover.
+ * CUTOVER-2. A member whose incarnation the lease has replaced switches its data directory before it does anything else.
+ * CUTOVER-3. No member claims with the new data until all members run on it, so commits wait for standbys as before. If one does not start, or a
+ *     claim is given up, the lease returns to the old data. No primary has committed by then, so no write is lost.
+ */
+
+import { hasLastPosition } from "../decide/proof.ts";
+import { basisOf, type SeenLease } from "../lease/lease.ts";
+import type { CutoverOrder } from "../model/database/cutover.ts";
+import { hostOf } from "../model/hosts.ts";
+import type { Cutover, LeaseRecord } from "../model/record.ts";
+import type { SpanMs } from "../model/time.ts";
+import { disarm } from "./guards.ts";
+import { writeLease } from "./lease-write.ts";
+import { reportsOf } from "./reports.ts";
+import type { DataStoreState } from "./state.ts";
+import { type DataStoreDraft, isAlive, note, runOp, type Transition, wakeBy } from "./turn.ts";
+
+/** To rename a directory and start PostgreSQL takes about a second. */
+const startWithinMs: SpanMs = 20_000;
+
+/** How much longer than usual edges hold clients: the pause, a start that fails, and the start of the old data. */
+export function extraHoldMs({ cutover }: DataStoreState): SpanMs | undefined {
+  return cutover ? cutover.pauseMaxMs + 2 * startWithinMs : undefined;
+}
+
+/** Whether the primary has stopped in order for the cutover `id`, and the lease still names its data. */
+export function isStoppedFor(
+  { phase, durable, handover, cutover, epoch, primary }: LeaseRecord,
+  id: string,
+): boolean {
+  return (
+    phase === "vacant" &&
+    durable.final &&
+    epoch === primary?.epoch &&
+    handover?.request === id &&
+    cutover?.id !== id
+  );
+}
+
+/** CUTOVER-2. undefined: the local member has the data that the lease names. */
+export function pendingSwitch({
+  lease,
+  member,
+  local: { sight },
+}: DataStoreState): Cutover["members"][string] | undefined {
+  const change = lease?.record.cutover?.members[member ?? ""];
+  return change?.from === sight?.incarnation && sight?.state !== "absent" ? change : undefined;
+}
+
+/** True: the agent must neither follow, seal nor claim now. */
+export function advanceCutover(turn: Transition, draft: DataStoreDraft, lease: SeenLease): boolean {
+  const { record } = lease;
+  const { local, cutover: order } = draft;
+  // FOLLOWER-1 comes first, and an outdated control store must not switch any data.
+  if (!local.sight || local.sight.state === "primary" || record.epoch < local.sight.floor) return false;
+  const change = pendingSwitch(draft);
+  const isIdle = !local.op && !local.guard && (local.failures === 0 || local.retryAt <= turn.at);
+  const isFresh = record.phase === "vacant" && record.cutover?.epoch === record.primary?.epoch;
+  const isWaiting =
+    isFresh && record.cutover
+      ? awaitMembers(turn, draft, lease, record.cutover)
+      : order?.stopEpoch === record.epoch && awaitTarget(turn, draft, lease, order);
+  if (!change && !isWaiting) return false;
+  if (turn.at < local.retryAt) wakeBy(draft, local.retryAt);
+  // The incident counts from here. Other members count from the end of the wait, which gives the primary the first turn.
+  if (isWaiting && draft.member === record.holder) draft.overSince ??= turn.at;
+  draft.holding = `${draft.dataStore.name} is changing its PostgreSQL version`;
+  if (isIdle && (change || (isFresh && local.sight.state === "stopped"))) {
+    disarm(turn, draft, record.epoch);
+    // Nothing may overtake a switch, however long it takes.
+    if (change) runOp(turn, draft, { kind: "switch-data", to: change.to }, turn.state.timing.seedWithinMs);
+    else runOp(turn, draft, { kind: "start-sealed", basis: basisOf(record, lease.revision) }, startWithinMs);
+  }
+  return true;
+}
+
+/** CUTOVER-1 */
+function awaitTarget(
+  turn: Transition,
+  draft: DataStoreDraft,
+  { record, seenAt }: SeenLease,
+  { id, pauseMaxMs, target }: CutoverOrder,
+): boolean {
+  const { primary, durable, epoch } = record;
+  if (!primary || !isStoppedFor(record, id) || seenAt + pauseMaxMs <= turn.at) return false;
+  wakeBy(draft, seenAt + pauseMaxMs);
+  const incarnation = target?.incarnations[primary.member];
+  if (!target || !incarnation || draft.member !== primary.member || draft.write) return true;
+  const reports = reportsOf(turn, draft);
+  const copies = Object.entries(target.incarnations).map(([member, incarnation]) => ({
+    member,
+    incarnation,
+  }));
+  const members = Object.fromEntries(
+    copies.map(({ member, incarnation: to }) => [
+      member,
+      { from: reports.get(member)?.incarnation ?? "", to },
+    ]),
+  );
+  const standbys = copies.filter(({ member }) => member !== primary.member);
+  const acknowledgements = Math.min(durable.acknowledgements, standbys.length);
+  const intactSince = target.losesWrites ? epoch + 1 : (record.cutover?.intactSince ?? 0);
+  writeLease(turn, draft, "vacate", {
+    ...record,
+    renewal: record.renewal + 1,
+    primary: { ...primary, incarnation },
+    durable: {
+      acknowledgements,
+      standbys,
+      position: target.position,
+      final: true,
+      publication: durable.publication,
+    },
+    cutover: { id, epoch, members, intactSince, before: { incarnation: primary.incarnation, durable } },
+  });
+  return true;
+}
+
+/** CUTOVER-3 */
+function awaitMembers(
+  turn: Transition,
+  draft: DataStoreDraft,
+  { record, seenAt }: SeenLease,
+  cutover: Cutover,
+): boolean {
+  if (cutover.before && cutover.epoch < record.epoch)
+    return revert(turn, draft, record, cutover, record.because);
+  const reports = reportsOf(turn, draft);
+  const { members } = draft.dataStore;
+  const alive = members.filter((member) => isAlive(turn, hostOf(member)));
+  const ready = alive.filter(({ name }) => {
+    const report = reports.get(name);
+    return report && report.incarnation === cutover.members[name]?.to && hasLastPosition(record, report);
+  });
+  if (ready.length < alive.length && turn.at < seenAt + startWithinMs) {
+    wakeBy(draft, seenAt + startWithinMs);
+    return true;
+  }
+  if (ready.length === members.length) return false;
+  const missing = members.filter((member) => !ready.includes(member));
+  const reasons = missing.map(({ name }) => reports.get(name)?.because ?? `${name} did not start`);
+  return revert(turn, draft, record, cutover, reasons.join("; "));
+}
+
+/** False: the lease names the old data already. */
+function revert(
+  turn: Transition,
+  draft: DataStoreDraft,
+  record: LeaseRecord,
+  { before, ...cutover }: Cutover,
+  because: string,
+): boolean {
+  if (!before || !record.primary) return false;
+  if (draft.write) return true;
+  note(turn, "warning", draft.dataStore.name, `returning to the previous data: ${because}`);
+  const members = Object.fromEntries(
+    Object.entries(cutover.members).map(([name, { from, to }]) => [name, { from: to, to: from }]),
+  );
+  writeLease(turn, draft, "vacate", {
+    ...record,
+    renewal: record.renewal + 1,
+    primary: { ...record.primary, incarnation: before.incarnation },
+    durable: before.durable,
+    cutover: { ...cutover, members, reverted: because },
+  });
+  return true;
+}

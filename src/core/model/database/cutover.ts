@@ -1,0 +1,21 @@
+/** A cutover replaces the data directories of all members at once, as in a major upgrade (`machine/cutover.ts`). */
+import type { Epoch, Incarnation, MemberName } from "../id.ts";
+import type { SpanMs } from "../time.ts";
+import type { Lsn } from "./lsn.ts";
+
+/** Data directories that lie ready beside the members' own. All are stopped at the same position. */
+export interface DataCopies {
+  readonly incarnations: Readonly<Record<MemberName, Incarnation>>;
+  readonly position: Lsn;
+}
+
+/** What a feature asks of the lease machine. */
+export interface CutoverOrder {
+  readonly id: string;
+  /** The epoch whose primary must stop. null: none; edges only keep their longer hold time. */
+  readonly stopEpoch: Epoch | null;
+  /** After this time without a target, the primary resumes with its own data. */
+  readonly pauseMaxMs: SpanMs;
+  /** null: the copies are not ready yet. */
+  readonly target: (DataCopies & { readonly losesWrites: boolean }) | null;
+}

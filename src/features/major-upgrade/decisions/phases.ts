@@ -1,0 +1,177 @@
+/**
+ * Moves a major upgrade from phase to phase. Any agent may write the next one. Only the lease says whether the new version has
+ * taken over (CUTOVER-1), so a failure or a cancellation is final only after a primary has resumed.
+ */
+
+import { isStoppedFor } from "../../../core/machine/cutover.ts";
+import type { AgentState } from "../../../core/machine/state.ts";
+import type { CutoverOrder } from "../../../core/model/database/cutover.ts";
+import type { Lsn } from "../../../core/model/database/lsn.ts";
+import {
+  blockersOf,
+  type UpgradeRecord,
+  type UpgradeStep,
+} from "../../../core/model/database/major-upgrade.ts";
+import type { Seen } from "../../../core/model/decision.ts";
+import { hostOf } from "../../../core/model/hosts.ts";
+import { describeSpan } from "../../../core/model/primitives/describe.ts";
+import type { LeaseRecord } from "../../../core/model/record.ts";
+import type { InstantMs, SpanMs, WallMs } from "../../../core/model/time.ts";
+import type { DataStore, Member } from "../../../core/model/topology.ts";
+
+export interface StoreFacts {
+  readonly state: AgentState;
+  readonly dataStore: DataStore;
+  readonly now: InstantMs;
+  readonly wall: WallMs;
+}
+
+export interface RunFacts extends StoreFacts {
+  readonly seen: Seen<UpgradeRecord>;
+  /** Every archive destination has the WAL up to here. Infinite without an archive. */
+  readonly archived: Lsn;
+}
+
+/** While no client waits, an agent has this long to restart. */
+const restartWithinMs: SpanMs = 60_000;
+/** For the checkpoint before the primary stops. */
+const stopWithinMs: SpanMs = 120_000;
+/** Edges keep the longer hold time until the requests that they held are served. */
+const backlogMs: SpanMs = 5000;
+
+export function isSilent({ state, now }: StoreFacts, member: Member, forMs = state.timing.silentMs): boolean {
+  const agent = hostOf(member);
+  return agent !== state.self && (state.agents[agent]?.seenAt ?? state.startedAt) + forMs < now;
+}
+
+/** Why the data store is not fully redundant; empty: it is. */
+export function unhealthyReason(facts: StoreFacts): string {
+  const { state, dataStore } = facts;
+  const lease = state.dataStores[dataStore.name]?.lease?.record;
+  if (lease?.phase !== "committed" || lease.handover) return `${dataStore.name} has no stable primary`;
+  for (const member of dataStore.members) {
+    const report = state.agents[hostOf(member)]?.record.members[member.name];
+    if (isSilent(facts, member)) return `the agent of ${member.name} is silent`;
+    if (member.name !== lease.holder && !(report?.streaming && report.epoch === lease.epoch))
+      return `${member.name} is not streaming`;
+  }
+  return "";
+}
+
+export function hasSucceeded({ members }: UpgradeRecord, member: string, step: UpgradeStep): boolean {
+  return members[member]?.step === step && members[member].status === "succeeded";
+}
+
+export function withFailure(record: UpgradeRecord, failure: string): UpgradeRecord {
+  return { ...record, failure, phase: record.phase === "pausing" ? "resuming" : "finishing" };
+}
+
+/** undefined: the record stays as it is. */
+export function nextRecord(facts: RunFacts): UpgradeRecord | undefined {
+  const { state, dataStore, seen, now, wall } = facts;
+  const { record } = seen;
+  const { phase, action, id } = record;
+  const lease = state.dataStores[dataStore.name]?.lease?.record;
+  if (!lease || phase === "done") return undefined;
+  if (phase === "resuming") return afterResume(record, lease, wall);
+  if (phase === "finishing") {
+    const isClean = dataStore.members.every((member) => {
+      const { step, status } = record.members[member.name] ?? {};
+      return (step === "clean" && status !== "running") || isSilent(facts, member);
+    });
+    if (!isClean || (record.resumed && now < seen.seenAt + backlogMs)) return undefined;
+    const left = dataStore.members.find(
+      ({ name }) => action === "drop-old" && !hasSucceeded(record, name, "clean"),
+    );
+    return {
+      ...record,
+      phase: "done",
+      ...(left && { failure: `${left.name} has not removed its old data` }),
+    };
+  }
+  if (lease.cutover?.id === id) return { ...record, phase: "resuming" };
+  const failure = failureOf(facts, lease);
+  if (failure !== "") return withFailure(record, failure);
+  if (phase === "pausing")
+    return !record.stopped && isStoppedFor(lease, id)
+      ? { ...record, stopped: { at: wall, position: lease.durable.position } }
+      : undefined;
+  if (phase === "checking") {
+    if (!dataStore.members.every(({ name }) => hasSucceeded(record, name, "check"))) return undefined;
+    if (blockersOf(record).length > 0) return withFailure(record, "the checks did not pass");
+    return {
+      ...record,
+      phase: action === "check" ? "finishing" : action === "roll-back" ? "pausing" : "copying",
+    };
+  }
+  if (action === "rehearse")
+    return hasSucceeded(record, record.primary, "rehearse") ? { ...record, phase: "finishing" } : undefined;
+  const isCopied = dataStore.members.every(
+    (member) =>
+      hasSucceeded(record, member.name, "copy") &&
+      record.members[member.name]?.boot === state.agents[hostOf(member)]?.record.boot,
+  );
+  if (!isCopied) return undefined;
+  const unhealthy = unhealthyReason(facts);
+  if (unhealthy === "") return { ...record, phase: "pausing" };
+  return seen.seenAt + restartWithinMs < now ? withFailure(record, unhealthy) : undefined;
+}
+
+function failureOf(facts: RunFacts, lease: LeaseRecord): string {
+  const { record, seenAt } = facts.seen;
+  const isPausing = record.phase === "pausing";
+  for (const member of facts.dataStore.members) {
+    const progress = record.members[member.name];
+    if (progress?.status === "failed") return `${member.name}: ${progress.detail}`;
+    if (isSilent(facts, member, isPausing ? undefined : restartWithinMs))
+      return `the agent of ${member.name} is silent`;
+  }
+  const leaseSeenAt = facts.state.dataStores[record.dataStore]?.lease?.seenAt ?? facts.now;
+  if (isStoppedFor(lease, record.id) && leaseSeenAt + record.pauseMaxMs <= facts.now)
+    return `the pause reached its limit of ${describeSpan(record.pauseMaxMs)}${facts.archived < lease.durable.position ? ", and the archive still lacked the last WAL" : ""}`;
+  if (record.epoch < lease.epoch) return `the primary changed or restarted: ${lease.because}`;
+  return isPausing && !record.stopped && seenAt + stopWithinMs < facts.now
+    ? `${record.primary} did not stop`
+    : "";
+}
+
+function afterResume(record: UpgradeRecord, lease: LeaseRecord, wall: WallMs): UpgradeRecord | undefined {
+  const { stopped } = record;
+  // This agent may know a newer record than lease.
+  if (lease.phase !== "committed" || lease.handover || (stopped && lease.epoch <= record.epoch))
+    return undefined;
+  const next = { ...record, phase: "finishing", resumed: { at: wall, epoch: lease.epoch } } as const;
+  const { cutover } = lease;
+  if (cutover?.id !== record.id || !stopped) return next;
+  if (!cutover.before)
+    return { ...next, failure: `PostgreSQL ${record.to} did not take over: ${cutover.reverted}` };
+  const incarnations = Object.fromEntries(
+    Object.entries(cutover.members).map(([name, { from }]) => [name, from]),
+  );
+  const major = record.members[record.primary]?.major ?? 0;
+  return { ...next, failure: "", kept: { ...stopped, incarnations, major } };
+}
+
+/** What the lease machine must know of the run. */
+export function orderOf(facts: RunFacts): CutoverOrder | null {
+  const { id, phase, epoch, pauseMaxMs, resumed } = facts.seen.record;
+  if (phase === "pausing") return { id, pauseMaxMs, stopEpoch: epoch, target: targetOf(facts) };
+  const isHolding = phase === "resuming" || (phase === "finishing" && resumed);
+  return isHolding ? { id, pauseMaxMs, stopEpoch: null, target: null } : null;
+}
+
+function targetOf({ seen: { record }, dataStore, archived }: RunFacts): CutoverOrder["target"] {
+  const { stopped, kept, members, primary } = record;
+  if (!stopped) return null;
+  // A rollback may be urgent, so it does not wait for the archive.
+  if (record.action === "roll-back") return kept ? { ...kept, losesWrites: true } : null;
+  const position = members[primary]?.position;
+  if (position === undefined || archived < stopped.position) return null;
+  const incarnations: Record<string, string> = {};
+  for (const { name } of dataStore.members) {
+    const member = members[name];
+    if (!member?.incarnation || member.position !== position) return null;
+    incarnations[name] = member.incarnation;
+  }
+  return { incarnations, position, losesWrites: false };
+}

@@ -1,0 +1,167 @@
+/** The steps of a major upgrade on real members whose clusters differ from Holdfast's defaults. */
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { chownSync, mkdirSync, readdirSync, renameSync, statSync, symlinkSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { keptDataOf, workspaceOf } from "../../../../src/adapters/postgres/major-upgrade/directories.ts";
+import { toolOptions } from "../../../../src/adapters/postgres/server/client.ts";
+import type { Database } from "../../../../src/ports/database.ts";
+import { Lab } from "../../../adapters/postgres/lab.ts";
+import { ok } from "../../../contract/database.ts";
+import { programsOf } from "../../../lab/major-upgrade.ts";
+
+const options = {
+  timeout: 150_000,
+  skip: [15, 18].map(programsOf).includes("") && "needs PostgreSQL 15 and 18 with pg_upgrade",
+};
+process.env.PATH = `${process.env.PATH}:${programsOf(18)}`;
+
+const stepsOf = (member: Database) => member.majorUpgrade ?? assert.fail();
+
+async function sql(lab: Lab, member: string, ...statements: string[]): Promise<unknown[]> {
+  const admin = await lab.admin(member, "orders", toolOptions(15));
+  let rows: unknown[][] = [];
+  try {
+    for (const text of statements) ({ rows } = await admin.query({ text, rowMode: "array" }));
+  } finally {
+    await admin.end();
+  }
+  return rows.flat();
+}
+
+test(
+  "the check names each obstacle and risk, and a new tablespace stops the scratch copy",
+  options,
+  async ({ signal }) => {
+    const context = { signal, onProgress() {} };
+    await using lab = await Lab.make(programsOf(15), ["pg-a"]);
+    const member = await lab.open("pg-a", {
+      settings: { vacuum_defer_cleanup_age: "1", wal_level: "logical" },
+    });
+    ok(await member.initialize({ epoch: 1 }, signal));
+    await sql(
+      lab,
+      "pg-a",
+      "create extension adminpack",
+      'create unlogged table odd (handler regproc, name text collate "de-x-icu")',
+      "select pg_create_logical_replication_slot('debezium', 'pgoutput')",
+    );
+    const { dataDir } = lab.member("pg-a");
+    const before = readdirSync(dataDir);
+    const steps = stepsOf(member);
+    const { findings = [] } = await steps.check(18, context);
+    assert.deepEqual(
+      findings.map(({ kind, code }) => `${kind} ${code}`).sort(),
+      [
+        ...["obstacle extensions", "obstacle pg_upgrade", "obstacle settings"],
+        // conda-forge's build has another ICU than Debian's.
+        ...(programsOf(18).startsWith("/opt") ? ["risk collations"] : []),
+        ...["risk slots", "risk unlogged"],
+      ],
+      JSON.stringify(findings),
+    );
+    assert.match(JSON.stringify(findings), /public\.odd\.handler/);
+    assert.deepEqual(readdirSync(dataDir), before);
+    assert.equal((await steps.check(15, context)).findings?.[0]?.code, "version");
+
+    await steps.copy(18, context);
+    const directory = join(lab.root, "late");
+    mkdirSync(directory);
+    chownSync(directory, statSync(dataDir).uid, statSync(dataDir).gid);
+    await sql(lab, "pg-a", `create tablespace late location '${directory}'`);
+    await assert.rejects(steps.replay(ok(await member.stopInOrder(signal)).position, context), /tablespace/);
+    await steps.clean([]);
+    assert.equal(readdirSync(directory).length, 1);
+  },
+);
+
+test(
+  "MAJOR-1: an unusual cluster is upgraded, its standby can take over, and the old data is untouched",
+  options,
+  async ({ signal }) => {
+    const context = { signal, onProgress() {} };
+    await using lab = await Lab.make(programsOf(15), ["pg-a", "pg-b"]);
+    const settings = {
+      shared_preload_libraries: "pg_stat_statements",
+      max_connections: "40",
+      track_commit_timestamp: "on",
+    };
+    const [a, first] = [await lab.open("pg-a", { settings }), await lab.open("pg-b", { settings })];
+    const promote = async (member: Database, epoch: number) => {
+      const { position } = ok(await member.startSealed({ basis: epoch }, signal));
+      ok(await member.promote({ epoch, acknowledgements: 0, standbys: [] }, signal));
+      return position;
+    };
+    const { incarnation: old } = ok(await a.initialize({ epoch: 1 }, signal));
+    ok(await a.stopInOrder(signal));
+    // No checksums, the WAL on another disk, and a second timeline.
+    const { dataDir } = lab.member("pg-a");
+    execFileSync(join(programsOf(15), "pg_checksums"), ["--disable", "--no-sync", dataDir]);
+    renameSync(join(dataDir, "pg_wal"), join(lab.root, "wal"));
+    symlinkSync(join(lab.root, "wal"), join(dataDir, "pg_wal"));
+    await promote(a, 2);
+    ok(await first.rejoin({ upstream: lab.upstream("pg-a", 2), ...context }, signal));
+    await sql(
+      lab,
+      "pg-a",
+      "create extension pg_stat_statements",
+      `create database "old shop" template template0 encoding LATIN1 locale 'C'`,
+      "create table items as select generate_series(1, 1000) as n",
+      "analyze items",
+      "alter database orders set default_transaction_read_only = on",
+      "alter role all set statement_timeout = 1",
+    );
+    for (const member of [a, first]) {
+      const { findings = [] } = await stepsOf(member).check(18, context);
+      assert.deepEqual(
+        findings.filter(({ kind }) => kind !== "note"),
+        [],
+      );
+    }
+    const { incarnation: newA = "" } = await stepsOf(a).copy(18, context);
+    const { incarnation: newB = "" } = await stepsOf(first).copy(18, context);
+    // Several segments of WAL, and a new file for the table.
+    await sql(lab, "pg-a", "insert into items select generate_series(1001, 200000)", "vacuum full items");
+    const stopped = ok(await a.stopInOrder(signal));
+    for (const member of [a, first]) await stepsOf(member).replay(stopped.position, context);
+    const converted = await stepsOf(a).convert(context);
+    const read = async (index: number) => (await stepsOf(a).readPiece(index)) ?? assert.fail();
+    assert.deepEqual(await stepsOf(first).link(read, context), converted);
+    ok(await a.switchData({ to: newA }, signal));
+
+    // The standby's agent dies after the first rename of its switch.
+    const { incarnation: from } = await first.inspect(5000);
+    await first.end(signal);
+    await first.close();
+    const standbyDir = lab.member("pg-b").dataDir;
+    const journal = { from, to: newB, source: workspaceOf(standbyDir, newB).newData, isAside: false };
+    writeFileSync(`${standbyDir}.holdfast/switch.json`, JSON.stringify(journal));
+    execFileSync("sed", [
+      "-i",
+      's/"unfinished": ""/"unfinished": "seed"/',
+      `${standbyDir}.holdfast/member.json`,
+    ]);
+    mkdirSync(keptDataOf(standbyDir, from ?? ""));
+    renameSync(join(standbyDir, "PG_VERSION"), join(keptDataOf(standbyDir, from ?? ""), "PG_VERSION"));
+    const b = await lab.open("pg-b", { settings });
+
+    assert.equal(await promote(b, 3), converted.position);
+    assert.equal(
+      ok(await a.rejoin({ upstream: lab.upstream("pg-b", 3), ...context }, signal)).how,
+      "started",
+    );
+    const facts = `select current_setting('server_version_num')::int / 10000, current_setting('data_checksums'),
+    (select count(*)::int from items), (select count(*)::int from pg_stats where tablename = 'items')`;
+    for (const name of ["pg-a", "pg-b"])
+      assert.deepEqual(await sql(lab, name, facts), [18, "off", 200_000, 1]);
+    await stepsOf(b).analyze(context);
+    assert.equal(String(execFileSync("find", [keptDataOf(dataDir, old), "-type", "f", "-links", "+1"])), "");
+    await stepsOf(a).clean([]);
+
+    ok(await a.switchData({ to: old }, signal));
+    await stepsOf(a).clean("all");
+    assert.equal(await promote(a, 4), stopped.position);
+    assert.deepEqual(await sql(lab, "pg-a", facts), [15, "off", 200_000, 1]);
+  },
+);

@@ -1,0 +1,171 @@
+/** `holdfast upgrade postgres` on three regions with real processes. */
+
+import assert from "node:assert/strict";
+import { existsSync, globSync, readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import {
+  openPlace,
+  planRestore,
+  readCatalogue,
+  restoreFromArchive,
+  systemClock,
+} from "../../../src/adapters/adapters.ts";
+import { until } from "../../../src/adapters/postgres/until.ts";
+import { archiveIn, untilBackedUp } from "../../../src/lab/dropped-table.ts";
+import { type OldDeployment, programsOf, startOldDeployment } from "../../lab/major-upgrade.ts";
+
+const options = {
+  timeout: 600_000,
+  skip: [15, 18].map(programsOf).includes("") && "needs PostgreSQL 15 and 18 with pg_upgrade",
+};
+const upgrade = "--to 18 --accept unlogged --max-pause 3m";
+
+async function expectExit(command: ReturnType<OldDeployment["upgrade"]>, expected: number): Promise<void> {
+  const { code, output } = await command;
+  assert.equal(code, expected, output);
+}
+
+const besideData = ({ members }: OldDeployment) =>
+  members
+    .map(({ dataDir }) => join(dataDir, "holdfast-diverged"))
+    .flatMap((path) => (existsSync(path) ? readdirSync(path) : []));
+
+test(
+  "an upgrade fails no client, both versions stay restorable, and a rollback returns the old data",
+  options,
+  async (t) => {
+    const { signal } = t;
+    await using site = await startOldDeployment({
+      from: 15,
+      to: 18,
+      megabytes: 1,
+      archive: archiveIn,
+      tls: true,
+      signal,
+    });
+    const { topology, world } = site.demo;
+    const place = openPlace(topology.dataStores[0]?.archive?.places[0] ?? assert.fail(), "orders-db");
+    await untilBackedUp(topology, signal);
+    const dump = await site.dump();
+
+    let stoppedAt = 0;
+    const result = await site.underLoad(async () => {
+      const interrupted = site.upgrade(upgrade);
+      await until(() => site.lease()?.handover ?? interrupted.child.exitCode ?? undefined, 5, signal);
+      if (interrupted.child.exitCode !== null) assert.fail((await interrupted).output);
+      interrupted.child.kill("SIGKILL");
+      // A stopped scratch copy makes the pause longer than edges usually hold clients.
+      const [pidFile = ""] = globSync(`${site.members[1]?.dataDir}/holdfast-diverged/*/old/postmaster.pid`);
+      const pid = Number.parseInt(readFileSync(pidFile, "utf8"), 10);
+      process.kill(pid, "SIGSTOP");
+      await sleep(18_000);
+      stoppedAt = Date.now();
+      process.kill(pid, "SIGCONT");
+      const resumed = await until(
+        () => (site.lease()?.phase === "committed" ? site.lease() : undefined),
+        10,
+        signal,
+      );
+      await expectExit(site.upgrade(), 0);
+      assert.equal(resumed.durable.acknowledgements, 1);
+    });
+    t.diagnostic(`pause: ${result.pauseMs} ms`);
+    assert.deepEqual([result.lost, result.sqlErrors, result.failedRequests], [[], [], []]);
+    assert.deepEqual(site.majors(), [18, 18, 18]);
+    for (const member of site.members) assert.deepEqual(await site.dump(member), dump);
+
+    const rowsAt = async (to: number | null, major: number) => {
+      const plan = await until(
+        () => planRestore(place, to, signal).catch(() => undefined),
+        1000,
+        AbortSignal.timeout(60_000),
+      );
+      assert.equal(plan.backup.major, major);
+      const folder = join(world.layout.root, `restored-${major}`);
+      const restored = await restoreFromArchive(
+        { place, plan, folder, binDir: undefined, runAs: undefined, clock: systemClock, onProgress() {} },
+        signal,
+      );
+      await using server = restored.server;
+      return (await server.ask("orders", "select from public.ledger", 10_000, signal)).length;
+    };
+    const untilBackupOf = (major: number) =>
+      until(
+        async () => (await readCatalogue(place, signal)).backups.at(-1)?.major === major || undefined,
+        500,
+        signal,
+      );
+    await untilBackupOf(18);
+    const rowsBefore = await rowsAt(stoppedAt, 15);
+    assert.ok(rowsBefore < (await rowsAt(null, 18)));
+
+    await site.asAdmin((client) =>
+      client.query("update shop.order_lines set weight = 0; delete from shop.audit; checkpoint"),
+    );
+    await expectExit(site.upgrade("--roll-back --accept unlogged"), 5);
+    await expectExit(site.upgrade("--roll-back --accept unlogged,data-loss"), 0);
+    assert.deepEqual(site.majors(), [15, 15, 15]);
+    assert.equal((await site.ledger()).length, rowsBefore);
+    await expectExit(site.upgrade("--drop-old"), 0);
+    assert.deepEqual(besideData(site), []);
+    for (const member of site.members) assert.deepEqual(await site.dump(member), dump);
+    await untilBackupOf(15);
+  },
+);
+
+test(
+  "an agent or a region that dies in an upgrade leaves one version, with every acknowledged write",
+  options,
+  async (t) => {
+    const { signal } = t;
+    await using site = await startOldDeployment({ from: 15, to: 18, megabytes: 1, signal });
+    const { world } = site.demo;
+    const dump = await site.dump();
+    const killAgent = async (region: string) => {
+      world.one(region, "agent").stop()();
+    };
+    const killRegion = async (region: string) => {
+      const { epoch = 0 } = site.lease() ?? {};
+      const restart = world.killRegion(region);
+      await world.endPostgres(region);
+      await until(() => epoch < (site.lease()?.primary?.epoch ?? 0) || undefined, 100, signal);
+      await restart(signal);
+    };
+    const isConverting = () => {
+      const aside = join(site.primary().dataDir, "holdfast-diverged");
+      return (
+        site.lease()?.phase === "vacant" &&
+        readdirSync(aside).some((name) => existsSync(join(aside, name, "data/pg_upgrade_output.d")))
+      );
+    };
+    const isSwitched = (phase: string) => () =>
+      site.lease()?.phase === phase && site.lease()?.cutover?.before !== undefined;
+    for (const [when, isDue, kill, major] of [
+      ["agent, during pg_upgrade", isConverting, killAgent, 15],
+      ["region, during the switch", isSwitched("vacant"), killRegion, 15],
+      [
+        "region, as writes resume",
+        () => isSwitched("committed")() && (site.lease()?.renewal ?? 0) > 2,
+        killRegion,
+        18,
+      ],
+    ] as const) {
+      const result = await site.underLoad(async () => {
+        const command = site.upgrade(upgrade);
+        await until(() => isDue() || command.child.exitCode !== null || undefined, 5, signal);
+        if (command.child.exitCode !== null) assert.fail((await command).output);
+        await kill(site.primary().region);
+        await expectExit(command, major === 18 ? 0 : 1);
+        await site.redundant();
+      });
+      t.diagnostic(
+        `${when}: ${JSON.stringify({ ...result, sqlErrors: result.sqlErrors.length, failedRequests: result.failedRequests.length })}`,
+      );
+      assert.deepEqual([result.lost, site.majors()], [[], [major, major, major]], when);
+      assert.deepEqual(await site.dump(), dump);
+      await until(() => besideData(site).length === (major === 18 ? 3 : 0) || undefined, 100, signal);
+    }
+  },
+);
