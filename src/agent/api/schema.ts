@@ -110,7 +110,7 @@ export const drainBodySchema = z
         "with maintenance: commits elsewhere stop waiting for copies in the region, even for the last one",
       ),
   })
-  .superRefine(({ percent, why, maintenance, service, forMs, version }, context) => {
+  .superRefine(({ percent, why, maintenance, service, version }, context) => {
     const wrong = (path: string, message: string) =>
       context.addIssue({ code: "custom", path: [path], message });
     if (percent > 0 && why === "") wrong("why", "say why the region is drained");
@@ -118,7 +118,6 @@ export const drainBodySchema = z
     if (maintenance && service !== null) wrong("service", "maintenance is of the whole region");
     if (maintenance && percent !== 0 && percent !== 100)
       wrong("percent", "maintenance drains the whole region");
-    if (maintenance && forMs !== 0) wrong("forMs", "maintenance ends when an operator ends it");
   })
   .meta({
     anyOf: [
