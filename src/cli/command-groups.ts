@@ -34,6 +34,7 @@ export const commands = {
   invite: () => import("./commands/invite.ts"),
   join: () => import("./commands/join.ts"),
   kit: () => import("./commands/kit.ts"),
+  kubernetes: () => import("./commands/kubernetes.ts"),
   lab: () => import("./commands/lab.ts"),
   login: () => import("./commands/login.ts"),
   logout: () => import("./commands/logout.ts"),

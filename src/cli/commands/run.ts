@@ -1,10 +1,11 @@
 /** `holdfast run`: run all processes of a host, for containers and hosts without systemd. */
 import { rmSync, writeFileSync } from "node:fs";
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
 import { membersIn } from "../../agent/units.ts";
-import { complain } from "../connect.ts";
+import { complain, orComplain } from "../connect.ts";
 import { exit } from "../exit.ts";
-import { hasRegionOrComplains } from "../place.ts";
+import { parseSpan } from "../input/span.ts";
+import { fromHere, hasRegionOrComplains } from "../place.ts";
 import { endRunning, pidFile, runningIn } from "../setup/background.ts";
 import { filesIn, hostOptions, regionOf, runnerOf, whyNoState } from "../setup/host.ts";
 import { commandsOf } from "../setup/processes.ts";
@@ -15,6 +16,9 @@ interface Options {
   readonly configDir: string;
   readonly stateDir: string;
   readonly stop?: true;
+  readonly from?: string;
+  readonly host?: string;
+  readonly handover: number;
 }
 
 export function register(program: Command): void {
@@ -26,7 +30,39 @@ export function register(program: Command): void {
     .addOption(hostOptions.configDir())
     .addOption(hostOptions.stateDir())
     .option("--stop", 'stop the "holdfast run" of this host, and wait until all its processes have exited')
-    .action(run);
+    .addOption(
+      new Option(
+        "--from <dir>",
+        "in a container: start from the holdfast.yaml and secrets/ in this directory, without init or join",
+      )
+        .argParser(fromHere)
+        .conflicts("stop"),
+    )
+    .addOption(
+      new Option("--host <name>", "with --from: this host, or its region if that lists no hosts").env(
+        "HOLDFAST_HOST",
+      ),
+    )
+    .addOption(
+      new Option(
+        "--handover <duration>",
+        "with --from: longest time after SIGTERM to move traffic and primaries away",
+      )
+        .env("HOLDFAST_HANDOVER")
+        .argParser(parseSpan)
+        .default(60_000, "1m"),
+    )
+    .action((options: Options) =>
+      options.from === undefined ? run(options) : runFrom(options.from, options),
+    );
+}
+
+async function runFrom(from: string, { host, stateDir, handover }: Options): Promise<void> {
+  if (!host) return complain("name this container's host or region with HOLDFAST_HOST or --host", exit.usage);
+  const { runContainer } = await import("../container/container.ts");
+  await orComplain(() => runContainer({ from, host, stateDir, handoverMs: handover }));
+  // Pending requests to other hosts would keep the container running.
+  process.exit();
 }
 
 async function run({ configDir, stateDir, stop }: Options): Promise<void> {

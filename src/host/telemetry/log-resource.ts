@@ -3,7 +3,7 @@
 export type LogResource = Readonly<Record<string, string>>;
 
 export function logResource(
-  process: "agent" | "edge" | "fencer",
+  process: "agent" | "edge" | "fencer" | "run",
   version: string,
   region: string,
 ): LogResource {

@@ -1,0 +1,174 @@
+/** `holdfast run --from`: the life of a container, from mounted files and a possibly empty volume to a handover on SIGTERM. */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdirSync } from "node:fs";
+import { join } from "node:path";
+import { createLogger } from "../../adapters/adapters.ts";
+import { readKept } from "../../agent/process/kept-topology.ts";
+import { hasOwnEtcd, ownMember } from "../../agent/process/own-member.ts";
+import { membersIn } from "../../agent/units.ts";
+import type { SpanMs } from "../../core/model/time.ts";
+import type { Topology } from "../../core/model/topology.ts";
+import { version } from "../../core/model/version.ts";
+import { votersOf } from "../../core/model/voters.ts";
+import { replaceFile } from "../../host/files/atomic-file.ts";
+import { readTextIfAny } from "../../host/files/text-file.ts";
+import { logResource } from "../../host/telemetry/log-resource.ts";
+import { complain, connect } from "../connect.ts";
+import { exit } from "../exit.ts";
+import { hasRegionOrComplains } from "../place.ts";
+import { makeEtcdCertificate } from "../setup/etcd-certificates.ts";
+import { filesIn, type HostFolders, isRoot, regionOf, whyUnwritable, writeRegion } from "../setup/host.ts";
+import { commandsOf } from "../setup/processes.ts";
+import { supervise } from "../setup/supervisor.ts";
+import { whyStoreNeeds } from "../store-without.ts";
+import { topologyOrComplain } from "../topology/topology-file.ts";
+import { inForceOrComplain } from "../topology/topology-in-force.ts";
+import { bootstrapEtcd, ensureVote } from "./etcd-bootstrap.ts";
+import { type Handover, handOver, resume } from "./handover.ts";
+import { copySecrets, lockVolume, restorePermissions } from "./volume.ts";
+
+interface ContainerOptions {
+  /** The mounted directory, with `holdfast.yaml` and `secrets/`. */
+  readonly from: string;
+  readonly host: string;
+  readonly stateDir: string;
+  readonly handoverMs: SpanMs;
+}
+
+interface Container extends ContainerOptions, HostFolders {
+  readonly log: (text: string) => void;
+}
+
+/** Resolves when every process has stopped. Requests to other hosts may still be pending. */
+export async function runContainer(options: ContainerOptions): Promise<void> {
+  const { host, stateDir } = options;
+  const configDir = join(stateDir, "config");
+  if (isRoot())
+    return complain("PostgreSQL does not run as root: start the container as another user", exit.refused);
+  if (whyUnwritable({ configDir, stateDir }) !== "")
+    return complain(
+      `user ${process.getuid?.()} cannot write to ${stateDir}: change the owner of the volume, or set the pod's fsGroup`,
+      exit.refused,
+    );
+  const logger = createLogger({ level: "info", pretty: false, resource: logResource("run", version, host) });
+  let last = "";
+  const log = (text: string) => {
+    if (text !== last) logger.log("info", text, {});
+    last = text;
+  };
+  const stopping = new AbortController();
+  for (const name of ["SIGTERM", "SIGINT"] as const) process.on(name, () => stopping.abort());
+  try {
+    mkdirSync(configDir, { recursive: true });
+    await lockVolume(
+      stateDir,
+      () => log(`waiting for another container to release ${stateDir}`),
+      stopping.signal,
+    );
+    const container = { ...options, configDir, log };
+    const topology = configure(container);
+    if (topology !== null) await serve(container, topology, stopping.signal);
+  } catch (error) {
+    if ((error as Error).name !== "AbortError") throw error;
+  } finally {
+    await logger.flush(500);
+  }
+}
+
+/** The topology to run; null after printing the problem. */
+function configure(container: Container): Topology | null {
+  const { host, configDir, stateDir, log } = container;
+  const [mounted, own] = [filesIn(container.from), filesIn(configDir)];
+  const owner = regionOf(configDir);
+  if (owner !== null && owner !== host) {
+    complain(`${stateDir} belongs to the host ${owner}: give ${host} its own volume`, exit.refused);
+    return null;
+  }
+  // Once an agent has run, a change needs a rollout. A restart must not bring it in unchecked, or after a rollback.
+  if (readKept(stateDir) === null) {
+    const loaded = topologyOrComplain(mounted.topology);
+    if (loaded === null) return null;
+    replaceFile(own.topology, loaded.text, 0o644);
+  }
+  const inForce = inForceOrComplain(own.topology, stateDir);
+  if (inForce === null || !hasRegionOrComplains(inForce.topology, host, mounted.topology)) return null;
+  if (inForce.text !== readTextIfAny(mounted.topology))
+    log(`${mounted.topology} differs from the running topology, and takes effect only with "holdfast apply"`);
+  copySecrets(mounted.secrets, own.secrets);
+  // Only once, so that a full volume does not prevent a restart.
+  if (owner === null) writeRegion(container, host);
+  return inForce.topology;
+}
+
+async function serve(container: Container, topology: Topology, signal: AbortSignal): Promise<void> {
+  const { host, stateDir, log } = container;
+  const stopped = once(signal, "abort");
+  // SIGINT skips the handover, or cuts it short.
+  const interrupt = new AbortController();
+  process.once("SIGINT", () => interrupt.abort());
+  const { secrets } = filesIn(container.configDir);
+  const dataDirs = membersIn(topology, host).map(({ dataDir }) => dataDir);
+  restorePermissions([
+    secrets,
+    join(stateDir, "etcd"),
+    ...dataDirs.flatMap((path) => [path, `${path}.holdfast`]),
+  ]);
+  await makeEtcdCertificate(secrets, topology, host);
+  const own = hasOwnEtcd(secrets) ? ownMember(topology, host) : null;
+  const etcd = own && { ...container, topology, own };
+  if (etcd) await Promise.race([bootstrapEtcd(etcd, signal), stopped]);
+  signal.throwIfAborted();
+
+  const ending = new AbortController();
+  const tails = dataDirs.map((path) => printLog(`${path}.holdfast/postgresql.log`, log));
+  const processes = commandsOf(topology, host, container);
+  const supervised = supervise({ processes, dataDirs, runner: null, say: log }, ending.signal);
+  const withAgent = async (action: (handover: Handover) => Promise<void>) => {
+    if (votersOf(topology).includes(host)) await throughAgent(container, action);
+  };
+  try {
+    void withAgent((handover) => resume(handover, signal));
+    if (etcd)
+      await Promise.race([
+        stopped,
+        ensureVote(etcd, signal).catch((error) => {
+          if (!signal.aborted) throw error;
+        }),
+      ]);
+    await stopped;
+    await withAgent((handover) => handOver(handover, container.handoverMs, interrupt.signal));
+  } finally {
+    ending.abort();
+    await supervised;
+    for (const tail of tails) tail.kill();
+  }
+}
+
+/** Reads the token each time, because it may have been rotated. Never rejects. */
+async function throughAgent(
+  { configDir, host, log }: Container,
+  action: (handover: Handover) => Promise<void>,
+): Promise<void> {
+  const { topology, token } = filesIn(configDir);
+  try {
+    const connection = connect({
+      topology,
+      tokenFile: process.env.HOLDFAST_TOKEN_FILE ?? token,
+      agent: host,
+    });
+    if (connection === null) return;
+    const storeNeeds = (scope: string) => whyStoreNeeds(scope, connection, { topology, tokenFile: token });
+    await action({ connection, host, storeNeeds, log });
+  } catch (error) {
+    if ((error as Error).name !== "AbortError") log(`the handover has failed: ${(error as Error).message}`);
+  }
+}
+
+/** PostgreSQL keeps writing to its file, which the agent reads to explain failures. */
+function printLog(file: string, log: Container["log"]) {
+  const args = ["-F", "--lines=0", "--sleep-interval=0.5", `--pid=${process.pid}`, file];
+  return spawn("tail", args, { stdio: ["ignore", "inherit", "ignore"] }).on("error", (error) =>
+    log(`cannot print ${file}: ${error.message}`),
+  );
+}

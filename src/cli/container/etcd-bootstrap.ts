@@ -1,0 +1,111 @@
+/**
+ * How a container without etcd data becomes a member, with no operator to say whether the installation is new.
+ *
+ * BOOTSTRAP-1. Only the first host with a member of etcd creates a cluster, and only while every other such host reports that it has
+ *     no data either. Silence is no such report, so a host that has lost its volume never starts a second control store.
+ */
+import { once } from "node:events";
+import { rmSync } from "node:fs";
+import { createServer } from "node:https";
+import { isIP } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
+import { readEtcdSecrets } from "../../adapters/adapters.ts";
+import { hasData } from "../../agent/process/etcd-settings.ts";
+import { type OwnMember, ownMember } from "../../agent/process/own-member.ts";
+import { HoldfastError } from "../../core/model/error-code.ts";
+import type { Topology } from "../../core/model/topology.ts";
+import { votersOf } from "../../core/model/voters.ts";
+import { localHost } from "../../host/network/nat.ts";
+import { Agent, request } from "../../host/network/undici.ts";
+import { giveVote, joinCluster, writeFirstMember } from "../setup/etcd-member.ts";
+import { filesIn, type HostFolders } from "../setup/host.ts";
+
+export interface Bootstrap extends HostFolders {
+  readonly topology: Topology;
+  readonly own: OwnMember;
+  readonly log: (text: string) => void;
+}
+
+type PeerState =
+  | { readonly kind: "empty" | "running" }
+  | { readonly kind: "unreachable"; readonly because: string };
+
+/** Names the host that has no data. It responds in place of its etcd, at the same address and with the same certificates. */
+const emptyHeader = "x-holdfast-empty";
+const retryMs = 1000;
+const voteWithinMs = 60_000;
+
+/** Resolves when etcd has settings that it may start with. Waits for the other hosts until the signal aborts. */
+export async function bootstrapEtcd(host: Bootstrap, signal: AbortSignal): Promise<void> {
+  const { topology, own, configDir, log } = host;
+  if (hasData(host.stateDir)) return;
+  const files = filesIn(configDir);
+  rmSync(files.etcd, { force: true });
+  const members = votersOf(topology).flatMap((name) => ownMember(topology, name) ?? []);
+  const others = members.filter(({ name }) => name !== own.name);
+  const { ca, certificate: cert, key } = (await readEtcdSecrets(files.secrets)).tls ?? {};
+  const dispatcher = new Agent({ connect: { ca, cert, key, timeout: 3000 } });
+  const server = createServer({ ca, cert, key, requestCert: true }, (_request, response) => {
+    response.writeHead(503, { [emptyHeader]: own.name, connection: "close" }).end("it has not joined yet");
+  });
+  try {
+    const { hostname, port } = new URL(own.client);
+    const local = localHost(hostname.replace(/^\[|\]$/g, ""));
+    await once(server.listen(Number(port || 2379), isIP(local) ? local : "0.0.0.0"), "listening");
+    for (; ; await sleep(retryMs, undefined, { signal })) {
+      const peers = await Promise.all(others.map((peer) => stateOf(peer, dispatcher)));
+      if (members[0]?.name === own.name && peers.every(({ kind }) => kind === "empty")) {
+        log("all hosts are new: creating the control store");
+        return writeFirstMember(configDir, own);
+      }
+      if (peers.some(({ kind }) => kind === "running")) {
+        if (await succeeds(joinCluster(host, topology, own), log)) return log("joining the control store");
+      } else {
+        const silent = peers.flatMap((peer) => (peer.kind === "unreachable" ? peer.because : []));
+        log(`waiting for ${silent.join(", and for ") || `${members[0]?.name} to create the control store`}`);
+      }
+    }
+  } finally {
+    server.close().closeAllConnections();
+    await dispatcher.destroy();
+  }
+}
+
+/** To be called at each start, since the last one may have ended before the vote. Rejects if etcd gets no data with its settings. */
+export async function ensureVote(host: Bootstrap, signal: AbortSignal): Promise<void> {
+  while (!(await succeeds(giveVote(host, host.topology, host.own, voteWithinMs), host.log))) {
+    if (!hasData(host.stateDir))
+      throw new HoldfastError(
+        "HOLDFAST_STORE_UNREACHABLE",
+        "etcd has not started: see its log above. This host joins again when the container restarts",
+      );
+    await sleep(5 * retryMs, undefined, { signal });
+  }
+}
+
+async function succeeds(attempt: Promise<void>, log: Bootstrap["log"]): Promise<boolean> {
+  try {
+    await attempt;
+    return true;
+  } catch (error) {
+    if (!(error instanceof HoldfastError)) throw error;
+    log(`waiting for the other members of etcd: ${error.message}`);
+    return false;
+  }
+}
+
+async function stateOf(
+  { name, client }: OwnMember,
+  dispatcher: InstanceType<typeof Agent>,
+): Promise<PeerState> {
+  try {
+    const { headers, body } = await request(`${client}/version`, {
+      dispatcher,
+      signal: AbortSignal.timeout(5000),
+    });
+    await body.dump();
+    return { kind: headers[emptyHeader] === name ? "empty" : "running" };
+  } catch (error) {
+    return { kind: "unreachable", because: `${name} at ${client} (${(error as Error).message})` };
+  }
+}

@@ -1,0 +1,42 @@
+/** What a container that was told to stop does next. Maintenance is the turn that hosts of all clusters take, one at a time. */
+import {
+  awaitedThere,
+  ledIn,
+  maintenanceOf,
+  needsFor,
+  scopesInMaintenance,
+} from "../../core/model/needed.ts";
+import type { Scope } from "../../core/model/scope.ts";
+import type { StatusView } from "../../core/model/status.ts";
+
+/** Tells a container's maintenance and requests from an operator's, since with accounts the author is the token's user. Never reword it. */
+export const restartMarker = "container restart";
+
+export type HandoverStep =
+  | { readonly kind: "begin" | "withdraw" }
+  | { readonly kind: "switchover"; readonly dataStore: string }
+  | { readonly kind: "wait" | "stop"; readonly because: string };
+
+export const isRestarting = (view: StatusView, scope: Scope) =>
+  maintenanceOf(view, scope)?.why === restartMarker;
+
+/** `isUrgent`: there is no time left to wait for a turn, or maintenance was refused. */
+export function nextHandoverStep(view: StatusView, scope: Scope, isUrgent: boolean): HandoverStep {
+  const isInMaintenance = maintenanceOf(view, scope) !== undefined;
+  const needs = needsFor(view, scope);
+  const need = needs.find(({ isLasting, primaryOf }) => !isLasting && primaryOf === undefined);
+  if (!isUrgent) {
+    const other = scopesInMaintenance(view).find((one) => one !== scope && isRestarting(view, one));
+    if (other) return isRestarting(view, scope) ? { kind: "withdraw" } : wait(`${other} is restarting`);
+    if (view.requests.some(({ why }) => why === restartMarker)) return wait("a primary is moving");
+    if (!need && !isInMaintenance) return { kind: "begin" };
+  }
+  const led = ledIn(view, scope).find(({ members }) => members.length > 1);
+  if (led && (isUrgent || !need)) return { kind: "switchover", dataStore: led.name };
+  if (need) return wait(`without this host, ${need.because}`);
+  // Commits keep waiting for the only standby, also in maintenance.
+  const [awaited] = isInMaintenance && needs.length === 0 ? awaitedThere(view, scope) : [];
+  return awaited ? wait(awaited.because) : { kind: "stop", because: "the handover is complete" };
+}
+
+const wait = (because: string): HandoverStep => ({ kind: "wait", because });

@@ -1,0 +1,145 @@
+/** Moves traffic and primaries away before a container stops, and back after it has started. Safety never depends on this. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { HoldfastError } from "../../core/model/error-code.ts";
+import { hostOf } from "../../core/model/hosts.ts";
+import { maintenanceOf, whyNotBack } from "../../core/model/needed.ts";
+import { hostScope, regionOfScope, type Scope } from "../../core/model/scope.ts";
+import type { StatusView } from "../../core/model/status.ts";
+import type { SpanMs } from "../../core/model/time.ts";
+import { type Connection, orNotYet } from "../connect.ts";
+import { order, untilRouted } from "../drains.ts";
+import { move } from "../maintenance.ts";
+import { isRestarting, nextHandoverStep, restartMarker } from "./handover-step.ts";
+
+export interface Handover {
+  /** To this host's agent. */
+  readonly connection: Connection;
+  readonly host: string;
+  /** Why etcd would lose its majority without the scope; empty: it would not. */
+  readonly storeNeeds: (scope: Scope) => Promise<string>;
+  readonly log: (text: string) => void;
+}
+
+/** Maintenance silences alerts, so it expires if the container does not return. */
+const maintenanceMs: SpanMs = 600_000;
+const beginMaintenance = { maintenance: true, percent: 100, why: restartMarker, forMs: maintenanceMs };
+const endMaintenance = { maintenance: true, percent: 0, why: restartMarker };
+/** Longer than a failover with the longest lease. If the outage lasts longer, no handover is possible. */
+const outageMs: SpanMs = 20_000;
+/** For requests in flight, which may still need this edge for their SQL sessions. */
+const drainMs: SpanMs = 3000;
+const retryMs: SpanMs = 2000;
+const pollMs: SpanMs = 250;
+
+/** Resolves when the host may stop, at the latest after `withinMs`. */
+export async function handOver(handover: Handover, withinMs: SpanMs, interrupt: AbortSignal): Promise<void> {
+  interrupt.throwIfAborted();
+  const finished = new AbortController();
+  const signal = AbortSignal.any([finished.signal, interrupt]);
+  const late = sleep(withinMs, `the handover has not finished within ${withinMs / 1000} s`, { signal });
+  const because = await Promise.race([late, leave(handover, withinMs, signal)]).finally(() =>
+    finished.abort(),
+  );
+  handover.log(`stopping: ${because}`);
+}
+
+async function leave(
+  { connection, host, storeNeeds, log }: Handover,
+  withinMs: SpanMs,
+  signal: AbortSignal,
+): Promise<string> {
+  const pause = (ms: SpanMs) => sleep(Math.max(0, ms), undefined, { signal });
+  let servedAt = performance.now();
+  let urgentAt = servedAt + 0.8 * withinMs;
+  let [drainedAt, waitedAt] = [0, 0];
+  for (; ; await pause(pollMs)) {
+    try {
+      const view = await orNotYet(connection.ask((client) => client.status()));
+      if (view && !view.isStoreLost && view.dataStores.some(({ primary }) => primary !== null))
+        servedAt = performance.now();
+      if (servedAt + outageMs < performance.now())
+        return "this host has no primary, no control store, or no status from its agent";
+      if (view === null) continue;
+      const scope = scopeFor(view, host);
+      const step = nextHandoverStep(view, scope, urgentAt < performance.now());
+      switch (step.kind) {
+        case "begin": {
+          // A host that has just returned is about to take its primaries back.
+          if (performance.now() < waitedAt + retryMs) break;
+          const need = await storeNeeds(scope);
+          log(need ? `waiting to stop: without this host, ${need}` : `beginning the maintenance of ${scope}`);
+          if (need) break;
+          await untilRouted(connection, await order(connection, scope, beginMaintenance));
+          drainedAt = performance.now();
+          break;
+        }
+        case "withdraw":
+          await untilRouted(connection, await order(connection, scope, endMaintenance));
+          // The other host may have withdrawn too.
+          await pause(Math.random() * 2 * retryMs);
+          break;
+        case "switchover": {
+          const refusal = await move(connection, { ...step, toRegion: null }, restartMarker);
+          log(refusal || `switched ${step.dataStore} over`);
+          if (refusal) await pause(retryMs);
+          break;
+        }
+        case "wait":
+          log(`waiting to stop: ${step.because}`);
+          waitedAt = performance.now();
+          break;
+        case "stop":
+          await pause(drainedAt + drainMs - performance.now());
+          return step.because;
+        default:
+          return step satisfies never;
+      }
+    } catch (error) {
+      if (!(error instanceof HoldfastError)) throw error;
+      log(`cannot hand over: ${error.message}`);
+      await pause(retryMs);
+      // A refusal for lack of capacity lasts. One because another host was quicker does not.
+      const view = await orNotYet(connection.ask((client) => client.status()));
+      if (
+        error.code === "HOLDFAST_DRAIN_REFUSED" &&
+        view &&
+        nextHandoverStep(view, scopeFor(view, host), false).kind === "begin"
+      )
+        urgentAt = 0;
+    }
+  }
+}
+
+/** The only host of a region takes the region's edge with it, so the whole region is drained. */
+function scopeFor(view: StatusView, host: string): Scope {
+  const scope = hostScope(view, host);
+  const region = view.regions.find(({ name }) => name === regionOfScope(scope));
+  return region?.hosts?.length === 1 ? region.name : scope;
+}
+
+/** Ends the maintenance that the previous container began, once this host's standbys stream, and moves its primaries back. */
+export async function resume({ connection, host, log }: Handover, signal: AbortSignal): Promise<void> {
+  for (const until = performance.now() + maintenanceMs; performance.now() < until; ) {
+    await sleep(4 * pollMs, undefined, { signal });
+    const view = await orNotYet(connection.ask((client) => client.status()));
+    if (!view?.routing) continue;
+    const scope = scopeFor(view, host);
+    // A service may have no instance here, such as in a standby region.
+    if (whyNotBack({ ...view, services: [] }, scope) !== "") continue;
+    if (!isRestarting(view, scope) || signal.aborted) return;
+    if ((await orNotYet(order(connection, scope, endMaintenance))) === null) continue;
+    log(`the maintenance of ${scope} has ended`);
+    const led = maintenanceOf(view, scope)?.maintenance?.led ?? [];
+    for (const { name: dataStore, members } of view.dataStores) {
+      const own = members.find((member) => hostOf(member) === host);
+      if (!own || own.role === "primary" || !led.includes(dataStore)) continue;
+      await sleep(pollMs, undefined, { signal });
+      const target = { toRegion: own.region, ...(scope !== own.region && { toMember: own.name }) };
+      log(
+        (await move(connection, { kind: "failback", dataStore, ...target }, restartMarker)) ||
+          `switched ${dataStore} back`,
+      );
+    }
+    return;
+  }
+}

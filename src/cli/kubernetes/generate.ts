@@ -1,0 +1,135 @@
+/** The steps of `holdfast kubernetes`. It writes nothing before all is checked, and never replaces a topology or a secret. */
+import { existsSync, mkdirSync } from "node:fs";
+import { join } from "node:path";
+import { loadOrMakeSecrets, makeTrust, trustFolderOf } from "../../adapters/adapters.ts";
+import { hasOwnEtcd, ownMember } from "../../agent/process/own-member.ts";
+import type { Topology } from "../../core/model/topology.ts";
+import { votersOf } from "../../core/model/voters.ts";
+import { type StarterRegion, starterText } from "../../core/spec/starter.ts";
+import { replaceFile } from "../../host/files/atomic-file.ts";
+import { readTextIfAny } from "../../host/files/text-file.ts";
+import { packageFolder } from "../../host/program-file.ts";
+import { loadOrMakeToken } from "../../host/token.ts";
+import { passwordsKeyFile } from "../../host/witness-secrets.ts";
+import { complain } from "../connect.ts";
+import { exit } from "../exit.ts";
+import { makeEtcdAuthority } from "../setup/etcd-certificates.ts";
+import { filesIn } from "../setup/host.ts";
+import { whyApart } from "../setup/questions.ts";
+import { say } from "../setup/say.ts";
+import { compileOrComplain } from "../topology/topology-file.ts";
+import { podsIn, volumePath } from "./pods.ts";
+import { secretValues, updateValues } from "./values.ts";
+
+export interface GenerateOptions {
+  readonly name?: string;
+  readonly region?: readonly StarterRegion[];
+  readonly witness?: readonly StarterRegion[];
+  readonly only?: readonly string[];
+  readonly image?: string;
+}
+
+export async function generate(directory: string, options: GenerateOptions): Promise<void> {
+  const files = filesIn(directory);
+  const existing = readTextIfAny(files.topology);
+  const regions = [...(options.region ?? []), ...(options.witness ?? [])];
+  const starter = starterText({
+    name: options.name ?? "app",
+    mode: "auto",
+    regions,
+    servicePort: null,
+    etcd: [],
+    stateDir: volumePath,
+  });
+  const text = existing ?? starter;
+  if (text !== starter && (regions.length > 0 || options.name !== undefined))
+    return complain(
+      `${files.topology} exists: edit it, and run this command without --name, --region and --witness`,
+      exit.refused,
+    );
+  if (existing === null && (regions.length < 3 || (options.region?.length ?? 0) < 2))
+    return complain(
+      `there is no ${files.topology}: to create it, pass --region NAME=ADDRESS twice, and a third with --region or --witness`,
+      exit.usage,
+    );
+  if (whyApart(regions) !== "") return complain(whyApart(regions), exit.usage);
+  const topology = compileOrComplain(text, files.topology);
+  if (topology === null) return;
+
+  const names = topology.regions.map(({ name }) => name);
+  const unknown = options.only?.find((name) => !names.includes(name));
+  if (unknown !== undefined)
+    return complain(`--only takes ${names.join(", ")}, not "${unknown}"`, exit.usage);
+  const valuesFile = (region: string) => join(directory, `${region}.values.yaml`);
+  const secretsFile = (region: string) => join(directory, `${region}.secrets.yaml`);
+  const isNew = !existsSync(files.token);
+  if (isNew && (options.only || names.some((name) => existsSync(valuesFile(name)))))
+    return complain(
+      `${files.token} is missing, and running hosts would refuse new secrets: copy /etc/holdfast/secrets from a host or pod with a database to ${files.secrets}`,
+      exit.refused,
+    );
+  const runsEtcd = isNew
+    ? votersOf(topology).some((name) => ownMember(topology, name))
+    : hasOwnEtcd(files.secrets);
+  const releases = (options.only ?? names)
+    .map((region) => ({ region, pods: podsIn(topology, region, runsEtcd) }))
+    .filter(({ pods }) => pods.length > 0);
+  const problems = [
+    ...storeProblems(topology, runsEtcd),
+    ...releases.flatMap(({ pods }) => pods.flatMap((pod) => pod.problems)),
+  ];
+  const lineOf = (value: string) =>
+    Math.max(1, text.split("\n").findIndex((line) => line.includes(value)) + 1);
+  if (problems.length > 0)
+    return complain(
+      problems.map((one) => `${files.topology}:${lineOf(one.value)}: ${one.text}`).join("\n"),
+      exit.invalid,
+    );
+  const updated = [];
+  for (const release of releases) {
+    const file = valuesFile(release.region);
+    const values = updateValues(readTextIfAny(file), { ...release, topology: text, image: options.image });
+    if (values.kind === "invalid") return complain(`cannot write ${file}: ${values.because}`, exit.invalid);
+    updated.push({ ...release, values: values.text });
+  }
+
+  mkdirSync(directory, { recursive: true });
+  const ignoreFile = join(directory, ".gitignore");
+  if (!existsSync(ignoreFile)) replaceFile(ignoreFile, "/secrets/\n/*.secrets.yaml\n", 0o644);
+  if (existing === null) replaceFile(files.topology, text, 0o644);
+  say(existing === null ? "written" : "kept", files.topology);
+  if (isNew) await createSecrets(files.secrets, topology, runsEtcd);
+  say(isNew ? "created" : "kept", `the secrets in ${files.secrets}`);
+  for (const { region, pods, values } of updated) {
+    replaceFile(valuesFile(region), values, 0o644);
+    replaceFile(secretsFile(region), secretValues(topology, pods, files.secrets));
+    say("written", `${valuesFile(region)}, ${secretsFile(region)}`);
+  }
+  const chart = quoted(join(packageFolder, "charts", "holdfast"));
+  const commands = updated.map(
+    ({ region }) =>
+      `  helm upgrade --install holdfast ${chart} --kube-context ${region} -n ${topology.name} --create-namespace -f ${quoted(valuesFile(region))} -f ${quoted(secretsFile(region))}\n`,
+  );
+  process.stdout.write(
+    `\nInstall or upgrade each region, with the context of its cluster:\n\n${commands.join("")}`,
+  );
+}
+
+function storeProblems({ store }: Topology, runsEtcd: boolean) {
+  if (store.kind !== "etcd")
+    return [{ value: "store:", text: "pods cannot share an embedded control store: use etcd" }];
+  return store.endpoints
+    .filter((url) => runsEtcd && !url.startsWith("https:"))
+    .map((value) => ({ value, text: `etcd in pods uses TLS: write ${value} with https` }));
+}
+
+/** The token comes after the CAs, so that an interrupted run is completed by the next. */
+async function createSecrets(directory: string, topology: Topology, runsEtcd: boolean): Promise<void> {
+  mkdirSync(directory, { recursive: true, mode: 0o700 });
+  loadOrMakeToken(join(directory, passwordsKeyFile));
+  await makeTrust(trustFolderOf(directory), topology.name);
+  if (runsEtcd) await makeEtcdAuthority(directory, topology);
+  loadOrMakeSecrets(directory);
+}
+
+const quoted = (path: string) => (/^[\w./@-]+$/.test(path) ? path : `'${path.replaceAll("'", "'\\''")}'`);

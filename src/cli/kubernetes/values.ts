@@ -1,0 +1,68 @@
+/** The two values files of a region: one for version control, and one with its secrets. */
+import { isMap, parseDocument, stringify } from "yaml";
+import { readBaggageFor } from "../../agent/process/guests/baggage.ts";
+import type { Topology } from "../../core/model/topology.ts";
+import { secretSeparator } from "../container/volume.ts";
+import type { Pod } from "./pods.ts";
+
+interface RegionValues {
+  readonly region: string;
+  readonly pods: readonly Pod[];
+  /** The text of holdfast.yaml. */
+  readonly topology: string;
+  /** Absent: that of the existing file. */
+  readonly image: string | undefined;
+}
+
+const newFile = `# Values of the Holdfast chart. Add your own: "holdfast kubernetes" replaces only what it takes from holdfast.yaml.
+image: ""
+`;
+
+/** Keeps the operator's values and comments in `existing`. */
+export function updateValues(
+  existing: string | null,
+  { region, pods, topology, image }: RegionValues,
+):
+  | { readonly kind: "updated"; readonly text: string }
+  | { readonly kind: "invalid"; readonly because: string } {
+  const document = parseDocument(existing?.trim() ? existing : newFile);
+  const [error] = document.errors;
+  if (error || !isMap(document.contents))
+    return { kind: "invalid", because: error?.message ?? "it must be a map of values" };
+  if (image !== undefined) document.set("image", image);
+  if (!document.get("image"))
+    return {
+      kind: "invalid",
+      because: "it needs an image: pass --image with the one that you built from the Containerfile",
+    };
+  document.set("region", region);
+  const hosts = document.get("hosts");
+  if (isMap(hosts))
+    hosts.items = hosts.items.filter(
+      ({ key, value }) => isMap(value) && pods.some(({ name }) => name === String(key)),
+    );
+  else document.delete("hosts");
+  for (const { name, values } of pods)
+    for (const [key, value] of Object.entries(values))
+      if (value === undefined) document.deleteIn(["hosts", name, key]);
+      else document.setIn(["hosts", name, key], value);
+  document.set("topology", topology);
+  // Helm reads YAML 1.1, in which a region named "no" is a boolean.
+  document.setSchema("1.2", { compat: "yaml-1.1" });
+  return { kind: "updated", text: document.toString({ lineWidth: 0 }) };
+}
+
+/** All that an edge reads, with the CA's key to renew its certificate. */
+const edgeSecrets = /^(token|holdfast\.pub|acme\.key|trust\/.*)$/;
+
+export function secretValues(topology: Topology, pods: readonly Pod[], secretsDir: string): string {
+  const files = pods.flatMap(({ name, values }) =>
+    Object.entries(readBaggageFor(topology, name, secretsDir)).filter(
+      ([file]) => "agent" in values.ports || edgeSecrets.test(file),
+    ),
+  );
+  const secrets = Object.fromEntries(
+    files.map(([file, text]) => [file.replaceAll("/", secretSeparator), text]),
+  );
+  return `# Generated from secrets/. Keep it out of version control.\n${stringify({ secrets }, { lineWidth: 0, compat: "yaml-1.1", sortMapEntries: true })}`;
+}
