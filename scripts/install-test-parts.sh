@@ -13,16 +13,27 @@ set -eu
 # pgbouncer, python3-psycopg2, golang-go, golang-github-lib-pq-dev: SQL clients and the services of the guide
 # patroni, python3-etcd: adoption from Patroni; zsh, fish: shell completion; nginx, wrk: benchmarks
 # redis-server: the Valkey recipe, which also runs with Redis
-# seaweedfs (an S3 server) and age come from conda-forge, if micromamba is installed
+# seaweedfs (an S3 server), age, helm and grpcurl come from conda-forge, if micromamba is installed
 # --peers: also what the benchmarks compare Holdfast with
+# --kubernetes: also a Kubernetes node, Gitea and a base image (1.5 GB), for test/full/kubernetes/
 parts="etcd-server etcd-client postgresql haproxy nginx wrk openssl git systemd man-db iproute2 nftables util-linux perl-base libfaketime"
 parts="$parts knot knot-dnsutils bind9 bind9-dnsutils unbound chromium prometheus-alertmanager prometheus pgbouncer python3-psycopg2 patroni python3-etcd tcpdump caddy zsh fish"
 parts="$parts golang-go golang-github-lib-pq-dev redis-server"
 
-if [ "${1:-}" = --peers ]; then
-  parts="$parts postgresql-15 pg-auto-failover-cli postgresql-15-auto-failover"
-  parts="$parts gdnsd dnsperf pgbackrest"
-fi
+kubernetes=false
+for option in "$@"; do
+  case $option in
+    --peers) parts="$parts postgresql-15 pg-auto-failover-cli postgresql-15-auto-failover gdnsd dnsperf pgbackrest" ;;
+    --kubernetes)
+      kubernetes=true
+      parts="$parts mmdebstrap buildah containerd runc containernetworking-plugins catatonit"
+      ;;
+    *)
+      echo "usage: $0 [--peers] [--kubernetes]" >&2
+      exit 2
+      ;;
+  esac
+done
 
 is_there() {
   [ "$(dpkg-query -W -f '${db:Status-Status}' "$1" 2>/dev/null)" = installed ]
@@ -63,15 +74,42 @@ for part in $parts; do
   dpkg-query -W -f '${Package} ${Version}\n' "$part"
 done
 
-parts_folder=/opt/holdfast-parts
-if [ -x "$parts_folder/bin/weed" ]; then
-  echo "seaweedfs and age in $parts_folder"
-elif ! command -v micromamba > /dev/null; then
-  echo "seaweedfs and age are left out, and their tests skipped: there is no micromamba" >&2
-elif [ "$(id -u)" -ne 0 ]; then
-  echo "only root can install seaweedfs and age in $parts_folder" >&2
-  exit 1
-else
-  micromamba create -y -q -p "$parts_folder" -c conda-forge seaweedfs age ||
-    echo "seaweedfs and age could not be installed, and their tests are skipped" >&2
+# from_conda DIRECTORY PACKAGE[=VERSION]...: installs the packages that the directory lacks.
+from_conda() {
+  directory=$1
+  shift
+  missing=""
+  for package in "$@"; do
+    ls "$directory/conda-meta/${package%=*}"-[0-9]*.json > /dev/null 2>&1 || missing="$missing $package"
+  done
+  if [ -z "$missing" ]; then
+    echo "$* in $directory"
+  elif ! command -v micromamba > /dev/null; then
+    echo "there is no micromamba, so the tests of these are skipped:$missing" >&2
+  elif [ "$(id -u)" -ne 0 ]; then
+    echo "only root can install these in $directory:$missing" >&2
+    exit 1
+  else
+    [ -d "$directory/conda-meta" ] && action=install || action=create
+    # shellcheck disable=SC2086 # a list of names
+    micromamba "$action" -y -q -p "$directory" -c conda-forge $missing ||
+      echo "these could not be installed, so their tests are skipped:$missing" >&2
+  fi
+}
+
+from_conda /opt/holdfast-parts seaweedfs age kubernetes-helm grpcurl
+$kubernetes || exit 0
+
+node_parts=/opt/holdfast-kubernetes
+from_conda $node_parts kubernetes-server=1.34 kubernetes-client=1.34 coredns gitea
+
+# A minimal Debian with packages in apt's cache, so that the images build without a registry or a network. Gitea needs git.
+cached="postgresql-15 etcd-server etcd-client catatonit ca-certificates curl git"
+if [ "$(cat $node_parts/base.packages 2>/dev/null)" != "$cached" ]; then
+  sources=/etc/apt/sources.list.d/debian.sources
+  [ -e $sources ] || sources=/etc/apt/sources.list
+  mmdebstrap --quiet --variant=minbase --skip=cleanup/apt --skip=output/dev \
+    --customize-hook="APT_CONFIG=\$MMDEBSTRAP_APT_CONFIG apt-get install -qq --download-only $cached" \
+    bookworm $node_parts/base.tar "$sources"
+  echo "$cached" > $node_parts/base.packages
 fi

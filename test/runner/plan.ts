@@ -34,14 +34,14 @@ const pure = /^test\/(core\/|features\/[^/]+\/decisions)/;
 /** What is mutated and run in memory would be written down as compiled code, hundreds of megabytes of it. */
 const simulated = /^test\/(integration\/|full\/)?sim\//;
 
-const withRegistry = /\/(sdk\/package|cli\/debian-package)/;
+const withRegistry = /\/(sdk\/package|cli\/debian-package|kubernetes\/kubelet)/;
 
-/** Promises of 50 ms by a real clock. */
-const alone = /\/fencer\/(fencer|postgres)\./;
+/** Promises of 50 ms by a real clock, and a whole Kubernetes node. */
+const alone = /\/(fencer\/(fencer|postgres)|kubernetes\/kubelet)\./;
 
 /** Starts the agents of several regions. On two cores only one such deployment runs at a time, beside one light job. */
 const deployment =
-  /\bDemoProcess\.start\(|new DemoProcess\(\[|\bstartDemo\(|= newWorld\(|\bnew (Hosts|PagedRegions)\b|\/(adopting-region|copying-regions|lab-process)\.ts"|\[(cli, )?"(demo|dev|practice)",/;
+  /\bDemoProcess\.start\(|new DemoProcess\(\[|\bstartDemo\(|= newWorld\(|\bnew (Hosts|PagedRegions|Containers)\b|\/(adopting-region|copying-regions|lab-process)\.ts"|\[(cli, )?"(demo|dev|practice)",/;
 
 export function planOf(root: string, { files, isThorough }: Selection): readonly Job[] {
   const jobOf = (file: string): Job => ({
@@ -49,7 +49,7 @@ export function planOf(root: string, { files, isThorough }: Selection): readonly
     files: [file],
     load: loadOf(root, file),
     network: withRegistry.test(file) ? "machine" : "own",
-    timeoutMs: 900_000,
+    timeoutMs: Math.max(900_000, 3000 * secondsOf(file)),
     startsPrograms: !simulated.test(file),
     hasProperties: mentions(root, file, /"fast-check"/),
     isThorough,

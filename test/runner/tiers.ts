@@ -29,12 +29,15 @@ export function select(root: string, tier: Tier | null, words: readonly string[]
   return { files, isThorough: tier === "full" };
 }
 
-/** What the first two tiers leave out: the files of test/full/, and files that do more when they are run thoroughly. */
+/**
+ * What shards divide: the files of test/full/, and files that do more when they are run thoroughly. Not the kubelet, which takes longer
+ * than a shard and needs parts that CI does not install.
+ */
 export function remainder(root: string): readonly string[] {
   const doesMore = /(\bof \(?|const \w+ = )await installations\(\)|\/thorough\.ts"/;
-  return testFiles(root).filter(
-    (file) => tierOf(file) === "full" || doesMore.test(readFileSync(`${root}/${file}`, "utf8")),
-  );
+  return testFiles(root)
+    .filter((file) => !file.startsWith("test/full/kubernetes/"))
+    .filter((file) => tierOf(file) === "full" || doesMore.test(readFileSync(`${root}/${file}`, "utf8")));
 }
 
 /** Splits files into `count` shards of about the same duration: the longest file goes to the shortest shard. */

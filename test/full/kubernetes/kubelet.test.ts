@@ -1,0 +1,61 @@
+/**
+ * The image and the chart on a real kubelet. Each scenario is a program that runs in isolation, with a new cluster.
+ *
+ * HOLDFAST_TEST_IMAGES names a directory that keeps the images between runs, and the last run's logs in `node/var/log`.
+ */
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { existsSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { root } from "./cluster.ts";
+import { runIsolated } from "./isolation.ts";
+
+const isReady = process.getuid?.() === 0 && existsSync("/opt/holdfast-kubernetes/base.packages");
+const skip = !isReady && "a kubelet needs root, and scripts/install-test-parts.sh --kubernetes";
+const kept = process.env.HOLDFAST_TEST_IMAGES;
+const directory = kept ?? mkdtempSync(join(tmpdir(), "kubelet-"));
+const [context, build, node] = [
+  join(directory, "context"),
+  join(directory, "build"),
+  join(directory, "node"),
+];
+after(() => kept ?? rmSync(directory, { recursive: true }));
+
+test("the image builds from the Debian package and a base image of the operator's choice", {
+  skip,
+}, async () => {
+  mkdirSync(context, { recursive: true });
+  execFileSync(
+    process.execPath,
+    [join(root, "scripts/package.ts"), process.arch === "x64" ? "amd64" : "arm64"],
+    { cwd: context },
+  );
+  assert.equal(
+    await runIsolated(build, [
+      "sh",
+      join(import.meta.dirname, "images.sh"),
+      join(root, "Containerfile"),
+      context,
+    ]),
+    0,
+  );
+});
+
+test("three releases lose no write when pods are deleted, cut off, upgraded and killed", { skip }, () =>
+  runScenario("three-regions.ts"),
+);
+
+test("edges on plain hosts find the pods of a headless Service", { skip }, () =>
+  runScenario("plain-hosts.ts"),
+);
+
+async function runScenario(file: string): Promise<void> {
+  rmSync(node, { recursive: true, force: true });
+  mkdirSync(join(node, "var/lib"), { recursive: true });
+  // The layers never change, so hard links will do. containerd's databases do.
+  const copy = 'cp -al containerd "$0" && cp --parents --remove-destination containerd/*/*.db "$0"';
+  execFileSync("sh", ["-c", copy, join(node, "var/lib")], { cwd: join(build, "var/lib") });
+  assert.equal(await runIsolated(node, [process.execPath, join(import.meta.dirname, file)]), 0);
+}

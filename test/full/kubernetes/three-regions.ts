@@ -1,0 +1,159 @@
+/** Scenario: three releases as the guide installs them, with Gitea under load, through the disruptions of a cluster's life. */
+import assert from "node:assert/strict";
+import { appendFileSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import {
+  eventually,
+  holdfast,
+  isHealthy,
+  newTopology,
+  primaryOf,
+  regions,
+  statusAt,
+  withSecondHost,
+} from "../../cli/container/containers.ts";
+import {
+  createNamespace,
+  cutOff,
+  deployGitea,
+  evict,
+  example,
+  helmUpgrade,
+  kubectl,
+  run,
+  setUpGitea,
+  startNode,
+} from "./cluster.ts";
+import { Load, measure } from "./load.ts";
+
+const directory = "/run/shop";
+const topologyFile = join(directory, "holdfast.yaml");
+const [west, east, north] = ["10.200.0.1", "10.200.0.2", "10.200.0.3"];
+const status = () => statusAt(north, directory);
+const epoch = async () => (await status()).dataStores[0]?.epoch ?? 0;
+const podField = (region: string, path: string) =>
+  kubectl(region, `get pod holdfast-${region}-0 -o jsonpath={${path}}`);
+const upgrade = (region: string) =>
+  helmUpgrade(directory, region, ...(region === "north" ? [] : ["-f", example("warm-standby.values.yaml")]));
+
+/** For three seconds in a row, because a pod that has returned takes its primary back. */
+async function untilHealthy(primary?: string): Promise<void> {
+  let since = performance.now();
+  await eventually(`${primary ?? "the primary"} is protected`, async () => {
+    const views = await Promise.all(
+      [west, east, north].map((host) => statusAt(host, directory).catch(() => null)),
+    );
+    if (!views.every((view) => view && isHealthy(view) && (!primary || primaryOf(view) === primary)))
+      since = performance.now();
+    return since + 3000 < performance.now();
+  });
+}
+
+await startNode();
+console.log("the node is ready");
+await holdfast("kubernetes", directory, ...newTopology);
+for (const region of regions) {
+  await createNamespace(region);
+  await upgrade(region);
+}
+await untilHealthy("pg-west");
+console.log(await kubectl("west", "exec holdfast-west-0 -- holdfast status"));
+
+await deployGitea(directory, "west");
+const [token] = await Promise.all([setUpGitea("west"), deployGitea(directory, "east")]);
+const firstPod = await podField("west", ".metadata.uid");
+appendFileSync(topologyFile, readFileSync(example("warm-standby.yaml")));
+await holdfast("kubernetes", directory);
+await upgrade("west");
+assert.deepEqual(
+  (await status()).services.map(({ name }) => name),
+  ["gitea"],
+);
+assert.equal(await podField("west", ".metadata.uid"), firstPod);
+
+await using load = new Load(directory);
+await load.start([west, east], token);
+await eventually("every client is served", () => load.isServedSince(0));
+
+const deleted = await measure(load, east, "the primary's pod is deleted", async () => {
+  const [address, before] = [await podField("west", ".status.podIP"), await epoch()];
+  await kubectl("west", "delete pod holdfast-west-0");
+  await untilHealthy("pg-west");
+  assert.notEqual(await podField("west", ".status.podIP"), address);
+  assert.equal(await epoch(), before + 2);
+});
+
+await measure(load, east, "the primary's region is cut off", async () => {
+  assert.equal(await kubectl("east", "get deployment gitea -o jsonpath={.spec.replicas}"), "1");
+  {
+    await using _cut = await cutOff("west");
+    await eventually("east has taken over", async () => primaryOf(await status()) === "pg-east");
+    await kubectl("east", "wait deployment/gitea --for jsonpath={.status.readyReplicas}=2 --timeout 120s");
+  }
+  await untilHealthy("pg-east");
+  assert.equal(await podField("west", ".status.containerStatuses[0].restartCount"), "0");
+});
+
+await measure(load, east, "helm upgrade replaces the image in all regions at once", async () => {
+  await holdfast("kubernetes", directory, "--image", "localhost/holdfast:2");
+  await Promise.all(regions.map(upgrade));
+  for (const region of regions)
+    await kubectl(region, `rollout status statefulset/holdfast-${region} --timeout 300s`);
+  await untilHealthy();
+  for (const region of regions)
+    assert.equal(await podField(region, ".spec.containers[0].image"), "localhost/holdfast:2");
+});
+
+const primaryRegion = async () => (await status()).dataStores[0]?.primary?.region ?? "";
+
+await measure(load, east, "the primary's container is killed", async () => {
+  const [region, before] = [await primaryRegion(), await epoch()];
+  const id = (await podField(region, ".status.containerStatuses[0].containerID")).replace(
+    "containerd://",
+    "",
+  );
+  await run(`ctr -n k8s.io tasks kill --signal SIGKILL ${id}`);
+  await eventually("a new epoch has begun", async () => before < (await epoch()));
+  await untilHealthy();
+});
+
+await measure(load, east, "the primary's pod is deleted by force", async () => {
+  const [region, before] = [await primaryRegion(), await epoch()];
+  await kubectl(region, `delete pod holdfast-${region}-0 --force --grace-period 0`);
+  await eventually("a new epoch has begun", async () => before < (await epoch()));
+  await untilHealthy();
+});
+
+await measure(load, east, "helm upgrade brings a topology that breaks an endpoint", async () => {
+  const working = readFileSync(topologyFile, "utf8");
+  writeFileSync(topologyFile, working.replace("west.svc.cluster.local:3000", "west.svc.cluster.local:3001"));
+  await holdfast("kubernetes", directory);
+  await assert.rejects(upgrade("west"));
+  assert.match(await kubectl("west", "logs job/holdfast-apply"), /rolled back/);
+  assert.equal(await kubectl("west", "exec holdfast-west-0 -- holdfast apply --print"), working.trim());
+  writeFileSync(topologyFile, working);
+});
+
+await measure(load, east, "helm upgrade adds a second host to west", async () => {
+  writeFileSync(topologyFile, withSecondHost(readFileSync(topologyFile, "utf8")));
+  await holdfast("kubernetes", directory);
+  await upgrade("west");
+  await kubectl("west", "rollout status statefulset --timeout 240s");
+  await untilHealthy();
+  if (primaryOf(await status()) !== "pg-west")
+    await kubectl("west", "exec holdfast-west-0 -- holdfast switchover shop-db --to pg-west");
+  await untilHealthy("pg-west");
+});
+
+await measure(load, east, "the primary's pod is evicted beside that host", async () => {
+  await evict("west", "holdfast-west-0");
+  await assert.rejects(evict("west", "holdfast-west-b-0"), { stderr: /disruption budget/ });
+  await eventually("the neighbour is primary", async () => primaryOf(await status()) === "pg-west-b");
+  await untilHealthy("pg-west");
+});
+
+// The edge of west was in the deleted pod.
+assert.deepEqual(
+  Object.keys(deleted.failures).filter((kind) => kind.includes(east)),
+  [],
+);
