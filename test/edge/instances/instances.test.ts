@@ -15,6 +15,7 @@ import {
   srvSource,
   startDns,
   startInstances,
+  TestInstance,
 } from "../parts/instances.ts";
 import { patient, service, signed, table, target } from "../parts/tables.ts";
 
@@ -101,6 +102,29 @@ test("an instance that leaves DNS finishes its request, and a new one gets none 
   dns.fails = true;
   await using restarted = await startHere(config);
   assert.equal((await fetch(restarted.http)).status, 200);
+});
+
+test("a name with three addresses is three instances, and the first may be unhealthy", async () => {
+  await using dns = await startDns();
+  await using first = await Object.assign(new TestInstance(), { isReady: false }).start();
+  const { port } = first;
+  await using second = await Object.assign(new TestInstance(), { host: "127.0.0.2", port }).start();
+  await using third = await Object.assign(new TestInstance(), { host: "127.0.0.3", port }).start();
+  dns.records.set(
+    "orders.test",
+    [1, 2, 3].map((last) => ({ type: "A", bytes: [127, 0, 0, last] })),
+  );
+  using state = folder();
+  await using edge = await startHere(edgeConfig(state.path));
+  const source = { ...srvSource(dns), url: `http://orders.test:${port}`, discover: "addresses" } as const;
+  await route(edge, endpointOf("west", [source]));
+  await until(
+    async () => (await upstreamsOf(edge)).filter(({ ejected }) => !ejected).length === 2,
+    "two are healthy",
+  );
+  await ask(edge, 50);
+  assert.deepEqual([first.served, second.served + third.served], [0, 50]);
+  assert.ok(second.served > 0 && third.served > 0);
 });
 
 test("a DNS failure changes no instance, and a name without records loses them after half a minute", async () => {

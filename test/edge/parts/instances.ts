@@ -93,6 +93,7 @@ export function endpointOf(region: string, instances: readonly InstanceSource[])
 
 /** Responds with its port. `/slow` waits for `release`. */
 export class TestInstance implements AsyncDisposable {
+  host = "127.0.0.1";
   port = 0;
   isReady = true;
   served = 0;
@@ -114,7 +115,7 @@ export class TestInstance implements AsyncDisposable {
       const respond = () => response.end(String(this.port));
       if (request.url === "/slow") this.slow.push(respond);
       else setTimeout(respond, 5);
-    }).listen(this.port, "127.0.0.1");
+    }).listen(this.port, this.host);
     await once(server, "listening");
     this.port = (server.address() as AddressInfo).port;
     this.#server = server;
