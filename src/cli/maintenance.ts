@@ -180,12 +180,12 @@ function movesNoRequests({ regions }: StatusView, region: string): boolean {
   return isHostScope(region) || regions.some((one) => one.name === region && one.isWitness === true);
 }
 
-type Move = Pick<RequestBody, "kind" | "dataStore" | "toRegion"> & { readonly toMember?: string };
+type Move = Pick<RequestBody, "kind" | "dataStore" | "toRegion" | "toMember">;
 
 /** Empty: it is done. */
 export async function move(connection: Connection, wish: Move, why: string): Promise<string> {
   const { kind, dataStore, toRegion, toMember } = wish;
-  const body = { kind, dataStore, toRegion: toMember ?? toRegion, ifEpoch: 0, by: userName(), why };
+  const body = { kind, dataStore, toRegion, ...(toMember && { toMember }), ifEpoch: 0, by: userName(), why };
   const key = randomUUID();
   const asked = await connection.ask((client) => client.submit(body, key));
   const { status, detail } = await follow(connection, asked);
