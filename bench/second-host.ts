@@ -50,7 +50,7 @@ await measure("second host", async () => {
   );
 });
 await measure("first host lost", async () => {
-  site.machines.powerOff(["west"]);
+  await site.machines.powerOff(["west"]);
   await site.until("east", "west-b is primary", ({ primary }) => primary?.member === "pg-west-b");
 });
 writeResults(json, { from: before.version, results });

@@ -93,7 +93,7 @@ async function inject(step: string): Promise<object> {
   const urls = [...east, ...west].map((host) => site.databaseUrl(host));
   const result = await underWrites(urls, async () => {
     leaseMs = (await site.untilHealthy("west")).fitted?.leaseMs;
-    site.machines.powerOff(off);
+    await site.machines.powerOff(off);
     site.machines.partition(cut, from);
     // A primary that still reaches the other regions may stay.
     if (from) await sleep(12_000);

@@ -2,6 +2,7 @@
 import type { ChildProcess } from "node:child_process";
 import { join } from "node:path";
 import { signalTo } from "../../../src/host/signal.ts";
+import { setTimeout as sleep } from "node:timers/promises";
 import { heal, swallow } from "../../../src/lab/net/filter.ts";
 import { makeDistantNetwork } from "../../../src/lab/net/hub.ts";
 import {
@@ -108,9 +109,12 @@ export class Machines {
   }
 
   /** Kills all processes of these machines, which fall silent until `heal`: no other machine gets a TCP reset. */
-  powerOff(names: readonly string[]): void {
+  async powerOff(names: readonly string[]): Promise<void> {
     const record = { ...this.#network.record, namespaces: names.map((name) => this.#namespace(name)) };
-    for (const pid of processesIn(record)) signalTo(pid, "SIGSTOP");
+    const running = processesIn(record);
+    // That lookup has blocked this process's clients, which must be writing when the fault begins.
+    await sleep(200);
+    for (const pid of running) signalTo(pid, "SIGSTOP");
     this.partition(names);
     for (const pid of processesIn(record)) signalTo(pid, "SIGKILL");
   }

@@ -39,7 +39,7 @@ test("a host is added, maintained and replaced under a new address, without a fa
     // Two regions would still vote, but etcd would have one member.
     assert.equal((await site.try("east", "maintenance", "north", ...begin)).code, 7);
     await site.run("east", "maintenance", "north", "--end");
-    machines.powerOff(["west"]);
+    await machines.powerOff(["west"]);
     machines.heal();
     site.boot("west");
     await site.untilHealthy("west");
@@ -50,7 +50,7 @@ test("a host is added, maintained and replaced under a new address, without a fa
     await site.run("west-b", "join");
     await untilEtcdOn("west-b");
 
-    machines.powerOff(["west-b"]);
+    await machines.powerOff(["west-b"]);
     await site.until(
       "east",
       "west-b is silent",

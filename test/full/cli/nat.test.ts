@@ -28,7 +28,7 @@ test("hosts behind NAT join, fail over and rejoin after a reboot", { skip }, asy
   assert.equal(JSON.parse(stdout).region, "east", "a command reaches the agent of its own host");
 
   const result = await underWrites([site.databaseUrl("east"), site.databaseUrl("west")], async () => {
-    machines.powerOff(["west"]);
+    await machines.powerOff(["west"]);
     await site.until("east", "east is primary", ({ primary }) => primary?.region === "east");
     machines.heal();
     site.boot("west");
