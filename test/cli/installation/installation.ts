@@ -31,16 +31,14 @@ export class Installation implements Disposable {
   readonly versions = new Map<string, string>();
   /** Set it at the end: otherwise the logs are kept. */
   hasPassed = false;
-  readonly #interrupt = () => {
-    this[Symbol.dispose]();
-    process.exit(130);
-  };
+  readonly #interrupt = () => process.exit(130);
+  readonly #cleanUp = () => this[Symbol.dispose]();
 
   constructor(names: readonly string[]) {
     // PostgreSQL runs as another user.
     chmodSync(this.home, 0o755);
     this.machines = new Machines(names);
-    process.on("SIGTERM", this.#interrupt).on("SIGINT", this.#interrupt);
+    process.on("SIGTERM", this.#interrupt).on("SIGINT", this.#interrupt).on("exit", this.#cleanUp);
   }
 
   stateDir = (machine: string) => join(this.home, machine, "state");
@@ -132,8 +130,8 @@ export class Installation implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    process.off("SIGTERM", this.#interrupt).off("SIGINT", this.#interrupt);
     this.machines.remove();
+    process.off("SIGTERM", this.#interrupt).off("SIGINT", this.#interrupt).off("exit", this.#cleanUp);
     if (this.hasPassed) rmSync(this.home, { recursive: true, force: true, maxRetries: 10 });
     else console.error(`logs: ${logFileIn(this.stateDir("*"))}`);
   }

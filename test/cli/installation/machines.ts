@@ -1,8 +1,8 @@
 /** Machines as network namespaces of the lab: near each other, far apart, or behind NAT. */
 import type { ChildProcess } from "node:child_process";
 import { join } from "node:path";
-import { signalTo } from "../../../src/host/signal.ts";
 import { setTimeout as sleep } from "node:timers/promises";
+import { signalTo } from "../../../src/host/signal.ts";
 import { heal, swallow } from "../../../src/lab/net/filter.ts";
 import { makeDistantNetwork } from "../../../src/lab/net/hub.ts";
 import {
