@@ -83,7 +83,7 @@ test(
         AbortSignal.timeout(60_000),
       );
       assert.equal(plan.backup.major, major);
-      const folder = join(world.layout.root, `restored-${major}`);
+      const folder = join(world.layout.root, `restored-${to}`);
       const restored = await restoreFromArchive(
         { place, plan, folder, binDir: undefined, runAs: undefined, clock: systemClock, onProgress() {} },
         signal,
@@ -91,13 +91,11 @@ test(
       await using server = restored.server;
       return (await server.ask("orders", "select from public.ledger", 10_000, signal)).length;
     };
-    const untilBackupOf = (major: number) =>
-      until(
-        async () => (await readCatalogue(place, signal)).backups.at(-1)?.major === major || undefined,
-        500,
-        signal,
-      );
-    await untilBackupOf(18);
+    await until(
+      async () => (await readCatalogue(place, signal)).backups.at(-1)?.major === 18 || undefined,
+      500,
+      signal,
+    );
     const rowsBefore = await rowsAt(stoppedAt, 15);
     assert.ok(rowsBefore < (await rowsAt(null, 18)));
 
@@ -111,7 +109,15 @@ test(
     await expectExit(site.upgrade("--drop-old"), 0);
     assert.deepEqual(besideData(site), []);
     for (const member of site.members) assert.deepEqual(await site.dump(member), dump);
-    await untilBackupOf(15);
+    await site.asAdmin((client) => client.query("insert into ledger values (0)"));
+    const writtenAt = Date.now();
+    await site.asAdmin((client) => client.query("select pg_sleep(0.1); insert into ledger values (-1)"));
+    await until(
+      async () => (await planRestore(place, writtenAt + 1, signal)).isProven || undefined,
+      500,
+      signal,
+    );
+    assert.equal(await rowsAt(writtenAt + 1, 15), rowsBefore + 1);
   },
 );
 
