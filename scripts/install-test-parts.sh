@@ -65,11 +65,6 @@ if [ -n "$missing" ]; then
   # shellcheck disable=SC2086 # a list of names
   { apt-get update -qq && apt-get install -y -qq --no-install-recommends $missing; } < /dev/null
 fi
-# Major upgrades need a second version with pg_upgrade, which the npm package lacks.
-if [ ! -x /opt/holdfast-postgres/18/bin/pg_upgrade ]; then
-  micromamba create -y -q -p /opt/holdfast-postgres/18 -c conda-forge postgresql=18 ||
-    echo "PostgreSQL 18 could not be installed with micromamba, and the tests of major upgrades are skipped" >&2
-fi
 for part in $parts; do
   dpkg-query -W -f '${Package} ${Version}\n' "$part"
 done
@@ -98,6 +93,8 @@ from_conda() {
 }
 
 from_conda /opt/holdfast-parts seaweedfs age kubernetes-helm grpcurl
+# Major upgrades need a second version with pg_upgrade, which the npm package lacks.
+from_conda /opt/holdfast-postgres/18 postgresql=18
 $kubernetes || exit 0
 
 node_parts=/opt/holdfast-kubernetes

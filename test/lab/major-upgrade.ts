@@ -67,7 +67,11 @@ export async function startOldDeployment({ from, to, megabytes, ...options }: Op
   const asAdmin = async <T>(act: (client: pg.Client) => Promise<T>) => {
     const client = new pg.Client(login());
     await client.connect();
-    return await act(client).finally(() => client.end());
+    try {
+      return await act(client);
+    } finally {
+      await client.end();
+    }
   };
   const second = world.region("eu-central");
   const url = world.databaseUrl(second.ports.edgeTcp, second.host);
