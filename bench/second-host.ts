@@ -37,7 +37,12 @@ await measure(`upgrade from ${before.version}`, async () => {
   await site.run("west", "switchover", "--to", "west");
 });
 await measure("second host", async () => {
-  await site.untilHealthy("west");
+  await site.until("east", "all processes are known to be upgraded", (_, { version, regions }) =>
+    regions.every(
+      ({ beside = {}, isWitness }) =>
+        Object.values(beside).filter((one) => one === version).length === (isWitness ? 0 : 2),
+    ),
+  );
   await addHost();
   await site.join("west", "west-b");
   await site.untilHealthy("west-b");
