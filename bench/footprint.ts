@@ -73,6 +73,7 @@ for (const stores of values.stores.split(",").map((text) => numberFlag("stores",
         const name = `${which}, ${stores} data ${stores === 1 ? "store" : "stores"}`;
         const measured = await measure(name, system.processes);
         const leases = await system.leases();
+        console.error(`${name}: ${measured.at(-1)?.["core %"]} % of a core, leases: ${leases}`);
         rows.push(...measured.map((row) => ({ ...row, leases })));
       } finally {
         await system.close();
