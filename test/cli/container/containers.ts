@@ -66,7 +66,11 @@ export async function statusAt(host: string, directory: string): Promise<StatusV
     timeoutMs: 5000,
     connector: operatorConnector([tokenFile]),
   });
-  return client.status().finally(() => client.close());
+  try {
+    return await client.status();
+  } finally {
+    await client.close();
+  }
 }
 
 export function databaseAt(host: string, directory: string) {

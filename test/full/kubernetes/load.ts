@@ -122,7 +122,11 @@ export class Load implements AsyncDisposable {
   async #query(edge: string, text: string): Promise<readonly { readonly name: string }[]> {
     const client = new pg.Client(databaseAt(edge, this.#directory));
     await client.connect();
-    return (await client.query(text).finally(() => client.end())).rows;
+    try {
+      return (await client.query(text)).rows;
+    } finally {
+      await client.end();
+    }
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
