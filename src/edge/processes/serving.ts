@@ -131,7 +131,14 @@ export class Serving implements Front {
     const holdMaxMs = config.tcpHoldMaxMs;
     const sessionsMax = partOf(tcpSessionsMax, part);
     const gates = new GateDialer(trust, config.region, localGates);
-    const common = { region: config.region, holdMaxMs, sessionsMax, tls: sqlTls, gates };
+    const common = {
+      region: config.region,
+      hostName: config.host,
+      holdMaxMs,
+      sessionsMax,
+      tls: sqlTls,
+      gates,
+    };
     this.#sql = new SqlListeners(config, common, metrics, (store) => outages.lostSession(store));
     this.#plans = plans;
     this.#holdQueue = holdQueue;

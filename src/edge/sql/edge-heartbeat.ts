@@ -2,7 +2,8 @@
  * How a gate knows that a region's edges are there: each edge with sessions at a gate elsewhere tells it so each second.
  *
  * Agents say when a region is lost. An agent alone may be gone, or restart, while its region's edges serve: the gate ends the
- * sessions of a lost region only when it hears no edge of that region either.
+ * sessions of a lost region only when it hears no edge of that region either. In a region with several hosts, all of this holds for
+ * each host, under its name.
  *
  * - The first byte is no start-up packet's, whose length begins with zeros: a gate that does not know heartbeats closes the
  *   connection, and is tried again after longer and longer pauses.

@@ -1,5 +1,5 @@
 /**
- * Connections of an edge to gates: over TLS to those in other regions, as soon as every process speaks it, and in memory to
+ * Connections of an edge to gates: over TLS to those on other hosts, as soon as every process speaks it, and in memory to
  * those of the same process.
  *
  * - Nothing of a client is sent before the gate has shown the certificate of an edge in the writer's region.
@@ -22,6 +22,8 @@ import { LocalSocket } from "./local-socket.ts";
 
 /** GATETLS-4. Shorter: thousands of sessions have no time to go over. */
 export const retiredForMs: SpanMs = 60_000;
+
+const loopback = /^(?:localhost|127(?:\.\d+){3}|::1)$/;
 
 /** No start-up packet begins so, and no heartbeat. */
 const greeting = Buffer.from("HOLDFAST-TLS\n");
@@ -58,13 +60,24 @@ export class GateDialer {
     return () => void this.#listeners.delete(listener);
   }
 
-  isEncryptedTo(region: RegionName): boolean {
-    return this.#trust.credentials !== null && this.#trust.isRequired && region !== this.#region;
+  /** Whether this process runs the gate. */
+  isOwn(gate: Address): boolean {
+    return this.#localGates(gate) !== undefined;
+  }
+
+  /** Whether the gate may be on another host. A region can have several. */
+  isRemote(gate: Address, region: RegionName): boolean {
+    return region !== this.#region || !(loopback.test(gate.host) || this.isOwn(gate));
+  }
+
+  isEncryptedTo(gate: Address, region: RegionName): boolean {
+    return this.#trust.credentials !== null && this.#trust.isRequired && this.isRemote(gate, region);
   }
 
   /** `region`: of the gate. `onReady`: from now on it may be written to. */
   connect({ host, port }: Address, region: RegionName, onBytes: OnBytes, onReady: () => void): Socket {
-    const local = this.isEncryptedTo(region) ? undefined : this.#localGates({ host, port });
+    const isEncrypted = this.isEncryptedTo({ host, port }, region);
+    const local = isEncrypted ? undefined : this.#localGates({ host, port });
     if (local !== undefined) {
       const [near, far] = LocalSocket.pair();
       local.admit(far);
@@ -72,7 +85,7 @@ export class GateDialer {
       return near.on("data", onBytes);
     }
     const { credentials } = this.#trust;
-    if (credentials === null || !this.isEncryptedTo(region))
+    if (credentials === null || !isEncrypted)
       return connectWithSlab({ host, port, noDelay: true, allowHalfOpen: true }, onBytes).on(
         "connect",
         onReady,

@@ -25,10 +25,11 @@ test("row locks of a lost region are gone once its edge is silent, and those of 
   await using west = await startHere(
     edgeConfig(stateDir(), { gates: [{ ...gate, target: { host: "127.0.0.1", port: postgres.port } }] }),
   );
-  const edgeOf = (region: string) =>
-    startProcess({ ...edgeConfig(stateDir(), { tcp: { "orders-db": anyPort } }), name: region, region });
-  await using north = await edgeOf("north");
-  await using east = await edgeOf("east");
+  // "east" is another host of the gate's own region.
+  const edgeOf = (place: { region: string; host?: string }) =>
+    startProcess({ ...edgeConfig(stateDir(), { tcp: { "orders-db": anyPort } }), ...place });
+  await using north = await edgeOf({ region: "north" });
+  await using east = await edgeOf({ region: "west", host: "east" });
   const order = (lostRegions: readonly string[]) =>
     west.post("/v1/gate", {
       member: "pg-west",
@@ -70,7 +71,12 @@ test("row locks of a lost region are gone once its edge is silent, and those of 
     };
     await until(isOnlyEast, "the lock of north is gone", 6000);
     assert.ok(2000 < monotonicNow() - from, "it had its time to be heard");
-    await clients[1]?.query("commit");
+    await until(async () => (await isOnlyEast()) && 4000 < monotonicNow() - from, "the lock of east stays");
+    east.child.kill("SIGSTOP");
+    await until(
+      () => order(["east"]).then(async () => (await locked()).length === 0),
+      "the lock of east is gone",
+    );
   } finally {
     await observer.end();
     for (const client of clients) void client.end().catch(() => undefined);

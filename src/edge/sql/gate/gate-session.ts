@@ -23,7 +23,6 @@
  */
 
 import type { Socket } from "node:net";
-import type { RegionName } from "../../../core/model/id.ts";
 import type { SessionSight } from "../../../core/model/session.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import type { Address } from "../../../core/model/topology.ts";
@@ -164,8 +163,8 @@ export class GateSession implements Interviewed {
   }
 
   /** Of its edge; null: not known. */
-  get region(): RegionName | null {
-    return this.#place.region;
+  get hostName(): string | null {
+    return this.#place.hostName ?? this.#place.region;
   }
 
   get sight(): SessionSight {
@@ -434,7 +433,7 @@ export class GateSession implements Interviewed {
           this.destroy();
           return false;
         }
-        if (this.#place.region !== null) this.#owner.hear(this.#place.region);
+        if (this.hostName !== null) this.#owner.hear(this.hostName);
         this.#server?.write(introduced(start, this.#place));
         this.#owner.awaitsServer(this);
         if (step.rest.length > 0) this.#words.keep(step.rest);

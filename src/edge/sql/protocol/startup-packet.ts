@@ -15,12 +15,13 @@ import { commitsEarly } from "../session-traces.ts";
 const addressParameter = "holdfast.client_address";
 const regionParameter = "holdfast.client_region";
 /** Between edge and gate alone. One that does not know them passes them on, and PostgreSQL keeps them for the session. */
+const hostParameter = "holdfast.client_host";
 const movesParameter = "holdfast.moves";
 const firstKeyParameter = "holdfast.first_key";
 /** PostgreSQL keeps it too: a session that moves asks for it (`session-question.ts`). */
 const readsParameter = "holdfast.reads";
 
-const forGate = { [movesParameter]: null, [firstKeyParameter]: null };
+const forGate = { [hostParameter]: null, [movesParameter]: null, [firstKeyParameter]: null };
 
 /** Where a client is. */
 export interface ClientPlace {
@@ -28,6 +29,8 @@ export interface ClientPlace {
   readonly address: string;
   /** Of the edge through which it came; null: it came without one that tells it. */
   readonly region: RegionName | null;
+  /** Of that edge; absent: its host has the name of the region. */
+  readonly hostName?: string | undefined;
 }
 
 /** PostgreSQL's own limit (MAX_STARTUP_PACKET_LENGTH). */
@@ -76,11 +79,12 @@ export function addressOf({ remoteAddress = "unknown", remotePort = 0 }: Socket)
  */
 export function located(
   packet: Buffer,
-  { address, region }: ClientPlace,
+  { address, region, hostName }: ClientPlace,
   { firstKey = null, onlyReads = false }: { readonly firstKey?: Buffer | null; readonly onlyReads?: boolean },
 ): Buffer {
   return withParameters(packet, {
     [addressParameter]: address,
+    [hostParameter]: hostName ?? null,
     ...(region !== null && { [regionParameter]: region }),
     ...(isReplication(readParameters(packet)) ? {} : { [movesParameter]: "on" }),
     [firstKeyParameter]: firstKey && firstKey.toString("hex"),
@@ -124,7 +128,9 @@ export function startOf(packet: Buffer): SessionStart {
 export function placeIn(packet: Buffer): ClientPlace | null {
   const parameters = readParameters(packet);
   const address = parameters?.get(addressParameter);
-  return address === undefined ? null : { address, region: parameters?.get(regionParameter) ?? null };
+  if (address === undefined) return null;
+  const hostName = parameters?.get(hostParameter);
+  return { address, region: parameters?.get(regionParameter) ?? null, ...(hostName && { hostName }) };
 }
 
 /** A client that has no `application_name` is given one that tells where it is: `pg_stat_activity` shows it. */

@@ -21,6 +21,7 @@ export interface ExpectedWriter {
 export interface SessionHost<Session> {
   readonly config: {
     readonly region: RegionName;
+    readonly hostName?: string | undefined;
     /** How long a connection waits for a writer, at most. */
     readonly tls: SqlTls | null;
     readonly gates: GateDialer;

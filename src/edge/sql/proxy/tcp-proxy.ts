@@ -40,6 +40,8 @@ export interface TcpProxyConfig {
   readonly store: string;
   /** Of this edge. */
   readonly region: RegionName;
+  /** Absent: its host has the name of the region. */
+  readonly hostName?: string | undefined;
   readonly listen: Address;
   /** How long a connection waits for a writer, at most. */
   readonly holdMaxMs: number;
@@ -84,12 +86,16 @@ export class TcpProxy implements SessionHost<TcpSession> {
     this.#onLost = onLost;
     this.#metrics = metrics;
     this.#server = createServer({ allowHalfOpen: true, noDelay: true }, (client) => this.#admit(client));
-    // Its own region's gate is lost with it.
-    this.#heartbeat = new EdgeHeartbeat(config.region, () =>
-      this.#sessions.size === 0 || this.#route?.writer?.region === config.region
-        ? null
-        : (this.#route?.writer?.gate ?? null),
-    );
+    this.#heartbeat = new EdgeHeartbeat(config.hostName ?? config.region, () => {
+      const writer = this.#route?.writer;
+      if (!writer || this.#sessions.size === 0) return null;
+      // Its own host's gate is lost with it. In a lab, several hosts of a region share the loopback interface.
+      const isElsewhere =
+        config.hostName === undefined
+          ? config.gates.isRemote(writer.gate, writer.region)
+          : !config.gates.isOwn(writer.gate);
+      return isElsewhere ? writer.gate : null;
+    });
     this.#forget = config.gates.onChange(() => {
       this.#hasMoved = false;
       this.#goOverToTls();

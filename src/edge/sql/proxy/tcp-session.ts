@@ -61,6 +61,7 @@ const earlyAnswersWithinMs = 3000;
 /** The gate that a session was sent to. */
 interface Place {
   readonly upstream: Socket;
+  readonly gate: Address;
   readonly region: RegionName;
   /** Where it reads; null: at the primary. */
   readonly copy: Copy | null;
@@ -133,7 +134,8 @@ export class TcpSession implements SqlClientOwner {
   constructor(accepted: Socket, host: SessionHost<TcpSession>, refusal: Buffer | null) {
     this.#host = host;
     this.#refusal = refusal;
-    this.#place = { address: addressOf(accepted), region: host.config.region };
+    const { region, hostName } = host.config;
+    this.#place = { address: addressOf(accepted), region, hostName };
     this.#client = new SqlClient(accepted, this, host.config.tls);
   }
 
@@ -206,7 +208,7 @@ export class TcpSession implements SqlClientOwner {
   goOverToTls(): "moved" | "busy" | "done" {
     const at = this.#at;
     if (at === null || at.upstream instanceof TLSSocket) return "done";
-    if (!this.#host.config.gates.isEncryptedTo(at.region)) return "done";
+    if (!this.#host.config.gates.isEncryptedTo(at.gate, at.region)) return "done";
     // A copy may go on serving it.
     return this.#phase.kind === "served" && this.#moveFromRest(null) ? "moved" : "busy";
   }
@@ -335,7 +337,7 @@ export class TcpSession implements SqlClientOwner {
       this.#enter({ kind: "introduced", search, at });
       this.#introduce(upstream, search.move);
     });
-    const at: Place = { upstream, region, copy, expected, epoch: (expected ?? route)?.epoch ?? 0 };
+    const at: Place = { upstream, gate, region, copy, expected, epoch: (expected ?? route)?.epoch ?? 0 };
     // A handshake takes another round trip, and some processor time.
     const withinMs = upstream instanceof TLSSocket ? 2 * connectTimeoutMs : connectTimeoutMs;
     this.#enter({ kind: "dialing", search, at, timer: setTimeout(() => this.#lost(upstream), withinMs) });
@@ -496,8 +498,8 @@ export class TcpSession implements SqlClientOwner {
     if (!early?.isBegun || !this.#host.route?.changing) return this.#moveOn(search);
     this.#early = null;
     const expected = { ...early.next, epoch: this.#host.route.epoch + 1 };
-    const { region, epoch } = expected;
-    const at = { upstream: early.upstream, region, copy: null, expected, epoch };
+    const { gate, region, epoch } = expected;
+    const at = { upstream: early.upstream, gate, region, copy: null, expected, epoch };
     this.#enter({ kind: "introduced", search, at });
     move.goOnWith(early);
   }

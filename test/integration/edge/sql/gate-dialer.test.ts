@@ -76,3 +76,15 @@ test("connections to a gate whose certificate was revoked end, also resumed ones
     [true, true],
   );
 });
+
+test("within a region, only the edge's own gate and loopback are reached without TLS", async () => {
+  const own = { admit: () => undefined };
+  const gates = new GateDialer(await trustIn("west"), "west", ({ host }) =>
+    host === "own" ? own : undefined,
+  );
+  const hosts = ["own", "127.0.0.1", "::1", "192.0.2.1", "127.example"];
+  assert.deepEqual(
+    hosts.filter((host) => gates.isEncryptedTo({ host, port: 7433 }, "west")),
+    ["192.0.2.1", "127.example"],
+  );
+});
