@@ -1,5 +1,6 @@
 /** The agent of one host: connects the machine with its events and commands, from the start to a clean end. */
 
+import { roundTripsOf } from "../core/decide/region-fit.ts";
 import type { Command } from "../core/machine/command.ts";
 import type { AgentEvent, AgentEventBody } from "../core/machine/event.ts";
 import type { StartOptions } from "../core/machine/observers/recording.ts";
@@ -276,7 +277,9 @@ export function startAgent(options: AgentOptions): Agent {
   });
 
   const { every } = runtime;
-  neighboursRound(parts, planesEveryMs, controller.tell, runtime);
+  neighboursRound(parts, planesEveryMs, controller.tell, runtime, () =>
+    roundTripsOf(topology, region, () => parts.links?.() ?? []),
+  );
   rolesRound(parts, topology, rolesEveryMs, runtime);
   if (topology.edges.some(({ tcpReads }) => tcpReads !== undefined))
     loops.set(

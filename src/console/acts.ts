@@ -22,9 +22,11 @@ function requested(
   about: DataStoreView,
   kind: RequestRecord["kind"],
   line: string,
-  toRegion: string | null = null,
+  to: string | null = null,
 ): Pick<Act, "about" | "command" | "run"> {
-  const body = { kind, dataStore: about.name, toRegion, ifEpoch: about.epoch };
+  const member = about.survival && about.members.find(({ name }) => name === to);
+  const target = member ? { toRegion: member.region, toMember: member.name } : { toRegion: to };
+  const body = { kind, dataStore: about.name, ...target, ifEpoch: about.epoch };
   return {
     about,
     command: (why) => `${line} --if-epoch ${about.epoch} --reason ${quoted(why)}`,

@@ -5,11 +5,19 @@ import type { ArchiveView } from "../core/model/archive.ts";
 import { describeArchive } from "../core/model/archive-text.ts";
 import type { LossView } from "../core/model/database/loss.ts";
 import { worstOf } from "../core/model/diagnostic.ts";
+import { hostOf } from "../core/model/hosts.ts";
 import { heardOf } from "../core/model/life.ts";
 import { describeSize, describeSpan, withoutCommand } from "../core/model/primitives/describe.ts";
 import { memberDiagnostics } from "../core/model/remark.ts";
 import type { RecentView } from "../core/model/review/recent.ts";
-import { copiesOf, type DataStoreView, type MemberView, type StatusView } from "../core/model/status.ts";
+import {
+  copiesOf,
+  type DataStoreView,
+  hostViews,
+  type MemberView,
+  type StatusView,
+} from "../core/model/status.ts";
+import { survivalText, targetName } from "../core/model/survival.ts";
 import { ActButton } from "./act.ts";
 import { reseed, restart, switchover } from "./acts.ts";
 import { LagChart, LeaderChart, receipt, replay } from "./charts.ts";
@@ -33,7 +41,7 @@ function Store(props: {
   const { store, view, recent } = props;
   const { archives = [], isStoreLost = false } = view;
   // What another agent said of its member may be over.
-  const heard = heardOf(view.regions);
+  const heard = heardOf(hostViews(view));
   const { name, epoch, phase, primary, durable, members, holding, takeover, early, stalled } = store;
   const waits =
     durable.acknowledgements === 0
@@ -46,10 +54,11 @@ function Store(props: {
     ${stalled && html`<p class="warn-text">Commits may wait: ${stalled}.</p>`}
     <${Losses} losses=${store.losses ?? []} />
     ${early && html`<p class="warn-text">${early}</p>`}
-    ${takeover && html`<p class="quiet">If ${primary?.region} fails now, ${withoutCommand(takeover.text)}.</p>`}
+    ${store.survival && html`<ul class="effects">${store.survival.map((one) => html`<li class=${one.needs === "repair" ? "warn-text" : "quiet"}>${withoutCommand(survivalText(one))}</li>`)}</ul>`}
+    ${takeover && !store.survival && html`<p class="quiet">If ${primary?.region} fails now, ${withoutCommand(takeover.text)}.</p>`}
     <table class="rows">
       <thead><tr><th>Member</th><th>State</th><th class="n">Behind</th><th class="n">Disk free</th><th><span class="hidden">Act</span></th></tr></thead>
-      <tbody>${copiesOf(store).map((member) => html`<${Member} key=${member.name} store=${store} member=${member} isHeard=${heard.includes(member.region)} />`)}</tbody>
+      <tbody>${copiesOf(store).map((member) => html`<${Member} key=${member.name} store=${store} member=${member} isHeard=${heard.includes(hostOf(member))} />`)}</tbody>
     </table>
     ${archives.map((one) => one.dataStore === name && html`<${Archive} key=${one.place} archive=${one} />`)}
     ${isPending && html`<p class="buttons"><${ActButton} act=${() => restart(store)}>Restart one after the other\u2026<//></p>`}
@@ -91,7 +100,7 @@ function Member(props: {
   const remarks = memberDiagnostics(member);
   const behind = role === "primary" ? "" : behindBy(lagBytes);
   return html`<tr>
-    <th><${Mark} tone=${isHeard ? toneOf(member, store) : "quiet"} /> ${name}<br /><span class="quiet">${region}</span></th>
+    <th><${Mark} tone=${isHeard ? toneOf(member, store) : "quiet"} /> ${name}<br /><span class="quiet">${region}${member.hostName && `/${member.hostName}`}</span></th>
     <td>${!isHeard && member.state !== "unknown" ? `was ${member.state}` : role === "primary" ? html`<b>primary</b>` : member === store.walCopy ? `gets ${streaming ? "" : "no "}WAL` : streaming ? "standby, streaming" : member.state}
       ${remarks.map(({ params, text }) => html`<br /><span class=${params.variant === "healthy" ? "" : "warn-text"}>${text}</span>`)}</td>
     <td class="n" data-name=${behind && "behind"}>${behind}${replayLagMs > 1_000 && html`<br /><span class="quiet">replay ${describeSpan(replayLagMs)}</span>`}</td>
@@ -100,8 +109,8 @@ function Member(props: {
       role === "standby" &&
       store.primary !== null &&
       isHeard &&
-      html`<${ActButton} act=${() => switchover(store, region)}>Move here\u2026<//>
-        ${member.damaged && html`<${ActButton} act=${() => reseed(store, region)}>Copy again\u2026<//>`}`
+      html`<${ActButton} act=${() => switchover(store, targetName(store, member))}>Move here\u2026<//>
+        ${member.damaged && html`<${ActButton} act=${() => reseed(store, targetName(store, member))}>Copy again\u2026<//>`}`
     }</td>
   </tr>`;
 }

@@ -1,4 +1,5 @@
 /** The regions as a table: what each does, what its loss would do, and how to take it out. */
+
 import type { VNode } from "preact";
 import { lifeOf } from "../core/model/life.ts";
 import { describeNames, describeSpan, withoutCommand } from "../core/model/primitives/describe.ts";
@@ -26,6 +27,7 @@ export function Regions({ feed, view }: { readonly feed: Feed; readonly view: St
       return html`<tr key=${region.name}>
         <th><${Mark} tone=${tone === "good" && isAiling(view, region) ? "warn" : tone} /> ${region.name}</th>
         <td>${part && html`${part}<br />`}${region.state !== "active" && region.state !== "unknown" && html`<b>${region.state}</b>, `}${text}
+          ${region.hosts?.map((host) => html`<br /><${Mark} tone=${agentText(host, oldMs).tone} /> ${host.name}, zone ${host.zone}: ${agentText(host, oldMs).text}`)}
           ${orders.map(({ service, percent, version, isPaused, by, why }) => html`<br /><span class="warn-text">${percent} % of ${service ?? "all requests"} led ${version === undefined ? "elsewhere" : `to version ${version}`}${isPaused && " (paused until all regions serve)"} by ${by}: ${why}</span>`)}
           <${Maintenance} region=${region} /></td>
         <td data-name=${isLost ? null : "if it died now"}>${

@@ -13,10 +13,20 @@ import type { WorldOptions } from "./world.ts";
 export const firstHostSeed = 2_000_000_000;
 
 /** The last region is a witness. */
-const layouts = ["ab a a", "ab a a", "ab a a", "ab ab a", "abc a a", "aab a a", "abc ab a", "ab a ab"];
+const layouts = [
+  "ab a a",
+  "ab a a",
+  "ab a a",
+  "ab ab a",
+  "abc a a",
+  "aab a a",
+  "abc ab a",
+  "ab a ab",
+  "abcd a a",
+];
 
 /** After the first start, when all standbys are published. */
-const from = seconds(5);
+const from = seconds(3);
 
 export function shapeWith(layout: readonly string[], survive: "zone" | "region"): Shape {
   const members = layout.slice(0, -1).join("").length;
@@ -71,7 +81,7 @@ function oneLoss({ chance, world: { shape }, at, where }: Scene): Faults {
     region: where(({ region }) => region === 0),
     "other region": where(({ region }) => region === 1),
   }[scope];
-  const lasts = seconds(6);
+  const lasts = seconds(7);
   const isSynchronous = shape.replication === "synchronous";
   const faults = lost.map((a) => fault("kill-region", at, { a, lasts }));
   // A neighbour that misses the last commits, or whose agent is late.

@@ -1,4 +1,5 @@
 /** The operations of an agent on its member. Each takes time, may fail, and has no effect after the member was killed. */
+
 import type { MemberOp } from "../core/machine/command.ts";
 import type { MemberOutcome } from "../core/machine/event.ts";
 import type { Random } from "../core/model/primitives/random.ts";
@@ -148,7 +149,9 @@ export class Operations {
   }
 
   #later(leastMs: number, mostMs: number, act: () => void): void {
-    this.#work(leastMs + (mostMs - leastMs) * this.#chance.fraction() ** 3, act);
+    const { kernel, quickUntil } = this.#cluster;
+    const spanMs = leastMs + (mostMs - leastMs) * this.#chance.fraction() ** 3;
+    this.#work(kernel.now < quickUntil ? spanMs / 10 : spanMs, act);
   }
 
   /** A disk that is slow for a moment delays only the work of that moment, and not all work that began then. */

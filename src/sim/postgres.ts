@@ -34,6 +34,8 @@ export interface Cluster {
   readonly members: ReadonlyMap<string, Postgres>;
   readonly timelines: Timeline[];
   /** Ablation: a seal succeeds, and the member continues to receive. */
+  /** Operations that begin before this moment take a tenth of their time, which shortens the first start. */
+  readonly quickUntil: number;
   readonly withoutSeal: boolean;
   /** Ablation: commits wait for no standby, whatever the settings say. */
   readonly withoutSynchronousSet: boolean;

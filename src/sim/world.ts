@@ -98,6 +98,7 @@ export class World {
       network: this.network,
       members: this.members,
       timelines: [],
+      quickUntil: options.shape.layout ? millis(2500) : 0,
       withoutSeal: options.ablation.seal,
       withoutSynchronousSet: options.ablation.synchronousSet,
       onPromoted: (member, epoch) => this.#onPromoted(member, epoch),

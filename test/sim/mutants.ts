@@ -1,5 +1,7 @@
 /** Deliberate faults in the machine, one a row: what is changed where, and which invariants may find it out. */
 
+import { hostMutants } from "./host-mutants.ts";
+
 export interface Mutant {
   readonly name: string;
   /** Number of the trap (`src/sim/oracle.ts`) that it falls into; 0: none of the ten. */
@@ -11,6 +13,8 @@ export interface Mutant {
   readonly replace: string;
   /** File in `seeds/` that finds it out, where no seed of the swarm does. */
   readonly plan?: string;
+  /** Absent: 1, and the scan follows. */
+  readonly firstSeed?: number;
   readonly also?: readonly { readonly file: string; readonly find: string; readonly replace: string }[];
 }
 
@@ -797,4 +801,5 @@ export const mutants: readonly Mutant[] = [
     find: "...(record.storageMoves && { storageMoves: record.storageMoves }),",
     replace: "",
   },
+  ...hostMutants,
 ];

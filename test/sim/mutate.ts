@@ -1,4 +1,5 @@
 /** A mutant in, what the hunt says of it out: the core is changed on its way into one file, and simulated from there. */
+
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -98,11 +99,12 @@ export function hunt(mutant: Mutant, budget: number, known?: number): Promise<Ve
     if (byPlan) return { caught: { ...byPlan, seed: keptPlan(mutant.plan as string).world.seed }, seeds };
     if (budget === 0) return { caught: null, seeds };
     seeds = 0;
-    for (let seed = 1; seed <= budget; seed++) {
+    const { firstSeed = 1 } = mutant;
+    for (let seed = firstSeed; seed < firstSeed + budget; seed++) {
       const verdict = tried(seed);
       if (verdict) return verdict;
     }
-    for (let index = 0; index < sim.scanSize; index++) {
+    for (let index = 0; firstSeed === 1 && index < sim.scanSize; index++) {
       const verdict = tried(sim.scanPlan(index).world.seed);
       if (verdict) return verdict;
     }

@@ -1,4 +1,5 @@
 /** What `/v1/status` answers: the whole system, as one agent sees it. */
+
 import { z } from "zod";
 import { millis, text, whole, word } from "../../runtime/routes.ts";
 import { drainOrder, levelOrder, requestAnswer } from "./answers.ts";
@@ -6,9 +7,24 @@ import { accessAnswer } from "./people-routes.ts";
 
 const sights = z.record(text, word("up", "suspected", "down"));
 
+const hostName = text.optional().describe("absent: the host with the name of the region");
+
+const takeover = z.looseObject({
+  region: text.nullable(),
+  alternatives: z
+    .array(text)
+    .optional()
+    .describe("regions that take over instead if their standby has more WAL"),
+  member: text.optional(),
+  lossMaxMs: millis.optional().describe("how much of the latest writes that member may lack"),
+  needs: word("nothing", "approval", "repair"),
+  text,
+});
+
 const member = z.looseObject({
   name: text,
   region: text,
+  hostName,
   state: word("unknown", "absent", "stopped", "standby", "primary", "hung", "rejoining"),
   role: word("primary", "standby", "none"),
   lagBytes: z.number().nullable().describe("behind the primary; null: not known"),
@@ -60,7 +76,7 @@ const dataStore = z.looseObject({
   name: text,
   epoch: whole,
   phase: word("none", "claimed", "committed", "vacant", "released"),
-  primary: z.looseObject({ member: text, region: text }).nullable(),
+  primary: z.looseObject({ member: text, region: text, hostName }).nullable(),
   holder: text.nullable(),
   leaseLeftMs: millis.nullable(),
   fitted: z
@@ -80,18 +96,17 @@ const dataStore = z.looseObject({
   walCopy: member
     .optional()
     .describe("keeps the newest WAL in a region without a member, and never becomes primary"),
-  takeover: z
-    .looseObject({
-      region: text.nullable(),
-      alternatives: z
-        .array(text)
-        .optional()
-        .describe("regions that take over instead if their standby has more WAL"),
-      needs: word("nothing", "approval", "repair"),
-      text,
-    })
+  takeover: takeover
     .optional()
     .describe("what happens if the region of the primary fails now; absent: there is no primary"),
+  survival: z
+    .array(
+      takeover.extend({ scope: word("host", "zone", "region"), name: text, downtimeMs: millis.nullable() }),
+    )
+    .optional()
+    .describe(
+      "what the loss of the host, zone and region of the primary would cost; absent: each region has one member",
+    ),
   losses: z
     .array(
       z.looseObject({
@@ -240,7 +255,8 @@ export const statusAnswer = z.looseObject({
     .describe("members of the control store that have not answered this agent for half a minute"),
   servedBy: text.describe("who serves, and what would happen if it died now"),
   dataStores: z.array(dataStore),
-  regions: z.array(region),
+  hostName,
+  regions: z.array(region.extend({ hosts: z.array(region.extend({ region: text, zone: text })).optional() })),
   services: z.array(service),
   routing: z
     .looseObject({

@@ -129,9 +129,10 @@ export function neighboursRound(
   everyMs: number,
   tell: (event: AgentEventBody) => void,
   runtime: Runtime,
+  roundTrips: () => Readonly<Record<string, number>> | undefined = () => undefined,
 ): Loop {
   const fencers: Record<string, Speaks> = {};
-  let told = JSON.stringify([{}, []]);
+  let told = JSON.stringify([{}, [], undefined]);
   let awaits: Readonly<Record<string, readonly string[]>> = {};
   let isReading = false;
   /** Nobody waits for it: the disk of the host may hang, or have lost the file. */
@@ -160,9 +161,15 @@ export function neighboursRound(
       ...(certificates?.sights().length && { [ownCertificates]: { version, reads: ["encrypted"] } }),
     };
     const silent = planes.silent();
-    const text = JSON.stringify([neighbours, silent]);
+    const roundTripMs = roundTrips();
+    const text = JSON.stringify([neighbours, silent, roundTripMs]);
     if (text === told || runtime.signal.aborted) return;
     told = text;
-    tell({ kind: "neighbours-heard", neighbours, ...(silent.length > 0 && { silent }) });
+    tell({
+      kind: "neighbours-heard",
+      neighbours,
+      ...(silent.length > 0 && { silent }),
+      ...(roundTripMs && { roundTripMs }),
+    });
   });
 }

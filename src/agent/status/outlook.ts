@@ -7,11 +7,18 @@ import { describeNames } from "../../core/model/primitives/describe.ts";
 import { fittedTo } from "../../core/model/profile.ts";
 import { copiesNeeded } from "../../core/model/promotion.ts";
 import type { OutlookView, RegionOutlook } from "../../core/model/review/recent.ts";
-import { copiesOf, type DataStoreView, type ServiceView, type StatusView } from "../../core/model/status.ts";
+import {
+  copiesOf,
+  type DataStoreView,
+  hostViews,
+  type MemberView,
+  type ServiceView,
+  type StatusView,
+} from "../../core/model/status.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { DataStore, Topology } from "../../core/model/topology.ts";
 import { shortage } from "../../core/model/traffic/capacity.ts";
-import { majorityOf, votersOf } from "../../core/model/voters.ts";
+import { majorityOf, votingRegions } from "../../core/model/voters.ts";
 import { accountOf } from "../../core/review/account.ts";
 import type { Computed } from "../../core/review/assumptions.ts";
 import { assumptionsFor, type Fault, recoveryFrom } from "../../core/spec/analysis/recovery.ts";
@@ -114,10 +121,11 @@ function ofStore(
   }
   if (takeover === undefined) return [];
   const copies = copiesOf(store);
-  const left = copies.filter(
-    ({ name: member, region, streaming }) =>
-      !lost.includes(region) && streaming && durable.standbys.includes(member),
-  );
+  const wanted = topology.dataStores.find((one) => one.name === name) as DataStore;
+  // Only other regions protect against the loss of one. Where commits survive a zone, all standbys there do.
+  const protects = (copy: MemberView) =>
+    copy.region !== primary.region && (wanted.survive !== undefined || durable.standbys.includes(copy.name));
+  const left = copies.filter((copy) => !lost.includes(copy.region) && copy.streaming && protects(copy));
   if (lost.includes(primary.region)) {
     if (takeover.needs !== "nothing")
       return [
@@ -128,17 +136,20 @@ function ofStore(
         },
       ];
     // `takeover` knows of the loss of one region. Any so many of the others have every acknowledged write.
-    const needed = Math.max(1, copiesNeeded(durable));
+    const needed = wanted.survive ? 1 : Math.max(1, copiesNeeded(durable));
     if (lost.length > 1 && (left.length < needed || ofVotes(topology, view, lost).length > 0))
       return [{ severity: "down", text: `writes to ${name} stop until one of these regions is back` }];
-    return [{ severity: "pause", text: `writes to ${name} pause: ${takeover.text}`, withinMs: recoverMs }];
+    return [
+      {
+        severity: "pause",
+        text: `writes to ${name} pause: ${takeover.text}`,
+        withinMs: store.survival?.at(-1)?.downtimeMs ?? recoverMs,
+      },
+    ];
   }
-  const wanted = topology.dataStores.find((one) => one.name === name) as DataStore;
-  const had = copies.some(
-    ({ name: member, region }) => lost.includes(region) && durable.standbys.includes(member),
-  );
+  const had = copies.some((copy) => lost.includes(copy.region) && protects(copy));
   const isAsynchronous = wanted.replication === "asynchronous";
-  if (!had || left.length >= (isAsynchronous ? 1 : wanted.acknowledgements)) return [];
+  if (!had || left.length >= (isAsynchronous || wanted.survive ? 1 : wanted.acknowledgements)) return [];
   // It does not go on without the control store.
   const atBest = ofVotes(topology, view, lost).some(({ severity }) => severity === "down") ? "at best " : "";
   if (atBest && losesStore(topology, view, lost)) return [];
@@ -218,7 +229,7 @@ export function missingCapacity(
 
 /** After the loss of a second region nobody decides any more; so the first loss is worth a word. */
 function ofVotes(topology: Topology, view: StatusView, lost: readonly RegionName[]): readonly Effect[] {
-  const voters = votersOf(topology);
+  const voters = votingRegions(topology).map(({ name }) => name);
   const alive = view.regions.filter(
     ({ name, agentAlive, isHidden, isGone }) =>
       voters.includes(name) && ((agentAlive && !isGone) || isHidden === true) && !lost.includes(name),
@@ -236,8 +247,10 @@ function ofVotes(topology: Topology, view: StatusView, lost: readonly RegionName
 function losesStore({ store }: Topology, view: StatusView, lost: readonly RegionName[]): boolean {
   if (store.kind !== "etcd") return false;
   const isLeft = (url: string) => {
-    const beside = view.regions.filter(({ agent }) => hostIn(agent) === hostIn(url));
-    return beside.length === 0 || beside.some(({ name }) => !lost.includes(name) && !isLost(view, name));
+    const beside = hostViews(view).filter(({ agent }) => hostIn(agent) === hostIn(url));
+    return (
+      beside.length === 0 || beside.some((host) => !lost.includes(host.region) && lifeOf(host) !== "silent")
+    );
   };
   return store.endpoints.filter(isLeft).length < majorityOf(store.endpoints);
 }

@@ -1,5 +1,6 @@
 /** The first line of `holdfast status`: which region serves, and what happens if that region fails now. */
 
+import { unsuitedRegions } from "../../core/decide/region-fit.ts";
 import { drainedRegions } from "../../core/machine/drains.ts";
 import type { AgentState, DataStoreState, SeenAgent } from "../../core/machine/state.ts";
 import type { Timing } from "../../core/machine/timing.ts";
@@ -7,7 +8,13 @@ import { writersOf } from "../../core/model/database/active-active.ts";
 import { hostOf, hostOfCopy } from "../../core/model/hosts.ts";
 import type { HostName, MemberName } from "../../core/model/id.ts";
 import { describeNames, describeSize, describeSpan } from "../../core/model/primitives/describe.ts";
-import { compareCandidates, copiesNeeded, hasMuchToReplay, isAvoided } from "../../core/model/promotion.ts";
+import {
+  compareCandidates,
+  copiesNeeded,
+  hasMuchToReplay,
+  isAvoided,
+  placeRank,
+} from "../../core/model/promotion.ts";
 import { lacksGate, lacksGateText, unloggedKey } from "../../core/model/remark.ts";
 import {
   copiesOf,
@@ -182,13 +189,14 @@ function standbyTakeoverOf(
       `${nobody}: ${describeNames(silent)} ${silent.length === 1 ? "has a copy, but its agent is silent" : "have copies, but their agents are silent"}`,
     );
   }
+  const unsuited = unsuitedRegions(state, dataStore, store.primary?.region);
   const drained = drainedRegions(state);
-  const candidate = ({ name, region, replayLagBytes }: MemberView) => ({
+  const candidate = ({ name, replayLagBytes }: MemberView) => ({
     isAvoided: isAvoided({ dataStore, drained }, name, reportOf(state, dataStore, name)),
     replayBytes: replayLagBytes,
     // WAL positions are known only after the failure.
     position: 0,
-    isRemote: region !== store.primary?.region,
+    place: placeRank(dataStore, store, unsuited, name),
     mayLose: isAsynchronous,
     storeMs: state.agents[hostOfCopy(dataStore, name) ?? ""]?.record.storeMs ?? 0,
   });
@@ -224,7 +232,7 @@ function standbyTakeoverOf(
   const outcome = {
     region,
     alternatives,
-    ...(hasNeighbours(dataStore) && { member: heir.name, lossMaxMs: isAsynchronous ? dataStore.rpoMs : 0 }),
+    ...(hasNeighbours(dataStore) && { member: heir.name }),
   };
   const rival = alternatives.length === 1 ? alternatives[0] : "another region";
   const other = alternatives.length === 0 ? "" : `; ${rival} instead, if it is ahead`;
@@ -240,7 +248,13 @@ function standbyTakeoverOf(
       ? `, and loses the latest commits of ${describeNames(early.map(({ who }) => who))}, which wait for no standby`
       : ` (${streaming.map(({ name }) => name).join(" and ")} ${streaming.length === 1 ? "holds" : "together hold"} every acknowledged write${since}${remarks.some(({ key }) => key === unloggedKey) ? " but those to unlogged tables" : ""})`;
   const text = `${who} takes over${loss}${replayText(heir)}${other}`;
-  return { ...outcome, needs: "nothing", text };
+  const isKnown = outcome.member && early.length === 0 && !remarks.some(({ key }) => key === unloggedKey);
+  return {
+    ...outcome,
+    ...(isKnown && { lossMaxMs: isAsynchronous ? dataStore.rpoMs : 0 }),
+    needs: "nothing",
+    text,
+  };
 }
 
 /** What delays the promotion; empty if that takes only milliseconds. */

@@ -201,6 +201,7 @@ const agentRecord = z.object({
     .default({}),
   unlisted: z.literal("up").optional(),
   applied: whole.default(0),
+  roundTripMs: z.record(z.string(), whole).optional(),
   storeMs: whole.optional(),
   version: z.string().max(100).optional(),
   reads: z.array(z.string().max(100)).max(1000).optional(),

@@ -1,4 +1,5 @@
 /** An agent's figures in the Prometheus text format. */
+
 import type { AgentState } from "../../core/machine/state.ts";
 import type { ArchiveView } from "../../core/model/archive.ts";
 import { labelText, metricHead, metricLine } from "../../core/model/primitives/metrics-text.ts";
@@ -298,6 +299,14 @@ export function agentMetrics(
       rows: view.regions
         .filter(({ hasAgent }) => hasAgent !== false)
         .map((region) => [{ region: region.name }, region.agentAlive ? 1 : 0]),
+    },
+    {
+      name: "holdfast_host_agent_alive",
+      help: "1 when the agent of a host is heard of, in regions that list hosts.",
+      type: "gauge",
+      rows: view.regions
+        .flatMap(({ hosts = [] }) => hosts)
+        .map(({ name, region, zone, agentAlive }) => [{ region, zone, host: name }, agentAlive ? 1 : 0]),
     },
     {
       name: "holdfast_table_generation",

@@ -1,10 +1,14 @@
 /** The data stores in `holdfast status`: a table of all members, and each data store's lease, losses and archives. */
+
 import { describeArchive } from "../../core/model/archive-text.ts";
 import { howToSettle } from "../../core/model/database/loss.ts";
+import { hostOf } from "../../core/model/hosts.ts";
 import { heardOf } from "../../core/model/life.ts";
 import { describeSize, describeSpan, formatDuration } from "../../core/model/primitives/describe.ts";
 import { memberDiagnostics } from "../../core/model/remark.ts";
 import type { DataStoreView, MemberView, StatusView } from "../../core/model/status.ts";
+import { hostViews } from "../../core/model/status.ts";
+import { survivalText } from "../../core/model/survival.ts";
 import { columns } from "../output/columns.ts";
 import type { Paint } from "../output/paint.ts";
 
@@ -19,10 +23,10 @@ const header = ["MEMBER", "DATA STORE", "REGION", "STATE", "EPOCH", "REPLICATION
 
 export function memberTable(view: StatusView, paint: Paint): readonly string[] {
   // What a silent agent last reported of its member may be outdated.
-  const heard = heardOf(view.regions);
+  const heard = heardOf(hostViews(view));
   const rows = view.dataStores.flatMap(({ name, members, walCopy }) => [
-    ...members.map((member) => memberRow(name, member, heard.includes(member.region), view, paint)),
-    ...(walCopy ? [walCopyRow(name, walCopy, heard.includes(walCopy.region), paint)] : []),
+    ...members.map((member) => memberRow(name, member, heard.includes(hostOf(member)), view, paint)),
+    ...(walCopy ? [walCopyRow(name, walCopy, heard.includes(hostOf(walCopy)), paint)] : []),
   ]);
   if (rows.length === 0) return [];
   const [title, ...aligned] = columns([header, ...rows.map(({ cells }) => cells)]).split("\n");
@@ -56,7 +60,7 @@ function memberRow(
     cells: [
       name,
       store,
-      region,
+      member.hostName ? `${region}/${member.hostName}` : region,
       isHeard || state === "unknown" ? state : `was ${state}`,
       String(epoch || "-"),
       replication,
@@ -111,6 +115,9 @@ export function dataStoreLines(view: StatusView, paint: Paint): readonly string[
     const { name, epoch, phase, losses = [], early, passwords, holding } = store;
     const archives = (view.archives ?? []).filter(({ dataStore }) => dataStore === name);
     const details = [
+      ...(store.survival ?? []).map((one) =>
+        one.needs === "repair" ? paint("red", survivalText(one)) : survivalText(one),
+      ),
       ...losses.map((loss) => `${paint("red", loss.text)}; ${howToSettle(loss)}`),
       ...(early ? [paint("red", early)] : []),
       ...(passwords ? [paint("yellow", passwords)] : []),

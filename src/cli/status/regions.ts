@@ -1,9 +1,11 @@
 /** The regions in `holdfast status`: their agents, drains, links and certificates. */
 
-import { lifeOf } from "../../core/model/life.ts";
+import { lifeOf, livingOf } from "../../core/model/life.ts";
 import { isInMaintenance } from "../../core/model/needed.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
+import { scopeViews } from "../../core/model/scope.ts";
 import type { RegionView, StatusView } from "../../core/model/status.ts";
+import { hostViews } from "../../core/model/status.ts";
 import { revocationListAdvice, tellRevocationList } from "../../core/review/conditions/people.ts";
 import { adviceOnSilent, tellAwaits } from "../../core/review/conditions/regions.ts";
 import { lateMs } from "../../host/trust/credentials.ts";
@@ -12,17 +14,26 @@ import type { Paint } from "../output/paint.ts";
 import { firstOf, rowLines } from "../output/rows.ts";
 
 export function regionLines(view: StatusView, paint: Paint): readonly string[] {
-  const rows = view.regions.map((region) => ({
-    mark: `  ${markOf(region, paint)}`,
-    name: region.name,
-    text: `${(region.isWitness ? "witness" : region.state).padEnd(9)} ${tellAgent(region)}`,
-  }));
+  const rows = view.regions.flatMap((region) => [
+    {
+      mark: `  ${markOf(region, paint)}`,
+      name: region.name,
+      text: `${(region.isWitness ? "witness" : region.state).padEnd(9)} ${region.hosts ? `${livingOf(region.hosts).length} of ${region.hosts.length} hosts alive` : tellAgent(region)}`,
+    },
+    ...(region.hosts ?? []).map((host) => ({
+      mark: `  ${markOf(host, paint)}`,
+      name: `  ${host.name}`,
+      text: `${`zone ${host.zone}`.padEnd(9)} ${tellAgent(host)}`,
+    })),
+  ]);
   const warnings = [
-    ...view.regions.flatMap(({ name, drains = [] }) => drains.map((drain) => `${name}: ${tellDrain(drain)}`)),
-    ...view.regions
+    ...scopeViews(view).flatMap(({ name, drains = [] }) =>
+      drains.map((drain) => `${name}: ${tellDrain(drain)}`),
+    ),
+    ...hostViews(view)
       .filter((region) => lifeOf(region) === "silent" && !isInMaintenance(region))
       .map(({ name, agent }) => `${name}: ${adviceOnSilent(agent)}`),
-    ...view.regions.flatMap(({ name, awaits = {} }) =>
+    ...hostViews(view).flatMap(({ name, awaits = {} }) =>
       Object.entries(awaits).map(([process, fields]) => tellAwaits(name, process, fields)),
     ),
     ...(view.links ?? [])

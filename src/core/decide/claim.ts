@@ -18,11 +18,11 @@ import type { Ask } from "../model/ask.ts";
 import { hostOfCopy } from "../model/hosts.ts";
 import type { Epoch, HostName, MemberName, RegionName, Revision } from "../model/id.ts";
 import { describeSize } from "../model/primitives/describe.ts";
-import { compareCandidates, hasMuchToReplay, isAvoided } from "../model/promotion.ts";
+import { compareCandidates, hasMuchToReplay, isAvoided, placeRank } from "../model/promotion.ts";
 import type { MemberReport } from "../model/record.ts";
 import { publishedCopies } from "../model/survival.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
-import { type PolicyMode, regionOf, whyNotPermitted } from "../model/topology.ts";
+import { type PolicyMode, whyNotPermitted } from "../model/topology.ts";
 import { countVotes, type Electorate, majorityOf } from "../model/voters.ts";
 import { prove, type SealedCopy, sealedCopies, type TakenWal, trustedCopies, withTaken } from "./proof.ts";
 import type { RpoFacts } from "./within-rpo.ts";
@@ -45,8 +45,12 @@ export interface ClaimFacts extends RpoFacts {
   readonly silent: ReadonlySet<HostName>;
   /** Regions that people have drained: of copies of the same worth, theirs take over last. */
   readonly drained: ReadonlySet<RegionName>;
+  /** CLAIM-4. */
+  readonly unsuited: ReadonlySet<RegionName>;
   /** Since when the lease has been over for us. */
   readonly overSince: InstantMs;
+  /** When the last vote or seal arrived. Only then could a better placed copy begin to take over (CLAIM-3). */
+  readonly evidenceAt: InstantMs;
   /** From when a takeover may lose writes within the RPO (SURVIVE-4). */
   readonly rpoFrom: InstantMs;
   readonly now: InstantMs;
@@ -136,13 +140,16 @@ export function decideClaim(facts: ClaimFacts): ClaimDecision {
 
   const isAccepted = proof.kind === "unproven" || outdated !== "";
   const maxMs = proof.kind === "proven" ? proof.lossMaxMs : undefined;
-  const from = maxMs === undefined ? facts.overSince + (isAccepted ? facts.patienceMs : 0) : facts.rpoFrom;
+  const from =
+    maxMs === undefined
+      ? facts.overSince + (isAccepted ? facts.patienceMs : 0)
+      : Math.max(facts.rpoFrom, facts.evidenceAt + facts.patienceMs);
   if (now < from) return hold("waiting for other copies that may have lost less", from);
 
-  const neighbour = named === member ? undefined : awaitedNeighbour(facts, trusted);
-  const neighbourUntil = facts.overSince + 2 * facts.patienceMs;
-  if (neighbour && now < neighbourUntil)
-    return hold(`${neighbour} in the region of the last primary has the first turn`, neighbourUntil);
+  const preferred = named === member ? undefined : betterPlaced(facts, trusted);
+  const preferredUntil = facts.evidenceAt + 2 * facts.patienceMs;
+  if (preferred && now < preferredUntil)
+    return hold(`${preferred} is in a better place, and has the first turn`, preferredUntil);
 
   const better = rank(facts, copies, trusted).indexOf(member);
   const turnAt = from + better * facts.patienceMs;
@@ -160,21 +167,18 @@ export function decideClaim(facts: ClaimFacts): ClaimDecision {
   };
 }
 
-function isRemote({ dataStore, lease }: ClaimFacts, member: MemberName): boolean {
-  return regionOf(dataStore, member) !== regionOf(dataStore, lease.primary?.member ?? "");
-}
-
-/** CLAIM-3. */
-function awaitedNeighbour(facts: ClaimFacts, trusted: readonly SealedCopy[]): MemberName | undefined {
-  if (!isRemote(facts, facts.member)) return undefined;
-  return publishedCopies(facts.lease.durable).find(
-    ({ member }) =>
-      !isRemote(facts, member) &&
-      couldLead(facts, member) &&
-      !facts.overdue.has(hostOfCopy(facts.dataStore, member) ?? "") &&
-      !isAvoided(facts, member, facts.reports.get(member)) &&
-      (facts.lease.durable.acknowledgements > 0 || !trusted.some((copy) => copy.member === member)),
-  )?.member;
+/** CLAIM-3, CLAIM-4: a responding copy in a better place, which may still get the proof. */
+function betterPlaced(facts: ClaimFacts, trusted: readonly SealedCopy[]): MemberName | undefined {
+  const { dataStore, lease, unsuited } = facts;
+  const rankOf = (member: MemberName) => placeRank(dataStore, lease, unsuited, member);
+  return publishedCopies(lease.durable).find(({ member }) => {
+    if (rankOf(facts.member) <= rankOf(member) || isAvoided(facts, member, facts.reports.get(member)))
+      return false;
+    // A seal arrives before the heartbeat of an agent that was late. Among asynchronous copies only its position matters then.
+    if (trusted.some((copy) => copy.member === member))
+      return lease.durable.acknowledgements > 0 && whyNotEligible(facts, member) === "";
+    return couldLead(facts, member) && !facts.overdue.has(hostOfCopy(dataStore, member) ?? "");
+  })?.member;
 }
 
 /** What a proven copy may lack all the same: writes that its last primary acknowledged without waiting for it. */
@@ -329,7 +333,7 @@ function rank(
   const floor = (copy: SealedCopy) =>
     isProven(copy) ? highest : (facts.reports.get(copy.member)?.floor ?? 0);
   const candidate = (copy: SealedCopy) => ({
-    isRemote: isRemote(facts, copy.member),
+    place: placeRank(facts.dataStore, facts.lease, facts.unsuited, copy.member),
     mayLose: isBounded || !isProven(copy) || facts.dataStore.replication === "asynchronous",
     isAvoided: isProven(copy) && !isBounded && isAvoided(facts, copy.member, facts.reports.get(copy.member)),
     replayBytes: facts.reports.get(copy.member)?.replay?.behindBytes,

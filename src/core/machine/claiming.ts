@@ -2,11 +2,12 @@
 
 import { decideClaim } from "../decide/claim.ts";
 import { hasLastPosition, prove, type SealedCopy, trustedCopies } from "../decide/proof.ts";
+import { unsuitedRegions } from "../decide/region-fit.ts";
 import { basisOf, inForce, type SeenLease } from "../lease/lease.ts";
 import { hostOfCopy } from "../model/hosts.ts";
 import type { HostName, Revision } from "../model/id.ts";
 import type { MemberInspection } from "../model/inspection.ts";
-import { copiesNeeded } from "../model/promotion.ts";
+import { copiesNeeded, placeRank } from "../model/promotion.ts";
 import type { LeaseRecord } from "../model/record.ts";
 import { regionOf, whyNotPermitted } from "../model/topology.ts";
 import { votersOf, votersOn } from "../model/voters.ts";
@@ -79,7 +80,7 @@ function takeWal(turn: Transition, draft: DataStoreDraft, { record }: SeenLease,
   if (whyNotPermitted(dataStore, turn.state.topology.regions, member) !== "") return false;
   const copies = trustedCopies(record, basis, reportsOf(turn, draft));
   const source =
-    furtherStandby(draft, record, copies) ?? copies.find((copy) => copy.member === walCopy?.name);
+    furtherStandby(turn, draft, record, copies) ?? copies.find((copy) => copy.member === walCopy?.name);
   if (!source || prove(record, copies, member).kind === "proven") return false;
   if (turn.at < local.retryAt) {
     wakeBy(draft, local.retryAt);
@@ -93,23 +94,29 @@ function takeWal(turn: Transition, draft: DataStoreDraft, { record }: SeenLease,
   return true;
 }
 
-/** CLAIM-3: the standby in another region from which a neighbour of the last primary gets the few commits that it has missed. One attempt. */
+/** CLAIM-3, CLAIM-4: the standby in a worse place from which this member gets the few commits that it has missed. One attempt. */
 function furtherStandby(
-  { dataStore, member, local }: DataStoreDraft,
+  turn: Transition,
+  draft: DataStoreDraft,
   record: LeaseRecord,
   copies: readonly SealedCopy[],
 ): SealedCopy | undefined {
-  const home = regionOf(dataStore, record.primary?.member ?? "");
+  const { dataStore, member, local } = draft;
   const own = copies.find((copy) => copy.member === member);
-  if (!own || local.failures > 0 || regionOf(dataStore, own.member) !== home || record.durable.final)
-    return undefined;
+  if (!own || local.failures > 0 || record.durable.final) return undefined;
+  const unsuited = unsuitedAfter(turn, draft, record);
+  const rank = (copy: SealedCopy) => placeRank(dataStore, record, unsuited, copy.member);
   return copies.find(
     (copy) =>
-      regionOf(dataStore, copy.member) !== home &&
+      rank(own) < rank(copy) &&
       copy.position <= own.position + caughtUpBytes &&
       record.durable.standbys.some((standby) => standby.member === copy.member) &&
       prove(record, copies, copy.member).kind === "proven",
   );
+}
+
+function unsuitedAfter({ state }: Transition, { dataStore }: DataStoreDraft, { primary }: LeaseRecord) {
+  return unsuitedRegions(state, dataStore, regionOf(dataStore, primary?.member ?? ""));
 }
 
 export function claimIfRight(turn: Transition, draft: DataStoreDraft, lease: SeenLease): void {
@@ -124,6 +131,9 @@ export function claimIfRight(turn: Transition, draft: DataStoreDraft, lease: See
   const reports = reportsOf(turn, draft);
   const basis = basisOf(lease.record, lease.revision);
   if (takeWal(turn, draft, lease, basis)) return;
+  const count = votes.size + trustedCopies(lease.record, basis, reports).length;
+  if (draft.evidence?.revision !== lease.revision || draft.evidence.count < count)
+    draft.evidence = { revision: lease.revision, count, since: turn.at };
   const decision = decideClaim({
     lease: lease.record,
     revision: lease.revision,
@@ -141,8 +151,10 @@ export function claimIfRight(turn: Transition, draft: DataStoreDraft, lease: See
     ),
     silent: new Set(votersOf(turn.state.topology).filter((region) => !isAlive(turn, region))),
     ...overdueHosts(turn, draft, lease),
+    unsuited: unsuitedAfter(turn, draft, lease.record),
     drained: drainedRegions(turn.state),
     overSince: draft.overSince ?? turn.at,
+    evidenceAt: draft.evidence.since,
     now: turn.at,
     patienceMs: turn.state.timing.patienceMs,
     approval: approval ? { request: approval.id, allowDataLoss: approval.kind === "allow-data-loss" } : null,

@@ -86,6 +86,7 @@ export type AgentEventBody =
   | {
       readonly kind: "neighbours-heard";
       readonly neighbours: Neighbours;
+      readonly roundTripMs?: AgentRecord["roundTripMs"];
       readonly silent?: readonly string[];
     }
   /** Result of the journeys of all services that write to `dataStore`, run through this region's edge. */

@@ -135,7 +135,7 @@ const tookKept = 8;
 const storeStepMs = 40;
 
 function describe(turn: Transition, beat: number): AgentRecord {
-  const { speaks, neighbours = {}, silentPlanes, self, topology } = turn.state;
+  const { speaks, neighbours = {}, silentPlanes, roundTripMs, self, topology } = turn.state;
   const edges = edgesTendedIn(topology, self).map(({ name }) => name);
   const expired: Record<string, number> = {};
   const unledMs: Record<string, number> = {};
@@ -166,6 +166,7 @@ function describe(turn: Transition, beat: number): AgentRecord {
     applied: turn.state.routing.applied,
     storeMs: Math.round(Math.min(...turn.state.own.took, 10_000) / storeStepMs) * storeStepMs,
     ...(speaks && toldOfVersions(speaks, neighbours, edges)),
+    ...(roundTripMs && { roundTripMs }),
     ...(silentPlanes && { silentPlanes }),
     topology: turn.state.topology.digest,
     holding,

@@ -137,6 +137,7 @@ function absorb(turn: Transition, event: AgentEvent): void {
     case "neighbours-heard":
       turn.state.neighbours = event.neighbours;
       turn.state.silentPlanes = event.silent;
+      if (event.roundTripMs) turn.state.roundTripMs = event.roundTripMs;
       return;
     case "validated": {
       const current = Object.values(turn.state.dataStores).find(

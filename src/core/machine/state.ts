@@ -54,6 +54,7 @@ export interface AgentState {
   readonly neighbours?: Neighbours;
   /** Edges and routers beside it that do not answer. Absent: none. */
   readonly silentPlanes?: readonly string[] | undefined;
+  readonly roundTripMs?: AgentRecord["roundTripMs"];
   readonly topology: Topology;
   readonly timing: Timing;
   /** With fitted leases: by how much this agent was late. Absent: the profile is fixed. */
@@ -187,6 +188,8 @@ export interface DataStoreState {
   readonly heardAt: InstantMs;
   /** Since when the lease has been over for this agent. */
   readonly overSince: InstantMs | null;
+  /** How many votes and seals this agent has for a revision of the lease, and since when. Absent: no lease has been over. */
+  readonly evidence?: { readonly revision: Revision; readonly count: number; readonly since: InstantMs };
   readonly local: Local;
   /** Why the agent does not act although people may expect it; empty: there is nothing to do. */
   readonly holding: string;

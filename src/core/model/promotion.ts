@@ -5,6 +5,7 @@ import { type MemberReport, replayLeftMaxBytes } from "./record.ts";
 import { isInAnyScope } from "./scope.ts";
 import type { SpanMs } from "./time.ts";
 import type { DataStore } from "./topology.ts";
+import { regionOf } from "./topology.ts";
 
 /** PROOF-1. Any this many of the published standbys together have every acknowledged write. */
 export function copiesNeeded(durable: { acknowledgements: number; standbys: readonly unknown[] }): number {
@@ -19,8 +20,8 @@ export function hasMuchToReplay(behindBytes = 0): boolean {
 export interface Candidate {
   readonly isAvoided: boolean;
   readonly replayBytes: number | undefined;
-  /** Outside the region of the last primary. */
-  readonly isRemote: boolean;
+  /** See `placeRank`. */
+  readonly place: number;
   /** It may lack acknowledged writes, so more WAL matters more than its place. */
   readonly mayLose: boolean;
   readonly position: number;
@@ -34,7 +35,7 @@ export function compareCandidates(a: Candidate, b: Candidate): number {
     Number(a.isAvoided) - Number(b.isAvoided) ||
     Number(hasMuchToReplay(a.replayBytes)) - Number(hasMuchToReplay(b.replayBytes)) ||
     (a.mayLose ? b.position - a.position : 0) ||
-    Number(a.isRemote) - Number(b.isRemote) ||
+    a.place - b.place ||
     b.position - a.position ||
     a.storeMs - b.storeMs
   );
@@ -52,4 +53,16 @@ export function isAvoided(
   const isDrained = dataStore.members.some((one) => one.name === member && isInAnyScope(drained, one));
   const isUnfit = isDrained || report?.storage?.condition === "slow";
   return isUnfit && dataStore.replication === "synchronous";
+}
+
+/** CLAIM-3, CLAIM-4. 0: in the region of the last primary. 1: in another one. 2: in one that lacks capacity, or is too far away. */
+export function placeRank(
+  dataStore: DataStore,
+  { primary }: { readonly primary: { readonly member: MemberName } | null },
+  unsuited: ReadonlySet<RegionName>,
+  member: MemberName,
+): number {
+  const region = regionOf(dataStore, member) ?? "";
+  if (region === regionOf(dataStore, primary?.member ?? "")) return 0;
+  return unsuited.has(region) ? 2 : 1;
 }

@@ -237,7 +237,7 @@ export interface SurvivalView extends TakeoverView {
 export interface TakeoverView {
   /** The member that is likely to take over. Absent: none can, or each region has only one. */
   readonly member?: MemberName;
-  /** With `member`: how much of the latest acknowledged writes it may lack. */
+  /** With `member`: how much of the latest acknowledged writes it may lack. Absent: only `text` can say. */
   readonly lossMaxMs?: SpanMs;
   /** The region that takes over; null: none can. */
   readonly region: RegionName | null;

@@ -8,7 +8,9 @@
 import type { Regions } from "./hosts.ts";
 import { separationOf } from "./hosts.ts";
 import type { MemberName } from "./id.ts";
+import { describeSpan } from "./primitives/describe.ts";
 import type { CopyRef, DurableSet, RequestRecord } from "./record.ts";
+import type { SurvivalView } from "./status.ts";
 import type { DataStore, Member, Placed } from "./topology.ts";
 import { copiesIn } from "./topology.ts";
 
@@ -51,4 +53,19 @@ export function targetName(
   member: Pick<Member, "name" | "region">,
 ): string {
   return members.filter(({ region }) => region === member.region).length === 1 ? member.region : member.name;
+}
+
+export function costText(downtimeMs: number, lossMaxMs: number): string {
+  const loss =
+    lossMaxMs === 0 ? "no write is lost" : `at most the last ${describeSpan(lossMaxMs)} of writes are lost`;
+  return `writes pause for up to ${describeSpan(downtimeMs)}, ${loss}`;
+}
+
+/** "host west-a lost now: pg-west-b takes over, writes pause for up to 3 s, no write is lost" */
+export function survivalText({ scope, name, member, downtimeMs, lossMaxMs, text }: SurvivalView): string {
+  const outcome =
+    downtimeMs === null || lossMaxMs === undefined
+      ? text
+      : `${member} takes over, ${costText(downtimeMs, lossMaxMs)}`;
+  return `${scope} ${name} lost now: ${outcome}`;
 }

@@ -9,6 +9,7 @@
 
 import type { AccountView, Todo } from "../model/account.ts";
 import { alertJson } from "../model/diagnostic-json.ts";
+import { hostOf } from "../model/hosts.ts";
 import type { Epoch, RegionName } from "../model/id.ts";
 import { heardOf, lifeOf, livingOf } from "../model/life.ts";
 import { describeNames } from "../model/primitives/describe.ts";
@@ -17,6 +18,7 @@ import type { OutlookView, RegionOutlook } from "../model/review/recent.ts";
 import {
   copiesOf,
   type DataStoreView,
+  hostViews,
   isFullText,
   isUnled,
   type MemberView,
@@ -131,8 +133,8 @@ function handingOver({ dataStores }: StatusView): readonly DataStoreView[] {
 
 /** Whether writes can be expected back without anybody. */
 function isOnItsWay({ unledMs = 0, members }: DataStoreView, view: StatusView): boolean {
-  const heard = livingOf(view.regions);
-  const hasCopy = members.length === 0 || members.some(({ region }) => heard.includes(region));
+  const heard = livingOf(hostViews(view));
+  const hasCopy = members.length === 0 || members.some((member) => heard.includes(hostOf(member)));
   // The time without a majority says nothing about how long a takeover takes.
   const isBegun = !hearsMajority({
     ...view,
@@ -192,7 +194,7 @@ function decision(
 
 /** The host of a region whose agent is heard is there already. */
 function missingOf(awaits: readonly RegionName[], { regions }: StatusView): string {
-  const heard = livingOf(regions);
+  const heard = livingOf(hostViews({ regions }));
   if (!awaits.some((name) => heard.includes(name)))
     return awaits.length === 1 ? "its host" : "one of their hosts";
   return awaits
@@ -207,20 +209,26 @@ function byItself(view: StatusView): readonly string[] {
   const leaving = handingOver(view);
   return [
     ...dataStores.flatMap((store) => {
-      const { name, primary, holding, asks, phase, takeover } = store;
+      const { name, primary, holding, asks, phase, survival } = store;
+      const isRegionLost = regions.some((one) => one.name === primary?.region && lifeOf(one) === "silent");
+      const takeover = (!isRegionLost && survival?.[0]) || store.takeover;
       if (asks || phase === "none" || phase === "released") return [];
       if (silent.includes(store))
         return takeover?.needs === "nothing"
-          ? [`${takeover.region} takes writes to ${name} over if ${primary?.region} stays silent`]
+          ? [
+              `${takeover.member ?? takeover.region} takes writes to ${name} over if ${primary && hostOf(primary)} stays silent`,
+            ]
           : [];
       if (leaving.includes(store))
-        return [`${takeover?.region} takes writes to ${name} over: ${store.stalled}`];
+        return [`${takeover?.member ?? takeover?.region} takes writes to ${name} over: ${store.stalled}`];
       // With a primary it is what a planned return waits for.
       if (primary !== null) return holding.includes(returnsAlone) ? [holding] : [];
       const isFirst = phase === "claimed" && store.epoch === 1;
       if (isFirst || !isOnItsWay(store, view)) return [];
       const asking = view.mode === "auto" ? "" : " and an operator approves";
-      return [`another region takes writes to ${name} over if it can${asking}${holding && `: ${holding}`}`];
+      return [
+        `another ${store.members.some(({ hostName }) => hostName) ? "member" : "region"} takes writes to ${name} over if it can${asking}${holding && `: ${holding}`}`,
+      ];
     }),
     ...regions
       .filter((region) => lifeOf(region) === "silent")
@@ -241,12 +249,12 @@ function byItself(view: StatusView): readonly string[] {
 /** Members that are on their way back to the primary, and have met nothing that needs a person. */
 function returningOf({ members, primary, epoch }: DataStoreView, view: StatusView): readonly MemberView[] {
   // An agent that is late may have been removed.
-  const heard = heardOf(view.regions);
+  const heard = heardOf(hostViews(view));
   return members.filter(
     (member) =>
       primary !== null &&
       (member.state === "rejoining" || isLeftBehind(member, epoch, view)) &&
-      heard.includes(member.region) &&
+      heard.includes(hostOf(member)) &&
       !member.isFailing &&
       !hasError(member),
   );
@@ -255,9 +263,9 @@ function returningOf({ members, primary, epoch }: DataStoreView, view: StatusVie
 /** Conditions that are nobody's work, because all that the data store lacks is on its way, as after each switchover. */
 function mendingKeys(store: DataStoreView, view: StatusView): readonly string[] {
   const returning = returningOf(store, view);
-  const heard = livingOf(view.regions);
+  const heard = livingOf(hostViews(view));
   const isAll = copiesOf(store).every(
-    (copy) => heard.includes(copy.region) && (isWhole(copy, store) || returning.includes(copy)),
+    (copy) => heard.includes(hostOf(copy)) && (isWhole(copy, store) || returning.includes(copy)),
   );
   return returning.length > 0 && isAll ? [`unprotected/${store.name}`] : [];
 }

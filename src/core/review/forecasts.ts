@@ -9,8 +9,10 @@ import { fittedTo } from "../model/profile.ts";
 import { type Forecast, lostAlready } from "../model/review/readiness.ts";
 import type { RegionOutlook } from "../model/review/recent.ts";
 import type { DataStoreView, StatusView } from "../model/status.ts";
+import { survivalText } from "../model/survival.ts";
 import type { SpanMs } from "../model/time.ts";
 import type { Topology } from "../model/topology.ts";
+import { regionOf } from "../model/topology.ts";
 import type { Computed } from "./assumptions.ts";
 import { mostCarried, peakDemand } from "./demand.ts";
 import { crashesIn, type IncidentRecord, isSilence, measured, silencesIn, unaidedMs } from "./incident.ts";
@@ -32,7 +34,16 @@ const loadMax = 1.2;
 /** `name`: of the region, or of what several regions share. */
 export function lossOf(facts: ForecastFacts, key: string, name: string, lost: readonly RegionName[]): Judged {
   const { severity, effects, writesWithinMs, needsApproval } = facts.outlook(lost);
-  const silences = silencesIn(facts.incidents, facts.topology);
+  // A neighbour that took over proves nothing about the loss of a region.
+  const copies = { members: facts.topology.dataStores.flatMap((store) => store.members) };
+  const silences = silencesIn(facts.incidents, facts.topology).filter(
+    ({ from, to }) =>
+      !from ||
+      !to ||
+      from === to ||
+      regionOf(copies, from) === undefined ||
+      regionOf(copies, from) !== regionOf(copies, to),
+  );
   const isStop = severity === "down" || severity === "gone";
   const led = facts.view.dataStores.filter(
     (store) => isLed(store) && lost.includes(store.primary?.region ?? ""),
@@ -48,8 +59,7 @@ export function lossOf(facts: ForecastFacts, key: string, name: string, lost: re
   const drill = rehearsed.drill && { drill: rehearsed.drill };
   const proofs = [rehearsed, ...led.map((store) => departure(facts, store.name, lost))];
   const provenAt = Math.min(...proofs.map(({ at }) => at));
-  const members = facts.topology.dataStores.flatMap((store) => store.members);
-  const wasLost = members.some(
+  const wasLost = copies.members.some(
     (member) => lost.includes(member.region) && silences.some(({ from }) => from === member.name),
   );
   const byAny = provenAt > 0 && !wasLost ? " (by the loss of another region than this one)" : "";
@@ -98,6 +108,28 @@ export function lossOf(facts: ForecastFacts, key: string, name: string, lost: re
           ].join(", ")}`,
     findings: found,
   };
+}
+
+/** The loss of the host and of the zone of a primary. That of its region has a forecast of its own. */
+export function nearLossesOf(
+  facts: ForecastFacts,
+  { name, survival = [] }: DataStoreView,
+): readonly Judged[] {
+  return survival
+    .filter(({ scope }) => scope !== "region")
+    .map((loss) => {
+      const [key, text] = [`${loss.scope}/${name}`, `${name}, ${survivalText(loss)}`];
+      const proof = rehearsal(facts, "region", silencesIn(facts.incidents, facts.topology));
+      const judged = { ...judgedBy(facts, key, proof, text), pauseMs: loss.downtimeMs };
+      if (loss.needs !== "repair") return judged;
+      return {
+        ...judged,
+        text,
+        findings: [
+          diagnostic("outlook", key, "error", text, 'restore what "holdfast status" reports as missing'),
+        ],
+      };
+    });
 }
 
 /** What happens to the primary of a data store while its region lives. */
@@ -260,6 +292,8 @@ function pauseText(pauseMs: SpanMs, count: number): string {
 
 /** What the best copy lacks at this moment. */
 function lossText({ dataStores }: Topology, led: readonly DataStoreView[]): string {
+  const rpoMs = Math.max(0, ...led.map(({ takeover }) => takeover?.lossMaxMs ?? 0));
+  if (rpoMs > 0) return `at most the last ${describeSpan(rpoMs)} of writes lost`;
   const lacking = led.flatMap(({ name, members }) => {
     if (dataStores.find((store) => store.name === name)?.replication === "synchronous") return [];
     const behind = members.flatMap(({ role, lagBytes }) => (role === "standby" ? (lagBytes ?? []) : []));

@@ -16,7 +16,15 @@ import { version } from "../model/version.ts";
 import { type AssumedFacts, assumptionsOf } from "./assumptions.ts";
 import { conditionsOf } from "./conditions.ts";
 import { extentsOf, peakDemand } from "./demand.ts";
-import { changesOf, type ForecastFacts, grayFailures, isLed, lossOf, outsideLosses } from "./forecasts.ts";
+import {
+  changesOf,
+  type ForecastFacts,
+  grayFailures,
+  isLed,
+  lossOf,
+  nearLossesOf,
+  outsideLosses,
+} from "./forecasts.ts";
 import { type StandbyFacts, standbysOf } from "./standbys.ts";
 import { unprotectedIn } from "./unprotected.ts";
 import { isHurting } from "./verdict.ts";
@@ -34,7 +42,9 @@ export function readinessOf(given: ReadinessFacts): ReadinessView {
     ...sharedDomains(topology).map(({ kind, name, regions }) =>
       lossOf(facts, `${kind}/${name}`, `${kind} ${name} with ${describeNames(regions)}`, regions),
     ),
-    ...view.dataStores.filter(isLed).flatMap((store) => changesOf(facts, store)),
+    ...view.dataStores
+      .filter(isLed)
+      .flatMap((store) => [...nearLossesOf(facts, store), ...changesOf(facts, store)]),
     ...grayFailures(facts),
     ...outsideLosses(facts),
   ];

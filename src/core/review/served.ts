@@ -1,5 +1,6 @@
 /** Who takes the writes, and who would: a sentence for all data stores of which the same is true. */
 
+import { hostOf } from "../model/hosts.ts";
 import { lifeOf } from "../model/life.ts";
 import { describeNames } from "../model/primitives/describe.ts";
 import { groupBy } from "../model/primitives/group-by.ts";
@@ -21,7 +22,7 @@ export function servedText(view: StatusView, isNextTold: boolean): readonly stri
         ? `This agent does not know which member accepts writes to ${names}`
         : stillServed(view, stores.length < view.dataStores.length ? ` to ${names}` : "");
     if (ledInSilence(view).includes(store))
-      return `Writes to ${names} went to ${primary.region}, which is silent`;
+      return `Writes to ${names} went to ${hostOf(primary)}, which is silent`;
     if (isBlocked(store)) return `Writes to ${names} do not complete at ${primary.region}: ${stalled}`;
     const flow = stalled ? "may wait at" : frozen ? "wait at" : "go to";
     const now = `Writes to ${names} ${flow} ${primary.region}${stalled ? `: ${stalled}` : ""}`;

@@ -2,9 +2,11 @@
 
 import type { Verdict } from "../model/account.ts";
 import { type Diagnostic, worstOf } from "../model/diagnostic.ts";
+import { hostOf } from "../model/hosts.ts";
 import { lifeOf } from "../model/life.ts";
 import { describeNames } from "../model/primitives/describe.ts";
 import type { DataStoreView, StatusView } from "../model/status.ts";
+import { hostViews } from "../model/status.ts";
 import { hearsMajority } from "./conditions/condition.ts";
 
 /** What customers notice: no writes, a service that answers nobody, a journey that fails. */
@@ -72,8 +74,8 @@ function unsure(text: string): Verdict {
 
 /** Data stores whose primary is in a region that has fallen silent: whether it serves shows only when its lease has ended. */
 export function ledInSilence({ dataStores, regions }: StatusView): readonly DataStoreView[] {
-  const silent = regions.filter((region) => ["silent", "new"].includes(lifeOf(region)));
-  return dataStores.filter(({ primary }) => silent.some(({ name }) => name === primary?.region));
+  const silent = hostViews({ regions }).filter((region) => ["silent", "new"].includes(lifeOf(region)));
+  return dataStores.filter(({ primary }) => primary && silent.some(({ name }) => name === hostOf(primary)));
 }
 
 /** Without the reasons, which are longer than what a phone shows at once. */

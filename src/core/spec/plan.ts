@@ -93,6 +93,11 @@ export function whatLasts(changes: readonly Change[]): readonly string[] {
       "writes that are acknowledged meanwhile are on fewer copies",
     ],
     [
+      /^DataStore\/\S+ survive$/,
+      ({ kind }) => kind === "added",
+      "writes that the loss of a region costs meanwhile stay lost",
+    ],
+    [
       /^DataStore\/\S+ replication$/,
       ({ after }) => after === '"asynchronous"',
       "writes that a failover loses meanwhile stay lost",

@@ -186,9 +186,7 @@ function change(
     const ifEpoch = epoch();
     if (ifEpoch === undefined) return { kind: "failed", because: `${dataStore} has no primary yet` };
     const id = digest(`${key} ${ifEpoch} ${refusal === "" ? "" : Math.floor(clock.now())}`).slice(0, 16);
-    const toRegion =
-      act.kind === "approve" ? null : (act.kind === "failback" && act.toMember) || act.toRegion;
-    const body = { kind: act.kind, dataStore, toRegion, ifEpoch, ...said };
+    const body = { kind: act.kind, dataStore, ...targetOf(act, view()), ifEpoch, ...said };
     const outcome = await ordering.submit(id, body, clock.timeout(stepMs));
     if (outcome.kind === "refused") return outcome.problem.detail;
     const finished = await retry(clock, followEveryMs, clock.timeout(movedWithinMs, signal), () => {
@@ -239,4 +237,22 @@ async function send(
     }
   };
   return await persist(clock, attempt, signal);
+}
+
+/** Without a target a switchover prefers a neighbour, so a step that leaves a whole region names another one. */
+function targetOf(act: Change, { dataStores }: StatusView): Pick<RequestBody, "toRegion" | "toMember"> {
+  if (act.kind === "approve") return { toRegion: null };
+  const {
+    members = [],
+    survival,
+    takeover,
+    primary,
+  } = dataStores.find(({ name }) => name === act.dataStore) ?? {};
+  const member = members.find(({ name }) => act.kind === "failback" && name === act.toMember);
+  if (member) return { toRegion: member.region, toMember: member.name };
+  if (act.kind === "failback" || act.toRegion !== null || !survival || act.from !== primary?.region)
+    return { toRegion: act.toRegion };
+  return {
+    toRegion: takeover?.region ?? members.find(({ region }) => region !== act.from)?.region ?? act.from,
+  };
 }

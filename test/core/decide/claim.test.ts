@@ -40,6 +40,8 @@ function facts(more: Partial<ClaimFacts> = {}): ClaimFacts {
     voters: [["west"], ["central"], ["east"]],
     overdue: new Set(),
     rpoFrom: 0,
+    evidenceAt: 0,
+    unsuited: new Set(),
     votes: new Set(["central", "east"]),
     storeMs: new Map(),
     silent: new Set(),
@@ -402,4 +404,15 @@ test("a loss that is accepted costs the latest epoch only if no copy knows it, h
   const forced = { reports, approval: accepted, now: later };
   check({ ...forced, member: "pg-west" }, /pg-east is a better candidate/);
   check({ ...forced, member: "pg-east" }, "claim");
+});
+
+test("CLAIM-4: an unsuited region gives a suited one the first turn, and then takes over", () => {
+  const unsuited = new Set(["central"]);
+  check({ unsuited }, /pg-east is in a better place/);
+  check({ unsuited, now: 4000 }, "claim");
+  const reports = new Map([
+    ["pg-central", sealed(150, "c#1")],
+    ["pg-east", sealed(150, "e#1")],
+  ]);
+  check({ unsuited, reports, member: "pg-east" }, "claim");
 });

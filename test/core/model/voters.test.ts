@@ -3,7 +3,14 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { edgesTendedIn, majorityOf, votersOf, votersOn } from "../../../src/core/model/voters.ts";
+import {
+  edgesTendedIn,
+  isPromiseQuorum,
+  isVoteQuorum,
+  majorityOf,
+  votersOf,
+  votersOn,
+} from "../../../src/core/model/voters.ts";
 import { plainShape, topologyOf } from "../../../src/sim/shapes.ts";
 
 const names = ["a", "b", "c", "d", "e", "f", "g"];
@@ -62,4 +69,26 @@ test("edges of a region without an agent are tended by every agent, the others b
     edgesTendedIn({ ...topology, edges: [...topology.edges, away] }, region).map(({ name }) => name);
   assert.deepEqual(tended("west"), ["edge-west", "edge-away"]);
   assert.deepEqual(tended("central"), ["edge-central", "edge-away"]);
+});
+
+test("VOTER-5: however the hosts are split, one side cannot promise while the other votes", () => {
+  const sides = fc.array(fc.array(fc.boolean(), { minLength: 1, maxLength: 5 }), {
+    minLength: 1,
+    maxLength: 5,
+  });
+  fc.assert(
+    fc.property(sides, (regions) => {
+      const voters = regions.map((hosts) => hosts.map(String));
+      assert.ok(
+        !isPromiseQuorum(voters, (side) => side === "true") ||
+          !isVoteQuorum(voters, (side) => side === "false"),
+      );
+    }),
+  );
+});
+
+test("VOTER-5: the survivor of two hosts votes for its region, and many hosts are one vote", () => {
+  const voters = votersOn({ voters: ["a", "a/a2", "a/a3", "a/a4", "b/b1", "b/b2", "c"] }, fileOf([]));
+  assert.ok(isVoteQuorum(voters, (host) => host === "b2" || host === "c"));
+  assert.ok(!isVoteQuorum(voters, (host) => host.startsWith("a")));
 });

@@ -477,6 +477,17 @@ check("a mode that waits for people says so", edit(three, "mode: auto", "mode: a
   sentence: /waits for an operator/,
 });
 
+test("check states the loss for a host, a zone and a region, and warns of a region with one zone", () => {
+  const text = exampleText("hosts-and-zones.yaml");
+  const losses = (file: string) =>
+    findings(file)
+      .filter(({ code, severity }) => code.endsWith("-loss") || severity !== "info")
+      .map(({ code, severity, numbers }) => `${code} ${severity} ${numbers.lossMaxMs}`);
+  assert.deepEqual(losses(text), ["host-loss info 0", "zone-loss info 0", "region-loss info 5000"]);
+  assert.equal(losses(edit(text, "survive: zone, rpo: 5s", "survive: region")).at(-1), "region-loss info 0");
+  assert.equal(losses(edit(text, "east-b, zone: b", "east-b, zone: a"))[0], "zone-loss warning 5000");
+});
+
 test("every code of the register can be found, and no other", () => {
   assert.deepEqual([...provoked].sort(), Object.keys(findingCodes).sort());
 });

@@ -1,4 +1,5 @@
 /** Texts that tests compile: the examples, and how to break them. */
+
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import type { Topology } from "../../../src/core/model/topology.ts";
@@ -11,7 +12,7 @@ export const exampleNames = [
   "sovereignty.yaml",
 ] as const;
 
-export function exampleText(name: (typeof exampleNames)[number]): string {
+export function exampleText(name: (typeof exampleNames)[number] | "hosts-and-zones.yaml"): string {
   return readFileSync(new URL(name, folder), "utf8");
 }
 

@@ -1,13 +1,15 @@
 /** Questions about the status that several diagnostics ask. */
+
 import type { Severity } from "../../model/diagnostic.ts";
-import type { RegionName } from "../../model/id.ts";
+import type { HostName, RegionName } from "../../model/id.ts";
 import { lifeOf } from "../../model/life.ts";
 import type { StatusView } from "../../model/status.ts";
+import { hostViews } from "../../model/status.ts";
 import { majorityOf } from "../../model/voters.ts";
 
 /** What people have planned wakes nobody: the hosts of a region in maintenance may be off. */
 export function unlessPlanned({ regions }: StatusView, region: RegionName, severity: Severity): Severity {
-  const drains = regions.find(({ name }) => name === region)?.drains ?? [];
+  const drains = [...hostViews({ regions }), ...regions].find(({ name }) => name === region)?.drains ?? [];
   return drains.some(({ maintenance }) => maintenance !== undefined) ? "notice" : severity;
 }
 
@@ -17,6 +19,6 @@ export function hearsMajority({ regions }: StatusView): boolean {
   return voters.length === 0 || majorityOf(voters) <= voters.filter(({ agentAlive }) => agentAlive).length;
 }
 
-export function isSilent({ regions }: StatusView, region: RegionName): boolean {
-  return regions.some((one) => one.name === region && lifeOf(one) === "silent");
+export function isSilent({ regions }: StatusView, host: HostName): boolean {
+  return hostViews({ regions }).some((one) => one.name === host && lifeOf(one) === "silent");
 }

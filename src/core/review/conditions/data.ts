@@ -3,6 +3,7 @@
 import { noRowsKey } from "../../model/database/active-active.ts";
 import { howToSettle } from "../../model/database/loss.ts";
 import { type Diagnostic, diagnostic } from "../../model/diagnostic.ts";
+import { hostOf } from "../../model/hosts.ts";
 import type { RegionName } from "../../model/id.ts";
 import { lifeOf } from "../../model/life.ts";
 import { isInMaintenance, isUnserved } from "../../model/needed.ts";
@@ -12,6 +13,7 @@ import { hasError, memberDiagnostics } from "../../model/remark.ts";
 import {
   copiesOf,
   type DataStoreView,
+  hostViews,
   isBlocked,
   isUnled,
   type MemberView,
@@ -22,21 +24,22 @@ import { hearsMajority, isSilent, unlessPlanned } from "./condition.ts";
 
 /** A person has confirmed that it goes on without a copy for that time. */
 function isPlannedAlone({ members }: DataStoreView, { regions }: StatusView): boolean {
-  return regions.some(
+  return hostViews({ regions }).some(
     ({ name, drains = [] }) =>
-      members.some(({ region }) => region === name) && drains.some(({ maintenance }) => maintenance?.alone),
+      members.some((member) => hostOf(member) === name) &&
+      drains.some(({ maintenance }) => maintenance?.alone),
   );
 }
 
 /** All that it lacks is in regions that people work on. */
 function isPlannedLack(store: DataStoreView, view: StatusView): boolean {
-  const worked = view.regions
+  const worked = hostViews(view)
     .filter((one) => isInMaintenance(one) && one.hasAgent !== false)
     .map(({ name }) => name);
   return (
     worked.length > 0 &&
-    view.regions.every(({ name }) => worked.includes(name) || !isSilent(view, name)) &&
-    copiesOf(store).every((copy) => worked.includes(copy.region) || isWhole(copy, store))
+    hostViews(view).every(({ name }) => worked.includes(name) || !isSilent(view, name)) &&
+    copiesOf(store).every((copy) => worked.includes(hostOf(copy)) || isWhole(copy, store))
   );
 }
 
@@ -73,7 +76,9 @@ export function ofStore(store: DataStoreView, view: StatusView): readonly Diagno
         "error",
         `writes to ${name} are held`,
         // Otherwise the lease was not renewed in time: it is in a moment, or another region takes over.
-        store.durable.acknowledgements === 0 ? "bring back its standbys: they are too far behind" : "",
+        store.durable.acknowledgements === 0 || takeover?.lossMaxMs
+          ? "bring back its standbys: they are too far behind"
+          : "",
       ),
     );
   if (isBlocked(store) && !frozen)
@@ -97,14 +102,17 @@ export function ofStore(store: DataStoreView, view: StatusView): readonly Diagno
         "bring back the agents and standbys that are missing",
       ),
     );
-  if (takeover?.needs === "repair" && !isStuck && !isStoreLost) {
+  // A data store in one region was never meant to survive its loss; `holdfast check` says so.
+  const isRegional = store.members.every((member) => member.region === primary?.region);
+  const worst = (isRegional && store.survival?.[1]) || takeover;
+  if (worst?.needs === "repair" && !isStuck && !isStoreLost) {
     const region = missingWith(store, view);
     found.push(
       diagnostic(
         "unprotected",
         name,
         isPlannedAlone(store, view) || isPlannedLack(store, view) ? "notice" : "error",
-        `${name} is not protected: ${takeover.text}`,
+        `${name} is not protected: ${worst.text}`,
         view.regions.some((one) => !["heard", "none"].includes(lifeOf(one)))
           ? "bring back the agents and standbys that are missing, unless they are on their way"
           : "after a start or a change of primary, wait until the copies stream again; else bring them back",
@@ -121,8 +129,9 @@ export function ofStore(store: DataStoreView, view: StatusView): readonly Diagno
 
 /** A silent region that brings back all that the data store lacks. */
 function missingWith(store: DataStoreView, view: StatusView): RegionName | undefined {
-  if (!copiesOf(store).every((copy) => isSilent(view, copy.region) || isWhole(copy, store))) return undefined;
-  return view.regions.find(({ name }) => isSilent(view, name))?.name;
+  if (!copiesOf(store).every((copy) => isSilent(view, hostOf(copy)) || isWhole(copy, store)))
+    return undefined;
+  return view.regions.find((one) => lifeOf(one) === "silent")?.name;
 }
 
 export function isWhole(copy: MemberView, { primary }: DataStoreView): boolean {
@@ -158,7 +167,7 @@ export function ofMember(
       diagnostic(
         "not-streaming",
         name,
-        unlessPlanned(view, region, "warning"),
+        unlessPlanned(view, hostOf(member), "warning"),
         `${name} does not stream from the primary`,
         member.because,
         { region },
@@ -194,7 +203,7 @@ export function ofWalCopy(
   if (!walCopy || (primary === null && !walCopy.streaming)) return [];
   const { region } = walCopy;
   const tell = (code: string, text: string, advice?: string) => [
-    diagnostic(code, walCopy.name, unlessPlanned(view, region, "warning"), text, advice, { region }),
+    diagnostic(code, walCopy.name, unlessPlanned(view, hostOf(walCopy), "warning"), text, advice, { region }),
   ];
   if (!walCopy.streaming)
     return tell(
@@ -218,8 +227,8 @@ function isMissingCopies(store: DataStoreView, view: StatusView): boolean {
     isStrict === true &&
     stalled !== undefined &&
     copiesOf(store).some(
-      ({ name, region, isFailing }) =>
-        durable.standbys.includes(name) && (isSilent(view, region) || isFailing),
+      ({ name, isFailing, ...place }) =>
+        durable.standbys.includes(name) && (isSilent(view, hostOf(place)) || isFailing),
     )
   );
 }

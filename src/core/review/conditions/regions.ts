@@ -2,11 +2,13 @@
 
 import { hostIn } from "../../model/address.ts";
 import { type Diagnostic, diagnostic } from "../../model/diagnostic.ts";
+import { hostOf } from "../../model/hosts.ts";
 import type { RegionName } from "../../model/id.ts";
 import { lifeOf } from "../../model/life.ts";
 import { describeNames } from "../../model/primitives/describe.ts";
 import { lacksGate } from "../../model/remark.ts";
 import type { RegionView, StatusView } from "../../model/status.ts";
+import { hostViews } from "../../model/status.ts";
 import { unlessPlanned } from "./condition.ts";
 
 export function ofRegions(view: StatusView): readonly Diagnostic[] {
@@ -22,12 +24,24 @@ export function ofRegions(view: StatusView): readonly Diagnostic[] {
         adviceOnSilent(agent),
       ),
     ),
-    ...regions.flatMap(({ name, awaits = {} }) =>
+    ...regions
+      .filter((one) => !silent.includes(one))
+      .flatMap(({ hosts = [] }) => hosts.filter((host) => lifeOf(host) === "silent"))
+      .map(({ name, region, agent }) =>
+        diagnostic(
+          "host-silent",
+          name,
+          unlessPlanned(view, name, "warning"),
+          `the agent of host ${name} in ${region} is silent`,
+          adviceOnSilent(agent),
+        ),
+      ),
+    ...hostViews(view).flatMap(({ name, awaits = {} }) =>
       Object.entries(awaits).map(([process, fields]) =>
         diagnostic("awaits-restart", process, "notice", tellAwaits(name, process, fields)),
       ),
     ),
-    ...regions.flatMap((region) => ofPlanes(region, view)),
+    ...hostViews(view).flatMap((host) => ofPlanes(host, view)),
     ...links
       .filter(({ isBad }) => isBad)
       .map(({ from, to, lostPercent }) =>
@@ -59,7 +73,7 @@ export function ofRegions(view: StatusView): readonly Diagnostic[] {
 
 /** An edge with a gate is missed sooner, as a remark on its member. */
 function ofPlanes({ name: region, silentPlanes = [] }: RegionView, view: StatusView): readonly Diagnostic[] {
-  const members = view.dataStores.flatMap((store) => store.members.filter((one) => one.region === region));
+  const members = view.dataStores.flatMap((store) => store.members.filter((one) => hostOf(one) === region));
   return (members.some(lacksGate) ? [] : silentPlanes).map((name) =>
     diagnostic(
       "plane-silent",
@@ -136,7 +150,7 @@ export function ofControl(view: StatusView): readonly Diagnostic[] {
       ),
     );
   // A member that is silent with its region, or whose host has not joined yet, is no trouble of its own.
-  const lostHosts = view.regions
+  const lostHosts = hostViews(view)
     .filter((one) => ["silent", "new"].includes(lifeOf(one)))
     .map(({ agent }) => hostIn(agent));
   for (const url of isStoreLost ? [] : (view.silentStoreMembers ?? []))

@@ -1,4 +1,5 @@
 /** The codes of the diagnostics of `holdfast check`. */
+
 import { diagnostic } from "../../model/diagnostic.ts";
 
 /** Code -> what it means, for `docs/reference/topology.md`. */
@@ -33,6 +34,10 @@ export const findingCodes = {
   "acknowledgements-impossible": "Commits wait for more standbys than exist.",
   "acknowledgements-all":
     "Commits wait for every standby: the loss of one stops writes or reduces redundancy.",
+  "host-loss": "Downtime and data loss when the host of a primary fails, where regions have several members.",
+  "zone-loss": "Downtime and data loss when the zone of a primary fails, where regions have several members.",
+  "region-loss":
+    "Downtime and data loss when the region of a primary fails, where regions have several members.",
   "copy-single": "A data store has only one member.",
   "backup-none": "A data store has no backups.",
   "tables-get-column": "Tables that every region writes get a column and triggers.",

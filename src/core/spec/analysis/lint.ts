@@ -5,11 +5,13 @@ import { bySeverity, type Diagnostic, type Severity } from "../../model/diagnost
 import { hostOf, hostsOf } from "../../model/hosts.ts";
 import { describeSpan } from "../../model/primitives/describe.ts";
 import { leaseProfiles, lookEveryMs, type ProfileName } from "../../model/profile.ts";
+import { hasNeighbours, standbyRole } from "../../model/survival.ts";
 import { copiesIn, type DataStore, type Service, type Topology } from "../../model/topology.ts";
 import { hasAgent, majorityOf, votingRegions } from "../../model/voters.ts";
 import { hostKey, parseOrigin } from "../decoding/units.ts";
 import { nameFindings } from "./dns-losses.ts";
 import { type FindingCode, finding } from "./finding.ts";
+import { hostLossFindings } from "./host-losses.ts";
 import { lossFindings } from "./losses.ts";
 import { type Assumptions, recoveryFrom } from "./recovery.ts";
 
@@ -18,9 +20,10 @@ export function lint(topology: Topology, assumptions: Assumptions): readonly Dia
   return bySeverity([
     ...topology.services.flatMap((service) => objectives(topology, service, assumptions)),
     // Of data that every region writes, the other regions are the copies.
-    ...topology.dataStores.filter(({ shared }) => !shared).flatMap(redundancy),
+    ...topology.dataStores.filter(({ shared }) => !shared).flatMap((store) => redundancy(topology, store)),
     ...topology.dataStores.flatMap(additions),
     ...topology.dataStores.flatMap((store) => publishing(store, assumptions)),
+    ...topology.dataStores.flatMap((store) => hostLossFindings(topology, store, assumptions)),
     ...voters(topology),
     ...lossFindings(topology),
     ...nameFindings(topology),
@@ -40,7 +43,9 @@ function objectives(topology: Topology, service: Service, assumptions: Assumptio
   const silence = recoveryFrom("silence", topology, assumptions);
   const crash = recoveryFrom("crash", topology, assumptions);
   const statelessMs = service.rules.tryTimeoutMs + assumptions.roundTripMs;
-  const worstMs = stateful ? silence.recoverMs : statelessMs;
+  // SURVIVE-4
+  const waits = topology.dataStores.some(({ name, survive }) => survive && service.dataStores.includes(name));
+  const worstMs = stateful ? silence.recoverMs + (waits ? topology.profile.leaseMs : 0) : statelessMs;
   const { rtoMs, availability } = service.objectives;
   const numbers = { worstMs, rtoMs, detectMs: stateful ? silence.detectMs : service.rules.tryTimeoutMs };
   const crashMs = stateful ? crash.recoverMs : statelessMs;
@@ -120,16 +125,16 @@ function dataObjectives(topology: Topology, service: Service): readonly Diagnost
   const { rpoMs } = service.objectives;
   return service.dataStores.flatMap((name): readonly Diagnostic[] => {
     const store = topology.dataStores.find((candidate) => candidate.name === name);
-    if (store?.replication !== "asynchronous" || store.rpoMs <= rpoMs) return [];
+    if (!store || store.rpoMs <= rpoMs) return [];
     return [
       finding(
         rpoMs === 0 ? "rpo-zero-asynchronous" : "rpo-exceeded",
         `Service/${service.name}`,
         "error",
-        `its RPO is ${rpoMs === 0 ? "0" : describeSpan(rpoMs)}, but ${name} replicates asynchronously and may lose ${describeSpan(store.rpoMs)} of writes`,
+        `its RPO is ${rpoMs === 0 ? "0" : describeSpan(rpoMs)}, but ${name} replicates asynchronously${store.survive ? " between regions" : ""} and may lose ${describeSpan(store.rpoMs)} of writes`,
         rpoMs === 0
-          ? `make ${name} synchronous`
-          : `set replication.asynchronous.rpo of ${name} to ${rpoMs}ms or less`,
+          ? `make ${name} ${store.survive ? "survive a region" : "synchronous"}`
+          : `set replication.${store.replication}.rpo of ${name} to ${rpoMs}ms or less`,
         { rpoMs, storeRpoMs: store.rpoMs },
       ),
     ];
@@ -142,23 +147,29 @@ function dataObjectives(topology: Topology, service: Service): readonly Diagnost
  */
 function publishing(store: DataStore, { roundTripMs }: Assumptions): readonly Diagnostic[] {
   const publishedMs = 2 * lookEveryMs + roundTripMs;
-  const { name, replication, rpoMs } = store;
-  if (replication !== "asynchronous" || rpoMs >= 2 * publishedMs) return [];
+  const { name, rpoMs } = store;
+  if (rpoMs === 0 || rpoMs >= 2 * publishedMs) return [];
   return [
     finding(
       "rpo-too-short",
       `DataStore/${name}`,
       "warning",
       `the RPO of ${describeSpan(rpoMs)} is too short: writes would often wait, because it takes ${describeSpan(publishedMs)} to record which writes a copy has, more than half of the RPO`,
-      `set replication.asynchronous.rpo of ${name} to ${2 * publishedMs}ms or more, or make it synchronous`,
+      `set replication.${store.replication}.rpo of ${name} to ${2 * publishedMs}ms or more, or make it synchronous`,
       { rpoMs, publishedMs },
     ),
   ];
 }
 
-function redundancy(store: DataStore): readonly Diagnostic[] {
+function redundancy(topology: Topology, store: DataStore): readonly Diagnostic[] {
   const subject = `DataStore/${store.name}`;
-  const others = copiesIn(store).length - 1;
+  const others = copiesIn(store)
+    .slice(1)
+    .filter(
+      ({ name }) =>
+        !hasNeighbours(store) ||
+        standbyRole(topology, store, store.members[0]?.name ?? null, name) === "counts",
+    ).length;
   const { acknowledgements, replication, strict } = store;
   const numbers = { members: store.members.length, acknowledgements };
   const found: Diagnostic[] = [];
@@ -188,7 +199,9 @@ function redundancy(store: DataStore): readonly Diagnostic[] {
     const advice =
       others > 1
         ? `set acknowledgements to ${others - 1}`
-        : "add a third member, or walCopy in a region that only votes";
+        : store.survive
+          ? "add a member, or walCopy, in a third zone"
+          : "add a third member, or walCopy in a region that only votes";
     add(
       "acknowledgements-all",
       "warning",

@@ -1,0 +1,73 @@
+/** Computes the downtime and the data loss after the loss of a primary's host, zone and region, where a region has several members. */
+
+import type { Diagnostic } from "../../model/diagnostic.ts";
+import { failureScopes, hostOf } from "../../model/hosts.ts";
+import type { HostName, MemberName } from "../../model/id.ts";
+import { groupBy } from "../../model/primitives/group-by.ts";
+import { costText, hasNeighbours, standbyRole } from "../../model/survival.ts";
+import type { DataStore, Member, Placed, Topology } from "../../model/topology.ts";
+import { copiesIn } from "../../model/topology.ts";
+import { electorateOf, isVoteQuorum } from "../../model/voters.ts";
+import { finding } from "./finding.ts";
+import { type Assumptions, recoveryFrom } from "./recovery.ts";
+
+export function hostLossFindings(
+  topology: Topology,
+  store: DataStore,
+  assumptions: Assumptions,
+): readonly Diagnostic[] {
+  if (!hasNeighbours(store) || store.shared) return [];
+  const subject = `DataStore/${store.name}`;
+  const { recoverMs } = recoveryFrom("silence", topology, assumptions);
+  const primaries = store.members.filter(({ promotable }) => promotable);
+  return ([0, 1, 2] as const).flatMap((level) => {
+    const outcomes = primaries.map((primary) => {
+      const { scope, hosts } = failureScopes(topology, primary)[level];
+      return { scope, primary, ...outcomeOf(topology, store, primary, hosts) };
+    });
+    const alike = groupBy(outcomes, ({ heir, lossMaxMs }) => `${heir} ${lossMaxMs}`);
+    return [...alike.values()].flatMap((group) => {
+      if (!group[0]) return [];
+      const { scope, heir, lossMaxMs } = group[0];
+      const whose =
+        alike.size === 1
+          ? "the primary"
+          : `a primary on ${group.map(({ primary }) => hostOf(primary)).join(" or ")}`;
+      const lost = `the loss of the ${scope} of ${whose}`;
+      if (heir === null)
+        return finding(
+          `${scope}-loss`,
+          subject,
+          "warning",
+          `${lost} stops writes until it is back: too few members or votes remain`,
+          `add a host outside that ${scope}`,
+        );
+      // SURVIVE-4
+      const downtimeMs = recoverMs + (store.survive && lossMaxMs > 0 ? topology.profile.leaseMs : 0);
+      const isShort = store.survive && scope !== "region" && lossMaxMs > 0;
+      const text = `${lost}: ${heir} takes over, ${costText(downtimeMs, lossMaxMs)}`;
+      return finding(
+        `${scope}-loss`,
+        subject,
+        isShort ? "warning" : "info",
+        text,
+        isShort ? "add a member in another zone of that region" : "",
+        { downtimeMs, lossMaxMs },
+      );
+    });
+  });
+}
+
+function outcomeOf(topology: Topology, store: DataStore, primary: Member, lost: readonly HostName[]) {
+  const isLeft = (copy: Placed) => !lost.includes(hostOf(copy));
+  const heirs = store.members.filter((member) => member.promotable && isLeft(member));
+  if (heirs.length === 0 || !isVoteQuorum(electorateOf(topology), (host) => !lost.includes(host)))
+    return { heir: null, lossMaxMs: 0 };
+  const isAwaited = ({ name }: { name: MemberName }) =>
+    standbyRole(topology, store, primary.name, name) !== "follows";
+  const isLossless = store.replication === "synchronous" && copiesIn(store).filter(isLeft).some(isAwaited);
+  return {
+    heir: heirs.some(({ region }) => region === primary.region) ? "a neighbour" : "another region",
+    lossMaxMs: isLossless ? 0 : store.rpoMs,
+  };
+}

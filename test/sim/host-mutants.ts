@@ -1,0 +1,102 @@
+/** Mutants of the rules for regions with several hosts. The search for them begins at the seeds that have such regions. */
+
+import { firstHostSeed } from "../../src/sim/host-plans.ts";
+
+export const hostMutants = [
+  {
+    name: "hosts: half of a region's hosts can promise",
+    file: "model/voters.ts",
+    find: "majorityOf(hosts) <= hosts.filter(promises).length",
+    replace: "hosts.length <= 2 * hosts.filter(promises).length",
+  },
+  {
+    name: "hosts: one host votes for its region",
+    file: "model/voters.ts",
+    find: "hosts.length <= 2 * hosts.filter(votes).length",
+    replace: "hosts.some(votes)",
+  },
+  {
+    name: "hosts: every host has a vote of its own",
+    file: "model/voters.ts",
+    find: 'seat.split("/")[0] ?? seat',
+    replace: "seat",
+  },
+  {
+    name: "hosts: a neighbour's acknowledgement counts for a region",
+    file: "model/survival.ts",
+    find: '? "follows" : "fallback"',
+    replace: '? "follows" : dataStore.survive ? "fallback" : "counts"',
+  },
+  {
+    name: "hosts: a standby in the same zone counts for a zone",
+    file: "model/hosts.ts",
+    find: '? "host" : "zone"',
+    replace: '? "zone" : "zone"',
+  },
+  {
+    name: "hosts: commits that survive a zone wait for another region",
+    file: "model/survival.ts",
+    find: '? "follows" :',
+    replace: '? "fallback" :',
+  },
+  {
+    name: "hosts: a follower counts as a synchronous standby in the proof",
+    file: "decide/proof.ts",
+    find: " && isPublished(lease, copy.member) &&",
+    replace: " &&",
+  },
+  {
+    name: "hosts: a neighbour advances the RPO position",
+    file: "machine/followers.ts",
+    find: "region !== home && ",
+    replace: "",
+  },
+  {
+    name: "hosts: a neighbour advances the asynchronous position",
+    file: "machine/replication-quorum.ts",
+    find: "remote.length > 0 ? remote",
+    replace: "false ? remote",
+  },
+  {
+    name: "hosts: the RPO position is not enforced",
+    file: "machine/guards.ts",
+    find: "one?.record.durable.rpo ?? []",
+    replace: "[]",
+  },
+  {
+    name: "hosts: the RPO position is never withdrawn",
+    file: "machine/followers.ts",
+    find: "isDue && !isMoving",
+    replace: "false",
+  },
+  {
+    name: "hosts: a copy below the RPO position takes over",
+    file: "decide/within-rpo.ts",
+    find: " || own.position < rpo.position",
+    replace: "",
+  },
+  {
+    name: "hosts: writes are lost although a neighbour responds",
+    file: "decide/within-rpo.ts",
+    find: "if (canAvoidLoss(facts, trusted)) return proof;",
+    replace: "",
+  },
+  {
+    name: "hosts: writes are lost without waiting for late hosts",
+    file: "decide/claim.ts",
+    find: "facts.rpoFrom",
+    replace: "facts.overSince",
+  },
+  {
+    name: "hosts: other regions do not wait for a neighbour",
+    file: "decide/claim.ts",
+    find: "preferred && now < preferredUntil",
+    replace: "false",
+  },
+  {
+    name: "hosts: a neighbour does not fetch the commits that it has missed",
+    file: "machine/claiming.ts",
+    find: "rank(own) < rank(copy)",
+    replace: "false",
+  },
+].map((mutant) => ({ ...mutant, trap: 0, firstSeed: firstHostSeed }));
