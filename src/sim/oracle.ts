@@ -41,7 +41,6 @@ import type { LeaseRecord, RequestRecord } from "../core/model/record.ts";
 import { recordKeys, splitKey } from "../core/model/record.ts";
 import type { RoutingTable, SignedTable } from "../core/model/routing.ts";
 import type { Topology } from "../core/model/topology.ts";
-import { regionOf } from "../core/model/topology.ts";
 import type { Ablation } from "./ablation.ts";
 import type { Agent } from "./agent.ts";
 import type { Write } from "./clients.ts";
@@ -52,6 +51,7 @@ import type { Postgres } from "./postgres.ts";
 import { longestLease, type Shape, storeName } from "./shapes.ts";
 import type { SharedStore, Stored } from "./shared-store.ts";
 import { StorageOracle } from "./storage-oracle.ts";
+import { checkSurvival } from "./survival-oracle.ts";
 import { holds, type Timeline } from "./timeline.ts";
 
 /** A claim, its reversal and a rejoin take some ten operations. A failing one is repeated at most every 50 ms to 5 s. */
@@ -195,7 +195,7 @@ export class Oracle {
     if (after.phase === "committed") {
       this.#renewedAt = kernel.now;
       this.#checkDurable(after);
-      this.#checkNearby(after);
+      checkSurvival(this.#world, this.#wipes === 0 ? before : null, after);
       const risen =
         before?.phase === "committed" &&
         before.epoch === after.epoch &&
@@ -212,14 +212,6 @@ export class Oracle {
   }
 
   #writtenAt: Micros = 0;
-
-  /** SURVIVE-1: commits that survive a zone never wait for another region. */
-  #checkNearby({ holder, durable }: LeaseRecord): void {
-    const store = this.#world.topology.dataStores[0];
-    if (!store?.survive) return;
-    const far = durable.standbys.find(({ member }) => regionOf(store, member) !== regionOf(store, holder));
-    if (far) this.#violate("SURVIVE-1", `commits of ${holder} wait for ${far.member} in another region`);
-  }
 
   /**
    * LEASE-4: the writer of `vacant` has fenced its member and confirmed it. HOLDER-8: on a copy of the host it has only waited for a whole

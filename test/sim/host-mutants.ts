@@ -73,6 +73,7 @@ export const hostMutants = [
     name: "hosts: a copy below the RPO position takes over",
     file: "decide/within-rpo.ts",
     find: " || own.position < rpo.position",
+    plan: "survive3-only-the-lagging-follower-is-left.json",
     replace: "",
   },
   {

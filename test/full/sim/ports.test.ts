@@ -1,4 +1,5 @@
 /** The database and the edge of whole simulated agents pass the contracts of the real ones. */
+
 import { sha256, verifyTable } from "../../../src/edge/table/signature.ts";
 import { Edge } from "../../../src/sim/edge.ts";
 import { Kernel, millis } from "../../../src/sim/kernel.ts";
@@ -37,7 +38,7 @@ databaseContract("simulated", async () => {
   const kernel = new Kernel(1, false);
   const members = new Map<string, Postgres>();
   const cluster: Cluster = {
-    ...{ kernel, members, network: new Network(kernel, names, () => 60), timelines: [] },
+    ...{ kernel, members, network: new Network(kernel, names, () => 60), timelines: [], quickUntil: 0 },
     ...{ withoutSeal: false, withoutSynchronousSet: false },
     ...{ onPromoted() {}, onFollowed() {}, onDiverged() {}, onStarted() {} },
   };
