@@ -98,6 +98,6 @@ export const hostMutants = [
     name: "hosts: a neighbour does not fetch the commits that it has missed",
     file: "machine/claiming.ts",
     find: "rank(own) < rank(copy)",
-    replace: "false",
+    replace: "rank(own) < 0",
   },
 ].map((mutant) => ({ ...mutant, trap: 0, firstSeed: firstHostSeed }));

@@ -47,7 +47,13 @@ class World {
 
   /** `silentMs`: as in the profile `cautious`. `marks`: of a host that has a disk of its own. */
   agent(region: string, due: readonly DuePlan[] = [], marks = this.marks): Agent {
-    const state = () => ({ agents: this.agents, timing: { silentMs: 22_500 }, requests: {}, dataStores: {} });
+    const state = () => ({
+      topology: { regions: [] },
+      agents: this.agents,
+      timing: { silentMs: 22_500 },
+      requests: {},
+      dataStores: {},
+    });
     const store = {
       compareAndSwap: async (...given: Parameters<World["swap"]>) => this.swap(...given),
       list: async () => ({ records: [...this.records.values()], revision: this.#revision }),

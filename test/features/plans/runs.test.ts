@@ -80,7 +80,7 @@ class World {
     const view = () => seen(this.sights);
     const state = () =>
       ({
-        ...{ self: region, requests: this.requests, timing: { silentMs: 1000 } },
+        ...{ self: region, topology: { regions: [] }, requests: this.requests, timing: { silentMs: 1000 } },
         agents: Object.fromEntries(
           Object.entries(this.boots).map(([name, life]) => [
             name,
