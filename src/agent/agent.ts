@@ -1,6 +1,5 @@
 /** The agent of one host: connects the machine with its events and commands, from the start to a clean end. */
 
-import { roundTripsOf } from "../core/decide/region-fit.ts";
 import type { Command } from "../core/machine/command.ts";
 import type { AgentEvent, AgentEventBody } from "../core/machine/event.ts";
 import type { StartOptions } from "../core/machine/observers/recording.ts";
@@ -15,6 +14,7 @@ import type { CheckView } from "../core/model/review/checks.ts";
 import type { StatusView } from "../core/model/status.ts";
 import { hostViews } from "../core/model/status.ts";
 import type { Topology } from "../core/model/topology.ts";
+import { roundTripsOf } from "../core/traffic/failover/region-fit.ts";
 import { type Notifying, startAlerts } from "../features/alerts/controller.ts";
 import { alertStatus } from "../features/alerts/diagnostics.ts";
 import { startArchiving } from "../features/archive/controller.ts";

@@ -1,6 +1,5 @@
 /** The first line of `holdfast status`: which region serves, and what happens if that region fails now. */
 
-import { unsuitedRegions } from "../../core/decide/region-fit.ts";
 import { drainedRegions } from "../../core/machine/drains.ts";
 import type { AgentState, DataStoreState, SeenAgent } from "../../core/machine/state.ts";
 import type { Timing } from "../../core/machine/timing.ts";
@@ -27,6 +26,7 @@ import { hasNeighbours } from "../../core/model/survival.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { whyNotPermitted } from "../../core/model/topology.ts";
 import { countVotes, majorityOf, votersOn } from "../../core/model/voters.ts";
+import { unsuitedRegions } from "../../core/traffic/failover/region-fit.ts";
 import { reportOf } from "./streaming.ts";
 
 export function servedBy(state: AgentState, store: DataStoreView, now: InstantMs): string {

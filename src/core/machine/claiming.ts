@@ -2,7 +2,6 @@
 
 import { decideClaim } from "../decide/claim.ts";
 import { hasLastPosition, prove, type SealedCopy, trustedCopies } from "../decide/proof.ts";
-import { unsuitedRegions } from "../decide/region-fit.ts";
 import { basisOf, inForce, type SeenLease } from "../lease/lease.ts";
 import { hostOfCopy } from "../model/hosts.ts";
 import type { HostName, Revision } from "../model/id.ts";
@@ -11,6 +10,7 @@ import { copiesNeeded, placeRank } from "../model/promotion.ts";
 import type { LeaseRecord } from "../model/record.ts";
 import { regionOf, whyNotPermitted } from "../model/topology.ts";
 import { votersOf, votersOn } from "../model/voters.ts";
+import { unsuitedRegions } from "../traffic/failover/region-fit.ts";
 import { drainedRegions } from "./drains.ts";
 import { endHung } from "./follow-primary.ts";
 import { caughtUpBytes } from "./followers.ts";

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { unsuitedRegions } from "../../../src/core/decide/region-fit.ts";
 import type { TrafficClass } from "../../../src/core/model/traffic/degradation.ts";
+import { unsuitedRegions } from "../../../src/core/traffic/failover/region-fit.ts";
 import { plainShape, topologyOf } from "../../../src/sim/shapes.ts";
 
 const plain = topologyOf({ ...plainShape, members: 4 });

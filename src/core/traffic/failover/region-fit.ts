@@ -5,12 +5,12 @@
  *     exceed their shortest latency target. This only orders the candidates: any of them takes over before writes stay down.
  */
 
-import { hostsIn, regionOfHost } from "../model/hosts.ts";
-import type { HostName, RegionName } from "../model/id.ts";
-import type { AgentRecord } from "../model/record.ts";
-import type { LinkView } from "../model/status.ts";
-import type { DataStore, Placed, Topology } from "../model/topology.ts";
-import { copiesIn } from "../model/topology.ts";
+import { hostsIn, regionOfHost } from "../../model/hosts.ts";
+import type { HostName, RegionName } from "../../model/id.ts";
+import type { AgentRecord } from "../../model/record.ts";
+import type { LinkView } from "../../model/status.ts";
+import type { DataStore, Placed, Topology } from "../../model/topology.ts";
+import { copiesIn } from "../../model/topology.ts";
 
 export interface FitFacts {
   readonly topology: Topology;
