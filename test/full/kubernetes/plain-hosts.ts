@@ -1,5 +1,6 @@
 /** Scenario: the databases stay on plain hosts, and a cluster runs only Gitea and an edge. */
 import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
 import {
   Containers,
   eventually,
@@ -35,9 +36,10 @@ spec:
 `;
 
 await startNode();
-for (const number of [1, 2, 3]) await run(`ip address add 10.201.0.${number}/32 dev lo`);
+// Not on loopback: etcd checks the source address of a peer, and certificates list only the addresses of other interfaces.
+for (const number of [1, 2, 3]) await run(`ip address add 10.201.0.${number}/32 dev node0`);
 await using hosts = new Containers();
-process.on("exit", (code) => code === 0 || console.log(hosts.log));
+process.on("exit", () => writeFileSync("/var/log/hosts.log", hosts.log));
 const { directory } = hosts;
 await hosts.configure("10.201.0", cluster);
 const [west] = regions.map((region) => hosts.start(region));
