@@ -105,6 +105,11 @@ for (const [survive, standbys, regionLossMs] of [
   });
 }
 
+test("a neighbour keeps its turn when its agent is late, or etcd elects a leader", () => {
+  for (const seed of [111, 5150])
+    assert.equal(run(planFor(firstHostSeed + seed)).violation, null, `seed ${seed}`);
+});
+
 test("an RPO of five minutes is enforced", () => {
   const shape = {
     ...plainShape,

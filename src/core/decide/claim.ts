@@ -174,10 +174,13 @@ function betterPlaced(facts: ClaimFacts, trusted: readonly SealedCopy[]): Member
   return publishedCopies(lease.durable).find(({ member }) => {
     if (rankOf(facts.member) <= rankOf(member) || isAvoided(facts, member, facts.reports.get(member)))
       return false;
+    if (whyNotEligible(facts, member) !== "") return false;
     // A seal arrives before the heartbeat of an agent that was late. Among asynchronous copies only its position matters then.
-    if (trusted.some((copy) => copy.member === member))
-      return lease.durable.acknowledgements > 0 && whyNotEligible(facts, member) === "";
-    return couldLead(facts, member) && !facts.overdue.has(hostOfCopy(dataStore, member) ?? "");
+    if (trusted.some((copy) => copy.member === member)) return lease.durable.acknowledgements > 0;
+    return (
+      facts.reports.get(member)?.state === "standby" &&
+      !facts.overdue.has(hostOfCopy(dataStore, member) ?? "")
+    );
   })?.member;
 }
 

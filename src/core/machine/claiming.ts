@@ -198,7 +198,10 @@ function overdueHosts({ at, state }: Transition, draft: DataStoreDraft, { record
   // Heartbeats are rarer during a planned change.
   const { leaseMs } = record.handover ? topology.profile : inForce(record, topology.profile);
   const lastBeatAt = agents[self]?.seenAt ?? Number.NEGATIVE_INFINITY;
-  const isOverdue = (host: HostName) => (agents[host]?.seenAt ?? state.startedAt) + leaseMs < lastBeatAt;
+  // After an election of etcd, the heartbeat of this agent may be the first to get through.
+  const othersBy = (own.slowAt ?? state.startedAt) + 2 * state.timing.beatMs;
+  const isOverdue = (host: HostName) =>
+    Math.max((agents[host]?.seenAt ?? state.startedAt) + leaseMs, othersBy) < lastBeatAt;
   return {
     overdue: new Set(votersOf(topology).filter(isOverdue)),
     rpoFrom: Math.max(draft.overSince ?? at, own.slowAt ?? state.startedAt) + leaseMs,
