@@ -36,11 +36,13 @@ export interface WriteFacts {
  * single watch checks whether the primary is back. Hundreds of repeated requests could otherwise keep it down (SAFE-16).
  */
 export function holdForWriter(table: RoutingTable, service: ServiceRoute, facts: WriteFacts): Admission {
-  if (facts.safe) return { kind: "admit" };
   for (const name of service.dataStores) {
     const store = table.stores[name];
-    if (store?.changing) return { kind: "hold", because: `the writer of ${name} is being changed` };
+    // In a long pause, reads would outlast the service's own timeouts, and then the retry budget.
+    if (store?.changing && (!facts.safe || store.holdMs))
+      return { kind: "hold", because: `the writer of ${name} is being changed` };
   }
-  if (facts.writerFailing) return { kind: "hold", because: "the writer has been seen failing" };
+  if (!facts.safe && facts.writerFailing)
+    return { kind: "hold", because: "the writer has been seen failing" };
   return { kind: "admit" };
 }
