@@ -274,8 +274,8 @@ export const mutants: readonly Mutant[] = [
     name: "regions without an agent count as votes that are missing",
     trap: 0,
     file: "model/voters.ts",
-    find: "return regions.filter(hasAgent);",
-    replace: "return regions.filter(() => true);",
+    find: "const all = hostsOf(topology).map(seatOf);",
+    replace: "const all = topology.regions.map(({ name }) => name);",
   },
   {
     name: "a claim takes the epoch that is there",
