@@ -1,6 +1,12 @@
 # Holdfast with PostgreSQL and etcd. Run "npm run package" first: it builds the Debian package. See docs/reference/containers.md.
 # BASE is a Debian or Ubuntu image whose package sources have this major version of PostgreSQL.
 ARG BASE=debian:bookworm-slim
+
+# COPY and not a bind mount, whose contents buildah's layer cache ignores.
+FROM ${BASE} AS package
+COPY holdfast_*.deb /packages/
+RUN dpkg-deb --extract "$(ls -v /packages/holdfast_*_"$(dpkg --print-architecture)".deb | tail -n 1)" /package
+
 FROM ${BASE}
 ARG POSTGRESQL=15
 # More Debian packages, such as postgresql-15-postgis-3 or locales-all.
@@ -17,8 +23,7 @@ RUN mkdir -p /etc/postgresql-common/createcluster.d \
  && install -d -o holdfast -g holdfast /var/lib/holdfast \
  && ln -s /var/lib/holdfast/config /etc/holdfast
 
-RUN --mount=type=bind,target=/context \
-    dpkg -i "$(ls -v /context/holdfast_*_"$(dpkg --print-architecture)".deb | tail -n 1)"
+COPY --from=package /package/usr /usr
 
 ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 USER 10001:10001
