@@ -52,6 +52,8 @@ const problems: string[] = [];
 using site = new Installation([...west, ...east, "north"]);
 await install();
 for (const step of steps) {
+  // First, because the restart of an agent can outlast a short lease, and move the primary.
+  if (step === "host") await fitLease();
   if ((await site.untilHealthy("east")).primary?.member !== "pg-west") {
     await site.run("east", "switchover", "--to", "pg-west");
     await site.untilHealthy("west");
@@ -88,7 +90,6 @@ async function install(): Promise<void> {
 
 async function inject(step: string): Promise<object> {
   const { off = [], cut = [], from } = faults[step] ?? {};
-  if (step === "host") await fitLease();
   let leaseMs: number | undefined;
   const urls = [...east, ...west].map((host) => site.databaseUrl(host));
   const result = await underWrites(urls, async () => {
@@ -112,14 +113,17 @@ async function inject(step: string): Promise<object> {
   const mayLose = survive === "zone" && (step === "region" || step === "split");
   if (mayLose ? rpoMs < result.lostMs : result.lost > 0)
     problems.push(`${step}: ${result.lost} writes are lost`);
+  if (result.primaries[0] !== "pg-west")
+    problems.push(`${step}: inconclusive, the primary had already moved`);
   if (result.bySecondWriter > 0) problems.push(`${step}: two writers`);
   if (survive === "zone" && step === "host" && result.primaries.some((member) => member.includes("east")))
     problems.push(`${step}: the primary left its region`);
   return { leaseMs, ...result };
 }
 
-/** Restarts the primary's agent as if it had run for a calm hour. The delays that it measures after its first ten seconds still count. */
+/** Restarts the agent of west as if it had run for a calm hour. The delays that it measures after its first ten seconds still count. */
 async function fitLease(): Promise<void> {
+  await site.untilHealthy("west");
   const log = readFileSync(logFileIn(site.stateDir("west")), "utf8");
   const { pid } = JSON.parse(log.split("\n").findLast((line) => line.includes('"agent-started"')) ?? "");
   await writeDelays(site.stateDir("west"), { hours: [30], longestMs: 0, ranMs: 0 });
