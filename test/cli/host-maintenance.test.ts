@@ -40,7 +40,7 @@ function viewOf(primary: string, inMaintenance = "", west = ["west", "west-b", "
 }
 
 const needs = (view: StatusView, scope: string) =>
-  needsFor(view, scope).map(({ because: _, ...need }) => need);
+  needsFor(view, scope).map(({ because: _because, ...need }) => need);
 
 test("a host is not its region, even with the same name", () => {
   const view = viewOf("west-b", "west");
