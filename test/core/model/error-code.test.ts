@@ -31,7 +31,8 @@ function codesInSource(): Map<string, string[]> {
       found.set(code as string, [...(found.get(code as string) ?? []), file]);
     }
   }
-  for (const name of variables) found.delete(name);
+  // HOLDFAST_LISTEN is both a variable and a code.
+  for (const name of variables) if (!Object.hasOwn(errorCodes, name)) found.delete(name);
   return found;
 }
 
