@@ -12,7 +12,7 @@ export async function runHere(
   const { register } = (await import(new URL(`${args[0]}.ts`, folder).href)) as {
     register: (program: Command) => void;
   };
-  const program = new Command("holdfast").exitOverride();
+  const program = new Command("holdfast").enablePositionalOptions().exitOverride();
   register(program);
   const { stdout, stderr } = process;
   const before = { write: stdout.write, complain: stderr.write, env: process.env };

@@ -201,7 +201,7 @@ const asking: Readonly<Record<string, readonly string[]>> = {
   "audit verify": [],
   console: [],
   upgrade: [],
-  "upgrade postgres": ["db", "--to", "18", "--yes"],
+  "upgrade postgres": ["db", "--to", "18"],
   "secrets status": [],
   "secrets fetch": ["--secrets-dir", join(home, "secrets")],
   "secrets rotate": ["app"],
