@@ -12,7 +12,8 @@ export async function runHere(
   const { register } = (await import(new URL(`${args[0]}.ts`, folder).href)) as {
     register: (program: Command) => void;
   };
-  const program = new Command("holdfast").enablePositionalOptions().exitOverride();
+  const program = new Command("holdfast").exitOverride();
+  program.enablePositionalOptions(args[0] === "upgrade" && args[1] === "postgres");
   register(program);
   const { stdout, stderr } = process;
   const before = { write: stdout.write, complain: stderr.write, env: process.env };
