@@ -16,6 +16,8 @@ export interface Waited {
   readonly quietMs: SpanMs;
   /** What the target did since the last look. `answers`: any request; `accepts`: it took a connection, but may hang. */
   readonly target: "answers" | "accepts" | "silent";
+  /** How long the target has been `silent` without a break. A single look can miss a sign of life, if either host is busy. */
+  readonly silentMs: SpanMs;
   /** Whether the request may be sent again. */
   readonly mayRepeat: boolean;
   /** Whether another healthy target has room for it. */
@@ -66,6 +68,6 @@ export function afterLook(rules: ServiceRules, waited: Waited): Patience {
   if (target === "answers") return { kind: "wait", forMs };
   if (mayRepeat && (waited.isElsewhere || target === "silent")) return { kind: "leave", isTargets: true };
   // Nobody takes a connection there: it is waited for as long as a request is held, in case only the network was away.
-  const isGone = waited.isEjected ? 2 * rules.tryTimeoutMs <= quietMs : rules.holdMaxMs <= quietMs;
+  const isGone = (waited.isEjected ? 2 * rules.tryTimeoutMs : rules.holdMaxMs) <= waited.silentMs;
   return target === "silent" && isGone ? { kind: "leave", isTargets: true } : { kind: "doubt", forMs };
 }

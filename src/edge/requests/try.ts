@@ -49,6 +49,7 @@ export class Try extends Attempt {
   /** When the request was sent, or its body or answer last moved, as far as looks have shown. */
   #movedAt = this.since;
   #lookedAt = this.since;
+  #silentMs: SpanMs = 0;
 
   constructor(
     plan: ServicePlan,
@@ -141,7 +142,7 @@ export class Try extends Attempt {
   }
 
   /** Decides whether the answer is waited for, and asks the target for a sign of life until the next look. */
-  look(facts: Omit<Waited, "quietMs" | "target" | "isEjected">): Patience {
+  look(facts: Omit<Waited, "quietMs" | "silentMs" | "target" | "isEjected">): Patience {
     const { at, isStarved } = this;
     // A server stream may begin at any time, so only the deadline of a call limits it, unless the service sets a limit.
     const own = this.#plan.route.rules;
@@ -157,8 +158,12 @@ export class Try extends Attempt {
     const hangs = !this.#isAside && at.pace.isStuck(this.#completeAt, at.working);
     const seen = at.pulse.since(this.#lookedAt);
     const target = seen === "answers" && hangs ? "accepts" : seen;
+    // A look that comes very late shows that this process has stalled, and could not hear the target.
+    const watchedMs = Math.min(now - this.#lookedAt, rules.tryTimeoutMs);
+    const silentMs = target === "silent" ? Math.min(quietMs, this.#silentMs + watchedMs) : 0;
+    this.#silentMs = silentMs;
     this.#lookedAt = now;
-    const patience = afterLook(rules, { ...facts, quietMs, target, isEjected: at.isEjected });
+    const patience = afterLook(rules, { ...facts, quietMs, silentMs, target, isEjected: at.isEjected });
     if (isStarved || patience.kind === "leave" || patience.kind === "too-slow") return patience;
     at.pulse.ask(patience.forMs);
     if (isOverdue(rules, quietMs) && !this.#isOverdue) this.#becomeOverdue(patience.kind === "doubt");

@@ -288,9 +288,11 @@ export class ServicePlans {
     // Addresses of discovered instances seldom come back, so their series would pile up.
     if (isInstance) this.#metrics.forget("holdfast_edge_breaker_open", { region, url });
     const state = table.regions[region];
+    // In a long pause, a health check that needs the database fails, while requests there still wait for their SQL sessions.
+    const pauseMs = Math.max(0, ...Object.values(table.stores).map(({ holdMs = 0 }) => holdMs));
     // Requests in flight there must end now (SAFE-14). Those that are safe to repeat go to the current targets.
     if (state === "fenced" || state === "forbidden") place.upstream.destroy();
-    else place.upstream.retire(this.#drainMs);
+    else place.upstream.retire(this.#drainMs + pauseMs);
   }
 
   async close(): Promise<void> {

@@ -383,8 +383,12 @@ export class UpstreamConnection implements UpstreamChannel {
       head.keepAlive && this.#isRequestSent && surplusBytes === 0 && this.#rest !== Number.POSITIVE_INFINITY;
     if (!isReusable) this.destroy();
     else {
-      // One second less than the upstream announces, so that it does not close while the next request is on its way.
-      if (head.keepAliveMs !== null) this.keepAliveMs = this.certainMs = Math.max(0, head.keepAliveMs - 1000);
+      if (head.keepAliveMs !== null) {
+        // One second less than the upstream announces, so that it does not close while the next request is on its way.
+        this.keepAliveMs = Math.max(0, head.keepAliveMs - 1000);
+        // The burst after a hold takes the oldest connections, just when the upstream may need over a second to read from them.
+        this.certainMs = Math.min(this.keepAliveMs, head.keepAliveMs / 2);
+      }
       this.resume();
       this.#owner.idle(this);
     }

@@ -61,7 +61,7 @@ export class UpstreamPool implements ConnectionOwner {
       const isDoubtful = receiver.request.isOnce === true && idle.certainMs <= idleMs;
       if (isDoubtful && this.#counted < this.bounds.connections) break;
       this.#idle.pop();
-      if (idleMs < idle.keepAliveMs) {
+      if (!isDoubtful && idleMs < idle.keepAliveMs) {
         idle.take(receiver);
         return;
       }

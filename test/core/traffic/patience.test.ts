@@ -15,6 +15,7 @@ const rules: ServiceRules = {
 };
 const waited: Waited = {
   quietMs: 2000,
+  silentMs: 2000,
   target: "answers",
   mayRepeat: true,
   isElsewhere: true,
@@ -43,9 +44,10 @@ test("a silent target is left after tryTimeout, a slow answer is waited for up t
     [{ target: "silent", isElsewhere: false }, "leave"],
     // EXCHANGE-5: nobody else could answer, and perhaps the network was away for a moment.
     [{ target: "silent", mayRepeat: false }, "doubt"],
-    [{ target: "silent", mayRepeat: false, quietMs: 10_000 }, "leave"],
-    [{ target: "silent", mayRepeat: false, isEjected: true, quietMs: 3999 }, "doubt"],
-    [{ target: "silent", mayRepeat: false, isEjected: true, quietMs: 4000 }, "leave"],
+    [{ target: "silent", mayRepeat: false, quietMs: 10_000, silentMs: 10_000 }, "leave"],
+    [{ target: "silent", mayRepeat: false, isEjected: true, quietMs: 12_000, silentMs: 1000 }, "doubt"],
+    [{ target: "silent", mayRepeat: false, isEjected: true, quietMs: 3999, silentMs: 3999 }, "doubt"],
+    [{ target: "silent", mayRepeat: false, isEjected: true, quietMs: 4000, silentMs: 4000 }, "leave"],
   ];
   for (const [facts, kind] of cases)
     assert.equal(afterLook(rules, { ...waited, ...facts }).kind, kind, JSON.stringify(facts));

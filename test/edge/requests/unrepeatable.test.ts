@@ -1,11 +1,12 @@
 /** Requests that must not be repeated: the edge waits for their answer. */
 import assert from "node:assert/strict";
+import type { ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { edgeConfig, folder, startHere, until } from "../parts/edges.ts";
 import { startOrigin } from "../parts/origins.ts";
-import { rules, service, signed, table, target } from "../parts/tables.ts";
+import { patient, rules, service, signed, table, target } from "../parts/tables.ts";
 
 const hasty = { ...rules, tryTimeoutMs: 100 };
 
@@ -29,6 +30,22 @@ test("a request that must not be repeated takes no connection that its service m
     const idleUntil = performance.now() + 1100;
     await until(() => idleUntil < performance.now(), "its connection is idle for a while");
   }
+});
+
+test("nor does it take one in the second half of the idle time that its service announces", async () => {
+  using state = folder();
+  const sockets = new Set<Socket>();
+  await using west = await startOrigin(({ socket }, response) => {
+    sockets.add(socket);
+    response.setHeader("connection", "keep-alive").setHeader("keep-alive", "timeout=3").end();
+  });
+  await using edge = await startHere(edgeConfig(state.path));
+  const orders = service([target("west", west.port)], { rules: patient });
+  await edge.apply(signed(table(1, { services: { orders } })));
+  await fetch(edge.http, { method: "POST" });
+  await sleep(1550);
+  await fetch(edge.http, { method: "POST" });
+  assert.equal(sockets.size, 2);
 });
 
 test("EXCHANGE-5: an answer that comes late is better than an unknown outcome", async () => {
@@ -86,4 +103,37 @@ test("EXCHANGE-5: it is waited for while its target takes connections, for as lo
     }
     assert.ok(1500 <= performance.now() - began);
   }
+});
+
+test("EXCHANGE-5: a stall of the edge does not make a living target count as gone", async () => {
+  using state = folder();
+  await using west = await startOrigin(async ({ method }, response) => {
+    if (method === "POST") {
+      // The edge runs in this process too.
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 700);
+      await sleep(20);
+    }
+    response.end();
+  });
+  await using edge = await startHere(edgeConfig(state.path));
+  const orders = service([target("west", west.port)], { rules: { ...rules, holdMaxMs: 650 } });
+  await edge.apply(signed(table(1, { services: { orders } })));
+  assert.equal((await fetch(edge.http, { method: "POST", body: "no key" })).status, 200);
+});
+
+test("in a long pause, a request outlasts the drain time of a target that has left the table", async () => {
+  using state = folder();
+  const waiting: ServerResponse[] = [];
+  await using west = await startOrigin((_request, response) => waiting.push(response));
+  await using central = await startOrigin((_request, response) => response.end());
+  await using edge = await startHere(edgeConfig(state.path, { drainMs: 20 }));
+  await edge.apply(signed(table(1, { services: { orders: service([target("west", west.port)]) } })));
+  const write = fetch(edge.http, { method: "POST", body: "no key" });
+  await until(() => waiting.length > 0, "the service has the request");
+  const stores = { "orders-db": { epoch: 1, writer: null, changing: true, holdMs: 60_000 } };
+  const services = { orders: service([target("central", central.port)]) };
+  assert.equal((await edge.apply(signed(table(2, { services, stores })))).kind, "applied");
+  await sleep(100);
+  waiting[0]?.end();
+  assert.equal((await write).status, 200);
 });
