@@ -73,9 +73,9 @@ export const mutants: readonly Mutant[] = [
     name: "the last primary may always come back",
     trap: 6,
     file: "decide/proof.ts",
-    find: "if (own.position < lease.durable.position)\n    return {",
+    find: "if (own.position < requiredPosition(lease))\n    return {",
     replace:
-      "if (own.position < lease.durable.position && lease.primary?.member !== candidate)\n    return {",
+      "if (own.position < requiredPosition(lease) && lease.primary?.member !== candidate)\n    return {",
     also: [
       {
         file: "decide/proof.ts",
@@ -370,8 +370,8 @@ export const mutants: readonly Mutant[] = [
     also: [
       {
         file: "decide/proof.ts",
-        find: "if (own.position < lease.durable.position)\n    return {",
-        replace: "if (own.position < lease.durable.position && !lease.durable.final)\n    return {",
+        find: "if (own.position < requiredPosition(lease))\n    return {",
+        replace: "if (own.position < requiredPosition(lease) && !lease.durable.final)\n    return {",
       },
     ],
   },
@@ -444,8 +444,8 @@ export const mutants: readonly Mutant[] = [
     name: "an asynchronous copy is trusted below the published position",
     trap: 0,
     file: "decide/proof.ts",
-    find: "if (own.position < lease.durable.position)\n    return {",
-    replace: "if (!asynchronous && own.position < lease.durable.position)\n    return {",
+    find: "if (own.position < requiredPosition(lease))\n    return {",
+    replace: "if (!asynchronous && own.position < requiredPosition(lease))\n    return {",
   },
   {
     name: "a region that the rows may not be in may lead",

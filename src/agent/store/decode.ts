@@ -41,6 +41,7 @@ const durable = z.looseObject({
   publication: whole.optional(),
   followers: z.array(publishedCopy).max(100).optional(),
   rpo: z.looseObject({ position: whole, maxMs: z.number().nonnegative() }).optional(),
+  promotion: z.looseObject({ from: whole, to: whole }).optional(),
 });
 
 const leaseRecord = z.looseObject({

@@ -15,6 +15,8 @@
  *     host or its disk. It lacks writes that it has confirmed, so it proves nothing about the others.
  * PROOF-8. The copy of the WAL cannot lead, so a member takes over what it lacks from there. It then has every write up to that end. As a
  *     copy of its own it still counts by what it had before: if it was put back, its own writes are missing in between.
+ * PROOF-9. The WAL of a promotion contains no acknowledged write. Until the primary publishes a later position or other standbys, a
+ *     standby that lacks only that WAL counts in PROOF-1 and PROOF-5.
  */
 
 import type { Lsn } from "../model/database/lsn.ts";
@@ -114,7 +116,7 @@ export function prove(
   const own = copies.find((copy) => copy.member === candidate);
   if (!own)
     return { kind: "unproven", because: `${candidate} cannot show that it has every acknowledged write` };
-  if (own.position < lease.durable.position)
+  if (own.position < requiredPosition(lease))
     return {
       kind: "unproven",
       because: `${candidate} lacks at least ${lease.durable.position - own.position} bytes of published writes`,
@@ -155,6 +157,11 @@ export function prove(
         ? `no standby provably holds every acknowledged write; only ${lease.primary?.member ?? "no member"} may become primary again`
         : `only ${judged.length} of ${published.length} copies could be compared with ${candidate}, ${needed} are needed`,
   };
+}
+
+/** PROOF-3, PROOF-9 */
+function requiredPosition({ durable: { position, promotion, publication, final } }: LeaseRecord): Lsn {
+  return promotion?.to === position && !publication && !final ? promotion.from : position;
 }
 
 /** PROOF-4. */

@@ -11,6 +11,7 @@ import type { LeaseRecord } from "../model/record.ts";
 import { regionOf, whyNotPermitted } from "../model/topology.ts";
 import { votersOf, votersOn } from "../model/voters.ts";
 import { unsuitedRegions } from "../traffic/failover/region-fit.ts";
+import { withoutPromotion } from "./cutover.ts";
 import { drainedRegions } from "./drains.ts";
 import { endHung } from "./follow-primary.ts";
 import { caughtUpBytes } from "./followers.ts";
@@ -187,6 +188,7 @@ export function claimIfRight(turn: Transition, draft: DataStoreDraft, lease: See
     renewal: 0,
     basis,
     ...(decision.loses && { lossAt: decision.epoch, lossMaxMs: decision.loses.maxMs }),
+    ...withoutPromotion(lease.record, local.sight.position, decision.epoch),
     ...(isRestoring(lease.record) && { restored: undefined }),
     because: decision.because,
   });

@@ -12,9 +12,11 @@
 import { hasLastPosition } from "../decide/proof.ts";
 import { basisOf, type SeenLease } from "../lease/lease.ts";
 import type { CutoverOrder } from "../model/database/cutover.ts";
+import type { Lsn } from "../model/database/lsn.ts";
 import { hostOf } from "../model/hosts.ts";
+import type { Epoch } from "../model/id.ts";
 import type { Cutover, LeaseRecord } from "../model/record.ts";
-import type { SpanMs } from "../model/time.ts";
+import type { InstantMs, SpanMs } from "../model/time.ts";
 import { disarm } from "./guards.ts";
 import { writeLease } from "./lease-write.ts";
 import { reportsOf } from "./reports.ts";
@@ -41,6 +43,30 @@ export function isStoppedFor(
     handover?.request === id &&
     cutover?.id !== id
   );
+}
+
+/** Whether a cutover explains why there is no primary, and is within its time. */
+export function isInPlannedPause({ cutover, lease }: DataStoreState, now: InstantMs): boolean {
+  if (!cutover || !lease) return false;
+  const { handover, durable, epoch, primary } = lease.record;
+  // Each failed claim would start the time again.
+  if (handover?.request !== cutover.id || !durable.final || (primary?.epoch ?? 0) + 1 < epoch) return false;
+  return (
+    now < lease.seenAt + (isStoppedFor(lease.record, cutover.id) ? cutover.pauseMaxMs : 0) + startWithinMs
+  );
+}
+
+/** PROOF-9, for the commit of a claim. Without it, a primary that is lost before its standbys stream would need an operator. */
+export function promotionOf({ cutover, primary, durable }: LeaseRecord, to: Lsn) {
+  const isFirst = cutover !== undefined && cutover.epoch === primary?.epoch && durable.final;
+  return isFirst ? { promotion: { from: durable.position, to } } : {};
+}
+
+/** For a claim by PROOF-9. Its timeline may get the lost primary's number, so no SQL session may continue across it. */
+export function withoutPromotion({ cutover, durable }: LeaseRecord, position: Lsn, epoch: Epoch) {
+  return cutover && position < (durable.promotion?.to ?? 0)
+    ? { cutover: { ...cutover, intactSince: epoch } }
+    : {};
 }
 
 /** CUTOVER-2. undefined: the local member has the data that the lease names. */

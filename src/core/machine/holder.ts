@@ -15,6 +15,7 @@ import type { Lsn } from "../model/database/lsn.ts";
 import type { CopyRef, LeaseRecord } from "../model/record.ts";
 import type { InstantMs } from "../model/time.ts";
 import { whyForeign } from "./bootstrap.ts";
+import { promotionOf } from "./cutover.ts";
 import { watchRoom } from "./disk-space.ts";
 import { withFollowers } from "./followers.ts";
 import { confirmedAt, freeze, gateModeOf, orderGate, profileOf, sendKeepalive } from "./guards.ts";
@@ -221,7 +222,12 @@ function advancePromotion(turn: Transition, draft: DataStoreDraft, record: Lease
         ...(wasAskedFor(record) && { asked: true }),
       },
       // All writes before the promotion are below this position. A copy that has not reached it is not trusted (PROOF-3).
-      durable: { ...tenure.configured, position: promoted.position, final: false },
+      durable: {
+        ...tenure.configured,
+        position: promoted.position,
+        final: false,
+        ...promotionOf(record, promoted.position),
+      },
       handover: null,
       because: record.because,
     });

@@ -100,6 +100,8 @@ export interface DurableSet {
   readonly followers?: readonly CopyRef[] | undefined;
   /** SURVIVE-3. Absent: synchronous replication sets no limit on what a follower lacks. */
   readonly rpo?: RpoBound | undefined;
+  /** The WAL that the promotion itself wrote (PROOF-9). Only the first primary after a cutover publishes it. */
+  readonly promotion?: { readonly from: Lsn; readonly to: Lsn } | undefined;
 }
 
 /** A copy that has reached `position` lacks at most `maxMs` of acknowledged writes. */
@@ -128,7 +130,7 @@ export interface Cutover {
   /** The last epoch of the replaced data. */
   readonly epoch: Epoch;
   readonly members: Readonly<Record<MemberName, { readonly from: Incarnation; readonly to: Incarnation }>>;
-  /** The first epoch after the last cutover that lost writes; 0: none has. */
+  /** The first epoch after the last cutover that lost writes, or its first timeline; 0: none has. */
   readonly intactSince: Epoch;
   /** What the lease said of the replaced data. Absent: it has returned to that data, and `reverted` says why (CUTOVER-3). */
   readonly before?: { readonly incarnation: Incarnation; readonly durable: DurableSet } | undefined;

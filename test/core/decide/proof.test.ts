@@ -219,3 +219,24 @@ test("PROOF-8: a copy that was put back proves nothing of its own, however much 
   // A write at 950 may have been on it alone.
   assert.equal(prove(record, copies, "back").kind, "unproven");
 });
+
+test("PROOF-9: a standby may lack the WAL of the promotion, and nothing else", () => {
+  const first = { standbys: [copy("a"), copy("b")], position: 120, promotion: { from: 100, to: 120 } };
+  for (const [more, positions, kind] of [
+    [{}, [100, 100], "proven"],
+    [{}, [99, 99], "unproven"],
+    [{}, [100], "unproven"],
+    [{}, [100, 130], "unproven"],
+    [{ position: 121 }, [100, 100], "unproven"],
+    [{ publication: 1 }, [100, 100], "unproven"],
+    [{ acknowledgements: 0 }, [100, 100], "unproven"],
+    [{ final: true }, [100, 100], "unproven"],
+  ] as const) {
+    const copies = positions.map((position, index) => ({ member: names[index] ?? "", position }));
+    assert.equal(
+      prove(lease({ ...first, ...more }), copies, "a").kind,
+      kind,
+      JSON.stringify([more, positions]),
+    );
+  }
+});

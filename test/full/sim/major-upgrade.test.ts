@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { crashRun } from "../../sim/agents/crash-run.ts";
-import { majorUpgrade } from "../../sim/agents/major-upgrade.ts";
+import { majorUpgrade, primaryLostInUpgrade } from "../../sim/agents/major-upgrade.ts";
 
 for (const variant of ["plain", "standbys-fail"] as const)
   test(`a major upgrade (${variant}) survives the loss of an agent or a region at every step`, async (context) => {
@@ -16,3 +16,11 @@ for (const variant of ["plain", "standbys-fail"] as const)
       }
     context.diagnostic(`${runs} runs`);
   });
+
+test("writes resume without an operator, at whichever write of the lease the primary's region is lost", async () => {
+  for (let seed = 1; seed <= 3; seed++)
+    for (let nth = 1; nth <= 6; nth++) {
+      const run = await crashRun((stage) => primaryLostInUpgrade(stage, nth), seed, 0);
+      assert.equal(run.violation, null, `seed ${seed}, write ${nth}:\n${run.story.join("\n")}`);
+    }
+});

@@ -21,6 +21,8 @@ export interface Stage {
 export interface Scenario extends Pick<Hooks, "topology" | "effects" | "database" | "onSwitch"> {
   /** Each write to a key with this prefix is a step. */
   readonly prefix: string;
+  /** Called when an agent has sent a write to the control store. */
+  onWrite?(agent: WholeAgent, key: string): void;
   /** Called twice a second with a running agent, from when the deployment is healthy. */
   operate(agent: WholeAgent): unknown;
   /** What has not come true yet; empty: the scenario has finished. */
@@ -74,7 +76,10 @@ export async function crashRun(create: (stage: Stage) => Scenario, seed: number,
     onWoken() {
       isWoken = true;
     },
-    onWrite: (agent, key) => void (key.startsWith(scenario.prefix) && stage.step(agent)),
+    onWrite(agent, key) {
+      scenario.onWrite?.(agent, key);
+      if (key.startsWith(scenario.prefix)) stage.step(agent);
+    },
   };
   const world: World = new World({
     ...{ seed, shape, store: "etcd", clients: 1, thinkMs: 300, tellStory: true, drift: 0.002 },

@@ -3,6 +3,9 @@ import type { UpgradeRecord } from "../../../src/core/model/database/major-upgra
 import { type LeaseRecord, recordKeys } from "../../../src/core/model/record.ts";
 import type { MajorUpgrade, StepContext } from "../../../src/ports/major-upgrade.ts";
 import { sleep } from "../../../src/runtime/waiting.ts";
+import { fault } from "../../../src/sim/fault.ts";
+import { Inflictor } from "../../../src/sim/inflict.ts";
+import { seconds } from "../../../src/sim/kernel.ts";
 import { storeName } from "../../../src/sim/shapes.ts";
 import type { Timeline } from "../../../src/sim/timeline.ts";
 import { baseTopology, type Scenario, type Stage } from "./crash-run.ts";
@@ -121,6 +124,33 @@ export function majorUpgrade(stage: Stage, variant: "plain" | "standbys-fail"): 
         if (kept.join() !== (hasSucceeded ? "old" : "")) return `${name} keeps [${kept}]`;
       }
       return "";
+    },
+  };
+}
+
+/** The primary's region is lost with the `nth` write of the lease after the announcement. Writes must resume before it returns. */
+export function primaryLostInUpgrade(stage: Stage, nth: number): Scenario {
+  const scenario = majorUpgrade(Object.create(stage, { hasFaults: { value: true } }), "plain");
+  let [writes, hasResumed] = [0, false];
+  let lostAt = Number.POSITIVE_INFINITY;
+  return {
+    ...scenario,
+    onWrite(agent, key) {
+      if (key !== recordKeys.lease(storeName)) return;
+      if ((writes === 0 && !stage.read<LeaseRecord>(key)?.handover) || ++writes !== nth) return;
+      lostAt = stage.world.kernel.now;
+      const region = { a: stage.agents.indexOf(agent), lasts: seconds(40) };
+      new Inflictor(stage.world).inflict(fault("kill-region", lostAt, region));
+    },
+    missing() {
+      const { kernel, members } = stage.world;
+      if (kernel.now < lostAt + seconds(35)) return "the region has not returned";
+      // The only client is in the lost region.
+      hasResumed ||=
+        [...members.values()].some(({ streaming }) => streaming) &&
+        [...members.values()].some(({ isPrimary }) => isPrimary);
+      if (!hasResumed) stage.violate("PROOF-9", "writes wait for the lost region");
+      return scenario.missing();
     },
   };
 }
