@@ -18,6 +18,13 @@ tests:
             exp_annotations:
               summary: "orders has no primary: writes wait or fail"
               description: "holdfast status says why no member takes over, and what to do."
+  # The pause of a major upgrade.
+  - interval: 5s
+    input_series:
+      - { series: 'holdfast_has_primary{data_store="orders"}', values: "1 0 0 0 0 0" }
+      - { series: 'holdfast_planned_pause{data_store="orders"}', values: "0 1 1 1 1 1" }
+    alert_rule_test:
+      - { eval_time: 25s, alertname: HoldfastWritesStopped }
   # Commits that wait for longer than a failover takes.
   - interval: 5s
     input_series:

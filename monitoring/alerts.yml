@@ -4,7 +4,7 @@ groups:
   - name: holdfast
     rules:
       - alert: HoldfastWritesStopped
-        expr: max by (data_store) (holdfast_has_primary) == 0
+        expr: max by (data_store) (holdfast_has_primary) == 0 unless max by (data_store) (holdfast_planned_pause) == 1
         for: 10s
         labels: { severity: critical }
         annotations:

@@ -769,3 +769,28 @@ test("no takeover counts on an agent that has stopped in order, although nobody 
   assert.match(stopped.servedBy, /no member can take over/);
   assert.ok(stopped.regions.every(({ isGone }) => !isGone));
 });
+
+test("the pause of a major upgrade raises no alert until it exceeds its limit", () => {
+  const durable = { ...committedLease.durable, final: true };
+  const stopped = {
+    ...committedLease,
+    phase: "vacant",
+    durable,
+    handover: { to: "pg-west", request: "u" },
+  } as const;
+  const cutover = { id: "u", stopEpoch: stopped.epoch, pauseMaxMs: 60_000, target: null };
+  for (const [lease, now, code] of [
+    [stopped, 60_000, "planned-pause"],
+    [stopped, 90_000, "writes-stopped"],
+    [{ ...stopped, epoch: stopped.epoch + 2 }, 2000, "writes-stopped"],
+    [{ ...stopped, handover: null }, 2000, "writes-stopped"],
+  ] as const) {
+    const state = stateWith({}, lease);
+    const dataStores = { [storeName]: { ...(state.dataStores[storeName] as DataStoreState), cutover } };
+    const found = conditionsOf(viewStatus({ ...state, dataStores, storeSeenAt: now }, now));
+    assert.deepEqual(
+      found.filter(({ subject }) => subject === storeName).map((one) => one.code),
+      [code],
+    );
+  }
+});

@@ -89,6 +89,7 @@ const dataStore = z.looseObject({
     .looseObject({ ms: millis, on: word("storage", "standbys", "server", "unknown") })
     .optional()
     .describe("how long commits have waited, and for what; absent while they complete"),
+  isPausePlanned: z.literal(true).optional().describe("a major upgrade holds clients, within its time limit"),
   isStrict: z.boolean().optional().describe("commits rather wait than go on without copies"),
   frozen: z.boolean(),
   durable: z.looseObject({ acknowledgements: whole, standbys: z.array(text) }),
@@ -312,6 +313,10 @@ export const statusAnswer = z.looseObject({
         place: text,
         by: text.describe("region whose agent writes there; empty: none does"),
         from: millis.nullable().describe("since when the data can be restored, since 1970; null: never yet"),
+        earlier: z
+          .array(z.looseObject({ from: millis, until: millis }))
+          .optional()
+          .describe("what can also be restored, from before a major upgrade"),
         completeAt: millis.nullable().describe("up to when everything is there, since 1970"),
         behindMs: millis.nullable().describe("what a loss of all members would lose now"),
         problem: text.describe("why it stands still, and what follows"),

@@ -53,6 +53,8 @@ function unserved(state: AgentState, store: DataStoreView, now: InstantMs): stri
     return `${store.members[0]?.region} takes no writes to ${dataStore.shared.of}, and its clients write in another region${store.holding && `: ${store.holding}`}`;
   if (!state.storeLoaded)
     return `this agent does not know whether writes to ${store.name} are served: it has just started and has not read the control store yet; ${askAnother}`;
+  if (store.isPausePlanned)
+    return `writes to ${store.name} wait for a planned change of its PostgreSQL version`;
   // ADOPT-5
   const copies = store.members.flatMap(({ name }) => {
     const report = reportOf(state, dataStore, name);

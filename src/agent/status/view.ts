@@ -1,6 +1,7 @@
 /** The status of an agent, for people and scripts. */
 
 import { expiresAt, inForce, isExpired } from "../../core/lease/lease.ts";
+import { isInPlannedPause } from "../../core/machine/cutover.ts";
 import { ownReport } from "../../core/machine/reports.ts";
 import type { AgentState, DataStoreState } from "../../core/machine/state.ts";
 import type { Lsn } from "../../core/model/database/lsn.ts";
@@ -201,6 +202,7 @@ function viewStore(state: AgentState, known: DataStoreState, now: InstantMs): Da
         : null,
     ...(record && leads !== null && fittedText(state, record, hostOfCopy(dataStore, leads))),
     ...(lease && leads === null && { unledMs: now - lease.seenAt }),
+    ...(storeLostFor(state, now) === null && isInPlannedPause(known, now) && { isPausePlanned: true }),
     frozen: tenure !== null && tenure.frozen !== "",
     ...(record && leads !== null && stalledText(state, dataStore, record, reports, now)),
     ...(dataStore.strict && { isStrict: true }),

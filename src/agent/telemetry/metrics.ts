@@ -119,6 +119,12 @@ export function agentMetrics(
       rows: stores.map((store) => [{ data_store: store.name }, store.primary ? 1 : 0]),
     },
     {
+      name: "holdfast_planned_pause",
+      help: "1 while a major upgrade holds clients, within its time limit.",
+      type: "gauge",
+      rows: stores.map((store) => [{ data_store: store.name }, store.isPausePlanned ? 1 : 0]),
+    },
+    {
       name: "holdfast_can_take_over",
       help: "1 when another region takes over by itself if that of the primary fails now.",
       type: "gauge",

@@ -19,11 +19,16 @@ export function describeArchive(
 ): readonly ArchivePhrase[] {
   const { place, from, behindMs, problem, restoreMs, restoreWithinMs, proof, undone, keyless } = archive;
   const keys = keyless ? [{ text: keyless, isBad: true }] : [];
+  const second = (at: WallMs) => `${iso(at).slice(0, 19)}Z`;
+  const earlier = (archive.earlier ?? []).map((range) => ({
+    text: `with the previous PostgreSQL version from ${second(range.from + 999)} to ${second(range.until)}`,
+    isBad: false,
+  }));
   if (problem !== "") return [{ text: `archive ${place} stands still: ${problem}`, isBad: true }];
   // A base backup counts once the WAL up to its end is there too.
   if (behindMs === null || from === null || now - behindMs < from) {
     const unknown = "not known yet from when it restores: the agents look for a base backup, or take one";
-    return [{ text: `archive ${place}: ${undone?.text ?? unknown}`, isBad: !!undone }, ...keys];
+    return [{ text: `archive ${place}: ${undone?.text ?? unknown}`, isBad: !!undone }, ...earlier, ...keys];
   }
   const ago = describeSpan(Math.round(behindMs / 1000) * 1000);
   const objective = restoreWithinMs === null ? "" : `, objective ${formatDuration(restoreWithinMs)}`;
@@ -34,9 +39,10 @@ export function describeArchive(
       : `proven ${describeSpan(Math.max(0, now - proof.at))} ago`;
   return [
     {
-      text: `archive ${place}: restorable from ${iso(Math.ceil(from / 1000) * 1000).slice(0, 19)}Z to ${ago} ago`,
+      text: `archive ${place}: restorable from ${second(Math.ceil(from / 1000) * 1000)} to ${ago} ago`,
       isBad: false,
     },
+    ...earlier,
     {
       text: `${(restoreMs ?? 0) < briefMs ? "some seconds" : describeSpan(restoreMs ?? 0)} to restore${objective}`,
       isBad: (restoreWithinMs ?? Number.POSITIVE_INFINITY) < (restoreMs ?? 0),

@@ -53,6 +53,8 @@ export interface ArchiveRecord {
   readonly gap?: { readonly at: WallMs; readonly from: Lsn; readonly to: Lsn } | undefined;
   /** The oldest base backup and the newest. Absent: none is known. */
   readonly backups?: { readonly first: BackupSight; readonly last: BackupSight } | undefined;
+  /** What could be restored before each of the last changes of the major version, the oldest first. */
+  readonly earlier?: readonly RestoreRange[] | undefined;
   /** The oldest first. Absent: none was made. */
   readonly marks?: readonly ArchiveMark[] | undefined;
   /** Absent: it was never tried. */
@@ -61,6 +63,11 @@ export interface ArchiveRecord {
   readonly keys?: KeyHistory | undefined;
   /** The agent that is taking a base backup, which goes on when another agent takes the turn. Absent: none is known to. */
   readonly backingUp?: { readonly by: RegionName; readonly since: WallMs } | undefined;
+}
+
+export interface RestoreRange {
+  readonly from: WallMs;
+  readonly until: WallMs;
 }
 
 /** The public keys (`age1...`) of a key file, sorted. */
@@ -171,6 +178,8 @@ export interface ArchiveView {
   readonly by: RegionName;
   /** Since when it can be restored; null: there is no base backup yet. */
   readonly from: WallMs | null;
+  /** What can also be restored, with the programs of another major version. Absent: nothing. */
+  readonly earlier?: readonly RestoreRange[];
   /** Up to when everything is there; null: nothing is yet. */
   readonly completeAt: WallMs | null;
   /** Since `completeAt`: what a loss of all members would lose now; null: nothing is there yet. */

@@ -181,6 +181,8 @@ export interface DataStoreView {
   readonly fitted?: { readonly leaseMs: SpanMs; readonly because: string };
   /** Since the last word of a holder. Absent: there is a primary, or an older agent says this. */
   readonly unledMs?: SpanMs;
+  /** There is no primary because of a major upgrade or its rollback, which is within its time limit. */
+  readonly isPausePlanned?: true;
   /** Why commits may wait although there is a primary: a sentence. Absent: they do not, or an older agent says this. */
   readonly stalled?: string;
   /** How long commits have waited, as the agent of the primary measures it. Absent: they complete, or a version before 0.4.0 leads. */

@@ -7,7 +7,7 @@ import { describeSize, describeSpan } from "../../core/model/primitives/describe
 import type { SpanMs, WallMs } from "../../core/model/time.ts";
 import type { ArchivePlace, DataStore } from "../../core/model/topology.ts";
 import { keylessUntil, missingKeys } from "./decisions/keys.ts";
-import { restorableFrom, restoreMsOf } from "./decisions/schedule.ts";
+import { earlierRanges, restorableFrom, restoreMsOf } from "./decisions/schedule.ts";
 
 interface ViewFacts {
   readonly now: WallMs;
@@ -33,8 +33,10 @@ export function viewArchive(
     : record?.problem || (standsMs < stillMs && isReached ? "" : whyUnwritten(to));
   const problem = because === "" ? "" : tellStill(because, behindMs, facts.keptBytes);
   const from = restorableFrom(record ?? null);
+  const earlier = record && archive ? earlierRanges(record, facts.now - archive.keepMs) : [];
   return {
     ...{ dataStore, place, by: record?.by ?? "", from, completeAt, behindMs, problem },
+    ...(earlier.length > 0 && { earlier }),
     ...(record?.problem && record.isPlaceFault && { isPlaceFault: true }),
     ...(record?.undone && { undone: record.undone }),
     ...(record?.backups &&

@@ -66,8 +66,9 @@ export function createShipping({ clock, log, signal }: Runtime, destination: Des
     if (keylessUntil(before.keys) < keylessUntil(keys)) log("alarm", `${title}: ${describeKeyless(keys)}`);
     const lease = state().dataStores[dataStore.name]?.lease?.record;
     const isRestored = lease !== undefined && lease.restored?.at === lease.epoch;
+    const isUpgraded = lease?.cutover !== undefined;
     const change = {
-      ...afterShipping(before, { ...shipped, startedAt, keys, isRestored }),
+      ...afterShipping(before, { ...shipped, startedAt, keys, isRestored, isUpgraded }),
       completeAt: until === null ? before.completeAt : clock.wall() - (clock.now() - until),
       replaces: replaces || undefined,
     };

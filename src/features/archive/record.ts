@@ -45,6 +45,7 @@ const archiveRecord = z.looseObject({
   replaces: z.literal(true).optional(),
   gap: z.looseObject({ at: z.number(), from: z.number(), to: z.number() }).optional(),
   backups: z.looseObject({ first: backupSight, last: backupSight }).optional(),
+  earlier: z.array(z.looseObject({ from: z.number(), until: z.number() })).optional(),
   marks: z.array(mark).optional(),
   proof: proof.optional(),
   keys: keyHistory.optional(),

@@ -15,8 +15,10 @@ import {
 import type { ArchiveRecord } from "../../../src/core/model/archive.ts";
 import type { MemberInspection } from "../../../src/core/model/inspection.ts";
 import type { LeaseRecord, MemberReport } from "../../../src/core/model/record.ts";
+import { afterShipping } from "../../../src/features/archive/decisions/progress.ts";
 import {
   backupDueAfter,
+  earlierRanges,
   isMarkDue,
   lastHour,
   nextProof,
@@ -184,4 +186,22 @@ test("a small restore sets no rate, and one that runs tells its time by its own 
     describeProgress(progressOf("recovery", 5e8, { bytes: 2e8, ms: 8000 }, sizes, rates)),
     /^replayed 50 % of .* of WAL; about 21 s left$/,
   );
+});
+
+test("the range from before a major upgrade is shown until the retention period has passed it", () => {
+  const before = record({ completeAt: noon });
+  const shipped = {
+    upTo: { timeline: "999-00000002-i", position: 1 },
+    isComplete: true,
+    gap: null,
+    begins: null,
+  };
+  const after = (isUpgraded: boolean) => ({
+    ...before,
+    ...afterShipping(before, { ...shipped, startedAt: noon, keys: undefined, isRestored: false, isUpgraded }),
+  });
+  assert.deepEqual(earlierRanges(after(true), 0), [{ from: restorableFrom(before), until: noon }]);
+  assert.deepEqual(earlierRanges(after(true), noon - day), [{ from: noon - day, until: noon }]);
+  assert.deepEqual(earlierRanges(after(true), noon), []);
+  assert.deepEqual(earlierRanges(after(false), 0), []);
 });

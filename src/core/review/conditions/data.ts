@@ -47,8 +47,18 @@ export function ofStore(store: DataStoreView, view: StatusView): readonly Diagno
   const { isStoreLost, region } = view;
   const { name, primary, frozen, takeover, losses = [], early, passwords, phase, stalled } = store;
   const found: Diagnostic[] = [];
+  if (store.isPausePlanned)
+    found.push(
+      diagnostic(
+        "planned-pause",
+        name,
+        "notice",
+        `clients of ${name} wait for a planned change of its PostgreSQL version`,
+        `to follow it: holdfast upgrade postgres ${name}`,
+      ),
+    );
   // Before the first lease there was never a primary to lose, and after "holdfast release" others run it.
-  if (isUnled({ primary, phase }) && !isUnserved(store, view))
+  else if (isUnled({ primary, phase }) && !isUnserved(store, view))
     found.push(
       diagnostic(
         "writes-elsewhere",

@@ -12,6 +12,7 @@ const namedMax = 3;
 export function ofServices(view: StatusView): readonly Diagnostic[] {
   return view.services.flatMap((service) => {
     const { name, isDown, down = [], level, levelName, order: ordered } = service;
+    if (isDown && isPaused(view, name)) return [];
     if (isDown)
       return [
         diagnostic(
@@ -60,6 +61,15 @@ export function ofServices(view: StatusView): readonly Diagnostic[] {
   });
 }
 
+/** Checks that need the database fail during its planned pause. */
+function isPaused({ services, dataStores }: StatusView, service: string): boolean {
+  return dataStores.some(
+    (store) =>
+      store.isPausePlanned &&
+      services.some(({ name, unled }) => name === service && unled?.includes(store.name)),
+  );
+}
+
 /** Without the control store an agent cannot tell a region that has failed from its own link to it. */
 export function isOutOfSight(view: StatusView, region: RegionName): boolean {
   return view.isStoreLost === true && region !== view.region && !isSilent(view, region);
@@ -80,9 +90,10 @@ export function failsEverywhere(count: number): string {
 /** One failure may be a change of primary that is under way. */
 const failuresMin = 2;
 
-export function ofJourneys({ journeys = [], region }: StatusView): readonly Diagnostic[] {
+export function ofJourneys(view: StatusView): readonly Diagnostic[] {
+  const { journeys = [], region } = view;
   return journeys
-    .filter(({ failed }) => failed >= failuresMin)
+    .filter(({ failed, service }) => failed >= failuresMin && !isPaused(view, service))
     .map(({ service, name, problem }) =>
       diagnostic(
         "journey",

@@ -12,6 +12,8 @@ export interface Shipment extends Shipped {
   readonly keys: KeyHistory | undefined;
   /** The current epoch began with a restore in place. */
   readonly isRestored: boolean;
+  /** The data store has had a major upgrade, so another cluster continues its history. */
+  readonly isUpgraded: boolean;
 }
 
 export function afterShipping(before: ArchiveRecord, shipment: Shipment): Partial<ArchiveRecord> {
@@ -28,12 +30,21 @@ export function afterShipping(before: ArchiveRecord, shipment: Shipment): Partia
     // Backups and marks of the time that the restore has undone are not in this history.
     ...(isRestored && upTo.timeline !== before.upTo?.timeline && { backups: undefined, marks: [] }),
     ...(isOtherCluster && { backups: undefined, marks: [], walFrom: upTo.position }),
+    ...(isOtherCluster && shipment.isUpgraded && { earlier: withLastRange(before) }),
     ...(begins !== null && { walFrom: begins }),
     // The next base backup must not need WAL from before the change of keys, and the last restore test says nothing about the new ones.
     ...((isKeyless || isRekeyed) && { walFrom: upTo.position }),
     ...(isKeyless && { proof: undefined }),
     ...(gap && { gap: { at: startedAt, ...gap } }),
   };
+}
+
+const rangesMax = 4;
+
+function withLastRange(record: ArchiveRecord): ArchiveRecord["earlier"] {
+  const { earlier = [], completeAt: until } = record;
+  const from = restorableFrom(record);
+  return from === null || until === null ? earlier : [...earlier, { from, until }].slice(-rangesMax);
 }
 
 interface UpkeepFacts {

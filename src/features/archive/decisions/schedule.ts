@@ -1,7 +1,7 @@
 /** When an archive needs its next base backup, and its next trial restore. */
 
 import { restoreMs, usualRates } from "../../../core/archive/estimate.ts";
-import type { ArchiveMark, ArchiveRecord } from "../../../core/model/archive.ts";
+import type { ArchiveMark, ArchiveRecord, RestoreRange } from "../../../core/model/archive.ts";
 import type { SpanMs, WallMs } from "../../../core/model/time.ts";
 import type { ArchivePolicy } from "../../../core/model/topology.ts";
 import { keylessUntil } from "./keys.ts";
@@ -26,6 +26,15 @@ export function restorableFrom(record: ArchiveRecord | null): WallMs | null {
   const gapAt = brokenAt(record);
   if (gapAt <= first.takenAt) return first.endedAt;
   return gapAt <= last.takenAt ? last.endedAt : null;
+}
+
+/** The ranges from before major upgrades that `restorableFrom` does not cover. `keptSince`: where the retention period begins. */
+export function earlierRanges(record: ArchiveRecord, keptSince: WallMs): readonly RestoreRange[] {
+  const coveredFrom = restorableFrom(record) ?? Number.POSITIVE_INFINITY;
+  return (record.earlier ?? [])
+    .filter(({ from }) => keylessUntil(record.keys) < from && from < coveredFrom)
+    .map(({ from, until }) => ({ from: Math.max(from, keptSince), until }))
+    .filter(({ from, until }) => from < until);
 }
 
 /** What a restore of everything would take; null: nothing can be restored yet. `wal`: absent: what there is since the last backup. */
