@@ -8,6 +8,7 @@
  *
  * - `latency`: a one-row commit, against plain PostgreSQL.
  * - `host`, `region`: the primary's host, or its whole region, is powered off.
+ * - `neighbours`: the hosts of both local standbys are powered off.
  * - `split`: the primary and one neighbour are cut off from all other hosts.
  * - `split-local`: the primary is cut off from its neighbours only.
  *
@@ -31,6 +32,7 @@ const east = ["east", "east-b"];
 const rpoMs = 5000;
 const faults: Readonly<Record<string, { off?: string[]; cut?: string[]; from?: string[] }>> = {
   host: { off: ["west"] },
+  neighbours: { off: ["west-b", "west-c"] },
   split: { cut: ["west", "west-b"] },
   "split-local": { cut: ["west"], from: west },
   region: { off: west },
@@ -97,7 +99,7 @@ async function inject(step: string): Promise<object> {
     await site.machines.powerOff(off);
     site.machines.partition(cut, from);
     // A primary that still reaches the other regions may stay.
-    if (from) await sleep(12_000);
+    if (from || step === "neighbours") await sleep(12_000);
     else
       await site.until(
         "east",

@@ -51,7 +51,9 @@ function poolFor(connectionString: string): pg.Pool {
 export async function underWrites(urls: readonly string[], work: () => Promise<unknown>) {
   const pools = urls.map(poolFor);
   const survivor = pools[0] as pg.Pool;
-  await survivor.query("create table if not exists ledger (id uuid primary key)");
+  // In a session of its own, because one that has just run DDL does not survive a failover.
+  const setup = poolFor(urls[0] ?? "");
+  await setup.query("create table if not exists ledger (id uuid primary key)").finally(() => setup.end());
   const commits: Commit[] = [];
   const errors: string[] = [];
   const stop = new AbortController();
