@@ -31,6 +31,7 @@ import type { Host } from "./host.ts";
 import { type Kernel, type Micros, millis } from "./kernel.ts";
 import type { Place } from "./place.ts";
 import { Process } from "./process.ts";
+import type { Shape } from "./shapes.ts";
 import type { SharedStore, Stored } from "./shared-store.ts";
 
 /** More wake-ups in a row without progress of the clock than any correct plan needs: a busy loop. */
@@ -47,6 +48,7 @@ const fencerTimeout = millis(500);
 interface Surroundings {
   readonly kernel: Kernel;
   readonly store: SharedStore;
+  readonly options: { readonly shape: Shape };
   askPeer(
     from: string,
     to: string,
@@ -199,6 +201,8 @@ export class Agent {
           loaded = true;
           for (const stored of records) if (stored.record) this.#hear(stored);
           this.#take({ kind: "store-loaded" });
+          if (this.#world.options.shape.unsuited === "latency" && this.region === "central")
+            this.#take({ kind: "neighbours-heard", neighbours: {}, roundTripMs: { east: 200 } });
           store.watch(
             {
               region: this.region,

@@ -54,11 +54,11 @@ export function hostPlan(seed: number, tellStory: boolean): Plan {
     ...{ chance, world, at: from + chance.below(millis(300)) },
     where: (test) => hosts.flatMap((host, index) => (test(host) ? [index] : [])),
   };
-  return {
-    ...nothingPromised,
-    world,
-    ...chance.pick([oneLoss, split, split, lagThenLoss, mixed, mixed])(scene),
-  };
+  const scenes =
+    seed % 20 === 19
+      ? [lateRenewal, slowNeighbour, onlyStandbyLost, unsuitedRegion, newStandby]
+      : [oneLoss, split, split, lagThenLoss, mixed, mixed];
+  return { ...nothingPromised, world, ...chance.pick(scenes)(scene) };
 }
 
 interface Scene {
@@ -158,4 +158,74 @@ function mixed({ chance, world: { shape }, at }: Scene): Faults {
     faultFor(chance, chance.pick(kinds), shape, at - seconds(1), span),
   );
   return { faults: [first, ...more], healAt: at + span };
+}
+
+function withLayout(
+  world: WorldOptions,
+  layout: string,
+  survive: "zone" | "region",
+  more: Partial<Shape> = {},
+): WorldOptions {
+  return {
+    ...world,
+    thinkMs: 50,
+    shape: { ...shapeWith(layout.split(" "), survive), profile: "fast", ...more },
+  };
+}
+
+/** LEASE-10. The neighbours receive the last renewal of a lost host late. */
+function lateRenewal({ world, at }: Scene): Faults {
+  const lasts = seconds(5);
+  const deaf = [1, 2].map((a) => fault("store-deaf", at - millis(200), { a, lasts: millis(1300) }));
+  return {
+    world: withLayout(world, "abc a a", "zone"),
+    faults: [...deaf, fault("kill-region", at, { lasts })],
+    healAt: at + lasts,
+    resumesWithin: { after: at, span: seconds(3) },
+  };
+}
+
+/** SURVIVE-4. The neighbour's agent responds, but cannot seal its standby for longer than other regions wait. */
+function slowNeighbour({ world, at }: Scene): Faults {
+  const lasts = seconds(7);
+  return {
+    world: withLayout(world, "ab a a", "zone"),
+    faults: [
+      fault("kill-region", at, { lasts }),
+      fault("pause-postgres", at + seconds(1), { a: 1, lasts: seconds(3) }),
+    ],
+    healAt: at + lasts,
+    staysLocal: true,
+  };
+}
+
+/** SURVIVE-5. The host of the only standby that commits wait for stops responding. */
+function onlyStandbyLost({ world, at }: Scene): Faults {
+  const lasts = seconds(5);
+  return {
+    world: withLayout(world, "ab a a", "zone"),
+    faults: [fault("pause-region", at, { a: 1, lasts })],
+    healAt: at + lasts,
+    resumesWithin: { after: at, span: seconds(3) },
+  };
+}
+
+/** CLAIM-4. Two regions can take over, and the first of them is too small or too far away. */
+function unsuitedRegion({ chance, world, at }: Scene): Faults {
+  const lasts = seconds(5);
+  return {
+    world: withLayout(world, "a a a a", "region", { unsuited: chance.pick(["capacity", "latency"]) }),
+    faults: [fault("kill-region", at, { lasts })],
+    healAt: at + lasts,
+  };
+}
+
+/** SURVIVE-6. A standby in the other region loses its disk. */
+function newStandby({ chance, world, at }: Scene): Faults {
+  return {
+    world: withLayout(world, "ab ab a", chance.pick(["zone", "region"])),
+    faults: [fault("wipe", at, { a: 3 })],
+    healAt: at + seconds(1),
+    expects: { rule: "SURVIVE-6", event: "seeded from a neighbour" },
+  };
 }

@@ -318,6 +318,7 @@ export class Operations {
         return finish();
       const rewinds = whole && this.#chance.chance(0.7);
       kernel.hit(rewinds ? "rewind" : whole ? "seeded again" : "seeded");
+      if (!rewinds && op.neighbour) kernel.hit("seeded from a neighbour");
       // An incomplete copy is useless, so an interrupted one starts again from nothing.
       const { incarnation: kept, damage } = disk;
       this.#member.eraseData();

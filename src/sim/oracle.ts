@@ -256,6 +256,8 @@ export class Oracle {
     const member = this.#world.members.get(lease.holder);
     const store = topology.dataStores[0];
     if (!member || !store) return;
+    if (this.#world.options.shape.unsuited && member.region === topology.regions[1]?.name)
+      this.#violate("CLAIM-4", `${lease.holder} took over although another region suits the service better`);
     const region = topology.regions.find((candidate) => candidate.name === member.region);
     if (store.jurisdictions.length > 0 && !store.jurisdictions.includes(region?.jurisdiction ?? ""))
       this.#violate("SAFE-14", `${lease.holder} leads in jurisdiction ${region?.jurisdiction}`);

@@ -44,6 +44,8 @@ export function run(plan: Plan, coverage?: Coverage): RunResult {
     kernel.run(plan.healAt);
     if (plan.staysLocal) expectLocal(world);
     if (!kernel.violation) settle(world, inflictor, plan);
+    if (plan.expects && !kernel.sometimes.has(plan.expects.event))
+      kernel.violate(plan.expects.rule, `this did not happen: ${plan.expects.event}`);
     const changes = oracle.committedEpochs - 1;
     if (plan.changesMax !== null && changes > plan.changesMax)
       kernel.violate(

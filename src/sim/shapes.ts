@@ -40,6 +40,8 @@ export interface Shape {
   /** Number of hosts, counted from the last of the first region, that an agent knows only after its restart. Absent: none. */
   readonly addedHosts?: number;
   readonly survive?: "zone";
+  /** Why the second region does not suit the service (CLAIM-4). Absent: it does. */
+  readonly unsuited?: "capacity" | "latency";
 }
 
 export const plainShape: Shape = {
@@ -103,7 +105,7 @@ export function topologyOf(shape: Shape): Topology {
     jurisdiction: shape.foreignRegion && index === shape.members - 1 ? "elsewhere" : "here",
     role: index < shape.members ? ("active" as const) : ("witness" as const),
     failureDomains: {},
-    capacityRps: 0,
+    capacityRps: shape.unsuited === "capacity" && index === 1 ? 50 : 0,
     agent: { host: name, port: 7000 },
     ...(shape.layout && { hosts: hostsFor(name, shape.layout[index] ?? "") }),
   }));
@@ -156,7 +158,8 @@ export function topologyOf(shape: Shape): Topology {
         objectives: { availability: 0.999, rtoMs: 30_000, rpoMs: shape.rpoMs },
         dataStores: [storeName],
         allow: serving,
-        demandRps: 0,
+        demandRps: shape.unsuited ? 100 : 0,
+        ...(shape.unsuited && { classes: [{ name: "all", priority: "standard", latencyTargetMs: 100 }] }),
         endpoints: serving.map((region) => ({
           region,
           url: `http://${region}:8080`,

@@ -100,4 +100,40 @@ export const hostMutants = [
     find: "rank(own) < rank(copy)",
     replace: "rank(own) < 0",
   },
+  {
+    name: "hosts: a late renewal counts from its arrival",
+    file: "lease/lease.ts",
+    find: "(seen.sentBy ?? seen.seenAt)",
+    replace: "seen.seenAt",
+  },
+  {
+    name: "hosts: a renewal counts from the arrival of the one before",
+    file: "lease/lease.ts",
+    find: "(laterMs + 1) *",
+    replace: "0 *",
+  },
+  {
+    name: "hosts: commits keep waiting for a lost host",
+    file: "machine/replication-quorum.ts",
+    find: " || lost.includes(member.name)",
+    replace: "",
+  },
+  {
+    name: "hosts: a region without capacity takes over first",
+    file: "traffic/failover/region-fit.ts",
+    find: "capacityRps < demandRps",
+    replace: "false",
+  },
+  {
+    name: "hosts: a region that is too far away takes over first",
+    file: "traffic/failover/region-fit.ts",
+    find: "return services.some(",
+    replace: "return [].some(",
+  },
+  {
+    name: "hosts: a new standby copies across regions",
+    file: "machine/follow-primary.ts",
+    find: "...(neighbour && { neighbour }),",
+    replace: "",
+  },
 ].map((mutant) => ({ ...mutant, trap: 0, firstSeed: firstHostSeed }));

@@ -14,6 +14,9 @@
  *     its own and the one before, until its guards have no deadline from before its start.
  * LEASE-9. A fitted lease may change its length with each write, while writes go on. A write names at least what was left of the last one
  *     that stands, so no guard has a deadline beyond it.
+ * LEASE-10. Where regions have several hosts, a stamp includes its writer's uptime. Two writes of one process then show how long after the
+ *     first the second was sent. An observer counts from no later than that long after it received the first, so a last renewal that etcd
+ *     delivers late does not delay the failover. The first was received after it was sent, so the holder still starts to count earlier.
  *
  * Why LEASE-1 is enough: a renewal is sent before it is received, so the holder starts to count before any observer does. The
  * holder is fenced after `stopMs` of its clock, and `stopMs < leaseMs`. An observer waits `leaseMs * (1 + drift)` of its own
@@ -30,11 +33,33 @@ export interface SeenLease {
   readonly revision: Revision;
   /** When this agent received the revision, by its monotonic clock (LEASE-1). */
   readonly seenAt: InstantMs;
+  /** LEASE-10. The latest instant at which it can have been sent. Absent: `seenAt`. */
+  readonly sentBy?: InstantMs;
 }
 
 /** The instant after which an observer may consider the lease expired. */
 export function expiresAt(seen: SeenLease, profile: LeaseProfile): InstantMs {
-  return seen.seenAt + observedMs(seen.record, inForce(seen.record, profile));
+  return (seen.sentBy ?? seen.seenAt) + observedMs(seen.record, inForce(seen.record, profile));
+}
+
+/** The uptime is not a field of its own, because an older version would copy that into its writes. */
+export function stampOf(boot: string, write: number, uptimeMs: SpanMs | null): string {
+  return uptimeMs === null ? `${boot}/${write}` : `${boot}/${write}/${Math.floor(uptimeMs)}`;
+}
+
+/** LEASE-10. `seen`, with what the previous revision says about when it was sent. */
+export function withSendTime(seen: SeenLease, before: SeenLease | null, profile: LeaseProfile): SeenLease {
+  if (!before) return seen;
+  const [boot, , uptimeMs] = seen.record.stamp.split("/");
+  const [bootBefore, , uptimeBeforeMs] = before.record.stamp.split("/");
+  const laterMs = boot === bootBefore ? Number(uptimeMs) - Number(uptimeBeforeMs) : Number.NaN;
+  // Bounds add up only within a short backlog. Otherwise one jump of the writer's clock would shorten all later leases.
+  const bound = before.sentBy ?? before.seenAt;
+  const isShort = seen.seenAt - bound < 2 * inForce(before.record, profile).leaseMs;
+  const from = isShort && seen.seenAt - before.seenAt < laterMs / 2 ? bound : before.seenAt;
+  // Rounding may hide a millisecond.
+  const sentBy = from + (laterMs + 1) * (1 + profile.maxClockDriftRatio);
+  return 0 < laterMs && sentBy < seen.seenAt ? { ...seen, sentBy } : seen;
 }
 
 /** The profile by which this lease is held and observed: a fitted one follows the length that the record names. */

@@ -168,7 +168,9 @@ function rejoin(turn: Transition, draft: DataStoreDraft, upstream: Upstream, res
   runOp(turn, draft, op, turn.state.timing.seedWithinMs);
 }
 
-/** A healthy standby that saves a new copy the way between regions. */
+/**
+ * SURVIVE-6. A new standby outside the primary's region copies a healthy standby of its own region, if there is one.
+ */
 function neighbourOf(
   turn: Transition,
   { dataStore, member }: DataStoreDraft,

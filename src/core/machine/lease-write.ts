@@ -4,9 +4,9 @@
  */
 
 import { fit } from "../lease/fit.ts";
-import { namedFittedMs, namedMs } from "../lease/lease.ts";
+import { namedFittedMs, namedMs, stampOf } from "../lease/lease.ts";
 import { everyAgentReads } from "../model/formats.ts";
-import { hostsOf } from "../model/hosts.ts";
+import { hostsOf, listsHosts } from "../model/hosts.ts";
 import type { HostName } from "../model/id.ts";
 import type { LeaseRecord } from "../model/record.ts";
 import { recordKeys } from "../model/record.ts";
@@ -31,7 +31,9 @@ export function writeLease(
   const alone = loneVoterOf(draft.dataStore, unstamped);
   const voters = alone === null ? votersFor(turn, draft) : [alone];
   const leaseMs = lengthFor(turn, draft, unstamped.phase);
-  const record: LeaseRecord = { ...unstamped, voters, leaseMs, stamp: `${turn.state.boot}/${id}` };
+  const { boot, topology, startedAt } = turn.state;
+  const stamp = stampOf(boot, id, listsHosts(topology) ? turn.at - startedAt : null);
+  const record: LeaseRecord = { ...unstamped, voters, leaseMs, stamp };
   const over = draft.write?.record;
   draft.write = { id, sentAt: turn.at, record, purpose };
   turn.commands.push({

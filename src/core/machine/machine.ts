@@ -9,6 +9,7 @@
  */
 
 import { trustedCopies } from "../decide/proof.ts";
+import { withSendTime } from "../lease/lease.ts";
 import { hostOfCopy } from "../model/hosts.ts";
 import type { AgentRecord, LeaseRecord, RequestRecord } from "../model/record.ts";
 import { recordKeys, splitKey } from "../model/record.ts";
@@ -220,7 +221,8 @@ function takeLease(
   if (draft.dataStore.shared && draft.voted === draft.lease?.revision) touchRouting(turn);
   draft.leaseRevision = revision;
   // LEASE-2: a missing record does not count as an expired lease. The lease is unknown, and no agent claims.
-  draft.lease = record ? { record, revision, seenAt: turn.at } : null;
+  draft.lease =
+    record && withSendTime({ record, revision, seenAt: turn.at }, draft.lease, turn.state.topology.profile);
   const write = draft.write;
   // The same content is not enough. The store may have an earlier attempt of the same renewal (LEASE-1), which has another stamp.
   const standing = write !== null && record?.stamp === write.record.stamp;

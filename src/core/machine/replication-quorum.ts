@@ -6,10 +6,12 @@
 
 import { nextQuorumStep, type QuorumSet, sameSet } from "../act/quorum.ts";
 import { delaysCommits } from "../decide/storage.ts";
+import { inForce } from "../lease/lease.ts";
 import type { Lsn } from "../model/database/lsn.ts";
 import { storagePolicyOf } from "../model/database/storage.ts";
 import { everyAgentReads } from "../model/formats.ts";
-import { hostOf } from "../model/hosts.ts";
+import { hostOf, hostOfCopy } from "../model/hosts.ts";
+import type { MemberName } from "../model/id.ts";
 import type { CopyRef, LeaseRecord } from "../model/record.ts";
 import { isInAnyScope } from "../model/scope.ts";
 import { standbyRole } from "../model/survival.ts";
@@ -146,8 +148,9 @@ function wantedSet(turn: Transition, draft: DataStoreDraft, record: LeaseRecord)
   const policy = storagePolicyOf(turn.state.topology);
   // Agents hear of one another through it.
   const isStoreHeard = turn.at - turn.state.storeSeenAt <= turn.state.timing.silentMs;
+  const lost = onLostHosts(turn, draft, record);
   for (const member of copiesIn(dataStore)) {
-    if (member.name === draft.member) continue;
+    if (member.name === draft.member || lost.includes(member.name)) continue;
     const role = standbyRole(turn.state.topology, dataStore, draft.member, member.name);
     if (role === "follows") continue;
     const isWalCopy = member === dataStore.walCopy;
@@ -193,6 +196,31 @@ function wantedSet(turn: Transition, draft: DataStoreDraft, record: LeaseRecord)
   if (dataStore.strict && attached < dataStore.acknowledgements)
     return { acknowledgements: record.durable.acknowledgements, standbys: record.durable.standbys };
   return acknowledgements === 0 ? { acknowledgements: 0, standbys: [] } : { acknowledgements, standbys };
+}
+
+/**
+ * SURVIVE-5. Where commits survive a zone, a standby is removed once its agent is silent and it has flushed none of the WAL that it lacks,
+ *     both for one lease. PostgreSQL takes longer to notice a lost host. A strict data store keeps waiting.
+ */
+function onLostHosts(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): readonly MemberName[] {
+  const {
+    dataStore,
+    tenure,
+    local: { sight },
+  } = draft;
+  if (!dataStore.survive || dataStore.strict || !sight) return [];
+  const behind = sight.replicas
+    .filter(({ flushed }) => flushed < sight.position)
+    .map(({ member, flushed }) => {
+      const before = tenure?.behind?.[member];
+      return [member, before?.flushed === flushed ? before : { flushed, since: turn.at }] as const;
+    });
+  patchTenure(draft, { behind: Object.fromEntries(behind) });
+  const { leaseMs } = inForce(record, turn.state.topology.profile);
+  return behind.flatMap(([member, { since }]) => {
+    const heardAt = turn.state.agents[hostOfCopy(dataStore, member) ?? ""]?.seenAt ?? since;
+    return Math.max(since, heardAt) + leaseMs < draft.local.sightAt ? [member] : [];
+  });
 }
 
 /** Whether commits wait for a copy only if too few others stream, however well it does itself. */

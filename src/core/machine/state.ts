@@ -267,6 +267,8 @@ export interface Tenure {
    */
   readonly looseTo?: Lsn;
   readonly detachedSince: Readonly<Record<MemberName, InstantMs>>;
+  /** SURVIVE-5. The standbys that lack WAL, and since when each has flushed no more. */
+  readonly behind?: Readonly<Record<MemberName, { readonly flushed: Lsn; readonly since: InstantMs }>>;
   readonly change: PlannedChange | null;
   /** Since when nothing has been degraded, if automatic failback is on (FAILBACK-2). */
   readonly calmSince: InstantMs | null;

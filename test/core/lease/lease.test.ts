@@ -9,6 +9,8 @@ import {
   isExpired,
   renewed,
   type SeenLease,
+  stampOf,
+  withSendTime,
 } from "../../../src/core/lease/lease.ts";
 import { leaseProfiles } from "../../../src/core/model/profile.ts";
 import type { LeaseRecord } from "../../../src/core/model/record.ts";
@@ -46,6 +48,54 @@ test("LEASE-1: whatever the delay and the drift, the fence comes before the firs
     ),
     { numRuns: 5000 },
   );
+});
+
+test("LEASE-10: a late renewal counts from no earlier than it was sent, and hardly later", () => {
+  const span = fc.double({ min: 0, max: 60_000, noNaN: true });
+  const drift = fc.double({ min: -1, max: 1, noNaN: true });
+  fc.assert(
+    fc.property(
+      profile,
+      span,
+      span,
+      span,
+      span,
+      drift,
+      (chosen, firstAt, gapMs, firstDelayMs, delayMs, apart) => {
+        const rate = 1 + apart * chosen.maxClockDriftRatio;
+        const received = (sentAt: number, afterMs: number) => ({
+          ...seen({ stamp: stampOf("a", 1, sentAt) }),
+          seenAt: (sentAt + afterMs) * rate,
+        });
+        const sentAt = firstAt + gapMs + 2;
+        const { seenAt, sentBy = seenAt } = withSendTime(
+          received(sentAt, delayMs),
+          received(firstAt, firstDelayMs),
+          chosen,
+        );
+        assert.ok(sentAt * rate <= sentBy);
+        assert.ok(sentBy <= (sentAt + firstDelayMs) * rate + 2 * chosen.maxClockDriftRatio * gapMs + 3);
+      },
+    ),
+    { seed: 10, numRuns: 5000 },
+  );
+});
+
+test("LEASE-10: only a later write of the same process counts from before its arrival", () => {
+  const sentBy = (first: string, second: string) =>
+    withSendTime({ ...seen({ stamp: second }), seenAt: 9000 }, seen({ stamp: first }), leaseProfiles.fast)
+      .sentBy;
+  assert.equal(sentBy("a/1/500", "a/2/599"), 1101);
+  assert.equal(sentBy("a/1", "a/2/599"), undefined);
+  for (const second of ["b/2/599", "a/2", "a/1/500", "a/2/400"])
+    assert.equal(sentBy("a/1/500", second), undefined, second);
+});
+
+test("LEASE-10: a bound carries over to a write that arrives in the same backlog, and to no later one", () => {
+  const before = { ...seen({ stamp: "a/1/500" }), sentBy: 200 };
+  const sentBy = (seenAt: number) =>
+    withSendTime({ ...seen({ stamp: "a/2/599" }), seenAt }, before, leaseProfiles.fast).sentBy;
+  assert.deepEqual([1001, 1099].map(sentBy), [301, undefined]);
 });
 
 test("LEASE-1 is strict: at the very instant the lease still counts", () => {
