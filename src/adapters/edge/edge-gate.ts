@@ -1,7 +1,10 @@
 /** The port `gate`, implemented by the edge process beside a member. */
+import { once } from "node:events";
+import { connect } from "node:net";
 import type { MemberName } from "../../core/model/id.ts";
 import type { NextPrimary, SessionSight } from "../../core/model/session.ts";
 import type { SpanMs } from "../../core/model/time.ts";
+import type { Address } from "../../core/model/topology.ts";
 import type { Gate, GateOrder, ReadersOrder } from "../../ports/router.ts";
 import { AdminClient, type EdgeClientOptions, EdgeError } from "./admin-client.ts";
 import { GateOrders, orderTimeoutMs } from "./gate-orders.ts";
@@ -14,8 +17,11 @@ const prepareTimeoutMs: SpanMs = 10_000;
 export class EdgeGate implements Gate {
   readonly #client: AdminClient;
   readonly #orders: GateOrders;
+  readonly #address: Address | null;
 
-  constructor(options: EdgeClientOptions) {
+  /** `address`: where the gate listens. Without it, an edge that does not respond may always have readers. */
+  constructor(options: EdgeClientOptions, address: Address | null = null) {
+    this.#address = address;
     this.#client = new AdminClient(options);
     this.#orders = new GateOrders(this.#client, options);
   }
@@ -36,8 +42,8 @@ export class EdgeGate implements Gate {
       // 404: an edge of an older version.
       return status === 200 || status === 404;
     } catch (error) {
-      // Its process is gone, and all sessions with it.
-      if (((error as EdgeError).cause as NodeJS.ErrnoException | undefined)?.code === "ECONNREFUSED")
+      // The main process is gone. A frozen worker outlives it with its sessions, and then still has the gate's port.
+      if (isRefused((error as EdgeError).cause) && this.#address && (await isClosed(this.#address, within)))
         return true;
       throw error;
     }
@@ -78,6 +84,18 @@ export class EdgeGate implements Gate {
   close(): Promise<void> {
     return this.#client.close();
   }
+}
+
+/** True only if it is certain that no process listens there. */
+async function isClosed({ host, port }: Address, signal: AbortSignal): Promise<boolean> {
+  const socket = connect({ host, port });
+  const outcome = await once(socket, "connect", { signal }).then(() => false, isRefused);
+  socket.destroy();
+  return outcome;
+}
+
+function isRefused(error: unknown): boolean {
+  return (error as NodeJS.ErrnoException | undefined)?.code === "ECONNREFUSED";
 }
 
 function unexpected(what: string, status: number, body: unknown): EdgeError {

@@ -80,7 +80,10 @@ async function open(options: Options, member: Member, programs: Programs | undef
   const database = await openMember(request, programs);
   const fencer = new FencerClient({ socketPath: fencerSocket({ ...options }, member.name) });
   const gate = gateEdge
-    ? new EdgeGate(withToken(secrets, { admin: gateEdge.admin, connector: trust.toEdge(gateEdge) }))
+    ? new EdgeGate(
+        withToken(secrets, { admin: gateEdge.admin, connector: trust.toEdge(gateEdge) }),
+        member.gate,
+      )
     : null;
   return { database, fencer, gate };
 }

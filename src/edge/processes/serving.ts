@@ -24,7 +24,7 @@ import { HttpProxy } from "../requests/http-proxy.ts";
 import { WebSockets } from "../requests/websockets.ts";
 import { GateDialer, type LocalGates } from "../sql/gate-dialer.ts";
 import { SqlTls } from "../sql/protocol/sql-tls.ts";
-import type { ExpectedWriter } from "../sql/proxy/session-host.ts";
+import type { CancelSession, CancelTarget, ExpectedWriter } from "../sql/proxy/session-host.ts";
 import { type SqlAddresses, SqlListeners } from "../sql/proxy/sql-listeners.ts";
 import { tcpSessionsMax } from "../sql/proxy/tcp-proxy.ts";
 import { WriterWatch } from "../sql/writer-watch.ts";
@@ -49,6 +49,8 @@ export interface ServingOptions {
   /** This process's share of the edge's limits. */
   readonly part?: Part;
   readonly localGates?: LocalGates;
+  /** Searches the edge's other processes. */
+  readonly cancelElsewhere?: CancelSession;
 }
 
 export class Serving implements Front {
@@ -78,6 +80,7 @@ export class Serving implements Front {
     trust = new LiveTrust(null),
     part = whole,
     localGates,
+    cancelElsewhere,
   }: ServingOptions) {
     this.#config = config;
     this.#sqlTls = sqlTls;
@@ -138,6 +141,7 @@ export class Serving implements Front {
       sessionsMax,
       tls: sqlTls,
       gates,
+      cancel: async (request: Buffer) => this.cancel(request) ?? (await cancelElsewhere?.(request)) ?? null,
     };
     this.#sql = new SqlListeners(config, common, metrics, (store) => outages.lostSession(store));
     this.#plans = plans;
@@ -173,6 +177,10 @@ export class Serving implements Front {
 
   expectWriter(store: string, expected: ExpectedWriter | null): void {
     this.#sql.expectWriter(store, expected);
+  }
+
+  cancel(request: Buffer): CancelTarget | null {
+    return this.#sql.cancel(request);
   }
 
   knowRoles(store: string, terms: MoveTerms): void {

@@ -25,6 +25,7 @@ import type {
   ReadersOrder,
 } from "../sql/gate/gate-control.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
+import { findSession } from "./session-search.ts";
 import type { WorkerProcess } from "./worker-process.ts";
 import type { GateMethod } from "./worker-wire.ts";
 
@@ -33,8 +34,6 @@ type Result<M extends GateMethod> = Awaited<ReturnType<MemberGate[M]>>;
 
 /** Less than the 500 ms that an agent waits for its gate. */
 const respondsWithinMs: SpanMs = 400;
-/** Shorter: on a busy host, cancel requests are dropped. */
-const redirectsWithinMs: SpanMs = 3000;
 /** Between the time that a gate takes for it and the time that an agent waits. */
 const preparesWithinMs: SpanMs = 8000;
 
@@ -47,6 +46,8 @@ export class SharedGate implements GateControl {
   readonly #workers: () => readonly WorkerProcess[];
   /** Until the port is ours, a stopped worker of an earlier main process may still have it, and sessions. */
   readonly #hasPort = deferred<void>();
+  /** The databases whose defaults hide warnings (PROOFSQL-1), for workers that start later. */
+  readonly #hiding = new Map<string, GateNews>();
   /** Of the last order that was not a renewal. */
   #applied: Promise<void> = Promise.resolve();
 
@@ -78,6 +79,8 @@ export class SharedGate implements GateControl {
     if (this.listensAt === null) return;
     const config = { ...this.config, listen: this.listensAt };
     worker.say({ kind: "gate-add", config, orders: this.#model.orders });
+    for (const news of this.#hiding.values())
+      worker.say({ kind: "gate-call", id: null, member: config.member, method: "learn", args: [news] });
     await worker.askGate({ member: config.member, method: "listen", args: [] }, preparesWithinMs);
   }
 
@@ -125,13 +128,18 @@ export class SharedGate implements GateControl {
   }
 
   share(from: WorkerProcess, news: GateNews): void {
+    if (news.kind === "defaults-read") {
+      if (news.hidesWarnings) this.#hiding.set(news.database, news);
+      else this.#hiding.delete(news.database);
+    }
     this.#tell("learn", [news], from);
   }
 
   /** SHAREDGATE-3. null: it must not be forwarded. */
   async redirect(request: Buffer): Promise<Buffer | null> {
-    const all = await this.#ask("cancel", [request], redirectsWithinMs);
-    return all.find((found) => found) ?? (all.includes(undefined) ? null : request);
+    const call = { member: this.config.member, method: "cancel", args: [request] } as const;
+    const found = await findSession(this.#workers(), (worker, withinMs) => worker.askGate(call, withinMs));
+    return found === undefined ? null : ((found as Buffer | null) ?? request);
   }
 
   async close(): Promise<void> {

@@ -7,20 +7,28 @@ import type { SqlTls } from "../sql/protocol/sql-tls.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
 import type { FromWorker, ToGates } from "./worker-wire.ts";
 
+type Redirect = (member: MemberName, request: Buffer) => Promise<Buffer | null>;
+
 export class WorkerGates {
   readonly byMember = new Map<MemberName, MemberGate>();
   readonly #metrics: Metrics;
   readonly #tls: SqlTls | null;
   readonly #trust: LiveTrust;
   readonly #say: (message: FromWorker) => void;
-  readonly #redirects = new Map<number, (request: Buffer | null) => void>();
-  #ids = 0;
+  readonly #redirect: Redirect;
 
-  constructor(metrics: Metrics, tls: SqlTls | null, trust: LiveTrust, say: (message: FromWorker) => void) {
+  constructor(
+    metrics: Metrics,
+    tls: SqlTls | null,
+    trust: LiveTrust,
+    say: (message: FromWorker) => void,
+    redirect: Redirect,
+  ) {
     this.#metrics = metrics;
     this.#tls = tls;
     this.#trust = trust;
     this.#say = say;
+    this.#redirect = redirect;
   }
 
   /** An order takes effect during this call, so orders keep their sequence. */
@@ -44,13 +52,9 @@ export class WorkerGates {
         const gate = this.byMember.get(member);
         if (method === "close") this.byMember.delete(member);
         const value: unknown = gate && (await Reflect.apply(gate[method], gate, args));
-        if (id !== null) this.#say({ kind: "gate-result", id, value });
+        if (id !== null) this.#say({ kind: "result", id, value });
         return;
       }
-      case "gate-redirected":
-        this.#redirects.get(message.id)?.(message.request);
-        this.#redirects.delete(message.id);
-        return;
       default:
         return message satisfies never;
     }
@@ -63,12 +67,7 @@ export class WorkerGates {
   #siblings(member: MemberName): GateSiblings {
     return {
       share: (news) => this.#say({ kind: "gate-news", member, news }),
-      redirect: (request) =>
-        new Promise((resolve) => {
-          const id = ++this.#ids;
-          this.#redirects.set(id, resolve);
-          this.#say({ kind: "gate-redirect", id, member, request });
-        }),
+      redirect: (request) => this.#redirect(member, request),
     };
   }
 }

@@ -1,6 +1,7 @@
 /** One worker as the first process sees it: what was sent to it, what it reported, and its end. */
 import type { Worker } from "node:cluster";
 import type {
+  AboutCancel,
   FromWorker,
   GateCall,
   ToGates,
@@ -85,7 +86,7 @@ export class WorkerProcess {
     return oldest?.looks ?? 0;
   }
 
-  say(message: ToWorker | ToGates): void {
+  say(message: ToWorker | ToGates | AboutCancel): void {
     if (this.#worker.isConnected()) this.#worker.send(message);
   }
 
@@ -99,6 +100,11 @@ export class WorkerProcess {
     return this.#request((id) => ({ kind: "gate-call", id, ...call }), withinMs);
   }
 
+  /** Resolves with a `CancelTarget`; null: it has no such session; undefined: no response within that time. */
+  cancel(request: Buffer, withinMs: number): Promise<unknown> {
+    return this.#request((id) => ({ kind: "cancel", id, request }), withinMs);
+  }
+
   /** Resolves only when it has applied the order or has exited (WORKER-7). */
   async orderGate(call: GateCall): Promise<void> {
     const order = { looks: 0 };
@@ -107,7 +113,10 @@ export class WorkerProcess {
     this.#unconfirmed.delete(order);
   }
 
-  #request(message: (id: number) => ToWorker | ToGates, withinMs: number | null): Promise<unknown> {
+  #request(
+    message: (id: number) => ToWorker | ToGates | AboutCancel,
+    withinMs: number | null,
+  ): Promise<unknown> {
     if (this.hasEnded) return Promise.resolve();
     const id = ++this.#ids;
     return new Promise((resolve) => {
@@ -147,10 +156,10 @@ export class WorkerProcess {
       case "reloaded":
         this.#waiting.get(message.id)?.();
         return;
-      case "gate-result":
+      case "result":
         return this.#waiting.get(message.id)?.(message.value);
       case "gate-news":
-      case "gate-redirect":
+      case "find-session":
         return owner.toSiblings(this, message);
       case "offered":
         this.offered = message.offered;

@@ -69,15 +69,21 @@ export interface GateCall {
 export type ToGates =
   | { readonly kind: "gate-add"; readonly config: GateConfig; readonly orders: GateOrders }
   /** `id`: for the result; null: none is wanted. */
-  | ({ readonly kind: "gate-call"; readonly id: number | null } & GateCall)
-  | { readonly kind: "gate-redirected"; readonly id: number; readonly request: Buffer | null };
+  | ({ readonly kind: "gate-call"; readonly id: number | null } & GateCall);
 
-/** For the same gate in the other workers. */
+/** A worker handles these at once too: a table would release the statement that is to be cancelled. */
+export type AboutCancel =
+  | { readonly kind: "cancel"; readonly id: number; readonly request: Buffer }
+  /** The response to `find-session`. */
+  | { readonly kind: "found"; readonly id: number; readonly value: unknown };
+
+/** For the other workers. */
 export type ToSiblings =
   | { readonly kind: "gate-news"; readonly member: string; readonly news: GateNews }
+  /** `member`: of the gate that has received the cancel request; null: an SQL listener has. */
   | {
-      readonly kind: "gate-redirect";
-      readonly member: string;
+      readonly kind: "find-session";
+      readonly member: string | null;
       readonly id: number;
       readonly request: Buffer;
     };
@@ -90,7 +96,7 @@ export interface Told {
 
 export type FromWorker =
   | ToSiblings
-  | { readonly kind: "gate-result"; readonly id: number; readonly value: unknown }
+  | { readonly kind: "result"; readonly id: number; readonly value: unknown }
   /** The worker can receive messages. `version`: of its program. */
   | { readonly kind: "up"; readonly version?: string }
   | { readonly kind: "listening"; readonly addresses: ServingAddresses }

@@ -21,7 +21,7 @@ import { setUpLog } from "../telemetry/own-log.ts";
 import { setUpCollector } from "./gc-flags.ts";
 import { Serving, sqlTlsOf } from "./serving.ts";
 import { WorkerGates } from "./worker-gates.ts";
-import type { FromWorker, OrderedTable, ToGates, Told, ToWorker } from "./worker-wire.ts";
+import type { AboutCancel, FromWorker, OrderedTable, ToGates, Told, ToWorker } from "./worker-wire.ts";
 
 /** Interval of the reports on load, for automatic levels, which are updated once a second too. */
 const offeredEveryMs = 1000;
@@ -36,6 +36,8 @@ const metrics = new Metrics();
 const reading = new TableReading(null);
 const trust = new LiveTrust(null);
 const begunGates = deferred<WorkerGates>();
+const searches = new Map<number, (found: unknown) => void>();
+let lastSearch = 0;
 let serving: Serving | null = null;
 let sqlTls: SqlTls | null = null;
 let courier: LogForwarder | null = null;
@@ -43,6 +45,18 @@ let courier: LogForwarder | null = null;
 function say(message: FromWorker, sent?: () => void): void {
   // A process without a channel is about to exit.
   process.send?.(message, undefined, undefined, () => sent?.());
+}
+
+/** Asks all workers for the session that a cancel request names (`session-search.ts`). */
+function findElsewhere<Found>(member: string | null, request: Buffer): Promise<Found | null> {
+  return new Promise((resolve) => {
+    const id = ++lastSearch;
+    searches.set(id, (found) => {
+      searches.delete(id);
+      resolve(found as Found | null);
+    });
+    say({ kind: "find-session", id, member, request });
+  });
 }
 
 async function obey(message: ToWorker): Promise<void> {
@@ -92,7 +106,7 @@ async function begin({ config, part, table }: ToWorker & { kind: "begin" }): Pro
   }
   try {
     sqlTls = sqlTlsOf(config, metrics);
-    const gates = new WorkerGates(metrics, sqlTls, trust, say);
+    const gates = new WorkerGates(metrics, sqlTls, trust, say, findElsewhere);
     begunGates.resolve(gates);
     serving = new Serving({
       config,
@@ -102,6 +116,7 @@ async function begin({ config, part, table }: ToWorker & { kind: "begin" }): Pro
       trust,
       part,
       localGates: (at) => localGateAt(gates.byMember, at),
+      cancelElsewhere: (request) => findElsewhere(null, request),
     });
     serving.stale.onChange = (keys) => say({ kind: "changed", keys });
     if (table) await follow(table);
@@ -143,7 +158,10 @@ function isForGates(message: ToWorker | ToGates): message is ToGates {
 }
 
 let queue: Promise<void> = Promise.resolve();
-process.on("message", (message: ToWorker | ToGates) => {
+process.on("message", (message: ToWorker | ToGates | AboutCancel) => {
+  if (message.kind === "found") return searches.get(message.id)?.(message.value);
+  if (message.kind === "cancel")
+    return say({ kind: "result", id: message.id, value: serving?.cancel(message.request) ?? null });
   // An error ends this process, and a new worker replaces it.
   if (isForGates(message)) void begunGates.promise.then((gates) => gates.obey(message));
   else queue = queue.then(() => obey(message));

@@ -38,6 +38,7 @@ import { complain } from "../telemetry/own-log.ts";
 import type { TimedFault } from "../upstreams/service-plan.ts";
 import type { Front, ServingAddresses } from "./front.ts";
 import { type ServingState, together } from "./serving-state.ts";
+import { findSession } from "./session-search.ts";
 import { openable, withPorts } from "./shared-addresses.ts";
 import { SharedGate } from "./shared-gate.ts";
 import { type WorkerOwner, WorkerProcess } from "./worker-process.ts";
@@ -284,11 +285,13 @@ export class Workers implements Front, WorkerOwner {
   }
 
   toSiblings(worker: WorkerProcess, message: ToSiblings): void {
-    const gate = this.#gates.get(message.member);
-    if (message.kind === "gate-news") return gate?.share(worker, message.news);
-    void gate
-      ?.redirect(message.request)
-      .then((request) => worker.say({ kind: "gate-redirected", id: message.id, request }));
+    if (message.kind === "gate-news") return this.#gates.get(message.member)?.share(worker, message.news);
+    const { id, member, request } = message;
+    const found =
+      member === null
+        ? findSession(this.#begun, (other, withinMs) => other.cancel(request, withinMs))
+        : this.#gates.get(member)?.redirect(request);
+    void found?.then((value) => worker.say({ kind: "found", id, value: value ?? null }));
   }
 
   lines(text: string, lines: number): void {

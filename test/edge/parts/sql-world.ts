@@ -12,6 +12,7 @@ import { adminToken, service, signed, table, target } from "./tables.ts";
 
 export interface WorldOptions {
   readonly major?: number;
+  readonly processes?: number;
   readonly tcpTls?: EdgeConfig["tcpTls"];
   readonly behind?: (postgresPort: number) => Promise<number>;
 }
@@ -30,7 +31,7 @@ export class SqlWorld {
   observer!: Client;
 
   /** `behind`: what stands between the gates and PostgreSQL, given its port. */
-  async start({ major, tcpTls, behind }: WorldOptions = {}): Promise<void> {
+  async start({ major, processes = 1, tcpTls, behind }: WorldOptions = {}): Promise<void> {
     this.postgres = await startPostgres({ asksPassword: true, ...(major !== undefined && { major }) });
     const to = { host: "127.0.0.1", port: (await behind?.(this.postgres.port)) ?? this.postgres.port };
     const gates = members.map((member) => ({ member, dataStore: "orders-db", listen: anyPort, target: to }));
@@ -39,6 +40,7 @@ export class SqlWorld {
         tcp: { "orders-db": anyPort },
         tcpReads: { "orders-db": { listen: anyPort, copies: [] } },
         gates,
+        processes,
         tcpHoldMaxMs: 10_000,
         ...(tcpTls && { tcpTls }),
       }),
@@ -150,10 +152,14 @@ export class SqlWorld {
 
 /** As a driver does whose time is up, or psql upon Ctrl-C. Resolves when the edge has taken the request. */
 export async function sendCancel({ edge }: SqlWorld, client: Client): Promise<void> {
+  const socket = connect(edge.tcp["orders-db"]?.port ?? 0, "127.0.0.1").on("error", () => undefined);
+  await new Promise<void>((resolve) => socket.end(cancelRequestOf(client), resolve));
+}
+
+export function cancelRequestOf(client: Client): Buffer {
   const { processID, secretKey } = client as unknown as { processID: number; secretKey: number };
   const request = Buffer.alloc(16);
   for (const [at, value] of [16, 80877102, processID, secretKey].entries())
     request.writeInt32BE(value, 4 * at);
-  const socket = connect(edge.tcp["orders-db"]?.port ?? 0, "127.0.0.1").on("error", () => undefined);
-  await new Promise<void>((resolve) => socket.end(request, resolve));
+  return request;
 }

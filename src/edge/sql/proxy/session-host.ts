@@ -9,7 +9,7 @@ import type { SequenceUse } from "../continuity/sequence-values.ts";
 import type { JournalBudget } from "../continuity/transaction.ts";
 import type { GateDialer } from "../gate-dialer.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
-import type { Copies } from "./read-routing.ts";
+import type { Copies, Copy } from "./read-routing.ts";
 
 export interface ExpectedWriter {
   readonly member: string;
@@ -17,21 +17,30 @@ export interface ExpectedWriter {
   readonly gate: Address;
 }
 
+/** Where the statement is that a cancel request names. */
+export type CancelTarget =
+  /** At the edge, which has cancelled it. */
+  | { readonly kind: "waiting" }
+  /** `copy`: null at the primary. */
+  | { readonly kind: "sent"; readonly copy: Copy | null };
+
+/** Tells the session that a cancel request names; null: it was not found. */
+export type CancelSession = (request: Buffer) => Promise<CancelTarget | null>;
+
 /** The listener that it came to. */
 export interface SessionHost<Session> {
   readonly config: {
     readonly region: RegionName;
     readonly hostName?: string | undefined;
-    /** How long a connection waits for a writer, at most. */
     readonly tls: SqlTls | null;
     readonly gates: GateDialer;
+    readonly cancel: CancelSession;
   };
+  /** How long a connection waits for a writer, at most. */
   readonly holdMaxMs: number;
   readonly route: StoreRoute | null;
   /** null: its clients write, at the primary. */
   readonly copies: Copies | null;
-  /** The session that a request to cancel names; null: none here. */
-  sessionToCancel(request: Buffer): Session | null;
   /** SESSIONMOVE-2: whatever was acknowledged is there. */
   readonly outlivesPrimary: boolean;
   /** Whether sessions are followed, so that they can go on after a failover in the middle of their work (ADR 0055). */

@@ -10,7 +10,7 @@ import type { MoveTerms } from "../../../core/model/session.ts";
 import type { Address, SqlEntrance } from "../../../core/model/topology.ts";
 import type { Metrics } from "../../telemetry/metrics.ts";
 import type { Copy } from "./read-routing.ts";
-import type { ExpectedWriter } from "./session-host.ts";
+import type { CancelTarget, ExpectedWriter } from "./session-host.ts";
 import { TcpProxy, type TcpProxyConfig } from "./tcp-proxy.ts";
 
 export interface SqlAddresses {
@@ -101,6 +101,15 @@ export class SqlListeners {
   knowRoles(store: StoreName, terms: MoveTerms): void {
     this.#terms.set(store, terms);
     for (const listener of this.#all) if (listener.config.store === store) listener.knowRoles(terms);
+  }
+
+  /** Tells the session that a cancel request names; null: it is not in this process. */
+  cancel(request: Buffer): CancelTarget | null {
+    for (const listener of this.#all) {
+      const session = listener.sessionToCancel(request);
+      if (session !== null) return session.cancel();
+    }
+    return null;
   }
 
   /** Those for clients that write. */

@@ -22,7 +22,7 @@ import type { GateDialer } from "../gate-dialer.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
 import { tooMany } from "../session-end.ts";
 import { Copies, type Copy } from "./read-routing.ts";
-import { type ExpectedWriter, isIt, type SessionHost } from "./session-host.ts";
+import { type CancelSession, type ExpectedWriter, isIt, type SessionHost } from "./session-host.ts";
 import { TcpSession } from "./tcp-session.ts";
 
 export const tcpSessionsMax = 10_000;
@@ -49,6 +49,8 @@ export interface TcpProxyConfig {
   /** null: clients are served in plain text. */
   readonly tls: SqlTls | null;
   readonly gates: GateDialer;
+  /** Searches all listeners and processes of the edge. */
+  readonly cancel: CancelSession;
   /** The nearest first, for clients that only read. Absent: they write. */
   readonly copies?: readonly Copy[];
   /** Data stores that clients get while this one has no writer, the nearest first. */

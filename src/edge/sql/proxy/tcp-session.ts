@@ -46,7 +46,7 @@ import {
 } from "../session-end.ts";
 import { ContinuityLink, type LinkedSession } from "./continuity-link.ts";
 import type { Copy } from "./read-routing.ts";
-import { type ExpectedWriter, isIt, type SessionHost } from "./session-host.ts";
+import { type CancelTarget, type ExpectedWriter, isIt, type SessionHost } from "./session-host.ts";
 import { SessionMemory } from "./session-memory.ts";
 import { SqlClient, type SqlClientOwner } from "./sql-client.ts";
 
@@ -124,6 +124,8 @@ export class TcpSession implements SqlClientOwner {
   /** As its client sent it. */
   #start: Buffer = Buffer.alloc(0);
   #isCancel = false;
+  /** The standby that runs the statement to cancel; null: the primary; undefined: not known. */
+  #cancelsAt: Copy | null | undefined;
   /** At the next primary, before a change; null: none. */
   #early: EarlyLogin | null = null;
   /** The gate that it has left while something of its client was on its way there; null: none may still execute anything. */
@@ -147,10 +149,6 @@ export class TcpSession implements SqlClientOwner {
     return "search" in this.#phase ? this.#phase.search : null;
   }
 
-  get copy(): Copy | null {
-    return this.#at?.copy ?? null;
-  }
-
   get #isRecovering(): boolean {
     return this.#continuity?.isRecovering === true;
   }
@@ -164,8 +162,18 @@ export class TcpSession implements SqlClientOwner {
     return this.#memory.cancelKey;
   }
 
+  /** A cancel request has named this session. */
+  cancel(): CancelTarget {
+    if (this.isMoving) {
+      this.#cancelWaiting();
+      return { kind: "waiting" };
+    }
+    this.#continuity?.cancels();
+    return { kind: "sent", copy: this.#at?.copy ?? null };
+  }
+
   /** SESSIONMOVE-4. Between two sessions PostgreSQL has nothing of it to cancel: later, a request would meet another statement. */
-  cancelWaiting(): void {
+  #cancelWaiting(): void {
     if (this.#leftGate !== null) return;
     this.#continuity?.cancelWaiting();
     if (!this.#isRecovering && this.#memory.keepsOneRequest)
@@ -226,14 +234,16 @@ export class TcpSession implements SqlClientOwner {
       this.#client.write(this.#refusal);
       return this.#finish();
     }
-    const waiting = isCancel ? this.#host.sessionToCancel(packet) : null;
-    if (waiting?.isMoving) {
-      waiting.cancelWaiting();
-      return this.#finish();
-    }
-    if (waiting !== null) waiting.#continuity?.cancels();
     this.#isCancel = isCancel;
     this.#start = packet;
+    if (isCancel) void this.#forwardCancel();
+    else this.#connect(this.#seek(null, null));
+  }
+
+  async #forwardCancel(): Promise<void> {
+    const target = await this.#host.config.cancel(this.#start);
+    if (this.#phase.kind === "over" || target?.kind === "waiting") return this.#finish();
+    this.#cancelsAt = target?.copy;
     this.#connect(this.#seek(null, null));
   }
 
@@ -354,8 +364,7 @@ export class TcpSession implements SqlClientOwner {
   #chooseCopy({ left }: Search): Copy | null {
     const { copies } = this.#host;
     if (copies === null) return null;
-    const itsOwn = this.#isCancel ? this.#host.sessionToCancel(this.#start)?.copy : null;
-    return itsOwn ?? copies.choose(left, monotonicNow());
+    return this.#cancelsAt === undefined ? copies.choose(left, monotonicNow()) : this.#cancelsAt;
   }
 
   #retryLater(search: Search): void {

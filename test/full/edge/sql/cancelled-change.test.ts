@@ -73,7 +73,7 @@ test("the same for clients of another region, over TLS", async () => {
   const at = { member: "one", dataStore: "orders-db", listen: anyPort, target };
   const gate = stack.adopt(new MemberGate(at, metrics, null, await trustOf("west")), (one) => one.close());
   const gates = new GateDialer(await trustOf("north"), "north");
-  const limits = { holdMaxMs: 20_000, sessionsMax: 10, tls: null };
+  const limits = { holdMaxMs: 20_000, sessionsMax: 10, tls: null, cancel: async () => null };
   const config = { store: "orders-db", region: "north", listen: anyPort, gates, ...limits };
   const proxy = stack.adopt(new TcpProxy(config, metrics, () => undefined), (one) => one.close());
   proxy.knowRoles(await world.terms());

@@ -90,7 +90,7 @@ test("a session that is on its way to the next primary when a table names that s
     return table(epoch, { epoch, services: {}, stores: { "orders-db": { epoch, writer, changing: false } } });
   };
   const gates = new GateDialer(new LiveTrust(null), "west");
-  const limits = { holdMaxMs: 10_000, sessionsMax: 10, tls: null };
+  const limits = { holdMaxMs: 10_000, sessionsMax: 10, tls: null, cancel: async () => null };
   const proxy = stack.adopt(
     new TcpProxy(
       { store: "orders-db", region: "west", listen: anyPort, gates, ...limits },

@@ -4,16 +4,19 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import type { Socket } from "node:net";
 import { after, before, test } from "node:test";
+import { EdgeGate } from "../../../../src/adapters/edge/edge-gate.ts";
 import { located } from "../../../../src/edge/sql/protocol/startup-packet.ts";
 import { monotonicNow } from "../../../../src/host/monotonic.ts";
 import { type EdgeProcess, edgeConfig, folder, startProcess, until } from "../../../edge/parts/edges.ts";
-import { service, signed, table, target } from "../../../edge/parts/tables.ts";
+import { cancelRequestOf, SqlWorld } from "../../../edge/parts/sql-world.ts";
+import { adminToken, service, signed, table, target } from "../../../edge/parts/tables.ts";
 import {
   cancelRequest,
   done,
   message,
   query,
   ready,
+  sslRequest,
   startup,
   startWireClient,
   startWireServer,
@@ -190,4 +193,75 @@ test("a frozen worker delays no renewal; a hold is confirmed only once it is dea
   assert.equal(held.received(), "");
   await order("open");
   await until(() => held.received().endsWith("I"), "it is let in");
+});
+
+test("a statement that waits at one worker for the next primary is cancelled through another", async (t) => {
+  const world = new SqlWorld();
+  t.after(() => world.end());
+  await world.start({ processes: 2 });
+  const [own, other] = (await world.edge.state()).processes as [number, number];
+  const client = await whileFrozen([other], () => world.connect());
+  await client.query("create table cancelled (n int)");
+  await world.drain();
+  const outcome = client.query("insert into cancelled values (1)").catch(({ code }) => code);
+  const canceller = await connectAvoiding(own, world.edge.tcp["orders-db"]?.port, sslRequest);
+  // Its worker has read the statement by the time it reports.
+  await world.edge.state();
+  canceller.socket.write(cancelRequestOf(client));
+  assert.equal(await outcome, "57014");
+  await world.open();
+  assert.deepEqual((await client.query("select n from cancelled")).rows, []);
+  await client.end();
+});
+
+test("a worker that starts later knows which databases hide warnings, and proves their commits", async (t) => {
+  const world = new SqlWorld();
+  t.after(() => world.end());
+  await world.start({ processes: 2 });
+  const pids = async () => (await world.edge.state()).processes as [number, number];
+  const [informed, replaced] = await pids();
+  await world.observer.query("alter role app set client_min_messages = error");
+  const first = await whileFrozen([replaced], () => world.connect());
+  await first.query("create table t (n int)");
+  await until(async () => (await world.countAsked()) > 0, "the gate has read the defaults");
+  await first.end();
+  await world.observer.query("alter system set synchronous_standby_names = 'absent'");
+  await world.observer.query("select pg_reload_conf()");
+  // Otherwise the edge would try to recover the session until its deadline.
+  await world.edge.post("/v1/roles", { dataStore: "orders-db", storedKeys: {}, isSynchronous: false });
+  process.kill(replaced, "SIGKILL");
+  await until(async () => (await pids()).filter((pid) => pid !== replaced).length === 2, "it is replaced");
+  const client = await whileFrozen([informed], () => world.connect({ query_timeout: 60_000 }));
+  let outcome = "";
+  void client.query("insert into t values (1)").then(
+    () => (outcome = "acknowledged"),
+    () => (outcome = "unknown"),
+  );
+  await until(async () => {
+    await world.observer.query(
+      "select pg_cancel_backend(pid) from pg_stat_activity where wait_event = 'SyncRep'",
+    );
+    return outcome !== "";
+  }, "the write has an outcome");
+  assert.equal(outcome, "unknown");
+});
+
+// The last test: it kills the edge.
+test("readers do not count as gone while a frozen worker outlives the main process", async (t) => {
+  const [frozen, other] = await openNextEpoch();
+  await order("closed");
+  const admin = { ...anyPort, port: Number(new URL(edge.admin).port) };
+  const allowed = { member, epoch, until: monotonicNow() + 60_000, leave: false };
+  assert.equal((await edge.post("/v1/gate/readers", allowed)).status, 200);
+  const first = located(startup(), { address: "127.0.0.1:1", region: "west" }, { onlyReads: true });
+  const reader = await connectAvoiding(other, gatePort(), first);
+  const gate = new EdgeGate({ admin, token: adminToken }, edge.gates[member]);
+  t.after(() => gate.close());
+  const endReaders = () => gate.orderReaders({ ...allowed, until: 0 });
+  await whileFrozen([frozen], async () => {
+    await edge[Symbol.asyncDispose]();
+    await assert.rejects(endReaders(), { code: "HOLDFAST_EDGE_UNREACHABLE" });
+    assert.equal(reader.isClosed, false);
+  });
+  await until(() => endReaders().catch(() => false), "an edge without processes has no readers");
 });

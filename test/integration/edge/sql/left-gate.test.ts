@@ -84,7 +84,7 @@ async function startSession(
 ) {
   const copies = primary === gate ? {} : { copies: [{ member: "copy", region, gate: gate.address }] };
   const gates = new GateDialer(trust, region);
-  const limits = { holdMaxMs: 10_000, sessionsMax: 10, tls: null };
+  const limits = { holdMaxMs: 10_000, sessionsMax: 10, tls: null, cancel: async () => null };
   const config = { store: "s", region, listen: anyPort, gates, ...limits, ...copies };
   const proxy = new TcpProxy(config, new Metrics(), onLost);
   proxy.knowRoles({ storedKeys: {}, isSynchronous: true });

@@ -1,0 +1,24 @@
+/** A cancel request has its own connection, so it may arrive at any worker. This finds the worker with the session that it names. */
+import type { SpanMs } from "../../core/model/time.ts";
+import type { WorkerProcess } from "./worker-process.ts";
+
+/** Shorter: on a busy host, cancel requests are dropped. */
+const respondsWithinMs: SpanMs = 3000;
+
+/**
+ * Resolves as soon as a worker has found the session, because a delayed request could cancel a later statement. null: no worker has the
+ * session. undefined: one that may have it has not responded.
+ */
+export function findSession(
+  workers: readonly WorkerProcess[],
+  ask: (worker: WorkerProcess, withinMs: SpanMs) => Promise<unknown>,
+): Promise<unknown> {
+  return new Promise((resolve) => {
+    const responses = workers.map(async (worker) => {
+      const found = await ask(worker, respondsWithinMs);
+      if (found) resolve(found);
+      return found;
+    });
+    void Promise.all(responses).then((all) => resolve(all.includes(undefined) ? undefined : null));
+  });
+}
