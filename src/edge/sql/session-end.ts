@@ -46,6 +46,10 @@ export const noPrimary = fatal(
   "no primary takes connections at present: this session was not begun",
   "Connect again in a moment; holdfast status tells what is wrong.",
 );
+export const edgeStops = fatal(
+  "the edge is shutting down: a statement without a response was not executed",
+  "Connect again and retry it.",
+);
 export const tooMany = fatal(
   "this edge has as many connections as it takes",
   "Close some, or connect through another edge.",

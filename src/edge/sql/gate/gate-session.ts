@@ -298,6 +298,12 @@ export class GateSession implements Interviewed {
     return this.#phase !== "opening" || this.#opening.packet.kind === "start";
   }
 
+  /** Statements go on during a drain. A cancel request that waited for its end would meet a later one. */
+  #mayCancel(): boolean {
+    const isCancel = this.#phase === "opening" && this.#opening.packet.kind === "cancel";
+    return isCancel && this.#owner.verdict() === "finish";
+  }
+
   #fromClient(chunk: Buffer): void {
     if (this.isOver) return;
     if (this.#phase !== "opening") this.#words.keep(chunk);
@@ -324,7 +330,7 @@ export class GateSession implements Interviewed {
     const isReady = this.#server !== null && !this.#server.connecting && !this.#server.writableNeedDrain;
     const mayPass = this.#mayPass();
     if (this.isOver) return;
-    const mayGoOn = mayPass || this.#mayLogIn();
+    const mayGoOn = mayPass || this.#mayLogIn() || this.#mayCancel();
     if (!mayGoOn || !isReady) {
       if (this.#opening.bytes.length + this.#words.keptBytes > 0) this.#readLater();
       if (mayGoOn && this.#server === null && this.#owner.mayEnter(this)) this.#server = this.#connect();

@@ -12,6 +12,8 @@ import { type CertificateOptions, Certificates } from "../../clients/certificate
 import type { Metrics } from "../../telemetry/metrics.ts";
 
 const protocol = "postgresql";
+/** As PostgreSQL's. libpq may read only this much of a record, and an asynchronous client then waits for ever for the rest. */
+const recordMaxBytes = 8192;
 
 export const takesTls = Buffer.from("S");
 /** To a request for encryption: none. */
@@ -43,6 +45,7 @@ export class SqlTls {
       SNICallback: (name, take) => take(null, certificates.contextFor(name)),
       ALPNProtocols: [protocol],
     });
+    secure.setMaxSendFragment(recordMaxBytes);
     let isSecure = false;
     secure
       .on("secure", () => {

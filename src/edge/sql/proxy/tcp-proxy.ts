@@ -251,7 +251,7 @@ export class TcpProxy implements SessionHost<TcpSession> {
     return new Promise((resolve) => {
       if (this.#server.listening) this.#server.close(() => resolve());
       else resolve();
-      for (const session of this.#sessions) session.destroy();
+      for (const session of this.#sessions) session.shutDown();
       this.#heartbeat.stop();
     });
   }

@@ -11,6 +11,7 @@
  *   other ends.
  * - SESSIONMOVE-3. What a session was told by one member it finds at the next.
  * - SESSIONMOVE-4. A statement that its client cancels while it waits for the next primary is not executed.
+ * - A cancel request is sent to a gate at most once: a second one could cancel a later statement.
  * - LEFTGATE-1. What was on its way to a gate when its session left is said elsewhere only once that gate has ended the connection without an
  *   answer, or another member leads. An answer means that the change was cancelled and the statement executed there: the session ends, and
  *   its outcome is unknown.
@@ -36,6 +37,7 @@ import { send } from "../send.ts";
 import {
   cancelled,
   closeInOrder,
+  edgeStops,
   isAnswer,
   lossAt,
   noPrimary,
@@ -221,6 +223,13 @@ export class TcpSession implements SqlClientOwner {
     return this.#phase.kind === "served" && this.#moveFromRest(null) ? "moved" : "busy";
   }
 
+  /** The edge stops. Only an idle client can be told that nothing was executed. */
+  shutDown(): void {
+    if (this.#phase.kind !== "served" || this.#isRecovering || !this.#memory.isQuiet) return this.destroy();
+    this.#client.write(edgeStops);
+    this.#finish();
+  }
+
   destroy(): void {
     if (this.#phase.kind === "over") return;
     this.#end();
@@ -248,7 +257,7 @@ export class TcpSession implements SqlClientOwner {
   }
 
   said(bytes: Buffer): void {
-    if (this.#phase.kind === "over") return;
+    if (this.#phase.kind === "over" || this.#isCancel) return;
     if (this.#continuity === null) this.#toServer(bytes, pieceOf(bytes));
     else this.#continuity.fromClient(bytes);
   }
@@ -326,6 +335,7 @@ export class TcpSession implements SqlClientOwner {
   }
 
   #seekAnew(search: Search): void {
+    if (this.#isCancel && this.#phase.kind === "introduced") return this.#finish();
     search.pauses = 0;
     this.#connect(search);
   }
@@ -620,8 +630,7 @@ export class TcpSession implements SqlClientOwner {
       if (this.#outlives(at)) return;
       return isInOrder && !this.#isRecovering ? this.#finish() : this.destroy();
     }
-    // A request to cancel is answered by closing, and must not be sent again.
-    if (this.#isCancel && (isInOrder || at.copy !== null)) return this.#finish();
+    if (this.#isCancel && (phase.kind === "introduced" || at.copy !== null)) return this.#finish();
     if (at.copy === null) return this.#retryLater(phase.search);
     this.#host.copies?.refused(at.copy, monotonicNow());
     // There is another, or the primary.

@@ -154,6 +154,16 @@ test("a cancel request at another worker waits until the session's worker knows 
   await until(() => asked.includes("pg_logical_emit_message"), "the gate asks for a proof");
 });
 
+test("a cancel request reaches a running statement during a drain", async () => {
+  const [, other] = await openNextEpoch();
+  await sendCommit(await connectAvoiding(other));
+  await edge.post("/v1/gate/drain", { member, waitMs: 0 });
+  const before = postgres.cancelled();
+  const canceller = stack.use(startWireClient(edge.tcp["orders-db"]?.port ?? 0, cancelRequest));
+  await until(() => canceller.isClosed, "the request is over");
+  assert.equal(postgres.cancelled(), before + 1);
+});
+
 test("a region's sessions stay while its heartbeat reaches any worker", async () => {
   const [one, other] = await openNextEpoch();
   const from = (region: string) =>

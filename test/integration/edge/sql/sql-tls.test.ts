@@ -101,6 +101,19 @@ test("a client of PostgreSQL 17 may begin with TLS at once", { skip: skip || lib
   }
 });
 
+test("no TLS record has more than the 8 KB that an asynchronous libpq client is sure to read", async () => {
+  for (const port of [edgePort(), gatePort()]) {
+    const client = clientOf(port, { ssl: { rejectUnauthorized: false } });
+    await client.connect();
+    // Node emits each record by itself.
+    const sizes: number[] = [];
+    client.connection.stream.on("data", ({ length }: Buffer) => sizes.push(length));
+    await client.query("select repeat('x', 200000)");
+    await client.end();
+    assert.equal(Math.max(...sizes), 8192);
+  }
+});
+
 /** However it ends. */
 function closed(socket: Socket): Promise<void> {
   return new Promise((resolve) => {

@@ -1,5 +1,6 @@
 /** A data store's TCP listener and the gates behind it: always the current writer, and nobody else. */
 import assert from "node:assert/strict";
+import { type AddressInfo, createServer } from "node:net";
 import { test } from "node:test";
 import { EdgeGate } from "../../../../src/adapters/edge/edge-gate.ts";
 import type { StoreRoute } from "../../../../src/core/model/routing.ts";
@@ -14,7 +15,13 @@ import {
 import { startOrigin } from "../../../edge/parts/origins.ts";
 import { clientOf, startPostgres } from "../../../edge/parts/postgres.ts";
 import { adminToken, service, signed, table, target } from "../../../edge/parts/tables.ts";
-import { cancelRequest, message, startWireClient, startWireServer } from "../../../edge/parts/wire-server.ts";
+import {
+  cancelRequest,
+  message,
+  query,
+  startWireClient,
+  startWireServer,
+} from "../../../edge/parts/wire-server.ts";
 
 const anyPort = { host: "127.0.0.1", port: 0 };
 const services = { orders: service([target("west", 1)], { dataStores: ["orders-db"] }) };
@@ -184,6 +191,38 @@ test("a request to cancel reaches the writer, though who sent it has nothing mor
   await until(() => one.cancelled() === 1, "the writer is told");
   await until(() => client.isClosed, "the client sees the end");
   assert.equal(one.connections(), 1);
+});
+
+test("a cancel request is not sent again after a reset", async () => {
+  using state = folder();
+  let requests = 0;
+  await using writer = createServer((socket) =>
+    socket.once("data", (bytes: Buffer) => {
+      if (bytes.equals(cancelRequest)) requests++;
+      socket.resetAndDestroy();
+    }),
+  ).listen(0, "127.0.0.1");
+  await using edge = await startHere(tcpConfig(state.path));
+  await point(edge, 1, storeAt(1, (writer.address() as AddressInfo).port));
+  using client = startWireClient(tcpPort(edge), cancelRequest);
+  await until(() => client.isClosed, "the client sees the end");
+  assert.equal(requests, 1);
+});
+
+test("an edge that stops sends an error to idle clients, and none to one whose statement may have run", async () => {
+  using state = folder();
+  await using one = await startWireServer("one");
+  const edge = await startHere(tcpConfig(state.path));
+  await point(edge, 1, storeAt(1, one.port));
+  using idle = startWireClient(tcpPort(edge));
+  using busy = startWireClient(tcpPort(edge));
+  await until(() => [idle, busy].every((client) => client.received().endsWith("I")), "both are logged in");
+  busy.socket.write(query("commit"));
+  await until(() => one.queries.length === 1, "the statement has arrived");
+  await edge[Symbol.asyncDispose]();
+  await until(() => idle.isClosed && busy.isClosed, "both are closed");
+  assert.match(idle.received(), /C57P03/);
+  assert.doesNotMatch(busy.received(), /C57P03/);
 });
 
 test("a client that waits for a writer in vain is ended in time", async () => {
