@@ -6,7 +6,7 @@
  * The hosts are network namespaces, set up by `holdfast init` and `join`. Clients write through the edge of every host, including those
  * that are cut off. Every step begins with the primary on the host west, which also has its region's etcd member.
  *
- * - `latency`: a one-row commit, against plain PostgreSQL.
+ * - `latency`: a one-row commit, against plain PostgreSQL. `latency-bare`: the same without session continuity.
  * - `host`, `region`: the primary's host, or its whole region, is powered off.
  * - `neighbours`: the hosts of both local standbys are powered off.
  * - `split`: the primary and one neighbour are cut off from all other hosts.
@@ -37,15 +37,16 @@ const faults: Readonly<Record<string, { off?: string[]; cut?: string[]; from?: s
   "split-local": { cut: ["west"], from: west },
   region: { off: west },
 };
+const stepNames = ["latency", "latency-bare", ...Object.keys(faults)];
 
 const { survive, json, ...flags } = benchFlags(import.meta.url, {
   survive: { type: "string", default: "zone" },
-  steps: { type: "string", default: ["latency", ...Object.keys(faults)].join() },
+  steps: { type: "string", default: stepNames.join() },
   json: { type: "string" },
 });
 const steps = flags.steps.split(",");
 if (survive !== "zone" && survive !== "region") refuse(`--survive is zone or region, not ${survive}`);
-for (const step of steps) if (step !== "latency" && !faults[step]) refuse(`unknown step ${step}`);
+for (const step of steps) if (!stepNames.includes(step)) refuse(`unknown step ${step}`);
 for (const missing of whatIsMissing()) refuse(missing);
 
 const say = (text: string) => console.log(`${(performance.now() / 1000).toFixed(0).padStart(4)} s  ${text}`);
@@ -56,11 +57,13 @@ await install();
 for (const step of steps) {
   // First, because the restart of an agent can outlast a short lease, and move the primary.
   if (step === "host") await fitLease();
+  if (step === "latency-bare") await setContinuity(false);
   if ((await site.untilHealthy("east")).primary?.member !== "pg-west") {
     await site.run("east", "switchover", "--to", "pg-west");
     await site.untilHealthy("west");
   }
-  const result = step === "latency" ? await commitLatencies(site) : await inject(step);
+  const result = faults[step] ? await inject(step) : await commitLatencies(site);
+  if (step === "latency-bare") await setContinuity(true);
   say(`${step}: ${JSON.stringify(result)}`);
   results.push({ step, ...result });
 }
@@ -88,6 +91,10 @@ async function install(): Promise<void> {
   for (const host of ["east", "north"]) await site.join("west", host);
   await Promise.all(["west-b", "west-c", "east-b"].map((host) => site.join("west", host)));
   say("six hosts have joined");
+}
+
+function setContinuity(sessionContinuity: boolean): Promise<unknown> {
+  return site.apply("west", (topology) => topology.set("DataStore", { sessionContinuity }));
 }
 
 async function inject(step: string): Promise<object> {

@@ -76,6 +76,7 @@ async function startPlain(site: Installation, port: number, standbys: readonly s
     url: `postgres://app@${primary}:${port}/postgres`,
     async [Symbol.asyncDispose]() {
       await Promise.all(machines.map((machine) => run(machine, "pg_ctl", "-m", "immediate", "stop")));
+      rmSync(root, { recursive: true });
     },
   };
 }
