@@ -14,16 +14,18 @@ import type { Paint } from "../output/paint.ts";
 import { firstOf, rowLines } from "../output/rows.ts";
 
 export function regionLines(view: StatusView, paint: Paint): readonly string[] {
+  const zones = view.regions.flatMap(({ hosts = [] }) => hosts.map(({ zone }) => `zone ${zone}`));
+  const width = Math.max(9, ...zones.map(({ length }) => length + 1));
   const rows = view.regions.flatMap((region) => [
     {
       mark: `  ${markOf(region, paint)}`,
       name: region.name,
-      text: `${(region.isWitness ? "witness" : region.state).padEnd(9)} ${region.hosts ? `${livingOf(region.hosts).length} of ${region.hosts.length} hosts alive` : tellAgent(region)}`,
+      text: `${(region.isWitness ? "witness" : region.state).padEnd(width)} ${region.hosts ? `${livingOf(region.hosts).length} of ${region.hosts.length} hosts alive` : tellAgent(region)}`,
     },
     ...(region.hosts ?? []).map((host) => ({
       mark: `  ${markOf(host, paint)}`,
       name: `  ${host.name}`,
-      text: `${`zone ${host.zone}`.padEnd(9)} ${tellAgent(host)}`,
+      text: `${`zone ${host.zone}`.padEnd(width)} ${tellAgent(host)}`,
     })),
   ]);
   const warnings = [

@@ -18,7 +18,7 @@ export const failureKinds: readonly FailureKind[] = [
   {
     name: "region",
     title: "A region is lost",
-    realDrill: "in a quiet hour, cut the power or the network of the primary's host for a minute",
+    realDrill: "in a quiet hour, cut the power or the network of the primary's region for a minute",
     faults: ["region-kill"],
     scenarios: [
       "blackhole-primary",

@@ -5,6 +5,7 @@ import type { RegionName, StoreName } from "../model/id.ts";
 import { describeDaysAgo, describeNames } from "../model/primitives/describe.ts";
 import { type DrillRecord, isSimulated } from "../model/review/drill.ts";
 import type { Forecast } from "../model/review/readiness.ts";
+import { hasNeighbours } from "../model/survival.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
 import { regionOf, type Topology } from "../model/topology.ts";
 import type { DemandRecord } from "../model/traffic/demand.ts";
@@ -58,7 +59,8 @@ export function rehearsal(
   );
   if (found === undefined) return { at: 0, lacks: [] };
   const { title, faults, scenarios } = found.kind;
-  const realDrill = kind === "gray" || canLosePrimary(facts.topology) ? found.kind.realDrill : undefined;
+  const realDrill =
+    kind === "gray" || canLosePrimary(facts.topology, kind) ? found.kind.realDrill : undefined;
   const last = realDrill === undefined ? found.last : live?.last;
   const shown = last ?? found.last;
   const drill = shown && { drill: { id: shown.id, at: shown.at, isSimulated: isSimulated(shown) } };
@@ -76,7 +78,8 @@ export function rehearsal(
 }
 
 /** Whether a drill can take a primary away without losing writes, and without waiting for an operator. */
-function canLosePrimary({ mode, dataStores }: Topology): boolean {
+function canLosePrimary({ mode, dataStores }: Topology, kind: string): boolean {
+  if (kind === "region" && dataStores.some(({ survive }) => survive)) return false;
   return (
     mode === "auto" && dataStores.some(({ replication, shared }) => replication === "synchronous" && !shared)
   );
@@ -89,9 +92,9 @@ export function departure(facts: ProofFacts, name: StoreName, lost: readonly Reg
   const left = facts.incidents.filter((one) => one.dataStore === name && isLost(one.from) && !isLost(one.to));
   const at = Math.max(0, ...left.map(({ impactAt }) => impactAt));
   if (!isOld(facts, at)) return { at, lacks: [] };
-  // Left to themselves, agents may choose a region that fails together with this one.
+  // Left to themselves, agents may choose a neighbour, or a region that fails together with this one.
   const far = store?.members.find(({ promotable, region }) => promotable && !lost.includes(region));
-  const to = far && lost.length > 1 ? ` --to ${far.region}` : "";
+  const to = store && far && (lost.length > 1 || hasNeighbours(store)) ? ` --to ${far.region}` : "";
   const lack = diagnostic(
     "move",
     name,

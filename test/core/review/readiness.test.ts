@@ -11,6 +11,7 @@ import type { DemandRecord } from "../../../src/core/model/traffic/demand.ts";
 import { emptyChronicle, type IncidentRecord } from "../../../src/core/review/incident.ts";
 import { type ReadinessFacts, readinessOf } from "../../../src/core/review/readiness.ts";
 import { changesSince } from "../../../src/core/review/since.ts";
+import { shapeWith } from "../../../src/sim/host-plans.ts";
 import { plainShape, storeName, topologyOf } from "../../../src/sim/shapes.ts";
 import { statusView } from "../../agent/api/fake-handlers.ts";
 
@@ -131,9 +132,18 @@ test("nothing is called proven that never was, and each gap names its drill, the
       "holdfast demo --once --fault store-loss --json drill.json",
       "holdfast lab run names-lost --json drill.json",
       `holdfast switchover ${storeName} --reason rehearsal`,
-      "in a quiet hour, cut the power or the network of the primary's host for a minute",
+      "in a quiet hour, cut the power or the network of the primary's region for a minute",
     ],
   );
+});
+
+test("with several hosts, the advised drills leave the region, and risk no writes", () => {
+  const adviceWith = (survive: "zone" | "region", key: string) =>
+    readiness({ incidents: [], topology: topologyOf(shapeWith(["ab", "a", "a"], survive)) }).findings.find(
+      (one) => one.key === key,
+    )?.advice ?? "";
+  assert.match(adviceWith("region", `move/${storeName}`), / --to central /);
+  assert.match(adviceWith("zone", "rehearse/region"), /^holdfast demo /);
 });
 
 test("a simulated drill is labelled, and proves only what cannot be drilled on the installation", () => {
