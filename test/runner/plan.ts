@@ -41,7 +41,7 @@ const alone = /\/(fencer\/(fencer|postgres)|kubernetes\/kubelet)\./;
 
 /** Starts the agents of several regions. On two cores only one such deployment runs at a time, beside one light job. */
 const deployment =
-  /\bDemoProcess\.start\(|new DemoProcess\(\[|\bstartDemo\(|= newWorld\(|\bnew (Hosts|PagedRegions|Containers)\b|\/(adopting-region|copying-regions|lab-process)\.ts"|\[(cli, )?"(demo|dev|practice)",/;
+  /\bDemoProcess\.start\(|new DemoProcess\(\[|\bstartDemo\(|= newWorld\(|\bnew (Hosts|Installation|PagedRegions|Containers)\b|\/(adopting-region|copying-regions|lab-process)\.ts"|\[(cli, )?"(demo|dev|practice)",/;
 
 export function planOf(root: string, { files, isThorough }: Selection): readonly Job[] {
   const jobOf = (file: string): Job => ({
