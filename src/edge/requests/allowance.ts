@@ -15,7 +15,7 @@ export function timeLeftMs({ rules: { deadlineMs } }: ServicePlan, arrivedAt: In
 
 /** Time for which the request may still be held. `since`: when the last part of its body was seen, if that came after its head. */
 export function holdLeftMs(plan: ServicePlan, arrivedAt: InstantMs, since = arrivedAt): SpanMs {
-  const { holdMaxMs } = plan.route.rules;
+  const { holdMaxMs } = plan.rulesSince(arrivedAt);
   return Math.min(leftOf(holdMaxMs, since, monotonicNow()), timeLeftMs(plan, arrivedAt));
 }
 

@@ -38,9 +38,9 @@ export class HeldRequest {
     const now = monotonicNow();
     const { world, plan } = this.#of;
     const { holdQueue, counters } = world;
-    const { rules } = plan.route;
     const { priority } = this.#of.class;
     const { arrivedAt } = this.#account;
+    const rules = plan.rulesSince(arrivedAt);
     const holdMaxCount = holdQueue.placesOf(rules.holdMaxCount);
     if (holdMaxCount <= holdQueue.held) holdQueue.displaceBelow(priority);
     if (because !== this.#because) this.#pausesForIt = 0;

@@ -145,7 +145,7 @@ export class Try extends Attempt {
   look(facts: Omit<Waited, "quietMs" | "silentMs" | "target" | "isEjected">): Patience {
     const { at, isStarved } = this;
     // A server stream may begin at any time, so only the deadline of a call limits it, unless the service sets a limit.
-    const own = this.#plan.route.rules;
+    const own = this.#plan.rulesSince(this.since);
     const rules = this.request.isCall ? { answerTimeoutMs: Number.POSITIVE_INFINITY, ...own } : own;
     const now = monotonicNow();
     // The client's own deadline ends a body that stops in its middle.

@@ -13,6 +13,7 @@ import { type Part, partOf, whole } from "../../core/traffic/part.ts";
 import { serviceFor } from "../../core/traffic/service.ts";
 import type { AllowedRegions } from "../../core/traffic/sovereignty.ts";
 import { mergeRules, type UpstreamRules } from "../../core/traffic/upstream-rules.ts";
+import { monotonicNow } from "../../host/monotonic.ts";
 import { Writes } from "../sql/writes.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
 import { type InstanceOptions, InstanceRoutes } from "./instance-routes.ts";
@@ -47,6 +48,8 @@ export class ServicePlan {
   /** Whether a region keeps only a part of its requests, as during a gradual return. */
   isDrainedInPart: boolean;
   fault: TimedFault | null = null;
+  /** The rules before the hold time was last shortened, and when that was. */
+  #longer: { readonly rules: ServiceRoute["rules"]; readonly until: InstantMs } | null = null;
   readonly #sampling: SamplingWorld;
   #sampler: TrafficSampler | null = null;
 
@@ -89,7 +92,14 @@ export class ServicePlan {
     return this.#sampler?.report(this.name, now) ?? null;
   }
 
+  /** A request that has waited through a long pause keeps its time limits: by the usual ones it would be overdue at once. */
+  rulesSince(beganAt: InstantMs): ServiceRoute["rules"] {
+    return this.#longer !== null && beganAt <= this.#longer.until ? this.#longer.rules : this.route.rules;
+  }
+
   follow(route: ServiceRoute): void {
+    const { rules } = this.route;
+    if (route.rules.holdMaxMs < rules.holdMaxMs) this.#longer = { rules, until: monotonicNow() };
     if (this.#sampler) this.#sampler.rules = rulesOf(route);
     this.isDrainedInPart = isDrainedInPart(route);
     this.route = route;

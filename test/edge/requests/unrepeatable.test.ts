@@ -137,3 +137,24 @@ test("in a long pause, a request outlasts the drain time of a target that has le
   waiting[0]?.end();
   assert.equal((await write).status, 200);
 });
+
+test("a request from a long pause keeps its hold time when the table returns to the usual one", async () => {
+  using state = folder();
+  let [tries, isBack] = [0, false];
+  await using west = await startOrigin((_request, response) => {
+    tries++;
+    response.writeHead(isBack ? 200 : 503, { "x-holdfast-retry": "nothing-done" }).end();
+  });
+  await using edge = await startHere(edgeConfig(state.path));
+  const holdFor = (generation: number, holdMaxMs: number) => {
+    const orders = service([target("west", west.port)], { rules: { ...patient, holdMaxMs } });
+    return edge.apply(signed(table(generation, { services: { orders } })));
+  };
+  await holdFor(1, 60_000);
+  const write = fetch(edge.http, { method: "POST", body: "no key" });
+  await until(() => tries > 0, "it is held");
+  await holdFor(2, 1);
+  assert.equal((await fetch(edge.http, { method: "POST" })).status, 503);
+  isBack = true;
+  assert.equal((await write).status, 200);
+});

@@ -36,8 +36,6 @@ export interface RunFacts extends StoreFacts {
 const restartWithinMs: SpanMs = 60_000;
 /** For the checkpoint before the primary stops. */
 const stopWithinMs: SpanMs = 120_000;
-/** Edges keep the longer hold time until the requests that they held are served. */
-const backlogMs: SpanMs = 5000;
 
 export function isSilent({ state, now }: StoreFacts, member: Member, forMs = state.timing.silentMs): boolean {
   const agent = hostOf(member);
@@ -79,7 +77,7 @@ export function nextRecord(facts: RunFacts): UpgradeRecord | undefined {
       const { step, status } = record.members[member.name] ?? {};
       return (step === "clean" && status !== "running") || isSilent(facts, member);
     });
-    if (!isClean || (record.resumed && now < seen.seenAt + backlogMs)) return undefined;
+    if (!isClean) return undefined;
     const left = dataStore.members.find(
       ({ name }) => action === "drop-old" && !hasSucceeded(record, name, "clean"),
     );
@@ -154,10 +152,9 @@ function afterResume(record: UpgradeRecord, lease: LeaseRecord, wall: WallMs): U
 
 /** What the lease machine must know of the run. */
 export function orderOf(facts: RunFacts): CutoverOrder | null {
-  const { id, phase, epoch, pauseMaxMs, resumed } = facts.seen.record;
+  const { id, phase, epoch, pauseMaxMs } = facts.seen.record;
   if (phase === "pausing") return { id, pauseMaxMs, stopEpoch: epoch, target: targetOf(facts) };
-  const isHolding = phase === "resuming" || (phase === "finishing" && resumed);
-  return isHolding ? { id, pauseMaxMs, stopEpoch: null, target: null } : null;
+  return phase === "resuming" ? { id, pauseMaxMs, stopEpoch: null, target: null } : null;
 }
 
 function targetOf({ seen: { record }, dataStore, archived }: RunFacts): CutoverOrder["target"] {
