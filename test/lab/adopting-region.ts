@@ -80,6 +80,17 @@ export class AdoptingRegion implements Disposable {
     return this.#run("release", "shop-db", ...folders);
   }
 
+  upgrade(...more: readonly string[]): Promise<Run> {
+    return this.#run(
+      "upgrade",
+      "postgres",
+      "shop-db",
+      "--token-file",
+      join(this.#cwd, "secrets", "token"),
+      ...more,
+    );
+  }
+
   #run(...args: readonly string[]): Promise<Run> {
     return holdfast(args, { cwd: this.#cwd, timeoutMs: 90_000 });
   }

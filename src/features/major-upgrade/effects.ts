@@ -27,8 +27,17 @@ export async function runStep(
     case "link":
       return await port.link(read, context);
     case "analyze":
-      await port.analyze(context);
-      return {};
+      // The upgrade has succeeded by now, and the next step would overwrite a failure of this one.
+      return await port.analyze(context).then(
+        () => ({}),
+        ({ message }: Error) => {
+          context.signal.throwIfAborted();
+          const text = `planner statistics are incomplete, so run ANALYZE in each database: ${message.slice(-500)}`;
+          return {
+            findings: [...(record.members[member]?.findings ?? []), { kind: "note", code: "analyze", text }],
+          };
+        },
+      );
     case "clean": {
       // The upgraded copy is among the kept data only if the lease has returned to the old data.
       const unused = record.members[member]?.incarnation;

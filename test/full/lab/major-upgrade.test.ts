@@ -13,6 +13,7 @@ import {
   systemClock,
 } from "../../../src/adapters/adapters.ts";
 import { until } from "../../../src/adapters/postgres/until.ts";
+import type { StatusView } from "../../../src/core/model/status.ts";
 import { archiveIn, untilBackedUp } from "../../../src/lab/dropped-table.ts";
 import { type OldDeployment, programsOf, startOldDeployment } from "../../lab/major-upgrade.ts";
 
@@ -25,6 +26,17 @@ const upgrade = "--to 18 --accept unlogged --max-pause 3m";
 async function expectExit(command: ReturnType<OldDeployment["upgrade"]>, expected: number): Promise<void> {
   const { code, output } = await command;
   assert.equal(code, expected, output);
+}
+
+function stopScratchCopy({ members }: OldDeployment): number {
+  const [pidFile = ""] = globSync(`${members[1]?.dataDir}/holdfast-diverged/*/old/postmaster.pid`);
+  const pid = Number.parseInt(readFileSync(pidFile, "utf8"), 10);
+  process.kill(pid, "SIGSTOP");
+  return pid;
+}
+
+async function statusOf({ holdfast, demo }: OldDeployment): Promise<StatusView> {
+  return JSON.parse((await holdfast("status", "--json", "--state", demo.world.ownStateFile)).output);
 }
 
 const besideData = ({ members }: OldDeployment) =>
@@ -57,10 +69,14 @@ test(
       if (interrupted.child.exitCode !== null) assert.fail((await interrupted).output);
       interrupted.child.kill("SIGKILL");
       // A stopped scratch copy makes the pause longer than edges usually hold clients.
-      const [pidFile = ""] = globSync(`${site.members[1]?.dataDir}/holdfast-diverged/*/old/postmaster.pid`);
-      const pid = Number.parseInt(readFileSync(pidFile, "utf8"), 10);
-      process.kill(pid, "SIGSTOP");
+      const pid = stopScratchCopy(site);
       await sleep(18_000);
+      const { account } = await statusOf(site);
+      assert.deepEqual(
+        [account?.you, account?.customers.served],
+        ["wait", "unknown"],
+        JSON.stringify(account),
+      );
       stoppedAt = Date.now();
       process.kill(pid, "SIGCONT");
       const resumed = await until(
@@ -96,6 +112,8 @@ test(
       500,
       signal,
     );
+    const [earlier] = (await statusOf(site)).archives?.[0]?.earlier ?? [];
+    assert.equal((await planRestore(place, earlier?.from ?? 0, signal)).backup.major, 15);
     const rowsBefore = await rowsAt(stoppedAt, 15);
     assert.ok(rowsBefore < (await rowsAt(null, 18)));
 
@@ -173,5 +191,75 @@ test(
       assert.deepEqual(await site.dump(), dump);
       await until(() => besideData(site).length === (major === 18 ? 3 : 0) || undefined, 100, signal);
     }
+  },
+);
+
+test(
+  "a cancellation, the limit of the pause and an error of pg_upgrade each resume the old version, and fail no client",
+  options,
+  async ({ signal }) => {
+    await using site = await startOldDeployment({ from: 15, to: 18, megabytes: 1, witness: true, signal });
+    const untilAnnounced = () => until(() => site.lease()?.handover ?? undefined, 5, signal);
+    const cancel = () => expectExit(site.upgrade("--cancel"), 0);
+    const cases: Record<string, readonly [string, () => Promise<unknown>]> = {
+      "cancelled before the pause": ["3m", () => until(() => besideData(site)[0], 20, signal).then(cancel)],
+      "cancelled in the pause": [
+        "3m",
+        () =>
+          untilAnnounced()
+            .then(() => stopScratchCopy(site))
+            .then(() => until(() => site.lease()?.durable.final || undefined, 20, signal))
+            .then(cancel),
+      ],
+      "too long": ["12s", () => untilAnnounced().then(() => stopScratchCopy(site))],
+      // Version 17 has removed this column, and the check of pg_upgrade does not look at views.
+      "not restorable": [
+        "3m",
+        () =>
+          site.asAdmin((client) =>
+            client.query("create view public.old as select checkpoints_timed from pg_stat_bgwriter"),
+          ),
+      ],
+    };
+    for (const [name, [maxPause, disturb]] of Object.entries(cases)) {
+      const result = await site.underLoad(async () => {
+        await Promise.all([expectExit(site.upgrade(`${upgrade} --max-pause ${maxPause}`), 1), disturb()]);
+        await site.redundant();
+      });
+      assert.deepEqual([result.lost, result.sqlErrors, result.failedRequests], [[], [], []], name);
+      assert.deepEqual([site.majors(), besideData(site)], [[15, 15], []], name);
+    }
+  },
+);
+
+test(
+  "PROOF-9: a standby takes over from a new primary that it has never streamed from",
+  options,
+  async ({ signal }) => {
+    await using site = await startOldDeployment({ from: 15, to: 18, megabytes: 1, witness: true, signal });
+    const { world } = site.demo;
+    const first = site.primary();
+    const standby = site.members.find((one) => one !== first) ?? assert.fail();
+    const untilPhase = (phase: string) => until(() => site.lease()?.phase === phase || undefined, 2, signal);
+    const result = await site.underLoad(async () => {
+      const command = site.upgrade(upgrade);
+      await untilPhase("claimed");
+      const restartAgent = world.one(standby.region, "agent").stop();
+      await untilPhase("committed");
+      const restart = world.killRegion(first.region);
+      await world.endPostgres(first.region);
+      restartAgent();
+      await until(
+        () => site.lease()?.primary?.member === standby.name || undefined,
+        100,
+        AbortSignal.timeout(60_000),
+      );
+      assert.equal(site.lease()?.cutover?.intactSince, site.lease()?.epoch);
+      await restart(signal);
+      await expectExit(command, 0);
+      await site.redundant();
+    });
+    assert.deepEqual([result.lost, site.majors()], [[], [18, 18]]);
+    assert.deepEqual(await site.dump(first), await site.dump(standby));
   },
 );

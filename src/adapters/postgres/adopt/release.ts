@@ -11,6 +11,7 @@ import { join } from "node:path";
 import type { Member } from "../../../core/model/topology.ts";
 import { DatabaseError } from "../database-error.ts";
 import { findOsUser } from "../server/os-user.ts";
+import { majorOf } from "../server/process/binaries.ts";
 import { treePlace } from "../server/process/postmaster.ts";
 import { endTree, findTree } from "../server/process/process-tree.ts";
 import { type FormerCluster, readAdoption, writeAdoption } from "../server/storage/adoption.ts";
@@ -79,11 +80,17 @@ export async function releaseCluster(
   return former;
 }
 
-/** Makes a checkpoint while the member is still primary, to shorten the pause of writes. */
+/** Makes a checkpoint while the member is still primary, to shorten the pause of writes. Rejects if its former service could not start. */
 export async function readyRelease(member: Member, runAs?: string): Promise<void> {
   const stateDir = stateFolderOf(member);
   const former = readAdoption(stateDir)?.former;
   if (!former) return;
+  const major = majorOf(former.dataDir) ?? former.major;
+  if (major !== former.major)
+    throw new DatabaseError(
+      "HOLDFAST_PG_STATE",
+      `${member.name} was upgraded to PostgreSQL ${major}, and its former service would start version ${former.major}; nothing was changed: to leave Holdfast, stop it on every host, and set up a service of version ${major} for ${former.dataDir}`,
+    );
   const ours = { ...former, socketDir: join(stateDir, "socket"), port: member.address.port };
   // If the checkpoint fails, the pause is only longer.
   await checkpointFormer(ours, findOsUser(runAs)).catch(() => undefined);

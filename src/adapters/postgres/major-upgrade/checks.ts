@@ -9,6 +9,7 @@ import { quoteText } from "../server/quote.ts";
 import type { Server } from "../server/server.ts";
 import { Session } from "../server/session.ts";
 import { findRefused } from "../server/settings/given-settings.ts";
+import { readAdoption } from "../server/storage/adoption.ts";
 import { askMember, type NewCluster, runPgUpgrade } from "./pg-upgrade.ts";
 
 export const obstacle = (code: string, text: string): Finding => ({ kind: "obstacle", code, text });
@@ -34,6 +35,7 @@ export async function checkUpgrade(
     ...(await checkSpace(server)),
     ...(await checkSettings(server, cluster)),
     ...(await checkLosses(server)),
+    ...checkAdoption(server),
   ];
   await runPgUpgrade(server, cluster, "check", signal).catch((error: Error) => {
     signal.throwIfAborted();
@@ -112,6 +114,18 @@ async function checkSettings(server: Server, { binaries }: NewCluster): Promise<
       adopted.wrong.map(({ name }) => name),
       (list) => note("settings", `these adopted settings will be left out: ${list}`),
     ),
+  ];
+}
+
+function checkAdoption({ place }: Server): readonly Finding[] {
+  const former = readAdoption(place.stateDir)?.former;
+  if (!former) return [];
+  const purge =
+    former.kind === "debian"
+      ? `; pg_dropcluster and a purge of postgresql-${former.major} can delete the live data in ${former.dataDir}, so move ${former.configDir} out of /etc/postgresql first`
+      : "";
+  return [
+    note("adopted", `"holdfast release" cannot return an upgraded cluster to its former service${purge}`),
   ];
 }
 
