@@ -1,8 +1,7 @@
 /** Finds the backup folders of the data stores that a command names. */
 import { basename, dirname, join, resolve } from "node:path";
 import type { BackupPolicy, DataStore, Topology } from "../core/model/topology.ts";
-import { complain } from "./connect.ts";
-import { exit } from "./exit.ts";
+import { exit, fail } from "./exit.ts";
 import { runningToActBy } from "./topology/topology-in-force.ts";
 
 export interface PlaceOptions {
@@ -20,18 +19,16 @@ export interface BackupsPlace {
   readonly policy: BackupPolicy | null;
 }
 
-/** The backup folders of every data store that has a policy, or of the named one; null after printing the problem. */
+/** The backup folders of every data store that has a policy, or of the named one. */
 export function backupsOf(
   options: PlaceOptions,
   topology: Topology,
   mayBeEmpty = false,
-): readonly BackupsPlace[] | null {
+): readonly BackupsPlace[] {
   const names = topology.dataStores.map(({ name }) => name).join(", ") || "none";
   const { dataStore, folder } = options;
-  if (dataStore !== undefined && !topology.dataStores.some(({ name }) => name === dataStore)) {
-    complain(`no data store ${dataStore}; known data stores: ${names}`, exit.invalid);
-    return null;
-  }
+  if (dataStore !== undefined && !topology.dataStores.some(({ name }) => name === dataStore))
+    fail(`no data store ${dataStore}; known data stores: ${names}`, exit.invalid);
   const places = topology.dataStores
     .filter(({ name }) => dataStore === undefined || name === dataStore)
     .flatMap((store): readonly BackupsPlace[] => {
@@ -40,25 +37,22 @@ export function backupsOf(
       return [{ topology, store, folder: join(below, store.name), policy: store.backups ?? null }];
     });
   if (places.length > 0 || mayBeEmpty) return places;
-  complain(
+  fail(
     `${options.topology} names no backup folder for ${dataStore ?? names}; add spec.backups to the data store, or use --folder. The agents take the backups of an archive by themselves: see "holdfast backup list" and "holdfast backup verify"`,
     exit.invalid,
   );
-  return null;
 }
 
-/** The backup folder of the named data store, or of the only one; null after printing the problem. */
-export function onlyBackupsOf(options: PlaceOptions): BackupsPlace | null {
-  const topology = runningToActBy(options.topology)?.topology;
-  const places = topology && backupsOf(options, topology);
-  if (!places) return null;
+/** The backup folder of the named data store, or of the only one. */
+export function onlyBackupsOf(options: PlaceOptions): BackupsPlace {
+  const { topology } = runningToActBy(options.topology);
+  const places = backupsOf(options, topology);
   const [first] = places;
   if (first && places.length === 1) return first;
-  complain(
+  fail(
     `there are several data stores: ${places.map(({ store }) => store.name).join(", ")}; choose one with --data-store`,
     exit.usage,
   );
-  return null;
 }
 
 /** Folder and name of a backup that was given as a path, which needs no topology; null for a plain name. */

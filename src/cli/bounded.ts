@@ -2,8 +2,8 @@
 
 import { type ErrorCode, HoldfastError } from "../core/model/error-code.ts";
 import { formatDuration } from "../core/model/primitives/describe.ts";
-import { complain, orComplain } from "./connect.ts";
-import { exit } from "./exit.ts";
+import { complain, exit } from "./exit.ts";
+import { orComplain } from "./failure.ts";
 
 const ends = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 

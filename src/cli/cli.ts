@@ -3,6 +3,7 @@ import { Command, CommanderError, Option } from "commander";
 import { version } from "../core/model/version.ts";
 import { commands, registerIn } from "./command-groups.ts";
 import { exit, exitHelp, exitWith } from "./exit.ts";
+import { orComplain } from "./failure.ts";
 import { commandOf, overview, subcommandsOf, withoutNoun } from "./help/nouns.ts";
 import { meantCommand } from "./help/synonyms.ts";
 import { wrapProse } from "./help/wrap.ts";
@@ -28,6 +29,7 @@ process.argv.splice(2, Number.POSITIVE_INFINITY, ...withoutNoun(process.argv.sli
 const [asked = "", next = ""] = process.argv.slice(2);
 // Otherwise `upgrade` would take the option --to of its subcommand.
 program.enablePositionalOptions(asked === "upgrade" && next === "postgres");
+const isServer = ["agent", "edge", "fencer", "run"].includes(asked);
 const isKnown = Object.hasOwn(commands, asked);
 const meant = isKnown ? null : meantCommand(asked);
 if (meant !== null) {
@@ -79,7 +81,7 @@ process.stderr.on("error", () => undefined);
 
 /** A command without readers has nothing left to do. A process that serves goes on, also with a full disk for its log. */
 function endWithOutput(error: NodeJS.ErrnoException): void {
-  if (["agent", "edge", "fencer", "run"].includes(asked)) return;
+  if (isServer) return;
   // `holdfast schema | head`: the reader has seen enough.
   if (error.code === "EPIPE") process.exit(exit.ok);
   process.stderr.write(`error: cannot write the output: ${error.message}\n`);
@@ -87,7 +89,9 @@ function endWithOutput(error: NodeJS.ErrnoException): void {
 }
 
 try {
-  await program.parseAsync();
+  const hasFailed = (await orComplain(() => program.parseAsync())) === null;
+  // Open sockets would keep a failed server alive.
+  if (hasFailed && isServer) process.exit();
 } catch (error) {
   if (!(error instanceof CommanderError)) throw error;
   // Help and version are no errors; commander has said the rest.

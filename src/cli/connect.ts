@@ -10,12 +10,11 @@ import type { Address } from "../core/model/topology.ts";
 import { namesFile, recallNames } from "../host/network/dns-cache.ts";
 import { readToken } from "../host/token.ts";
 import type { LabState } from "../lab/net/state-file.ts";
-import { type ExitCode, exit, exitWith } from "./exit.ts";
-import { describeFailure } from "./failure.ts";
+import { exit, fail } from "./exit.ts";
 import { loginFile, savedLogin } from "./login/login-file.ts";
 import { notedRegion } from "./topology/host-directories.ts";
 import { defaultFile } from "./topology/topology-file.ts";
-import { runningOrComplain } from "./topology/topology-in-force.ts";
+import { runningTopology } from "./topology/topology-in-force.ts";
 
 export interface ConnectOptions {
   readonly topology?: string;
@@ -104,13 +103,9 @@ export interface EachAnswer<T> {
  */
 type Sender = "person" | "host" | "nobody";
 
-/** null after printing the problem and setting the exit code. */
-export function connect(options: ConnectOptions, as: Sender = "person"): Connection | null {
+export function connect(options: ConnectOptions, as: Sender = "person"): Connection {
   const state = options.demo;
-  if (state instanceof Error) {
-    complain(state.message, exit.invalid);
-    return null;
-  }
+  if (state instanceof Error) fail(state.message, exit.invalid);
   if (state !== undefined) {
     const addresses = state.regions.map(({ name, agent }) => ({
       name,
@@ -121,9 +116,7 @@ export function connect(options: ConnectOptions, as: Sender = "person"): Connect
     const named = options.isTokenNamed ? options.tokenFile : undefined;
     return connectionTo(addresses, options, tokenOf(as, named, login, state.tokenFile), { state, login });
   }
-  const loaded = runningOrComplain(options.topology ?? defaultFile);
-  if (!loaded) return null;
-  const { topology } = loaded;
+  const { topology } = runningTopology(options.topology ?? defaultFile);
   const login = loginFile(topology.name);
   recallNames(agentNames);
   return connectionTo(
@@ -135,41 +128,40 @@ export function connect(options: ConnectOptions, as: Sender = "person"): Connect
   );
 }
 
-/** null after printing the problem. */
-function tokenOf(as: Sender, named: string | undefined, login: string, ofHost: string): string | null {
+function tokenOf(as: Sender, named: string | undefined, login: string, ofHost: string): string {
   if (as === "nobody") return "";
   if (named !== undefined) return tokenIn(named);
   try {
-    return (as === "person" ? savedLogin(login) : null) ?? tokenIn(ofHost);
+    const saved = as === "person" ? savedLogin(login) : null;
+    if (saved !== null) return saved;
   } catch (error) {
-    return complainOfToken(login, error as Error);
+    failOnToken(login, error as Error);
   }
+  return tokenIn(ofHost);
 }
 
-/** null after printing the problem. */
-function tokenIn(file: string): string | null {
+function tokenIn(file: string): string {
   try {
     const found = readToken(file);
     if (found === null) throw new Error("there is no such file");
     return found;
   } catch (error) {
-    return complainOfToken(file, error as Error);
+    return failOnToken(file, error as Error);
   }
 }
 
-function complainOfToken(file: string, error: Error): null {
+function failOnToken(file: string, error: Error): never {
   const isClosed = (error.cause as NodeJS.ErrnoException | undefined)?.code === "EACCES";
-  complain(
+  fail(
     isClosed
       ? `you may not read the agents' token in ${file}: use sudo, or log in with "holdfast login"`
       : `cannot read the agents' token from ${file}: ${error.message}; log in with "holdfast login", or name the file with --token-file`,
     exit.invalid,
   );
-  return null;
 }
 
 /** The same, with `file` in place of the default topology file: it names the agents too. */
-export function connectBy(file: string, options: ConnectOptions): Connection | null {
+export function connectBy(file: string, options: ConnectOptions): Connection {
   const isNamed = options.topology !== undefined || options.demo !== undefined;
   return connect(isNamed || file === "-" ? options : { ...options, topology: file });
 }
@@ -177,20 +169,17 @@ export function connectBy(file: string, options: ConnectOptions): Connection | n
 function connectionTo(
   regions: readonly { readonly name: string; readonly address: Address }[],
   options: ConnectOptions,
-  token: string | null,
+  token: string,
   of: Pick<Connection, "state" | "login">,
   here: string | null = null,
-): Connection | null {
-  if (token === null) return null;
+): Connection {
   const chosen =
     options.agent === undefined ? regions : regions.filter((region) => region.name === options.agent);
-  if (chosen.length === 0) {
-    complain(
+  if (chosen.length === 0)
+    fail(
       `no agent in a region ${options.agent}; known regions: ${regions.map((region) => region.name).join(", ")}`,
       exit.invalid,
     );
-    return null;
-  }
   // A host that is lost costs seconds, and this one is not.
   const inTurn = chosen.toSorted((a, b) => Number(b.name === here) - Number(a.name === here));
   const connector = operatorConnector([
@@ -252,31 +241,4 @@ export async function orNotYet<T>(answer: Promise<T>): Promise<T | null> {
     if (error instanceof HoldfastError) return null;
     throw error;
   }
-}
-
-/** Writes the text to stderr and sets the exit code. */
-export function complain(text: string, code: ExitCode): void {
-  process.stderr.write(`${text}\n`);
-  exitWith(code);
-}
-
-/** Runs an action. If it fails, prints the error with advice and sets the matching exit code. */
-export async function orComplain(action: () => Promise<void>): Promise<void> {
-  try {
-    await action();
-  } catch (error) {
-    const failure = describeFailure(error);
-    if (!failure) throw error;
-    complain(failure.text, failure.code);
-  }
-}
-
-/** Runs an action that needs agents, as `orComplain` does. Not if there is none to ask, which was said. */
-export async function askAgents(
-  options: ConnectOptions,
-  action: (connection: Connection) => Promise<void>,
-  as?: Sender,
-): Promise<void> {
-  const connection = connect(options, as);
-  if (connection) await orComplain(() => action(connection));
 }

@@ -36,3 +36,18 @@ export const exitHelp = `Exit codes:
 export function exitWith(code: ExitCode): void {
   process.exitCode = code;
 }
+
+/** Writes the text to stderr and sets the exit code. */
+export function complain(text: string, code: ExitCode): void {
+  if (text !== "") process.stderr.write(`${text}\n`);
+  exitWith(code);
+}
+
+export class CommandFailure extends Error {
+  exitCode: ExitCode = exit.failed;
+}
+
+/** Stops the command from any depth; `cli.ts` then complains. */
+export function fail(text: string, exitCode: ExitCode): never {
+  throw Object.assign(new CommandFailure(text), { exitCode });
+}

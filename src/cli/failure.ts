@@ -1,6 +1,6 @@
 /** Turns an error into text for a person: code, what failed, and what to do next. A bug keeps its stack trace. */
 import { type ErrorCode, errorCodes } from "../core/model/error-code.ts";
-import { type ExitCode, exit } from "./exit.ts";
+import { CommandFailure, complain, type ExitCode, exit } from "./exit.ts";
 
 export interface Failure {
   /** Without a line feed at its end. */
@@ -48,6 +48,7 @@ const systemWords: Readonly<Record<string, readonly [is: string, help: string]>>
 
 /** null for an unexpected error, which is a bug. */
 export function describeFailure(error: unknown): Failure | null {
+  if (error instanceof CommandFailure) return { text: error.message, code: error.exitCode };
   if (!(error instanceof Error) || !("code" in error)) return null;
   const code = String(error.code);
   if (Object.hasOwn(errorCodes, code)) {
@@ -65,4 +66,16 @@ export function describeFailure(error: unknown): Failure | null {
     text: `cannot ${syscall ?? "use"} ${path ?? "a file"}: ${words[0]}\n  = help: ${words[1]}`,
     code: exit.failed,
   };
+}
+
+/** If the action fails, prints the error with advice, sets the matching exit code, and returns null. */
+export async function orComplain<T>(action: () => T | Promise<T>): Promise<T | null> {
+  try {
+    return await action();
+  } catch (error) {
+    const failure = describeFailure(error);
+    if (!failure) throw error;
+    complain(failure.text, failure.code);
+    return null;
+  }
 }

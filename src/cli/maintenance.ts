@@ -29,15 +29,11 @@ import {
 import { userName } from "../host/accounts.ts";
 import { type Connection, orNotYet } from "./connect.ts";
 import { order, tellLate, untilRouted } from "./drains.ts";
+import { exit, fail } from "./exit.ts";
+import { print } from "./output/print.ts";
 import { follow } from "./request.ts";
 
 const everyMs = 200;
-
-export type MaintenanceOutcome =
-  | { readonly kind: "done"; readonly text: string }
-  /** The region is in maintenance, but its hosts are needed. */
-  | { readonly kind: "unsafe"; readonly because: readonly string[]; readonly helpsAlone: boolean }
-  | { readonly kind: "refused" | "failed" | "unknown"; readonly because: string };
 
 export interface Maintenance {
   readonly connection: Connection;
@@ -50,81 +46,79 @@ export interface Maintenance {
   readonly graceMs: number;
   /** Why the control store needs the hosts of the region; empty: it does not. */
   readonly storeNeeds: () => Promise<string>;
-  /** Progress, for people. */
-  readonly say: (text: string) => void;
 }
 
-export async function beginMaintenance(asked: Maintenance): Promise<MaintenanceOutcome> {
-  const { region, alone, say } = asked;
+export async function beginMaintenance(asked: Maintenance): Promise<void> {
+  const { region, alone } = asked;
   const request = { direction: "leave", region, alone } as const;
   const view = await afterEarlierRun(asked);
   const refusal = whyNoMaintenance(view, request);
-  if (refusal !== "") return { kind: "refused", because: refusal };
-  for (const store of ledIn(view, region)) for (const text of lostByChange(store)) say(`note: ${text}`);
+  if (refusal !== "") fail(refusal, exit.refused);
+  for (const store of ledIn(view, region)) for (const text of lostByChange(store)) print(`note: ${text}`);
   const finish = await startPlan(asked, view, request);
   const servesNobody = movesNoRequests(view, region);
   let drainedAt = 0;
   for (const step of maintenanceSteps(view, request)) {
     if (step.act.kind === "switchover") {
-      say(`handing over ${step.act.dataStore}`);
+      print(`handing over ${step.act.dataStore}`);
       const failure = await finish(step);
       const because = `${failure}; ${region} stays drained: fix it, and run the same command again`;
-      if (failure !== "") return { kind: "refused", because };
+      if (failure !== "") fail(because, exit.refused);
     } else {
       const late = await finish(step);
       const because = `${region} is to be drained, but ${late}; then run the same command again`;
-      if (late !== "") return { kind: "unknown", because };
+      if (late !== "") fail(because, exit.unknown);
       drainedAt = performance.now();
-      if (!servesNobody) say(`${region} gets no new requests`);
+      if (!servesNobody) print(`${region} gets no new requests`);
     }
   }
   const left = await waitOut(asked, (now) => remainingNeeds(now, asked));
   const store = await asked.storeNeeds();
   const because = [...left.map((need) => need.because), ...(store === "" ? [] : [store])];
   const helpsAlone = because.length > 0 && store === "" && left.every(({ isCopy }) => isCopy);
-  if (because.length > 0) return { kind: "unsafe", because, helpsAlone };
+  if (because.length > 0)
+    fail(
+      `${region} is in maintenance, but without its hosts ${because.join("; ")}${helpsAlone ? "; to allow that, run the same command with --alone before you switch them off: writes then do not pause, and nobody takes over until the region is back" : ""}`,
+      exit.objectivesNotMet,
+    );
   const restMs = drainedAt + asked.graceMs - performance.now();
   if (isAlive(view, region) && !servesNobody && restMs > 0) {
-    say(`waiting ${Math.ceil(restMs / 1000)} s for requests and connections that are under way`);
+    print(`waiting ${Math.ceil(restMs / 1000)} s for requests and connections that are under way`);
     await sleep(restMs);
   }
-  if (isHostScope(region))
-    return { kind: "done", text: `the host ${region} may be switched off: nothing needs it` };
-  return { kind: "done", text: `the hosts of ${region} may be switched off: nothing needs them` };
+  if (isHostScope(region)) print(`the host ${region} may be switched off: nothing needs it`);
+  else print(`the hosts of ${region} may be switched off: nothing needs them`);
 }
 
 /** `keepPrimaries`: what was handed over at the beginning stays where it is. */
-export async function endMaintenance(
-  asked: Maintenance,
-  keepPrimaries: boolean,
-): Promise<MaintenanceOutcome> {
-  const { connection, region, say } = asked;
+export async function endMaintenance(asked: Maintenance, keepPrimaries: boolean): Promise<void> {
+  const { connection, region } = asked;
   const request = { direction: "return", region, keepPrimaries } as const;
   const drain = maintenanceOf(await afterEarlierRun(asked), region);
-  if (!drain) return { kind: "refused", because: `${region} is not in maintenance` };
+  if (!drain) fail(`${region} is not in maintenance`, exit.refused);
   const [missing] = await waitOut(asked, (now) => [whyNotBack(now, region)].filter(Boolean).map(passing));
-  if (missing) return { kind: "refused", because: `${missing.because}; ${region} stays in maintenance` };
-  say(`${region} is back`);
+  if (missing) fail(`${missing.because}; ${region} stays in maintenance`, exit.refused);
+  print(`${region} is back`);
   const view = await connection.ask((client) => client.status());
   const finish = await startPlan({ ...asked, why: drain.why }, view, request);
   for (const step of maintenanceSteps(view, request)) {
     if (step.act.kind === "failback") {
       const { dataStore } = step.act;
       const stores = view.dataStores.filter(({ name }) => name === dataStore);
-      for (const text of stores.flatMap(lostByChange)) say(`note: ${text}`);
-      say(`handing ${dataStore} back`);
+      for (const text of stores.flatMap(lostByChange)) print(`note: ${text}`);
+      print(`handing ${dataStore} back`);
       const failure = await finish(step);
       const because = `${failure}; try again with: holdfast failback ${dataStore} --to ${step.act.toMember ?? region}`;
-      if (failure !== "") return { kind: "failed", because };
+      if (failure !== "") fail(because, exit.failed);
     } else {
       const failure = await finish(step);
-      if (failure !== "") return { kind: "unknown", because: `${failure}; run the same command again` };
+      if (failure !== "") fail(`${failure}; run the same command again`, exit.unknown);
       const undrained = { region, service: null, order: { number: 0, percent: 0 } };
       const late = tellLate(await untilRouted(connection, undrained));
-      if (!movesNoRequests(view, region)) say(`${region} gets requests again${late && `, but ${late}`}`);
+      if (!movesNoRequests(view, region)) print(`${region} gets requests again${late && `, but ${late}`}`);
     }
   }
-  return { kind: "done", text: `the maintenance of ${region} has ended` };
+  print(`the maintenance of ${region} has ended`);
 }
 
 /** The status, once the run of an interrupted command has finished. */
@@ -210,7 +204,7 @@ async function waitOut(asked: Maintenance, needsIn: (view: StatusView) => readon
     const needs = view === null ? [passing("no agent answers")] : needsIn(view);
     if (until < performance.now() || needs.every(({ isLasting }) => isLasting)) return needs;
     const text = needs.map(({ because }) => because).join("; ");
-    if (text !== told) asked.say(`waiting: ${text}`);
+    if (text !== told) print(`waiting: ${text}`);
     told = text;
   }
 }

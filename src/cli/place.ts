@@ -3,9 +3,8 @@
 import { resolve } from "node:path";
 import { type Command, Option } from "commander";
 import { listsHosts } from "../core/model/hosts.ts";
-import type { Topology } from "../core/model/topology.ts";
-import { complain } from "./connect.ts";
-import { exit } from "./exit.ts";
+import type { DataStore, Topology } from "../core/model/topology.ts";
+import { exit, fail } from "./exit.ts";
 
 /** Resolves a path option against the current folder. */
 export function fromHere(path: string): string {
@@ -25,11 +24,15 @@ export function onHost(command: Command): Command {
     .on("option:host", (name: string) => command.setOptionValueWithSource("region", name, "cli"));
 }
 
-/** False after printing the known regions or hosts, and setting the exit code. */
-export function hasRegionOrComplains(topology: Topology, name: string, file: string): boolean {
+export function requireHost(topology: Topology, name: string, file: string): void {
   const known = topology.regions.flatMap((region) => region.hosts?.map((host) => host.name) ?? region.name);
-  if (known.includes(name)) return true;
+  if (known.includes(name)) return;
   const kind = listsHosts(topology) ? "host" : "region";
-  complain(`no ${kind} ${name} in ${file}; known ${kind}s: ${known.join(", ")}`, exit.invalid);
-  return false;
+  fail(`no ${kind} ${name} in ${file}; known ${kind}s: ${known.join(", ")}`, exit.invalid);
+}
+
+export function requireStore({ dataStores }: Topology, name: string, file: string): DataStore {
+  const names = dataStores.map((one) => one.name).join(", ") || "none";
+  const store = dataStores.find((one) => one.name === name);
+  return store ?? fail(`no data store ${name} in ${file}; there is: ${names}`, exit.invalid);
 }

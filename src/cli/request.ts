@@ -9,15 +9,8 @@ import type { RequestRecord } from "../core/model/record.ts";
 import type { RequestBody } from "../core/model/status.ts";
 import { targetName } from "../core/model/survival.ts";
 import { userName } from "../host/accounts.ts";
-import {
-  askAgents,
-  type Connection,
-  type ConnectOptions,
-  complain,
-  orNotYet,
-  withConnection,
-} from "./connect.ts";
-import { exit } from "./exit.ts";
+import { type Connection, type ConnectOptions, connect, orNotYet, withConnection } from "./connect.ts";
+import { complain, exit, fail } from "./exit.ts";
 import { reasonOption } from "./input/reason.ts";
 
 export interface WishOptions extends ConnectOptions {
@@ -50,14 +43,12 @@ export function registerWish(program: Command, wish: WishCommand): void {
     .addOption(reasonOption('reason, shown by "holdfast review" of the incident'))
     .option("--no-wait", "do not wait for the outcome")
     .option("--json", "print the request as JSON")
-    .action((named: string | undefined, options: WishOptions & { readonly to?: string }) =>
-      askAgents(options, async (connection) => {
-        const dataStore = await onlyStore(named, connection);
-        if (dataStore === null) return;
-        if (wish.kind !== "approve") await tellLoss(dataStore, connection);
-        await askAndFollow({ kind: wish.kind, dataStore, toRegion: options.to ?? null }, options);
-      }),
-    );
+    .action(async (named: string | undefined, options: WishOptions & { readonly to?: string }) => {
+      const connection = connect(options);
+      const dataStore = await onlyStore(named, connection);
+      if (wish.kind !== "approve") await tellLoss(dataStore, connection);
+      await askAndFollow({ kind: wish.kind, dataStore, toRegion: options.to ?? null }, options);
+    });
 }
 
 /** Says what a planned change loses, while Ctrl-C still helps. Says nothing if no agent answers. */
@@ -77,20 +68,19 @@ export async function askAndFollow(
   wish: Pick<RequestBody, "kind" | "dataStore" | "toRegion" | "restore">,
   options: WishOptions,
 ): Promise<void> {
-  await askAgents(options, async (connection) => {
-    const { ifEpoch = 0, reason = "" } = options;
-    const body: RequestBody = {
-      ...wish,
-      ...(await targetOf(wish, connection)),
-      ifEpoch,
-      by: userName(),
-      why: reason,
-    };
-    const key = randomUUID();
-    const asked = await connection.ask((client) => client.submit(body, key));
-    if (!options.wait) return tell(asked, options);
-    tell(await follow(connection, asked), options);
-  });
+  const connection = connect(options);
+  const { ifEpoch = 0, reason = "" } = options;
+  const body: RequestBody = {
+    ...wish,
+    ...(await targetOf(wish, connection)),
+    ifEpoch,
+    by: userName(),
+    why: reason,
+  };
+  const key = randomUUID();
+  const asked = await connection.ask((client) => client.submit(body, key));
+  if (!options.wait) return tell(asked, options);
+  tell(await follow(connection, asked), options);
 }
 
 /** The member that the name of a host or a member selects. The name of a region means the region. */
@@ -115,15 +105,14 @@ export function parseEpoch(text: string): number {
   return Number(text);
 }
 
-/** The named data store, or the only one; null after printing the names to choose from. */
-export async function onlyStore(named: string | undefined, connection: Connection): Promise<string | null> {
+/** The named data store, or the only one. */
+export async function onlyStore(named: string | undefined, connection: Connection): Promise<string> {
   if (named !== undefined) return named;
   const view = await connection.ask((client) => client.status());
   const names = view.dataStores.map((store) => store.name);
   if (names.length === 1) return names[0] as string;
   const choose = `name one of the data stores: ${names.join(", ")}`;
-  complain(names.length === 0 ? "the topology has no data store" : choose, exit.usage);
-  return null;
+  fail(names.length === 0 ? "the topology has no data store" : choose, exit.usage);
 }
 
 /** Resolves with the last known record: of a request that is over, or that has taken too long. */

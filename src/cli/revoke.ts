@@ -6,13 +6,14 @@ import { userName } from "../host/accounts.ts";
 import { readTextFile } from "../host/files/text-file.ts";
 import { certificatesIn } from "../host/trust/credentials.ts";
 import { identityIn } from "../host/trust/identity.ts";
-import { askAgents, type ConnectOptions, complain, orComplain } from "./connect.ts";
-import { exit } from "./exit.ts";
+import { type ConnectOptions, connect } from "./connect.ts";
+import { complain, exit, fail } from "./exit.ts";
+import { print } from "./output/print.ts";
 import { certificatePlaces } from "./process-certificates.ts";
 import { surveyOf, untilEverywhere } from "./secrets/everywhere.ts";
 import { numberOf } from "./secrets/survey.ts";
 import { defaultFile } from "./topology/topology-file.ts";
-import { runningOrComplain } from "./topology/topology-in-force.ts";
+import { runningTopology } from "./topology/topology-in-force.ts";
 
 interface RevokeOptions extends ConnectOptions {
   readonly file?: string;
@@ -27,66 +28,54 @@ export async function revoke(words: readonly string[], options: RevokeOptions): 
   if ((name === "") === (file === undefined))
     return complain('name a process, such as "edge edge-west", or a certificate with --file', exit.invalid);
   if (options.here) return onThisHost(name, options);
-  await askAgents(options, async (connection) => {
-    const topologyFile = options.topology ?? connection.state?.topologyFile ?? defaultFile;
-    const found = file === undefined ? await shownBy(name, topologyFile) : certificateIn(file);
-    if (found === null) return;
-    const survey = await surveyOf(connection);
-    if (survey.every(({ view }) => view === null))
-      return complain(
-        `no agent answers: ${survey.map(({ region, because }) => `${region}: ${because}`).join("; ")}`,
-        exit.unreachable,
-      );
-    const body = {
-      ...{ act: "revoke" as const, name: "authority" as const, certificates: [found] },
-      ...{ after: numberOf(survey), by: userName() },
-    };
-    const { because } = await connection.ask((client) => client.changeSecrets(body));
-    if (because !== "") return complain(`nothing changed: ${because}`, exit.refused);
-    const what = `certificate ${found.serial} of ${found.process}`;
-    if (!options.wait) process.stdout.write(`${what}: the regions refuse it within seconds\n`);
-    else if (await untilEverywhere(connection)) process.stdout.write(`${what} is refused everywhere\n`);
-  });
+  const connection = connect(options);
+  const topologyFile = options.topology ?? connection.state?.topologyFile ?? defaultFile;
+  const found = file === undefined ? await shownBy(name, topologyFile) : certificateIn(file);
+  const survey = await surveyOf(connection);
+  if (survey.every(({ view }) => view === null))
+    return complain(
+      `no agent answers: ${survey.map(({ region, because }) => `${region}: ${because}`).join("; ")}`,
+      exit.unreachable,
+    );
+  const body = {
+    ...{ act: "revoke" as const, name: "authority" as const, certificates: [found] },
+    ...{ after: numberOf(survey), by: userName() },
+  };
+  const { because } = await connection.ask((client) => client.changeSecrets(body));
+  if (because !== "") return complain(`nothing changed: ${because}`, exit.refused);
+  const what = `certificate ${found.serial} of ${found.process}`;
+  if (options.wait) await untilEverywhere(connection);
+  print(options.wait ? `${what} is refused everywhere` : `${what}: the regions refuse it within seconds`);
 }
 
 async function onThisHost(name: string, { file, topology, secretsDir }: RevokeOptions): Promise<void> {
-  await orComplain(async () => {
-    const found = file === undefined ? await shownBy(name, topology ?? defaultFile) : certificateIn(file);
-    if (found === null) return;
-    const because = await revokeHere(secretsDir, [found], Date.now());
-    if (because !== "") return complain(`nothing changed: ${because}`, exit.refused);
-    process.stdout.write(
-      `certificate ${found.serial} of ${found.process} is refused on this host and by its edges within seconds. Run the same on the other hosts; when the control store answers again, all regions have it.\n`,
-    );
-  });
+  const found = file === undefined ? await shownBy(name, topology ?? defaultFile) : certificateIn(file);
+  const because = await revokeHere(secretsDir, [found], Date.now());
+  if (because !== "") return complain(`nothing changed: ${because}`, exit.refused);
+  process.stdout.write(
+    `certificate ${found.serial} of ${found.process} is refused on this host and by its edges within seconds. Run the same on the other hosts; when the control store answers again, all regions have it.\n`,
+  );
 }
 
-/** null: after telling why. */
-async function shownBy(name: string, file: string): Promise<RevokedCertificate | null> {
-  const topology = runningOrComplain(file)?.topology;
-  if (!topology) return null;
+async function shownBy(name: string, file: string): Promise<RevokedCertificate> {
+  const { topology } = runningTopology(file);
   const places = certificatePlaces(topology);
   const place = places.find((one) => one.name === name);
   if (!place) {
     const known = places.map((one) => one.name).join(", ");
-    complain(`${file} has no process "${name}", but ${known}; for any other use --file`, exit.invalid);
-    return null;
+    fail(`${file} has no process "${name}", but ${known}; for any other use --file`, exit.invalid);
   }
   const [found] = await checkCertificates([place]);
   if (found?.shows) return { serial: found.shows.serial, process: name };
-  complain(
+  fail(
     `${name} shows no certificate (${found?.because || "it speaks plain text"}): name the one to revoke with --file`,
     exit.unreachable,
   );
-  return null;
 }
 
-function certificateIn(file: string): RevokedCertificate | null {
+function certificateIn(file: string): RevokedCertificate {
   const [first] = certificatesIn(readTextFile(file));
-  if (first === undefined) {
-    complain(`${file} holds no certificate`, exit.invalid);
-    return null;
-  }
+  if (first === undefined) fail(`${file} holds no certificate`, exit.invalid);
   const certificate = new X509Certificate(first);
   const identity = identityIn(certificate);
   return {

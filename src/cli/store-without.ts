@@ -10,7 +10,7 @@ import { majorityOf } from "../core/model/voters.ts";
 import { parseOrigin } from "../core/spec/decoding/units.ts";
 import type { Connection, ConnectOptions } from "./connect.ts";
 import { defaultFile } from "./topology/topology-file.ts";
-import { runningOrComplain } from "./topology/topology-in-force.ts";
+import { runningTopology } from "./topology/topology-in-force.ts";
 
 const timeoutMs = 3000;
 
@@ -21,8 +21,7 @@ export async function whyStoreNeeds(
   options: ConnectOptions,
 ): Promise<string> {
   const { state } = connection;
-  const loaded = runningOrComplain(state?.topologyFile ?? options.topology ?? defaultFile);
-  if (!loaded) return "";
+  const loaded = runningTopology(state?.topologyFile ?? options.topology ?? defaultFile);
   const secretsDir = dirname(state?.tokenFile ?? options.tokenFile ?? "/etc/holdfast/secrets/token");
   return storeNeeds(loaded.topology, await connection.ask((client) => client.status()), scope, secretsDir);
 }

@@ -12,9 +12,8 @@ import type { Topology } from "../core/model/topology.ts";
 import { version } from "../core/model/version.ts";
 import { fitBandwidth, fitCores, fitSpace, rate } from "../core/spec/analysis/fit.ts";
 import { lint } from "../core/spec/analysis/lint.ts";
-import { complain } from "./connect.ts";
 import { agentLines, diskLines, partLines, watchLoop } from "./doctor/host-lines.ts";
-import { exit, exitWith } from "./exit.ts";
+import { complain, exit, exitWith } from "./exit.ts";
 import { measurementTable } from "./output/diagnostics.ts";
 import { measurement, round } from "./output/measurement.ts";
 import { paintFor } from "./output/paint.ts";
@@ -24,7 +23,7 @@ import { askInviter, timeInviter } from "./setup/inviter.ts";
 import { closedPorts } from "./setup/reach.ts";
 import { surveyHost } from "./setup/survey.ts";
 import { readToken, wrongToken } from "./setup/token.ts";
-import { compileOrComplain } from "./topology/topology-file.ts";
+import { requireValid } from "./topology/topology-file.ts";
 
 /** As long as two looks at a clock need. */
 const measureForMs = 5000;
@@ -40,8 +39,7 @@ export async function tryHost(text: string, given: GivenHost): Promise<void> {
       exit.refused,
     );
   const { region, needs } = seen;
-  const topology = compileOrComplain(seen.topology, "the topology of the other host");
-  if (topology === null) return;
+  const topology = requireValid(seen.topology, "the topology of the other host");
   process.stderr.write(`measuring this host as ${region} of ${topology.name}; nothing is changed\n`);
   const isOurEtcd = seen.hasOwnEtcd !== false;
   const member = isOurEtcd ? ownMember(topology, region) : null;

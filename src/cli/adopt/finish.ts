@@ -14,8 +14,7 @@ import {
   reportStopFailure,
   takeOrderBack,
 } from "../../adapters/adapters.ts";
-import { complain } from "../connect.ts";
-import { exit, exitWith } from "../exit.ts";
+import { complain, exit, exitWith } from "../exit.ts";
 import { paintFor } from "../output/paint.ts";
 import { printJson } from "../output/print.ts";
 import { statusOf } from "../status-of.ts";

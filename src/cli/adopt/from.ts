@@ -13,8 +13,7 @@ import {
   watchRoleOf,
 } from "../../adapters/adapters.ts";
 import type { DataStore, Member, Topology } from "../../core/model/topology.ts";
-import { complain } from "../connect.ts";
-import { exit, exitWith } from "../exit.ts";
+import { complain, exit, exitWith } from "../exit.ts";
 import { paintFor } from "../output/paint.ts";
 import { printJson } from "../output/print.ts";
 import { statusOf } from "../status-of.ts";

@@ -14,12 +14,11 @@ import type { DataStore, Member, Topology } from "../../core/model/topology.ts";
 import { adoptFrom, readFrom } from "../adopt/from.ts";
 import { entranceOf, type FromOptions, type Place, say } from "../adopt/options.ts";
 import { reportLines } from "../adopt/report.ts";
-import { complain, orComplain } from "../connect.ts";
-import { exit, exitWith } from "../exit.ts";
+import { complain, exit, exitWith, fail } from "../exit.ts";
 import { parseSpan } from "../input/span.ts";
 import { paintFor } from "../output/paint.ts";
 import { printJson } from "../output/print.ts";
-import { fromHere } from "../place.ts";
+import { fromHere, requireStore } from "../place.ts";
 import { statusOf } from "../status-of.ts";
 import { defaultFile } from "../topology/topology-file.ts";
 import { runningToActBy } from "../topology/topology-in-force.ts";
@@ -100,79 +99,69 @@ export function register(program: Command): void {
 }
 
 async function run(name: string, options: Options): Promise<void> {
-  const topology = runningToActBy(options.topology)?.topology;
-  const place = topology && findPlace(topology, name, options);
-  if (!place) return;
+  const { topology } = runningToActBy(options.topology);
+  const place = findPlace(topology, name, options);
   const { store, member } = place;
   const { from, finish, cancel, stopCommand, oldIsGone } = options;
   if (!finish && (stopCommand !== undefined || oldIsGone))
     return complain("--stop-command and --old-is-gone need --finish", exit.usage);
-  await orComplain(async () => {
-    if (from !== undefined || finish || cancel)
-      return await adoptFrom(place, options, () => findObstacles(topology, store, options));
-    const copied = handoverOf(member);
-    if (copied !== null && copied.phase !== "adopted" && copied.phase !== "cancelled")
-      return complain(
-        `${member.name} copies ${addressesOf(copied.from)}: "holdfast adopt ${name} --finish" hands its writes over, and --cancel ends the copy`,
-        exit.refused,
-      );
-    const adoption = adoptionOf(member);
-    const phase = adoption?.phase;
-    if (phase === "adopted" || phase === "taken") {
-      if (options.dryRun) return say(options, `${member.name} is already taken over`, { phase });
-      return await follow(topology, store, member, options);
-    }
-    const found = await lookAtCluster({
-      member,
-      // A cluster that was given back went home.
-      dataDir: options.dataDir ?? adoption?.former.dataDir ?? member.dataDir,
-      superuser: options.superuser,
-      runAs: options.pgUser,
-    });
-    const obstacles = [...(await findObstacles(topology, store, options)), ...found.survey.obstacles];
-    const all = { ...found, survey: { ...found.survey, obstacles } };
-    const isBlocked = 0 < obstacles.length;
-    if (options.dryRun || isBlocked) {
-      if (options.json) printJson({ dataStore: name, member: member.name, phase: "none", ...all.survey });
-      else process.stdout.write(`${reportLines(place, all, paintFor(process.stdout)).join("\n")}\n`);
-      if (isBlocked) exitWith(exit.refused);
-      return;
-    }
-    await markForAdoption(member, found);
-    if (!options.wait)
-      return say(
-        options,
-        `${member.name} is ready: its agent takes it over when the agents of all regions run`,
-        {
-          phase: "ready",
-        },
-      );
-    await follow(topology, store, member, options);
+  if (from !== undefined || finish || cancel)
+    return await adoptFrom(place, options, () => findObstacles(topology, store, options));
+  const copied = handoverOf(member);
+  if (copied !== null && copied.phase !== "adopted" && copied.phase !== "cancelled")
+    return complain(
+      `${member.name} copies ${addressesOf(copied.from)}: "holdfast adopt ${name} --finish" hands its writes over, and --cancel ends the copy`,
+      exit.refused,
+    );
+  const adoption = adoptionOf(member);
+  const phase = adoption?.phase;
+  if (phase === "adopted" || phase === "taken") {
+    if (options.dryRun) return say(options, `${member.name} is already taken over`, { phase });
+    return await follow(topology, store, member, options);
+  }
+  const found = await lookAtCluster({
+    member,
+    // A cluster that was given back went home.
+    dataDir: options.dataDir ?? adoption?.former.dataDir ?? member.dataDir,
+    superuser: options.superuser,
+    runAs: options.pgUser,
   });
+  const obstacles = [...(await findObstacles(topology, store, options)), ...found.survey.obstacles];
+  const all = { ...found, survey: { ...found.survey, obstacles } };
+  const isBlocked = 0 < obstacles.length;
+  if (options.dryRun || isBlocked) {
+    if (options.json) printJson({ dataStore: name, member: member.name, phase: "none", ...all.survey });
+    else process.stdout.write(`${reportLines(place, all, paintFor(process.stdout)).join("\n")}\n`);
+    if (isBlocked) exitWith(exit.refused);
+    return;
+  }
+  await markForAdoption(member, found);
+  if (!options.wait)
+    return say(
+      options,
+      `${member.name} is ready: its agent takes it over when the agents of all regions run`,
+      {
+        phase: "ready",
+      },
+    );
+  await follow(topology, store, member, options);
 }
 
 function findPlace(
   topology: Topology,
   name: string,
   { member: wanted, topology: file, finish, cancel }: Options,
-): Place | null {
-  const { dataStores } = topology;
-  const store = dataStores.find((one) => one.name === name);
-  if (!store) {
-    const names = dataStores.map((one) => one.name).join(", ") || "none";
-    complain(`no data store ${name} in ${file}; there is: ${names}`, exit.invalid);
-    return null;
-  }
+): Place {
+  const store = requireStore(topology, name, file);
   const able = store.members.filter(({ promotable }) => promotable);
   const isCopy = (one: Member) => (finish || cancel) && handoverOf(one) !== null;
   const member =
     wanted === undefined ? (able.find(isCopy) ?? able[0]) : able.find(({ name }) => name === wanted);
   if (member) return { topology, store, member };
-  complain(
+  fail(
     `${name} has no promotable member ${wanted}; there is: ${able.map((one) => one.name).join(", ")}`,
     exit.invalid,
   );
-  return null;
 }
 
 /** Obstacles in the topology and in the data store, because of which no agent would take the cluster over. */

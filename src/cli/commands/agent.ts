@@ -5,12 +5,11 @@ import { join } from "node:path";
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { votersOf } from "../../core/model/voters.ts";
 import { comeFirst } from "../../host/priority.ts";
-import { complain } from "../connect.ts";
-import { exit } from "../exit.ts";
+import { complain, exit, fail } from "../exit.ts";
 import { describeFailure } from "../failure.ts";
-import { fromHere, hasRegionOrComplains, onHost, secretsDir, stateDir } from "../place.ts";
+import { fromHere, onHost, requireHost, secretsDir, stateDir } from "../place.ts";
 import { logDoubts } from "../topology/topology-file.ts";
-import { inForceOrComplain } from "../topology/topology-in-force.ts";
+import { topologyInForce } from "../topology/topology-in-force.ts";
 
 interface Options {
   readonly topology: string;
@@ -65,11 +64,10 @@ export function register(program: Command): void {
     .action(async (options: Options) => {
       // An agent that restarts beside a primary has to be back within the lease, and loading takes most of that time.
       if (existsSync(join(options.stateDir, "journal.jsonl"))) comeFirst();
-      const inForce = inForceOrComplain(options.topology, options.stateDir);
-      if (!inForce) return;
+      const inForce = topologyInForce(options.topology, options.stateDir);
       logDoubts(inForce.loaded);
       const { topology } = inForce;
-      if (!hasRegionOrComplains(topology, options.region, options.topology)) return;
+      requireHost(topology, options.region, options.topology);
       if (!votersOf(topology).includes(options.region))
         return complain(
           `${options.region} has no agent in ${options.topology}: write there where it listens (spec.agent of the region), in the file of every region, since it votes then`,
@@ -90,9 +88,7 @@ export function register(program: Command): void {
       await run.catch((error) => {
         const failure = describeFailure(error);
         if (!failure) throw error;
-        process.stderr.write(`cannot run the agent of ${options.region}: ${failure.text}\n`);
-        // Open sockets and files would keep the process alive.
-        process.exit(failure.code);
+        fail(`cannot run the agent of ${options.region}: ${failure.text}`, failure.code);
       });
     });
 }

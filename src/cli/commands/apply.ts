@@ -10,14 +10,12 @@ import { userName } from "../../host/accounts.ts";
 import {
   type Connection,
   type ConnectOptions,
-  complain,
   connect,
   connectBy,
-  orComplain,
   orNotYet,
   withConnection,
 } from "../connect.ts";
-import { exit } from "../exit.ts";
+import { complain, exit } from "../exit.ts";
 import { askPerson } from "../input/prompt.ts";
 import { reasonOption } from "../input/reason.ts";
 import { parseSpan } from "../input/span.ts";
@@ -25,7 +23,7 @@ import { paintFor } from "../output/paint.ts";
 import { printJson } from "../output/print.ts";
 import { describePlan, planOf } from "../plan.ts";
 import { canAsk } from "../setup/questions.ts";
-import { defaultFile, tellDoubts, topologyOrComplain } from "../topology/topology-file.ts";
+import { defaultFile, requireTopology, tellDoubts } from "../topology/topology-file.ts";
 
 interface Options extends ConnectOptions {
   readonly confirm?: boolean;
@@ -68,27 +66,25 @@ export function register(program: Command): void {
     .action(async (file: string | undefined, options: Options) => {
       if (options.confirm && options.takeBack)
         return complain("give either --confirm or --take-back", exit.usage);
-      if (options.print) return await orComplain(() => print(options));
+      if (options.print) return await print(options);
       const isAnswer = options.confirm || options.takeBack;
       if (isAnswer && file !== undefined)
         return complain(
           "--confirm and --take-back concern the topology that is on its way: name no file",
           exit.usage,
         );
-      await orComplain(() => (isAnswer ? answer(options) : apply(file ?? defaultFile, options)));
+      await (isAnswer ? answer(options) : apply(file ?? defaultFile, options));
     });
 }
 
 async function print(options: Options): Promise<void> {
   const connection = connect(options);
-  if (!connection) return;
   const { text } = await connection.ask((client) => client.topology());
   process.stdout.write(text);
 }
 
 async function answer(options: Options): Promise<void> {
   const connection = connect(options);
-  if (!connection) return;
   const { rollout } = await connection.ask((client) => client.topology());
   if (rollout === null || rollout.ended !== null)
     return complain(`no topology is on its way${rollout ? `: ${lastSentence(rollout)}` : ""}`, exit.refused);
@@ -99,11 +95,9 @@ async function answer(options: Options): Promise<void> {
 }
 
 async function apply(file: string, options: Options): Promise<void> {
-  const loaded = topologyOrComplain(file, { ...options, isStrict: true });
-  if (loaded === null) return;
+  const loaded = requireTopology(file, { ...options, isStrict: true });
   if (!options.json) tellDoubts(loaded);
   const connection = connectBy(file, options);
-  if (!connection) return;
   const asked = await connection.askEach((client) => client.topology());
   const told = asked.flatMap(({ answer }) => answer ?? []);
   const running = await connection.ask((client) => client.topology());

@@ -4,7 +4,7 @@ import type { Command } from "commander";
 import type { AuditEntry } from "../../core/model/access/audit.ts";
 import { type Copy, entryIn, flawsOf, lateIn } from "../../core/people/chain.ts";
 import { digest } from "../../host/digest.ts";
-import { askAgents, type Connection, type ConnectOptions, withConnection } from "../connect.ts";
+import { type Connection, type ConnectOptions, connect, withConnection } from "../connect.ts";
 import { exit, exitWith } from "../exit.ts";
 import { parseSpan } from "../input/span.ts";
 import { visible } from "../output/frame.ts";
@@ -36,15 +36,14 @@ export function register(program: Command): void {
     .option("--act <text>", "only actions that contain this, such as failover")
     .option("--on <name>", "only about this data store, service or region")
     .option("--json", "print the entries as JSON, one in a line")
-    .action((options: ListOptions) =>
-      askAgents(options, async (connection) => {
-        const paint = paintFor(process.stdout);
-        const found = await newest(connection, options);
-        for (const { line, entry } of found)
-          process.stdout.write(`${options.json ? line : tell(entry, paint)}\n`);
-        if (found.length === 0) process.stderr.write("no such entries\n");
-      }),
-    );
+    .action(async (options: ListOptions) => {
+      const connection = connect(options);
+      const paint = paintFor(process.stdout);
+      const found = await newest(connection, options);
+      for (const { line, entry } of found)
+        process.stdout.write(`${options.json ? line : tell(entry, paint)}\n`);
+      if (found.length === 0) process.stderr.write("no such entries\n");
+    });
 
   withConnection(
     audit
@@ -123,37 +122,36 @@ const looksMax = 5;
 const againAfterMs = 1000;
 
 async function verify(options: Options): Promise<void> {
-  await askAgents(options, async (connection) => {
-    let found = await compare(connection);
-    for (let look = 1; look < looksMax && found.isUneven; look++) {
-      await sleep(againAfterMs);
-      found = await compare(connection);
-    }
-    const { copies, silent, flaws, late } = found;
-    const counts = copies.map(({ region, lines }) => ({ region, entries: lines.length }));
-    if (options.json)
+  const connection = connect(options);
+  let found = await compare(connection);
+  for (let look = 1; look < looksMax && found.isUneven; look++) {
+    await sleep(againAfterMs);
+    found = await compare(connection);
+  }
+  const { copies, silent, flaws, late } = found;
+  const counts = copies.map(({ region, lines }) => ({ region, entries: lines.length }));
+  if (options.json)
+    process.stdout.write(
+      `${JSON.stringify({ copies: counts, flaws, late, silent: silent.map(({ region }) => region) }, null, 2)}\n`,
+    );
+  else {
+    const paint = paintFor(process.stdout);
+    for (const { region, entries } of counts) {
+      const own = flaws.filter((flaw) => flaw.region === region);
+      const lacks = late.find((one) => one.region === region);
       process.stdout.write(
-        `${JSON.stringify({ copies: counts, flaws, late, silent: silent.map(({ region }) => region) }, null, 2)}\n`,
+        own.length > 0
+          ? own.map(({ because }) => `${paint("red", "✗")} ${region}: ${because}\n`).join("")
+          : lacks
+            ? `${paint("yellow", "?")} ${region}: ${entries} entries, unchanged, but it ${lacks.because}: is its agent cut off?\n`
+            : `${paint("green", "✓")} ${region}: ${entries} entries, whole\n`,
       );
-    else {
-      const paint = paintFor(process.stdout);
-      for (const { region, entries } of counts) {
-        const own = flaws.filter((flaw) => flaw.region === region);
-        const lacks = late.find((one) => one.region === region);
-        process.stdout.write(
-          own.length > 0
-            ? own.map(({ because }) => `${paint("red", "✗")} ${region}: ${because}\n`).join("")
-            : lacks
-              ? `${paint("yellow", "?")} ${region}: ${entries} entries, unchanged, but it ${lacks.because}: is its agent cut off?\n`
-              : `${paint("green", "✓")} ${region}: ${entries} entries, whole\n`,
-        );
-      }
-      for (const { region, because } of silent)
-        process.stdout.write(`${paint("yellow", "?")} ${region}: ${because}\n`);
     }
-    const isComplete = silent.length === 0 && late.length === 0;
-    exitWith(flaws.length > 0 ? exit.damaged : isComplete ? exit.ok : exit.unreachable);
-  });
+    for (const { region, because } of silent)
+      process.stdout.write(`${paint("yellow", "?")} ${region}: ${because}\n`);
+  }
+  const isComplete = silent.length === 0 && late.length === 0;
+  exitWith(flaws.length > 0 ? exit.damaged : isComplete ? exit.ok : exit.unreachable);
 }
 
 async function compare(connection: Connection) {

@@ -25,8 +25,7 @@ import type { Verdict } from "../../core/spec/analysis/fit.ts";
 import { fitBackups } from "../../core/spec/analysis/fit-backups.ts";
 import { backupsOf, onlyBackupsOf, type PlaceOptions, splitPath } from "../backups-of.ts";
 import { bounded } from "../bounded.ts";
-import { complain, orComplain } from "../connect.ts";
-import { exit, exitWith } from "../exit.ts";
+import { complain, exit, exitWith } from "../exit.ts";
 import { parseSpan } from "../input/span.ts";
 import { columns } from "../output/columns.ts";
 import { severityInks } from "../output/diagnostics.ts";
@@ -137,9 +136,7 @@ function withPlace(command: Command): Command {
 }
 
 async function take(options: TakeOptions): Promise<void> {
-  const place = onlyBackupsOf(options);
-  if (!place) return;
-  const { topology, store, folder, policy } = place;
+  const { topology, store, folder, policy } = onlyBackupsOf(options);
   await bounded(
     options.within,
     `the backup of ${store.name}`,
@@ -182,10 +179,7 @@ function giveToOwnerOf(owned: string, folder: string): void {
 }
 
 async function test(wanted: string, options: TestOptions): Promise<void> {
-  const path = splitPath(wanted);
-  const place = path ? null : onlyBackupsOf(options);
-  if (!path && !place) return;
-  const { folder, name } = path ?? { folder: place?.folder ?? "", name: wanted };
+  const { folder, name } = splitPath(wanted) ?? { folder: onlyBackupsOf(options).folder, name: wanted };
   await bounded(options.within, `the test of ${name}`, "HOLDFAST_BACKUP_UNTESTED", async (signal) => {
     const backup = await findBackup(folder, name);
     const result = await testBackup(
@@ -210,55 +204,50 @@ async function test(wanted: string, options: TestOptions): Promise<void> {
 }
 
 async function list(options: ListOptions): Promise<void> {
-  const topology = runningToActBy(options.topology)?.topology;
-  if (!topology) return;
+  const { topology } = runningToActBy(options.topology);
   const archived = options.folder === undefined ? archivedIn(topology, options.dataStore) : [];
   const places = backupsOf(options, topology, archived.length > 0);
-  if (!places) return;
-  await orComplain(async () => {
-    const now = Date.now();
-    const all = await Promise.all(
-      places.map(async ({ store, folder, policy }) => {
-        const backups = await listBackups(folder);
-        const isHere = policy === null || existsSync(folder) || (await keepsBackups(topology, policy));
-        const readiness = isHere ? policy && fitBackups(policy, backups, now) : keptElsewhere(policy);
-        return { dataStore: store.name, folder, readiness, backups };
-      }),
-    );
-    const archives = await Promise.all(
-      archived.flatMap((store) =>
-        (store.archive?.places ?? []).map((place) => listArchive(store, place, options)),
-      ),
-    );
-    const paint = paintFor(process.stdout);
-    const tables = [
-      ...all.map(({ dataStore, folder, readiness, backups }) =>
-        table(`${dataStore} in ${folder}`, backups, readiness, now, paint),
-      ),
-      ...archives.map(({ dataStore, place, backups, problem }) => {
-        const rows = backups.map(({ name, takenAt, bytes, member }) => [
-          name,
-          ageOf(takenAt, now),
-          describeSize(bytes),
-          member,
-        ]);
-        return `${paint("bold", `${dataStore} in the archive ${place}`)}\n${problem ? `  not read: ${problem}` : indented(rows)}`;
-      }),
-    ];
-    if (options.json) printJson({ dataStores: all, archives });
-    else process.stdout.write(`${tables.join("\n")}\n`);
-    // Where a backup directory exists, it alone decides the exit code, as scripts expect.
-    if (all.length === 0 && archives.every(({ backups }) => backups.length === 0))
-      exitWith(exit.objectivesNotMet);
-    if (all.some(({ readiness }) => readiness?.fit === "problem")) exitWith(exit.objectivesNotMet);
-  });
+  const now = Date.now();
+  const all = await Promise.all(
+    places.map(async ({ store, folder, policy }) => {
+      const backups = await listBackups(folder);
+      const isHere = policy === null || existsSync(folder) || (await keepsBackups(topology, policy));
+      const readiness = isHere ? policy && fitBackups(policy, backups, now) : keptElsewhere(policy);
+      return { dataStore: store.name, folder, readiness, backups };
+    }),
+  );
+  const archives = await Promise.all(
+    archived.flatMap((store) =>
+      (store.archive?.places ?? []).map((place) => listArchive(store, place, options)),
+    ),
+  );
+  const paint = paintFor(process.stdout);
+  const tables = [
+    ...all.map(({ dataStore, folder, readiness, backups }) =>
+      table(`${dataStore} in ${folder}`, backups, readiness, now, paint),
+    ),
+    ...archives.map(({ dataStore, place, backups, problem }) => {
+      const rows = backups.map(({ name, takenAt, bytes, member }) => [
+        name,
+        ageOf(takenAt, now),
+        describeSize(bytes),
+        member,
+      ]);
+      return `${paint("bold", `${dataStore} in the archive ${place}`)}\n${problem ? `  not read: ${problem}` : indented(rows)}`;
+    }),
+  ];
+  if (options.json) printJson({ dataStores: all, archives });
+  else process.stdout.write(`${tables.join("\n")}\n`);
+  // Where a backup directory exists, it alone decides the exit code, as scripts expect.
+  if (all.length === 0 && archives.every(({ backups }) => backups.length === 0))
+    exitWith(exit.objectivesNotMet);
+  if (all.some(({ readiness }) => readiness?.fit === "problem")) exitWith(exit.objectivesNotMet);
 }
 
 async function verifyArchives(
   options: PlaceOptions & { readonly from?: string; readonly within: number },
 ): Promise<void> {
-  const topology = runningToActBy(options.topology)?.topology;
-  if (!topology) return;
+  const { topology } = runningToActBy(options.topology);
   const { dataStore, from, within } = options;
   const stores = archivedIn(topology, dataStore).filter(({ archive }) =>
     archive?.places.some(({ name }) => name === (from ?? name)),

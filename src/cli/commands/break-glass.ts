@@ -2,8 +2,8 @@
 import { type Command, Option } from "commander";
 import { formatDuration } from "../../core/model/primitives/describe.ts";
 import { userName } from "../../host/accounts.ts";
-import { askAgents, type ConnectOptions, complain, withConnection } from "../connect.ts";
-import { exit } from "../exit.ts";
+import { type ConnectOptions, connect, withConnection } from "../connect.ts";
+import { complain, exit } from "../exit.ts";
 import { reasonOption } from "../input/reason.ts";
 import { parseSpanWithin } from "../input/span.ts";
 import { endEmergency, saveEmergency } from "../login/login-file.ts";
@@ -33,23 +33,18 @@ export function register(program: Command): void {
       const { reason = "", end } = options;
       if (reason === "" && !end)
         return complain("break-glass needs --reason <text>, which is recorded in the audit log", exit.usage);
-      await askAgents(
-        options,
-        async (connection) => {
-          const body = { by: userName(), why: reason || "over", forMs: end ? 0 : options.for };
-          const { token, until } = await connection.ask((client) => client.breakGlass(body));
-          if (token === undefined || until === undefined) {
-            endEmergency(connection.login);
-            return void process.stdout.write("all emergency accesses have ended\n");
-          }
-          saveEmergency(connection.login, { token, until });
-          // It is saved in the folder of root then.
-          const how = process.env.SUDO_USER ? " Run them with sudo too." : "";
-          process.stdout.write(
-            `for ${formatDuration(options.for)} (until ${new Date(until).toISOString()}) your commands may do everything, without a second user.${how} All users see that in "holdfast status". When you are done: holdfast break-glass --end\n`,
-          );
-        },
-        "host",
+      const connection = connect(options, "host");
+      const body = { by: userName(), why: reason || "over", forMs: end ? 0 : options.for };
+      const { token, until } = await connection.ask((client) => client.breakGlass(body));
+      if (token === undefined || until === undefined) {
+        endEmergency(connection.login);
+        return void process.stdout.write("all emergency accesses have ended\n");
+      }
+      saveEmergency(connection.login, { token, until });
+      // It is saved in the folder of root then.
+      const how = process.env.SUDO_USER ? " Run them with sudo too." : "";
+      process.stdout.write(
+        `for ${formatDuration(options.for)} (until ${new Date(until).toISOString()}) your commands may do everything, without a second user.${how} All users see that in "holdfast status". When you are done: holdfast break-glass --end\n`,
       );
     });
 }

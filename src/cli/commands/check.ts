@@ -16,13 +16,8 @@ import { exit, exitWith } from "../exit.ts";
 import { countOf, sourceFrame } from "../output/diagnostics.ts";
 import { type Paint, paintFor } from "../output/paint.ts";
 import { gathered } from "../output/rows.ts";
-import {
-  defaultFile,
-  type LoadedTopology,
-  tellDoubts,
-  topologyOrComplain,
-} from "../topology/topology-file.ts";
-import { runningOrComplain, tellIfOtherRuns } from "../topology/topology-in-force.ts";
+import { defaultFile, type LoadedTopology, requireTopology, tellDoubts } from "../topology/topology-file.ts";
+import { runningTopology, tellIfOtherRuns } from "../topology/topology-in-force.ts";
 
 interface Options {
   readonly json?: boolean;
@@ -43,10 +38,9 @@ export function register(program: Command): void {
     )
     .option("--json", "print findings as JSON")
     .action((file: string, options: Options, { args }: Command) => {
-      const own = topologyOrComplain(file, { ...options, isStrict: true });
-      if (own === null) return;
+      const own = requireTopology(file, { ...options, isStrict: true });
       // A file that is named may be the next topology. That of the host may be older than what was applied.
-      const running = args.length === 0 ? runningOrComplain(file) : null;
+      const running = args.length === 0 ? runningTopology(file) : null;
       const isOutdated = running !== null && running.topology.digest !== own.topology.digest;
       const loaded = isOutdated ? { ...running, file: "the topology that runs" } : own;
       if (!options.json && isOutdated)

@@ -1,7 +1,7 @@
 /** `holdfast confirm`: be the second person for an act that takes two. */
 import type { Command } from "commander";
 import type { RequestRecord } from "../../core/model/record.ts";
-import { askAgents, type ConnectOptions, withConnection } from "../connect.ts";
+import { type ConnectOptions, connect, withConnection } from "../connect.ts";
 
 interface Options extends ConnectOptions {
   readonly json?: boolean;
@@ -15,12 +15,11 @@ export function register(program: Command): void {
       .argument("<id>", 'id of what waits for a second user, from "holdfast status"'),
   )
     .option("--json", "print the agent's response as JSON")
-    .action((id: string, options: Options) =>
-      askAgents(options, async (connection) => {
-        const answer = await connection.ask((client) => client.confirm(id));
-        process.stdout.write(options.json ? `${JSON.stringify(answer, null, 2)}\n` : tell(id, answer));
-      }),
-    );
+    .action(async (id: string, options: Options) => {
+      const connection = connect(options);
+      const answer = await connection.ask((client) => client.confirm(id));
+      process.stdout.write(options.json ? `${JSON.stringify(answer, null, 2)}\n` : tell(id, answer));
+    });
 }
 
 /** It is the answer to whatever was asked for. */

@@ -1,7 +1,7 @@
 /** `holdfast console`: print the address of the console, with the token in it. */
 import type { Command } from "commander";
-import { askAgents, type ConnectOptions, complain, withConnection } from "../connect.ts";
-import { exit } from "../exit.ts";
+import { type ConnectOptions, connect, withConnection } from "../connect.ts";
+import { complain, exit } from "../exit.ts";
 
 const withoutAccount = `The shared token opens nothing in a browser. Unless you log in there with an identity provider, make an account, and run this command again:
   holdfast people add NAME --role admin | holdfast login --with-token
@@ -12,18 +12,17 @@ export function register(program: Command): void {
     program
       .command("console")
       .description("print the address of the console, which shows the status in a browser"),
-  ).action((options: ConnectOptions) =>
-    askAgents(options, async (connection) => {
-      const { region, regions, certificates = [] } = await connection.ask((client) => client.status());
-      const agent = regions.find(({ name }) => name === region)?.agent;
-      if (agent === undefined)
-        return complain(`the agent of ${region} is older than its console: update it`, exit.failed);
-      const isSecure = certificates.length > 0;
-      const page = `${isSecure ? agent.replace(/^http:/, "https:") : agent}/console/`;
-      if (!isSecure || (await connection.ask((client) => client.me())).how !== "shared-token")
-        return void process.stdout.write(`${page}#/now&token=${encodeURIComponent(connection.token)}\n`);
-      process.stdout.write(`${page}\n`);
-      process.stderr.write(`${withoutAccount}\n`);
-    }),
-  );
+  ).action(async (options: ConnectOptions) => {
+    const connection = connect(options);
+    const { region, regions, certificates = [] } = await connection.ask((client) => client.status());
+    const agent = regions.find(({ name }) => name === region)?.agent;
+    if (agent === undefined)
+      return complain(`the agent of ${region} is older than its console: update it`, exit.failed);
+    const isSecure = certificates.length > 0;
+    const page = `${isSecure ? agent.replace(/^http:/, "https:") : agent}/console/`;
+    if (!isSecure || (await connection.ask((client) => client.me())).how !== "shared-token")
+      return void process.stdout.write(`${page}#/now&token=${encodeURIComponent(connection.token)}\n`);
+    process.stdout.write(`${page}\n`);
+    process.stderr.write(`${withoutAccount}\n`);
+  });
 }

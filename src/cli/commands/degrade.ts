@@ -5,15 +5,8 @@ import { type Command, InvalidArgumentError } from "commander";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import type { LevelRecord } from "../../core/model/traffic/degradation.ts";
 import { userName } from "../../host/accounts.ts";
-import {
-  askAgents,
-  type Connection,
-  type ConnectOptions,
-  complain,
-  orNotYet,
-  withConnection,
-} from "../connect.ts";
-import { exit } from "../exit.ts";
+import { type Connection, type ConnectOptions, connect, orNotYet, withConnection } from "../connect.ts";
+import { complain, exit } from "../exit.ts";
 import { parseSpan } from "../input/span.ts";
 
 interface Options extends ConnectOptions {
@@ -51,23 +44,22 @@ export function register(program: Command): void {
         return complain("give either --level N or --off", exit.usage);
       if (level === 0 && options.for !== undefined)
         return complain("--for needs a level above 0: level 0 has no end", exit.usage);
-      await askAgents(options, async (connection) => {
-        const body = {
-          level,
-          forMs: options.for ?? 0,
-          by: userName(),
-          why: options.reason ?? "",
-        };
-        const record = await connection.ask((client) => client.degrade(service, body));
-        if (options.json) process.stdout.write(`${JSON.stringify(record, null, 2)}\n`);
-        const isRouted = options.wait && (await untilRouted(connection, record));
-        if (options.wait && !isRouted)
-          return complain(
-            `level ${level} of ${service} is ordered, but no routing table contains it after ${waitMaxMs / 1000} s; see the routing table and the agents in "holdfast status"`,
-            exit.unknown,
-          );
-        if (!options.json) process.stdout.write(`${sentence(record, isRouted)}\n`);
-      });
+      const connection = connect(options);
+      const body = {
+        level,
+        forMs: options.for ?? 0,
+        by: userName(),
+        why: options.reason ?? "",
+      };
+      const record = await connection.ask((client) => client.degrade(service, body));
+      if (options.json) process.stdout.write(`${JSON.stringify(record, null, 2)}\n`);
+      const isRouted = options.wait && (await untilRouted(connection, record));
+      if (options.wait && !isRouted)
+        return complain(
+          `level ${level} of ${service} is ordered, but no routing table contains it after ${waitMaxMs / 1000} s; see the routing table and the agents in "holdfast status"`,
+          exit.unknown,
+        );
+      if (!options.json) process.stdout.write(`${sentence(record, isRouted)}\n`);
     });
 }
 

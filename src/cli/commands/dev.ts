@@ -12,11 +12,10 @@ import { type DevFault, drill } from "../../lab/dev/drill.ts";
 import { parseRequest, type Shape } from "../../lab/dev/shape.ts";
 import type { Finding, Verdict } from "../../lab/dev/verdict.ts";
 import { whyNoHungDisk } from "../../lab/hung-disk.ts";
-import { complain } from "../connect.ts";
-import { type ExitCode, exit, exitWith } from "../exit.ts";
+import { complain, type ExitCode, exit, exitWith } from "../exit.ts";
 import { beginSession, quitSoon, untilAborted } from "../lab/session.ts";
 import { type Ink, paintFor } from "../output/paint.ts";
-import { defaultFile, topologyOrComplain } from "../topology/topology-file.ts";
+import { defaultFile, requireTopology } from "../topology/topology-file.ts";
 
 interface Options {
   readonly once?: boolean;
@@ -111,8 +110,7 @@ async function run(command: readonly string[], options: Options): Promise<void> 
   const missing = options.dump?.find((file) => !existsSync(file));
   if (missing !== undefined) return complain(`there is no file ${missing}`, exit.invalid);
   // That of a host, in /etc, is for another service.
-  const own = existsSync(defaultFile) ? topologyOrComplain(defaultFile) : undefined;
-  if (own === null) return;
+  const own = existsSync(defaultFile) ? requireTopology(defaultFile) : undefined;
   const withDisks = options.fault === "disk-hang";
   const noDisks = withDisks ? whyNoHungDisk() : null;
   if (noDisks !== null) return complain(noDisks, exit.refused);

@@ -2,11 +2,11 @@
 import type { Command } from "commander";
 import { compileFor } from "../../agent/process/kept-topology.ts";
 import { type Change, diffTopologies } from "../../core/spec/diff.ts";
-import { type ConnectOptions, complain, connectBy, orComplain, withConnection } from "../connect.ts";
-import { exit, exitWith } from "../exit.ts";
+import { type ConnectOptions, connectBy, withConnection } from "../connect.ts";
+import { complain, exit, exitWith } from "../exit.ts";
 import { changeLines } from "../output/changes.ts";
 import { type Paint, paintFor } from "../output/paint.ts";
-import { baseDirOf, defaultFile, topologyOrComplain } from "../topology/topology-file.ts";
+import { baseDirOf, defaultFile, requireTopology } from "../topology/topology-file.ts";
 
 interface Options extends ConnectOptions {
   readonly running?: boolean;
@@ -27,7 +27,7 @@ export function register(program: Command): void {
     .option("--json", "print the changes as JSON")
     .action(async (beforeFile: string | undefined, afterFile: string | undefined, options: Options) => {
       if (options.running && afterFile === undefined)
-        return await orComplain(() => compareRunning(beforeFile ?? options.topology ?? defaultFile, options));
+        return await compareRunning(beforeFile ?? options.topology ?? defaultFile, options);
       if (beforeFile === undefined || afterFile === undefined || options.running)
         return complain(
           'name two files, or one with --running; "holdfast diff --running" takes the file of this host',
@@ -35,10 +35,8 @@ export function register(program: Command): void {
         );
       // One folder for both: the same relative path is the same path, wherever the two versions lie.
       const baseDir = baseDirOf(afterFile);
-      const before = topologyOrComplain(beforeFile, { ...options, baseDir });
-      if (before === null) return;
-      const after = topologyOrComplain(afterFile, { ...options, baseDir });
-      if (after === null) return;
+      const before = requireTopology(beforeFile, { ...options, baseDir });
+      const after = requireTopology(afterFile, { ...options, baseDir });
       const changes = diffTopologies(before.topology, after.topology);
       const output = options.json
         ? JSON.stringify({ before: before.file, after: after.file, changes }, null, 2)
@@ -69,10 +67,8 @@ interface Drift {
 }
 
 async function compareRunning(file: string, options: Options): Promise<void> {
-  const wanted = topologyOrComplain(file, options);
-  if (wanted === null) return;
+  const wanted = requireTopology(file, options);
   const connection = connectBy(file, options);
-  if (!connection) return;
   const told = await connection.askEach((client) => client.topology());
   const drifts = told.map(({ region, answer, because }): Drift => {
     if (answer === null) return { region, source: null, number: 0, because, changes: [] };

@@ -8,21 +8,20 @@ import { doctorJson, severityNames } from "../../core/model/diagnostic-json.ts";
 import { hostsOf } from "../../core/model/hosts.ts";
 import type { Address, Topology } from "../../core/model/topology.ts";
 import { parseAddress } from "../../core/spec/decoding/units.ts";
-import { complain } from "../connect.ts";
 import { backupLines } from "../doctor/backup-lines.ts";
 import { certificateLines, revocationLines } from "../doctor/certificate-lines.ts";
 import { dnsLines } from "../doctor/dns-lines.ts";
 import { agentLines, diskLines, nameLines, partLines, watchLoop } from "../doctor/host-lines.ts";
 import { storeLines } from "../doctor/store-lines.ts";
 import { versionLines } from "../doctor/version-lines.ts";
-import { exit, exitWith } from "../exit.ts";
+import { complain, exit, exitWith } from "../exit.ts";
 import { parseSpan } from "../input/span.ts";
 import { measurementTable } from "../output/diagnostics.ts";
 import { paintFor } from "../output/paint.ts";
 import { secretsDir } from "../place.ts";
 import { regionsHere } from "../regions-here.ts";
 import { defaultFile } from "../topology/topology-file.ts";
-import { runningOrComplain } from "../topology/topology-in-force.ts";
+import { runningTopology } from "../topology/topology-in-force.ts";
 
 interface Options {
   readonly region?: string;
@@ -97,8 +96,7 @@ export function register(program: Command): void {
 async function runDns(file: string, own: DnsOptions, command: Command): Promise<void> {
   // Options that both commands have are taken by the one above.
   const options: DnsOptions = { ...own, ...command.optsWithGlobals() };
-  const loaded = runningOrComplain(file, options);
-  if (!loaded) return;
+  const loaded = runningTopology(file, options);
   const { topology } = loaded;
   if (!topology.dnsZones) return complain(`${loaded.file} has no DnsZone`, exit.invalid);
   const lines = await dnsLines({ topology, resolvers: options.resolver, parent: options.parent ?? null });
@@ -116,8 +114,7 @@ function addAddress(text: string, before: readonly Address[]): readonly Address[
 }
 
 async function run(file: string, options: Options): Promise<void> {
-  const loaded = runningOrComplain(file, options);
-  if (!loaded) return;
+  const loaded = runningTopology(file, options);
   const { topology } = loaded;
   const { region } = options;
   const here = region === undefined ? await regionsHere(topology, options.secretsDir) : new Set([region]);

@@ -1,9 +1,9 @@
 /** `holdfast drain`: lead requests out of a region, as a whole, in part, or of one service. */
 import type { Command } from "commander";
 import type { StatusView } from "../../core/model/status.ts";
-import { askAgents, type ConnectOptions, complain, withConnection } from "../connect.ts";
+import { type ConnectOptions, connect, withConnection } from "../connect.ts";
 import { order, tellEnd, tellLate, tellStaying, untilRouted } from "../drains.ts";
-import { exit } from "../exit.ts";
+import { complain, exit } from "../exit.ts";
 import { parsePercent } from "../input/percent.ts";
 import { parseSpan } from "../input/span.ts";
 
@@ -35,28 +35,27 @@ export function register(program: Command): void {
     )
     .option("--no-wait", "do not wait until edges and routers follow")
     .option("--json", "print the order as JSON")
-    .action((region: string, options: Options) =>
-      askAgents(options, async (connection) => {
-        const { service = null, percent, toVersion: version, reason: why, for: forMs = 0 } = options;
-        const record = await order(connection, region, { service, percent, version, forMs, why });
-        if (options.json) process.stdout.write(`${JSON.stringify(record, null, 2)}\n`);
-        const routed = options.wait ? await untilRouted(connection, record) : null;
-        const what = service === null ? region : `${service} in ${region}`;
-        const late = routed === null ? "" : tellLate(routed);
-        if (late !== "") return complain(`the drain of ${what} is ordered, but ${late}`, exit.unknown);
-        if (options.json) return;
-        const undo = `holdfast undrain ${region}${service === null ? "" : ` --service ${service}`}`;
-        const state = routed === null ? "is to be drained" : "is drained";
-        const share = percent === 100 ? "" : ` by ${percent} %`;
-        const done =
-          version === undefined
-            ? `${what} ${state}${share}`
-            : `${percent} % of ${what} goes to version ${version}`;
-        process.stdout.write(
-          `${done}, ${tellEnd(forMs, undo)}${stayingIn(routed?.view ?? null, region, service)}\n`,
-        );
-      }),
-    );
+    .action(async (region: string, options: Options) => {
+      const connection = connect(options);
+      const { service = null, percent, toVersion: version, reason: why, for: forMs = 0 } = options;
+      const record = await order(connection, region, { service, percent, version, forMs, why });
+      if (options.json) process.stdout.write(`${JSON.stringify(record, null, 2)}\n`);
+      const routed = options.wait ? await untilRouted(connection, record) : null;
+      const what = service === null ? region : `${service} in ${region}`;
+      const late = routed === null ? "" : tellLate(routed);
+      if (late !== "") return complain(`the drain of ${what} is ordered, but ${late}`, exit.unknown);
+      if (options.json) return;
+      const undo = `holdfast undrain ${region}${service === null ? "" : ` --service ${service}`}`;
+      const state = routed === null ? "is to be drained" : "is drained";
+      const share = percent === 100 ? "" : ` by ${percent} %`;
+      const done =
+        version === undefined
+          ? `${what} ${state}${share}`
+          : `${percent} % of ${what} goes to version ${version}`;
+      process.stdout.write(
+        `${done}, ${tellEnd(forMs, undo)}${stayingIn(routed?.view ?? null, region, service)}\n`,
+      );
+    });
 }
 
 function stayingIn(view: StatusView | null, region: string, service: string | null): string {

@@ -11,9 +11,9 @@ import { readBounded } from "../../host/files/bounded-file.ts";
 import type { DrillView } from "../../lab/control.ts";
 import { faultTexts } from "../../lab/faults.ts";
 import type { LabState } from "../../lab/net/state-file.ts";
-import { askAgents, type ConnectOptions, complain, demoStateFile, withConnection } from "../connect.ts";
+import { type ConnectOptions, connect, demoStateFile, withConnection } from "../connect.ts";
 import type { InjectOptions } from "../drill/live-drill.ts";
-import { exit } from "../exit.ts";
+import { complain, exit } from "../exit.ts";
 import { parsePercent } from "../input/percent.ts";
 import { parseSpan } from "../input/span.ts";
 import { columns } from "../output/columns.ts";
@@ -114,38 +114,28 @@ async function record(files: readonly string[], options: RecordOptions): Promise
   const { report = "" } = options;
   if (report !== "" && drills.length !== 1)
     return complain(`--report belongs to one drill, and these are ${drills.length}`, exit.usage);
-  await askAgents(options, async (connection) => {
-    for (const one of drills) {
-      await connection.ask((client) => client.fileDrill({ ...one, report, by: userName() }));
-      process.stdout.write(
-        `filed: ${one.failure} of ${dayOf(one.at)}, ${outcomeText[one.outcome]} (simulated)\n`,
-      );
-    }
-  });
+  const connection = connect(options);
+  for (const one of drills) {
+    await connection.ask((client) => client.fileDrill({ ...one, report, by: userName() }));
+    process.stdout.write(
+      `filed: ${one.failure} of ${dayOf(one.at)}, ${outcomeText[one.outcome]} (simulated)\n`,
+    );
+  }
 }
 
 async function history(options: ConnectOptions & { readonly json?: boolean }): Promise<void> {
-  await askAgents(options, async (connection) => {
-    const drills = await connection.ask((client) => client.drills());
-    if (options.json) return void process.stdout.write(`${JSON.stringify(drills, null, 2)}\n`);
-    const now = Date.now();
-    const rows = rehearsedOf(drills).map((one) => {
-      const { kind, last } = one;
-      if (last === null)
-        return [
-          kind.title,
-          "never",
-          kind.realDrill ?? drillCommand(kind.faults[0] ?? kind.scenarios[0] ?? ""),
-        ];
-      const ago = describeDaysAgo(now - last.at);
-      return [
-        kind.title,
-        isDue(one, now) ? `${ago}, due again` : ago,
-        `${last.failure}: ${verdictText(last)}`,
-      ];
-    });
-    process.stdout.write(columns(rows));
+  const connection = connect(options);
+  const drills = await connection.ask((client) => client.drills());
+  if (options.json) return void process.stdout.write(`${JSON.stringify(drills, null, 2)}\n`);
+  const now = Date.now();
+  const rows = rehearsedOf(drills).map((one) => {
+    const { kind, last } = one;
+    if (last === null)
+      return [kind.title, "never", kind.realDrill ?? drillCommand(kind.faults[0] ?? kind.scenarios[0] ?? "")];
+    const ago = describeDaysAgo(now - last.at);
+    return [kind.title, isDue(one, now) ? `${ago}, due again` : ago, `${last.failure}: ${verdictText(last)}`];
   });
+  process.stdout.write(columns(rows));
 }
 
 function dayOf(at: number): string {

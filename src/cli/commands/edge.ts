@@ -19,10 +19,10 @@ import { become } from "../../host/become.ts";
 import { parseJson } from "../../host/files/json.ts";
 import { readTextFile } from "../../host/files/text-file.ts";
 import type { TrustTexts } from "../../host/trust/credentials.ts";
-import { exit, exitWith } from "../exit.ts";
-import { hasRegionOrComplains, onHost, secretsDir, stateDir } from "../place.ts";
+import { exit, fail } from "../exit.ts";
+import { onHost, requireHost, secretsDir, stateDir } from "../place.ts";
 import { edgeArguments } from "../systemd-units.ts";
-import { inForceOrComplain } from "../topology/topology-in-force.ts";
+import { topologyInForce } from "../topology/topology-in-force.ts";
 
 interface Options {
   readonly topology: string;
@@ -39,10 +39,7 @@ export function register(program: Command): void {
     .description("run the data plane: HTTP and TCP proxy, and the gates in front of PostgreSQL");
   configuring(edge.command("run"))
     .description("run one edge; it starts with the routing table on its disk, even if no agent runs")
-    .action(async (options: Options) => {
-      const config = await configure(options, false);
-      if (config !== null) await become(edgeArguments(config));
-    });
+    .action(async (options: Options) => become(edgeArguments(await configure(options, false))));
   configuring(edge.command("prepare"))
     .description("write the configuration for an edge that runs under its own account")
     .action(async (options: Options) => void (await configure(options, true)));
@@ -63,10 +60,10 @@ function configuring(command: Command): Command {
     .addOption(secretsDir("directory with token, keys and passwords"));
 }
 
-/** Resolves with the configuration's path; null after printing why there is none. */
-async function configure(options: Options, hasOwnAccount: boolean): Promise<string | null> {
-  const topology = inForceOrComplain(options.topology, options.stateDir)?.topology;
-  if (!topology || !hasRegionOrComplains(topology, options.region, options.topology)) return null;
+/** Resolves with the configuration's path. */
+async function configure(options: Options, hasOwnAccount: boolean): Promise<string> {
+  const { topology } = topologyInForce(options.topology, options.stateDir);
+  requireHost(topology, options.region, options.topology);
   try {
     const own = ownIn(topology, options);
     if (hasOwnAccount && own !== undefined) {
@@ -88,9 +85,7 @@ async function configure(options: Options, hasOwnAccount: boolean): Promise<stri
       hasOwnAccount,
     );
   } catch (error) {
-    process.stderr.write(`cannot run the edge: ${(error as Error).message}\n`);
-    exitWith(exit.invalid);
-    return null;
+    fail(`cannot run the edge: ${(error as Error).message}`, exit.invalid);
   }
 }
 

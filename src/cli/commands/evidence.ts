@@ -8,8 +8,8 @@ import { entryIn, flawsOf } from "../../core/people/chain.ts";
 import { evidenceOf } from "../../core/review/evidence.ts";
 import { userName } from "../../host/accounts.ts";
 import { digest } from "../../host/digest.ts";
-import { askAgents, type Connection, type ConnectOptions, complain, withConnection } from "../connect.ts";
-import { exit } from "../exit.ts";
+import { type Connection, type ConnectOptions, connect, withConnection } from "../connect.ts";
+import { complain, exit } from "../exit.ts";
 
 interface Options extends ConnectOptions {
   readonly from?: string;
@@ -48,35 +48,34 @@ async function run(folder: string, options: Options): Promise<void> {
   } catch (error) {
     return complain(`cannot use ${folder}: ${(error as Error).message}`, exit.invalid);
   }
-  await askAgents(options, async (connection) => {
-    const period = { from: Date.parse(from), until: Date.parse(to) + dayMs };
-    const { lines, entries } = await auditSince(connection, period.from);
-    const end = entries.at(-1);
-    if (end === undefined)
-      return complain(`the audit has no entry since ${from}: nothing was kept`, exit.refused);
-    const { topology } = await connection.ask((client) => client.status());
-    const items = evidenceOf(entries, period);
-    const { evidencePage } = await import("../output/evidence-page.ts");
-    const evidence = { topology, from, to, madeAt: new Date().toISOString(), items };
-    const files = {
-      "audit.jsonl": `${lines.join("\n")}\n`,
-      "evidence.json": `${JSON.stringify(evidence, null, 2)}\n`,
-      "index.html": evidencePage(evidence),
-    };
-    const text = Object.entries(files)
-      .map(([name, content]) => `${digest(content)}  ${name}\n`)
-      .join("");
-    const signed = await connection.ask((client) =>
-      client.signEvidence({ sums: text, n: end.n, hash: end.hash, by: userName() }),
-    );
-    for (const [name, content] of Object.entries(files)) writeFileSync(join(folder, name), content);
-    writeFileSync(join(folder, sums), text);
-    writeFileSync(join(folder, signature), Buffer.from(signed.signature, "base64"));
-    writeFileSync(join(folder, "key.pem"), signed.publicKey);
-    process.stdout.write(
-      `${items.length} records from ${from} to ${to}: open ${join(folder, "index.html")}, check with "holdfast evidence --check ${folder}"\n`,
-    );
-  });
+  const connection = connect(options);
+  const period = { from: Date.parse(from), until: Date.parse(to) + dayMs };
+  const { lines, entries } = await auditSince(connection, period.from);
+  const end = entries.at(-1);
+  if (end === undefined)
+    return complain(`the audit has no entry since ${from}: nothing was kept`, exit.refused);
+  const { topology } = await connection.ask((client) => client.status());
+  const items = evidenceOf(entries, period);
+  const { evidencePage } = await import("../output/evidence-page.ts");
+  const evidence = { topology, from, to, madeAt: new Date().toISOString(), items };
+  const files = {
+    "audit.jsonl": `${lines.join("\n")}\n`,
+    "evidence.json": `${JSON.stringify(evidence, null, 2)}\n`,
+    "index.html": evidencePage(evidence),
+  };
+  const text = Object.entries(files)
+    .map(([name, content]) => `${digest(content)}  ${name}\n`)
+    .join("");
+  const signed = await connection.ask((client) =>
+    client.signEvidence({ sums: text, n: end.n, hash: end.hash, by: userName() }),
+  );
+  for (const [name, content] of Object.entries(files)) writeFileSync(join(folder, name), content);
+  writeFileSync(join(folder, sums), text);
+  writeFileSync(join(folder, signature), Buffer.from(signed.signature, "base64"));
+  writeFileSync(join(folder, "key.pem"), signed.publicKey);
+  process.stdout.write(
+    `${items.length} records from ${from} to ${to}: open ${join(folder, "index.html")}, check with "holdfast evidence --check ${folder}"\n`,
+  );
 }
 
 /** Later entries too: a finding is often closed after the period. */

@@ -1,7 +1,7 @@
 /** `holdfast failover`: promote a standby that may lack acknowledged writes; a recorded request, never a setting. */
 import type { Command } from "commander";
-import { complain, withConnection } from "../connect.ts";
-import { exit } from "../exit.ts";
+import { withConnection } from "../connect.ts";
+import { complain, exit } from "../exit.ts";
 import { reasonOption } from "../input/reason.ts";
 import { askAndFollow, parseEpoch, type WishOptions } from "../request.ts";
 

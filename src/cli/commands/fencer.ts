@@ -5,10 +5,9 @@ import type { Command } from "commander";
 import { fencerArguments, fencerEnvironment } from "../../adapters/adapters.ts";
 import { membersIn, writeFencerConfig } from "../../agent/units.ts";
 import { become } from "../../host/become.ts";
-import { orComplain } from "../connect.ts";
-import { exit, exitWith } from "../exit.ts";
-import { hasRegionOrComplains, onHost, stateDir } from "../place.ts";
-import { inForceOrComplain } from "../topology/topology-in-force.ts";
+import { exit, fail } from "../exit.ts";
+import { onHost, requireHost, stateDir } from "../place.ts";
+import { topologyInForce } from "../topology/topology-in-force.ts";
 
 interface Options {
   readonly topology: string;
@@ -29,9 +28,8 @@ export function register(program: Command): void {
       ),
     )
     .action(async (options: Options) => {
-      const inForce = inForceOrComplain(options.topology, options.stateDir);
-      if (!inForce) return;
-      if (!hasRegionOrComplains(inForce.topology, options.region, options.topology)) return;
+      const inForce = topologyInForce(options.topology, options.stateDir);
+      requireHost(inForce.topology, options.region, options.topology);
       const inRegion = membersIn(inForce.topology, options.region);
       const members = inRegion.filter(({ name }) => name === (options.member ?? name));
       if (members.length === 0) {
@@ -39,13 +37,10 @@ export function register(program: Command): void {
         const what = known
           ? `no member ${options.member} in region ${options.region}; known members: ${known}`
           : `region ${options.region} has no PostgreSQL member, so it needs no fencer`;
-        process.stderr.write(`${what}\n`);
-        return exitWith(exit.invalid);
+        fail(what, exit.invalid);
       }
-      await orComplain(async () => {
-        const config = writeFencerConfig({ ...options, topology: inForce.topology }, members);
-        Object.assign(process.env, fencerEnvironment(join(options.stateDir, "compile-cache")));
-        await become(fencerArguments(config));
-      });
+      const config = writeFencerConfig({ ...options, topology: inForce.topology }, members);
+      Object.assign(process.env, fencerEnvironment(join(options.stateDir, "compile-cache")));
+      await become(fencerArguments(config));
     });
 }

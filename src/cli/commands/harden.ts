@@ -1,9 +1,8 @@
 /** `holdfast harden`: give an existing host the least privilege that `init` and `join` give a new one. */
 import { execFileSync, spawnSync } from "node:child_process";
 import type { Command } from "commander";
-import { complain, orComplain } from "../connect.ts";
-import { exit } from "../exit.ts";
-import { fromHere, hasRegionOrComplains } from "../place.ts";
+import { complain, exit } from "../exit.ts";
+import { fromHere, requireHost } from "../place.ts";
 import { runningIn } from "../setup/background.ts";
 import { unitsOf } from "../setup/belongings.ts";
 import { harden, undoHardening } from "../setup/harden.ts";
@@ -18,7 +17,7 @@ import {
   unitFolder,
   unitNames,
 } from "../systemd-units.ts";
-import { inForceOrComplain } from "../topology/topology-in-force.ts";
+import { topologyInForce } from "../topology/topology-in-force.ts";
 
 interface Options {
   readonly configDir: string;
@@ -37,7 +36,7 @@ export function register(program: Command): void {
       fromHere,
     )
     .option("--undo", "go back to one account and no sandbox, as before a downgrade; stop the edge first")
-    .action((options: Options) => orComplain(async () => run(options)));
+    .action(run);
 }
 
 function run({ configDir, undo, ...given }: Options): void {
@@ -55,8 +54,8 @@ function run({ configDir, undo, ...given }: Options): void {
     );
   const stateless = whyNoState(host);
   if (stateless !== "") return complain(stateless, exit.invalid);
-  const topology = inForceOrComplain(file, host.stateDir)?.topology;
-  if (!topology || !hasRegionOrComplains(topology, region, file)) return;
+  const { topology } = topologyInForce(file, host.stateDir);
+  requireHost(topology, region, file);
   const refuse = (obstacles: readonly string[]) =>
     complain(`${obstacles.join("\n")}\nThen run this command again. The host runs as before.`, exit.refused);
   if (runnerOf(host.stateDir) === null || places.user === "root")

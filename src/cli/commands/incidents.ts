@@ -7,7 +7,7 @@ import type { Degradation } from "../../core/model/traffic/degradation.ts";
 import type { IncidentRecord } from "../../core/review/incident.ts";
 import { measured, statusText, titleOf } from "../../core/review/incident.ts";
 import { runText } from "../../features/plans/decisions/run-view.ts";
-import { askAgents, type ConnectOptions, withConnection } from "../connect.ts";
+import { type ConnectOptions, connect, withConnection } from "../connect.ts";
 import { type Paint, paintFor } from "../output/paint.ts";
 import { iso } from "../plans/show.ts";
 import { printReview } from "./review.ts";
@@ -33,22 +33,21 @@ export function register(program: Command): void {
       .argument("[id]", "id of one incident, to show its details"),
   )
     .option("--json", "print as JSON")
-    .action((id: string | undefined, options: Options) =>
-      askAgents(options, async (connection) => {
-        // All that is known of an alarm is in its review.
-        if (id !== undefined && /^alarm-\d{10}$/.test(id))
-          return await printReview(connection, id, options.json === true);
-        const answer = await connection.ask((client) =>
-          id === undefined ? client.incidents() : client.incident(id),
-        );
-        if (options.json) return void process.stdout.write(`${JSON.stringify(answer, null, 2)}\n`);
-        process.stdout.write(
-          id === undefined
-            ? list(answer as readonly Summary[])
-            : tell(answer as IncidentRecord | Degradation | RunView),
-        );
-      }),
-    );
+    .action(async (id: string | undefined, options: Options) => {
+      const connection = connect(options);
+      // All that is known of an alarm is in its review.
+      if (id !== undefined && /^alarm-\d{10}$/.test(id))
+        return await printReview(connection, id, options.json === true);
+      const answer = await connection.ask((client) =>
+        id === undefined ? client.incidents() : client.incident(id),
+      );
+      if (options.json) return void process.stdout.write(`${JSON.stringify(answer, null, 2)}\n`);
+      process.stdout.write(
+        id === undefined
+          ? list(answer as readonly Summary[])
+          : tell(answer as IncidentRecord | Degradation | RunView),
+      );
+    });
 }
 
 function list(incidents: readonly Summary[]): string {

@@ -1,7 +1,6 @@
 /** `holdfast init`: set up the first host of a new installation. */
 import { type Command, InvalidArgumentError, Option } from "commander";
 import type { StarterRegion } from "../../core/spec/starter.ts";
-import { orComplain } from "../connect.ts";
 import { fromHere } from "../place.ts";
 import { hostOptions } from "../setup/host.ts";
 import type { GivenInit } from "../setup/init.ts";
@@ -59,7 +58,7 @@ export function register(program: Command): void {
     .option("--no-start", "write the files only")
     .action(async (options: GivenInit) => {
       const { init } = await import("../setup/init.ts");
-      await orComplain(() => init(options));
+      await init(options);
     });
 }
 

@@ -1,6 +1,5 @@
 /** `holdfast invite`: make a token with which another host joins. */
 import type { Command } from "commander";
-import { orComplain } from "../connect.ts";
 import { type HostFolders, hostOptions } from "../setup/host.ts";
 
 export function register(program: Command): void {
@@ -12,6 +11,6 @@ export function register(program: Command): void {
     .addOption(hostOptions.stateDir())
     .action(async (region: string, options: HostFolders) => {
       const { inviteOne } = await import("../setup/invite.ts");
-      await orComplain(() => inviteOne(region, options));
+      await inviteOne(region, options);
     });
 }

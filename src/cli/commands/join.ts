@@ -1,6 +1,5 @@
 /** `holdfast join`: set up this host with the invitation of another one. */
 import type { Command } from "commander";
-import { orComplain } from "../connect.ts";
 import { hostOptions } from "../setup/host.ts";
 import type { GivenJoin } from "../setup/join.ts";
 import { networkOptions } from "../topology/host-network.ts";
@@ -22,10 +21,7 @@ export function register(program: Command): void {
     .option("--no-start", "write the files only")
     .option("--try", "measure whether this host fits, and change nothing: the invitation stays valid")
     .action(async (token: string | undefined, options: GivenJoin & { readonly try?: boolean }) => {
-      await orComplain(async () =>
-        options.try
-          ? (await import("../try-host.ts")).tryHost(token ?? "", options)
-          : (await import("../setup/join.ts")).join(token, options),
-      );
+      if (options.try) await (await import("../try-host.ts")).tryHost(token ?? "", options);
+      else await (await import("../setup/join.ts")).join(token, options);
     });
 }

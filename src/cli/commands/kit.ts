@@ -2,8 +2,7 @@
 import { type Command, Option } from "commander";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { whyNoPasswords } from "../../host/witness-secrets.ts";
-import { complain, orComplain } from "../connect.ts";
-import { exit } from "../exit.ts";
+import { complain, exit } from "../exit.ts";
 import { fromHere, secretsDir } from "../place.ts";
 import { makeKit, publicOnlyKeyFiles } from "../setup/kit.ts";
 import { defaultFile } from "../topology/topology-file.ts";
@@ -21,12 +20,11 @@ export function register(program: Command): void {
     .argument("<file>", "file to write, to keep in a location that survives the loss of all hosts", fromHere)
     .addOption(new Option("--topology <file>", "topology file").env("HOLDFAST_TOPOLOGY").default(defaultFile))
     .addOption(secretsDir("secrets directory of this host"))
-    .action((file: string, options: Options) => orComplain(async () => write(file, options)));
+    .action(write);
 }
 
 function write(file: string, { topology: named, secretsDir }: Options): void {
   const loaded = runningToActBy(named);
-  if (!loaded) return;
   const lacking = whyNoPasswords(secretsDir);
   if (lacking !== "") return complain(`${lacking}: make the kit on a host with a database`, exit.refused);
   const { topology, text } = loaded;

@@ -1,7 +1,6 @@
 /** `holdfast kubernetes`: generate each region's values and secrets for the Helm chart. */
 import type { Command } from "commander";
 import type { StarterRegion } from "../../core/spec/starter.ts";
-import { orComplain } from "../connect.ts";
 import type { GenerateOptions } from "../kubernetes/generate.ts";
 import { fromHere } from "../place.ts";
 import { parseName, parseRegion } from "../setup/questions.ts";
@@ -41,7 +40,7 @@ export function register(program: Command): void {
     )
     .action(async (directory: string, options: GenerateOptions) => {
       const { generate } = await import("../kubernetes/generate.ts");
-      await orComplain(() => generate(directory, options));
+      await generate(directory, options);
     });
 }
 

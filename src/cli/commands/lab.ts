@@ -10,12 +10,11 @@ import { cutNames } from "../../lab/scenarios/cut.ts";
 import { findLabs } from "../../lab/scenarios/labs.ts";
 import { whyNoDisks } from "../../lab/scenarios/requirements.ts";
 import { readScenario, type Scenario } from "../../lab/scenarios/scenario.ts";
-import { complain } from "../connect.ts";
-import { exit } from "../exit.ts";
+import { complain, exit } from "../exit.ts";
 import { parseRpo, parseSpan } from "../input/span.ts";
 import { breakByHand, endLabs, heal } from "../lab/by-hand.ts";
 import { chaos } from "../lab/chaos.ts";
-import { inLab, isPossible, mayMakeNetworks, noLinks, plain } from "../lab/in-lab.ts";
+import { enterOwnNamespaces, inLab, noLinks, plain, requireLabTools } from "../lab/in-lab.ts";
 import { run } from "../lab/run.ts";
 import { defaultFolder, namesIn } from "../lab/scenario-folder.ts";
 import { interrupted, quitSoon, untilAborted } from "../lab/session.ts";
@@ -112,10 +111,10 @@ export function register(program: Command): void {
 }
 
 async function up(options: UpOptions): Promise<void> {
-  if (!isPossible()) return;
+  requireLabTools();
   const noDisks = options.disks ? whyNoDisks() : null;
   if (noDisks !== null) return complain(`cannot create disks on this machine: ${noDisks}`, exit.unreachable);
-  if (!mayMakeNetworks()) return;
+  enterOwnNamespaces();
   const topology = { ...plain, profile: options.profile, witness: options.witness ?? false };
   const disks = options.disks ? ({ of: "members", canBeSlow: true } as const) : null;
   const because = await inLab({ topology, links: noLinks, faults: [], disks }, async (lab, signal) => {

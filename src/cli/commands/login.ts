@@ -2,8 +2,9 @@
 import { rmSync } from "node:fs";
 import { text } from "node:stream/consumers";
 import { type Command, Option } from "commander";
-import { askAgents, type ConnectOptions, complain, connect, withConnection } from "../connect.ts";
-import { exit } from "../exit.ts";
+import { type Connection, type ConnectOptions, connect, withConnection } from "../connect.ts";
+import { exit, fail } from "../exit.ts";
+import { orComplain } from "../failure.ts";
 import { sayMe } from "../login/identity.ts";
 import { endEmergency, saveLogin } from "../login/login-file.ts";
 
@@ -23,54 +24,41 @@ export function register(program: Command): void {
       ).choices(["code", "browser"]),
     )
     .option("--with-token", "read a token from standard input instead: the one that an admin gave you")
-    .action((options: Options) =>
-      askAgents(
-        options,
-        async (connection) => {
-          const token = options.withToken ? await fromInput() : await atProvider(options);
-          if (token === null) return;
-          // A token that nobody knows must not replace the one that works.
-          const tried = `${connection.login}.new`;
-          saveLogin(tried, token);
-          const trial = connect({ ...options, tokenFile: tried, isTokenNamed: true });
-          rmSync(tried);
-          const me = await trial?.ask((client) => client.me());
-          if (!me) return;
-          saveLogin(connection.login, token);
-          // It went first, and may have been ended by others.
-          endEmergency(connection.login);
-          process.stdout.write(`${sayMe(me)}\n`);
-        },
-        "nobody",
-      ),
-    );
+    .action(async (options: Options) => {
+      const connection = connect(options, "nobody");
+      const token = options.withToken ? await fromInput() : await atProvider(connection, options);
+      // A token that nobody knows must not replace the one that works.
+      const tried = `${connection.login}.new`;
+      saveLogin(tried, token);
+      const trial = await orComplain(() => connect({ ...options, tokenFile: tried, isTokenNamed: true }));
+      rmSync(tried);
+      const me = await trial?.ask((client) => client.me());
+      if (!me) return;
+      saveLogin(connection.login, token);
+      // It went first, and may have been ended by others.
+      endEmergency(connection.login);
+      process.stdout.write(`${sayMe(me)}\n`);
+    });
 }
 
-/** null after printing the problem. */
-async function fromInput(): Promise<string | null> {
+async function fromInput(): Promise<string> {
   // People copy it from a header too.
   const token = (await text(process.stdin)).trim().replace(/^Bearer\s+/i, "");
   if (/^[!-~]+$/.test(token)) return token;
   const found = token === "" ? "is empty" : "has more than a token";
-  complain(
+  fail(
     `standard input ${found}: give it the one word that "holdfast people add" or "holdfast people token" has printed`,
     exit.invalid,
   );
-  return null;
 }
 
-/** null after printing the problem. */
-async function atProvider(options: Options): Promise<string | null> {
-  const connection = connect(options, "nobody");
-  if (!connection) return null;
+async function atProvider(connection: Connection, options: Options): Promise<string> {
   const { provider } = await connection.ask((client) => client.provider());
-  if (provider === null) {
-    complain(
+  if (provider === null)
+    fail(
       'there is no identity provider. With a token from an admin: "holdfast login --with-token < FILE"',
       exit.refused,
     );
-    return null;
-  }
   // Loaded only here: other commands must start quickly.
   const { logInAtProvider } = await import("../login/provider-login.ts");
   const say = (line: string) => void process.stderr.write(`${line}\n`);
@@ -81,10 +69,9 @@ async function atProvider(options: Options): Promise<string | null> {
     if ((error as { code?: string }).code?.startsWith("HOLDFAST_")) throw error;
     const { whyLoginFailed } = await import("../../agent/people/browser-login.ts");
     const why = whyLoginFailed(error);
-    complain(
+    fail(
       `the login at ${provider.issuer} failed: ${why}. If it cannot be reached and an operator must act now: "holdfast break-glass --reason REASON" on an agent's host`,
       exit.failed,
     );
-    return null;
   }
 }

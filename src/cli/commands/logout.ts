@@ -7,7 +7,6 @@ export function register(program: Command): void {
   withConnection(program.command("logout").description("remove your saved token from this machine")).action(
     (options: ConnectOptions) => {
       const connection = connect(options, "nobody");
-      if (!connection) return;
       removeLogin(connection.login);
       process.stdout.write("logged out\n");
       process.stderr.write(

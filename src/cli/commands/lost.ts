@@ -4,15 +4,8 @@ import type { AgentClient } from "../../adapters/client.ts";
 import type { LostVersion } from "../../core/model/database/active-active.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { userName } from "../../host/accounts.ts";
-import {
-  type Connection,
-  type ConnectOptions,
-  complain,
-  connect,
-  orComplain,
-  withConnection,
-} from "../connect.ts";
-import { exit } from "../exit.ts";
+import { type Connection, type ConnectOptions, connect, withConnection } from "../connect.ts";
+import { complain, exit } from "../exit.ts";
 
 interface Options extends ConnectOptions {
   readonly bringBack?: string;
@@ -33,22 +26,19 @@ export function register(program: Command): void {
     .option("--json", "print them as JSON")
     .action(async (options: Options) => {
       const connection = connect(options);
-      if (!connection) return;
       const id = options.bringBack ?? options.leave;
       if (options.bringBack !== undefined && options.leave !== undefined)
         return complain("--bring-back and --leave are two decisions: make one of them", exit.invalid);
-      await orComplain(async () => {
-        if (id !== undefined) return decide(connection, id, options.bringBack !== undefined);
-        const answers = await connection.askEach(versionsIn);
-        const shown = together(answers.flatMap(({ answer }) => answer?.versions ?? [])).filter(
-          ({ settled }) => !options.open || settled === "",
-        );
-        process.stdout.write(options.json ? `${JSON.stringify(shown, null, 2)}\n` : render(shown));
-        for (const { region, answer, because } of answers) {
-          const why = answer ? answer.because : because;
-          if (why !== "") complain(`the versions of ${region} are missing here: ${why}`, exit.unreachable);
-        }
-      });
+      if (id !== undefined) return decide(connection, id, options.bringBack !== undefined);
+      const answers = await connection.askEach(versionsIn);
+      const shown = together(answers.flatMap(({ answer }) => answer?.versions ?? [])).filter(
+        ({ settled }) => !options.open || settled === "",
+      );
+      process.stdout.write(options.json ? `${JSON.stringify(shown, null, 2)}\n` : render(shown));
+      for (const { region, answer, because } of answers) {
+        const why = answer ? answer.because : because;
+        if (why !== "") complain(`the versions of ${region} are missing here: ${why}`, exit.unreachable);
+      }
     });
 }
 

@@ -1,8 +1,8 @@
 /** `holdfast maintenance`: free a region of everything, so that its hosts can be switched off, and bring it back. */
 import { type Command, Option } from "commander";
 import { hostScope, scopeView } from "../../core/model/scope.ts";
-import { askAgents, type ConnectOptions, complain, withConnection } from "../connect.ts";
-import { exit } from "../exit.ts";
+import { type ConnectOptions, connect, withConnection } from "../connect.ts";
+import { complain, exit } from "../exit.ts";
 import { parseSpan } from "../input/span.ts";
 import { beginMaintenance, endMaintenance } from "../maintenance.ts";
 import { whyStoreNeeds } from "../store-without.ts";
@@ -59,32 +59,12 @@ export function register(program: Command): void {
       } = options;
       if (begin === end) return complain("give either --begin or --end", exit.usage);
       if (begin && reason === "") return complain("--begin needs a --reason", exit.usage);
-      await askAgents(options, async (connection) => {
-        const say = (text: string) => void process.stdout.write(`${text}\n`);
-        const view = await connection.ask((client) => client.status());
-        const region = scopeView(view, name) ? name : hostScope(view, name);
-        const storeNeeds = () => whyStoreNeeds(region, connection, options);
-        const asked = { connection, region, why: reason, alone, timeoutMs, graceMs, storeNeeds, say };
-        const outcome = begin
-          ? await beginMaintenance(asked)
-          : await endMaintenance(asked, options.keepPrimaries === true);
-        switch (outcome.kind) {
-          case "done":
-            return say(outcome.text);
-          case "unsafe":
-            return complain(
-              `${region} is in maintenance, but without its hosts ${outcome.because.join("; ")}${outcome.helpsAlone ? "; to allow that, run the same command with --alone before you switch them off: writes then do not pause, and nobody takes over until the region is back" : ""}`,
-              exit.objectivesNotMet,
-            );
-          case "refused":
-            return complain(outcome.because, exit.refused);
-          case "failed":
-            return complain(outcome.because, exit.failed);
-          case "unknown":
-            return complain(outcome.because, exit.unknown);
-          default:
-            return outcome satisfies never;
-        }
-      });
+      const connection = connect(options);
+      const view = await connection.ask((client) => client.status());
+      const region = scopeView(view, name) ? name : hostScope(view, name);
+      const storeNeeds = () => whyStoreNeeds(region, connection, options);
+      const asked = { connection, region, why: reason, alone, timeoutMs, graceMs, storeNeeds };
+      if (begin) await beginMaintenance(asked);
+      else await endMaintenance(asked, options.keepPrimaries === true);
     });
 }

@@ -1,7 +1,7 @@
 /** `holdfast notify`: send a test message, and say whether it arrived. */
 import type { Command } from "commander";
 import { userName } from "../../host/accounts.ts";
-import { askAgents, type ConnectOptions, withConnection } from "../connect.ts";
+import { type ConnectOptions, connect, withConnection } from "../connect.ts";
 
 export function register(program: Command): void {
   withConnection(
@@ -9,10 +9,9 @@ export function register(program: Command): void {
       .command("notify")
       .description("send a test notification to a notifier of the topology")
       .argument("<name>", "name of the Notification in the topology"),
-  ).action((name: string, options: ConnectOptions) =>
-    askAgents(options, async (connection) => {
-      await connection.ask((client) => client.tryNotifier(name, userName()));
-      process.stdout.write(`${name} accepted the test notification\n`);
-    }),
-  );
+  ).action(async (name: string, options: ConnectOptions) => {
+    const connection = connect(options);
+    await connection.ask((client) => client.tryNotifier(name, userName()));
+    process.stdout.write(`${name} accepted the test notification\n`);
+  });
 }

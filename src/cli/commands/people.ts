@@ -9,15 +9,8 @@ import {
 } from "../../core/model/access/users.ts";
 import { tokenForMaxMs } from "../../core/people/directory.ts";
 import { userName } from "../../host/accounts.ts";
-import {
-  askAgents,
-  type Connection,
-  type ConnectOptions,
-  complain,
-  orNotYet,
-  withConnection,
-} from "../connect.ts";
-import { exit } from "../exit.ts";
+import { type Connection, type ConnectOptions, connect, orNotYet, withConnection } from "../connect.ts";
+import { complain, exit } from "../exit.ts";
 import { parseSpanWithin } from "../input/span.ts";
 import { sayGrant } from "../login/identity.ts";
 import { paintFor } from "../output/paint.ts";
@@ -38,12 +31,11 @@ export function register(program: Command): void {
   const add = (name: string, description: string) =>
     withConnection(people.command(name).description(description)).option("--json", "print as JSON");
 
-  add("list", "list accounts with their roles and tokens").action((options: Options) =>
-    askAgents(options, async (connection) => {
-      const view = await connection.ask((client) => client.people());
-      process.stdout.write(options.json ? `${JSON.stringify(view, null, 2)}\n` : render(view));
-    }),
-  );
+  add("list", "list accounts with their roles and tokens").action(async (options: Options) => {
+    const connection = connect(options);
+    const view = await connection.ask((client) => client.people());
+    process.stdout.write(options.json ? `${JSON.stringify(view, null, 2)}\n` : render(view));
+  });
 
   add("add", "add a user, or change a user's role; prints a token unless the user logs in with SSO")
     .argument(
@@ -154,15 +146,14 @@ function collectGroup(
 }
 
 async function send(options: Options, change: PeopleChange): Promise<void> {
-  await askAgents(options, async (connection) => {
-    const answer = await connection.ask((client) => client.changePeople({ ...change, by: userName() }));
-    if (change.act === "add") await warnOfUnknown(connection, change);
-    if (options.json) return void process.stdout.write(`${JSON.stringify(answer, null, 2)}\n`);
-    if (answer.token === null) return void process.stdout.write("done\n");
-    process.stderr.write('the token is shown once. Its owner saves it with "holdfast login --with-token":\n');
-    process.stdout.write(`${answer.token}\n`);
-    if (change.act === "add") await warnOfFormerTokens(connection, change.name);
-  });
+  const connection = connect(options);
+  const answer = await connection.ask((client) => client.changePeople({ ...change, by: userName() }));
+  if (change.act === "add") await warnOfUnknown(connection, change);
+  if (options.json) return void process.stdout.write(`${JSON.stringify(answer, null, 2)}\n`);
+  if (answer.token === null) return void process.stdout.write("done\n");
+  process.stderr.write('the token is shown once. Its owner saves it with "holdfast login --with-token":\n');
+  process.stdout.write(`${answer.token}\n`);
+  if (change.act === "add") await warnOfFormerTokens(connection, change.name);
 }
 
 /** People are added again when they have lost their token. */

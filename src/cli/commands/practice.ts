@@ -13,8 +13,8 @@ import { runningDemoOf } from "../../lab/net/state-file.ts";
 import { type PracticeNames, startNameServer } from "../../lab/practice/name-server.ts";
 import { callable, outages } from "../../lab/practice/outages.ts";
 import { type PracticeEvent, practiceReport, practiceReview, practise } from "../../lab/practice/practice.ts";
-import { complain, demoStateFile } from "../connect.ts";
-import { exit, exitWith } from "../exit.ts";
+import { demoStateFile } from "../connect.ts";
+import { complain, exit, exitWith } from "../exit.ts";
 import { beginSession } from "../lab/session.ts";
 
 export function register(program: Command): void {

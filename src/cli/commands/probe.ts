@@ -8,14 +8,13 @@ import { parseNetwork } from "../../core/model/traffic/network.ts";
 import { observe, type Sight, unseen, type Window } from "../../core/observe/window.ts";
 import { isLocal } from "../../core/spec/decoding/units.ts";
 import { type ListeningHost, reachedAt } from "../../core/spec/reached-at.ts";
-import { complain } from "../connect.ts";
 import { measureDistances, nearRule } from "../distances.ts";
 import { firstGood, isPrivate, placesOf, Surroundings, serverPlaces, tryPlaces } from "../entrance-places.ts";
-import { exit, exitWith } from "../exit.ts";
+import { complain, exit, exitWith } from "../exit.ts";
 import { parseSpan } from "../input/span.ts";
 import { type Paint, paintFor } from "../output/paint.ts";
 import { defaultFile } from "../topology/topology-file.ts";
-import { runningOrComplain } from "../topology/topology-in-force.ts";
+import { runningTopology } from "../topology/topology-in-force.ts";
 
 interface Options {
   readonly watch?: boolean;
@@ -67,8 +66,7 @@ export function register(program: Command): void {
 }
 
 async function run(file: string, options: Options): Promise<void> {
-  const loaded = runningOrComplain(file, options);
-  if (!loaded) return;
+  const loaded = runningTopology(file, options);
   if (options.near !== undefined) return showDistances(loaded.topology, options.near, options);
   const prober = new HttpProber();
   const surroundings = new Surroundings();

@@ -12,8 +12,8 @@ import {
 } from "../../core/model/review/readiness.ts";
 import { changesSince } from "../../core/review/since.ts";
 import { readAs } from "../../host/files/read-as.ts";
-import { askAgents, type ConnectOptions, complain, withConnection } from "../connect.ts";
-import { exit, exitWith } from "../exit.ts";
+import { type ConnectOptions, connect, withConnection } from "../connect.ts";
+import { complain, exit, exitWith } from "../exit.ts";
 import { columns } from "../output/columns.ts";
 import { numberedList } from "../output/diagnostics.ts";
 import { type Ink, type Paint, paintFor } from "../output/paint.ts";
@@ -45,18 +45,17 @@ export function register(program: Command): void {
 async function run(options: Options): Promise<void> {
   const before = options.since === undefined ? null : await reviewIn(options.since);
   if (typeof before === "string") return complain(before, exit.invalid);
-  await askAgents(options, async (connection) => {
-    const view = await connection.ask((client) => client.readiness());
-    const shown = options.assumptions ? view : { ...view, assumptions: [], standbys: [] };
-    const since = before && { at: before.at, changes: changesSince(before, view) };
-    process.stdout.write(
-      options.json
-        ? `${JSON.stringify({ ...view, ...(since && { since }) }, null, 2)}\n`
-        : readinessText(shown, since, paintFor(process.stdout)),
-    );
-    const isEnough = grades.indexOf(view.grade) <= grades.indexOf(options.atLeast);
-    exitWith(isEnough ? exit.ok : exit.objectivesNotMet);
-  });
+  const connection = connect(options);
+  const view = await connection.ask((client) => client.readiness());
+  const shown = options.assumptions ? view : { ...view, assumptions: [], standbys: [] };
+  const since = before && { at: before.at, changes: changesSince(before, view) };
+  process.stdout.write(
+    options.json
+      ? `${JSON.stringify({ ...view, ...(since && { since }) }, null, 2)}\n`
+      : readinessText(shown, since, paintFor(process.stdout)),
+  );
+  const isEnough = grades.indexOf(view.grade) <= grades.indexOf(options.atLeast);
+  exitWith(isEnough ? exit.ok : exit.objectivesNotMet);
 }
 
 /** A text: why the file has none. */

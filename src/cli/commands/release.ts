@@ -13,11 +13,10 @@ import {
 } from "../../adapters/adapters.ts";
 import { releaseLease } from "../../agent/store/release-lease.ts";
 import { fencerSocket } from "../../agent/units.ts";
-import type { DataStore, Member, Topology } from "../../core/model/topology.ts";
+import type { Member } from "../../core/model/topology.ts";
 import { userName } from "../../host/accounts.ts";
-import { complain, orComplain } from "../connect.ts";
-import { exit } from "../exit.ts";
-import { secretsDir, stateDir } from "../place.ts";
+import { complain, exit } from "../exit.ts";
+import { requireStore, secretsDir, stateDir } from "../place.ts";
 import { defaultFile } from "../topology/topology-file.ts";
 import { runningToActBy } from "../topology/topology-in-force.ts";
 
@@ -47,18 +46,9 @@ export function register(program: Command): void {
     .action(run);
 }
 
-async function run(name: string, options: Options): Promise<void> {
-  const topology = runningToActBy(options.topology)?.topology;
-  if (!topology) return;
-  const store = topology.dataStores.find((one) => one.name === name);
-  if (!store) {
-    const names = topology.dataStores.map((one) => one.name).join(", ") || "none";
-    return complain(`no data store ${name} in ${options.topology}; there is: ${names}`, exit.invalid);
-  }
-  await orComplain(() => release(topology, store, options));
-}
-
-async function release(topology: Topology, store: DataStore, options: Options): Promise<void> {
+async function run(dataStore: string, options: Options): Promise<void> {
+  const { topology } = runningToActBy(options.topology);
+  const store = requireStore(topology, dataStore, options.topology);
   const tell = (text: string, outcome: object) =>
     void process.stdout.write(`${options.json ? JSON.stringify(outcome, null, 2) : text}\n`);
   const member = store.members.find((one) => adoptionOf(one) !== null);

@@ -13,7 +13,8 @@ import {
   replayEntry,
 } from "../../core/machine/observers/recording.ts";
 import { version } from "../../core/model/version.ts";
-import { exit, exitWith } from "../exit.ts";
+import { complain, exit, exitWith } from "../exit.ts";
+import { print } from "../output/print.ts";
 
 interface Options {
   readonly story?: boolean;
@@ -128,11 +129,4 @@ function linesOf(file: string): NodeJS.ReadableStream {
   return bytes.pipe(text);
 }
 
-function invalid(message: string): void {
-  process.stderr.write(`${message}\n`);
-  exitWith(exit.invalid);
-}
-
-function print(text: string): void {
-  process.stdout.write(`${text}\n`);
-}
+const invalid = (message: string) => complain(message, exit.invalid);

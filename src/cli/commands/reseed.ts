@@ -1,7 +1,7 @@
 /** `holdfast reseed`: replace the damaged copy of a standby with a new copy of the primary. */
 
 import type { Command } from "commander";
-import { askAgents, withConnection } from "../connect.ts";
+import { connect, withConnection } from "../connect.ts";
 import { reasonOption } from "../input/reason.ts";
 import { askAndFollow, onlyStore, parseEpoch, type WishOptions } from "../request.ts";
 
@@ -17,11 +17,9 @@ export function register(program: Command): void {
     .addOption(reasonOption("reason, recorded with the request"))
     .option("--no-wait", "do not wait for the outcome")
     .option("--json", "print the request as JSON")
-    .action((named: string | undefined, options: WishOptions & { readonly region: string }) =>
-      askAgents(options, async (connection) => {
-        const dataStore = await onlyStore(named, connection);
-        if (dataStore !== null)
-          await askAndFollow({ kind: "reseed", dataStore, toRegion: options.region }, options);
-      }),
-    );
+    .action(async (named: string | undefined, options: WishOptions & { readonly region: string }) => {
+      const connection = connect(options);
+      const dataStore = await onlyStore(named, connection);
+      await askAndFollow({ kind: "reseed", dataStore, toRegion: options.region }, options);
+    });
 }

@@ -1,7 +1,7 @@
 /** `holdfast restart`: restart the members of a data store one after the other, so that pending settings take effect. */
 import type { Command } from "commander";
 import { targetName } from "../../core/model/survival.ts";
-import { askAgents, withConnection } from "../connect.ts";
+import { connect, withConnection } from "../connect.ts";
 import { reasonOption } from "../input/reason.ts";
 import { askAndFollow, onlyStore, parseEpoch, tellLoss, type WishOptions } from "../request.ts";
 
@@ -19,24 +19,22 @@ export function register(program: Command): void {
     .addOption(reasonOption("reason, recorded with the request"))
     .option("--no-wait", "do not wait for the outcome")
     .option("--json", "print the request as JSON")
-    .action((named: string | undefined, options: WishOptions) =>
-      askAgents(options, async (connection) => {
-        const dataStore = await onlyStore(named, connection);
-        if (dataStore === null) return;
-        await tellLoss(dataStore, connection);
-        const leader = async () => {
-          const view = await connection.ask((client) => client.status()).catch(() => null);
-          const store = view?.dataStores.find(({ name }) => name === dataStore);
-          return store?.primary
-            ? targetName(store, { ...store.primary, name: store.primary.member })
-            : undefined;
-        };
-        const before = await leader();
-        await askAndFollow({ kind: "restart", dataStore, toRegion: null }, options);
-        if (before !== undefined && options.wait && before !== ((await leader()) ?? before))
-          process.stderr.write(
-            `note: ${before} was primary before; "holdfast switchover ${dataStore} --to ${before}" returns its role\n`,
-          );
-      }),
-    );
+    .action(async (named: string | undefined, options: WishOptions) => {
+      const connection = connect(options);
+      const dataStore = await onlyStore(named, connection);
+      await tellLoss(dataStore, connection);
+      const leader = async () => {
+        const view = await connection.ask((client) => client.status()).catch(() => null);
+        const store = view?.dataStores.find(({ name }) => name === dataStore);
+        return store?.primary
+          ? targetName(store, { ...store.primary, name: store.primary.member })
+          : undefined;
+      };
+      const before = await leader();
+      await askAndFollow({ kind: "restart", dataStore, toRegion: null }, options);
+      if (before !== undefined && options.wait && before !== ((await leader()) ?? before))
+        process.stderr.write(
+          `note: ${before} was primary before; "holdfast switchover ${dataStore} --to ${before}" returns its role\n`,
+        );
+    });
 }

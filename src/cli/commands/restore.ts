@@ -4,8 +4,8 @@ import { type Command, Option } from "commander";
 import { archivedStores } from "../../core/archive/archived-stores.ts";
 import type { DataStore, Topology } from "../../core/model/topology.ts";
 import { bounded } from "../bounded.ts";
-import { complain, orComplain, tokenFile } from "../connect.ts";
-import { exit } from "../exit.ts";
+import { tokenFile } from "../connect.ts";
+import { complain, exit, fail } from "../exit.ts";
 import { parseMoment } from "../input/moment.ts";
 import { reasonOption } from "../input/reason.ts";
 import { parseSpan } from "../input/span.ts";
@@ -116,10 +116,8 @@ async function run(named: string | undefined, options: Options): Promise<void> {
       "--include-deleted goes with --beside, --as-first or --verify: nothing was done",
       exit.usage,
     );
-  const topology = runningToActBy(options.topology)?.topology;
-  if (!topology) return;
-  const store = storeOrComplain(topology, named, options.from);
-  if (!store) return;
+  const { topology } = runningToActBy(options.topology);
+  const store = chooseStore(topology, named, options.from);
   if (store.shared && (options.inPlace || options.back))
     return complain(
       `${store.shared.of} is active-active, so the other regions would send the later writes again: restore a copy with --to, and copy tables back with --table`,
@@ -129,7 +127,7 @@ async function run(named: string | undefined, options: Options): Promise<void> {
   if (options.from !== undefined && !places.includes(options.from))
     return complain(`there is no place ${options.from}; the archive has ${places.join(", ")}`, exit.usage);
   const folder = join(resolve(options.folder), store.name);
-  if (options.end) return orComplain(() => endCopy(folder));
+  if (options.end) return endCopy(folder);
   if (copied !== undefined)
     return bounded(options.within, `the copy of ${copied}`, "HOLDFAST_RESTORE_FAILED", (signal) =>
       copyBack(topology, store, folder, options, signal),
@@ -163,22 +161,16 @@ async function run(named: string | undefined, options: Options): Promise<void> {
   if (options.inPlace && !options.plan && !process.exitCode) await askInPlace(store, to, options);
 }
 
-function storeOrComplain(
-  { dataStores }: Topology,
-  named: string | undefined,
-  from?: string,
-): DataStore | null {
+function chooseStore({ dataStores }: Topology, named: string | undefined, from?: string): DataStore {
   const archived = dataStores.filter(({ archive }) => archive !== undefined);
   const found = archivedStores(dataStores, named, from);
   const [only] = found;
   if (only && found.length === 1) return only;
   const names = archived.map(({ name }) => name).join(", ");
   if (names === "")
-    complain(
+    fail(
       "no data store of the topology has an archive: add spec.archive to it, and wait for its first base backup",
       exit.invalid,
     );
-  else
-    complain(`choose a data store with an archive: ${names}`, found.length > 1 ? exit.usage : exit.invalid);
-  return null;
+  fail(`choose a data store with an archive: ${names}`, found.length > 1 ? exit.usage : exit.invalid);
 }

@@ -5,8 +5,8 @@ import type { ReviewBody } from "../../core/model/review/review.ts";
 import { reviewMarkdown } from "../../core/review/review.ts";
 import { describeBudget, describeSpread } from "../../core/review/trends.ts";
 import { userName } from "../../host/accounts.ts";
-import { askAgents, type Connection, type ConnectOptions, complain, withConnection } from "../connect.ts";
-import { exit } from "../exit.ts";
+import { type Connection, type ConnectOptions, connect, withConnection } from "../connect.ts";
+import { complain, exit } from "../exit.ts";
 import { columns } from "../output/columns.ts";
 
 interface Options extends ConnectOptions {
@@ -56,22 +56,21 @@ async function run(id: string | undefined, options: Options): Promise<void> {
     return complain('name an incident from "holdfast incidents", or use --trends', exit.usage);
   const change = changeOf(options);
   if (typeof change === "string") return complain(change, exit.usage);
-  await askAgents(options, async (connection) => {
-    if (change !== null) {
-      await connection.ask((client) => client.changeReview(id, { ...change, by: userName() }));
-      process.stdout.write("written down\n");
-      return;
-    }
-    if (options.json || options.html === undefined)
-      return await printReview(connection, id, options.json === true);
-    const review = await connection.ask((client) => client.review(id));
-    const { reviewPage } = await import("../output/review-page.ts");
-    try {
-      writeFileSync(options.html, reviewPage(review));
-    } catch (error) {
-      complain(`cannot write ${options.html}: ${(error as Error).message}`, exit.failed);
-    }
-  });
+  const connection = connect(options);
+  if (change !== null) {
+    await connection.ask((client) => client.changeReview(id, { ...change, by: userName() }));
+    process.stdout.write("written down\n");
+    return;
+  }
+  if (options.json || options.html === undefined)
+    return await printReview(connection, id, options.json === true);
+  const review = await connection.ask((client) => client.review(id));
+  const { reviewPage } = await import("../output/review-page.ts");
+  try {
+    writeFileSync(options.html, reviewPage(review));
+  } catch (error) {
+    complain(`cannot write ${options.html}: ${(error as Error).message}`, exit.failed);
+  }
 }
 
 export async function printReview(connection: Connection, id: string, isJson: boolean): Promise<void> {
@@ -94,33 +93,32 @@ async function printTrends(id: string | undefined, options: Options): Promise<vo
   ];
   if (id !== undefined || others.some((one) => one !== undefined))
     return complain("--trends is about all incidents: give it alone, or with --json", exit.usage);
-  await askAgents(options, async (connection) => {
-    const trends = await connection.ask((client) => client.trends());
-    if (options.json) return void process.stdout.write(`${JSON.stringify(trends, null, 2)}\n`);
-    if (trends.months.length === 0)
-      return void process.stdout.write("there was no incident yet, and no drill was filed\n");
-    const head = [
-      "",
-      "incidents",
-      "detected",
-      "acknowledged",
-      "recovered",
-      "budget used",
-      "drills",
-      "recovered in drills",
-    ];
-    const rows = trends.months.map(({ month, incidents, drills }) => [
-      month,
-      String(incidents.count),
-      describeSpread(incidents.detected),
-      describeSpread(incidents.acknowledged),
-      describeSpread(incidents.recovered),
-      describeBudget(incidents.budget),
-      drills.missed > 0 ? `${drills.count}, ${drills.missed} missed` : String(drills.count),
-      describeSpread(drills.recovered),
-    ]);
-    process.stdout.write(columns([head, ...rows]));
-  });
+  const connection = connect(options);
+  const trends = await connection.ask((client) => client.trends());
+  if (options.json) return void process.stdout.write(`${JSON.stringify(trends, null, 2)}\n`);
+  if (trends.months.length === 0)
+    return void process.stdout.write("there was no incident yet, and no drill was filed\n");
+  const head = [
+    "",
+    "incidents",
+    "detected",
+    "acknowledged",
+    "recovered",
+    "budget used",
+    "drills",
+    "recovered in drills",
+  ];
+  const rows = trends.months.map(({ month, incidents, drills }) => [
+    month,
+    String(incidents.count),
+    describeSpread(incidents.detected),
+    describeSpread(incidents.acknowledged),
+    describeSpread(incidents.recovered),
+    describeBudget(incidents.budget),
+    drills.missed > 0 ? `${drills.count}, ${drills.missed} missed` : String(drills.count),
+    describeSpread(drills.recovered),
+  ]);
+  process.stdout.write(columns([head, ...rows]));
 }
 
 /** null: nothing is to be changed; a text: what is wrong with the options. */

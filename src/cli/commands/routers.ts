@@ -4,10 +4,10 @@ import type { Command } from "commander";
 import { prepareForeignRouter } from "../../adapters/adapters.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { PlaneView, RoutersView } from "../../core/model/traffic/plane.ts";
-import { askAgents, type ConnectOptions, complain, withConnection } from "../connect.ts";
-import { exit, exitWith } from "../exit.ts";
+import { type ConnectOptions, connect, withConnection } from "../connect.ts";
+import { complain, exit, exitWith } from "../exit.ts";
 import { type Paint, paintFor } from "../output/paint.ts";
-import { runningOrComplain } from "../topology/topology-in-force.ts";
+import { runningTopology } from "../topology/topology-in-force.ts";
 
 interface ListOptions extends ConnectOptions {
   readonly json?: boolean;
@@ -58,21 +58,20 @@ export function register(program: Command): void {
 }
 
 async function list(options: ListOptions): Promise<void> {
-  await askAgents(options, async (connection) => {
-    const answers: RegionAnswer[] = (await connection.askEach((client) => client.routers())).map(
-      ({ region, answer, because }) => ({ region, view: answer, because }),
-    );
-    const newest = newestOf(answers);
-    const isWell = answers.every(
-      ({ view }) => view?.planes.every((plane) => isCurrent(plane, newest)) ?? false,
-    );
-    const text = options.json
-      ? JSON.stringify({ newest, regions: answers }, null, 2)
-      : render(answers, newest, options.abilities ?? false, paintFor(process.stdout));
-    process.stdout.write(`${text}\n`);
-    if (answers.every(({ view }) => view === null)) exitWith(exit.unreachable);
-    else exitWith(isWell ? exit.ok : exit.failed);
-  });
+  const connection = connect(options);
+  const answers: RegionAnswer[] = (await connection.askEach((client) => client.routers())).map(
+    ({ region, answer, because }) => ({ region, view: answer, because }),
+  );
+  const newest = newestOf(answers);
+  const isWell = answers.every(
+    ({ view }) => view?.planes.every((plane) => isCurrent(plane, newest)) ?? false,
+  );
+  const text = options.json
+    ? JSON.stringify({ newest, regions: answers }, null, 2)
+    : render(answers, newest, options.abilities ?? false, paintFor(process.stdout));
+  process.stdout.write(`${text}\n`);
+  if (answers.every(({ view }) => view === null)) exitWith(exit.unreachable);
+  else exitWith(isWell ? exit.ok : exit.failed);
 }
 
 interface Newest {
@@ -131,8 +130,7 @@ function linesOf(plane: PlaneView, newest: Newest | null, withAbilities: boolean
 }
 
 async function config({ topology: file, region, router: name }: ConfigOptions): Promise<void> {
-  const loaded = runningOrComplain(file);
-  if (!loaded) return;
+  const loaded = runningTopology(file);
   const there = (loaded.topology.routers ?? []).filter((router) => hostOf(router) === region);
   const chosen = there.filter((router) => name === undefined || router.name === name);
   if (chosen.length === 0) {

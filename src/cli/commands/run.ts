@@ -2,15 +2,15 @@
 import { rmSync, writeFileSync } from "node:fs";
 import { type Command, Option } from "commander";
 import { membersIn } from "../../agent/units.ts";
-import { complain, orComplain } from "../connect.ts";
-import { exit } from "../exit.ts";
+import { complain, exit } from "../exit.ts";
+import { orComplain } from "../failure.ts";
 import { parseSpan } from "../input/span.ts";
-import { fromHere, hasRegionOrComplains } from "../place.ts";
+import { fromHere, requireHost } from "../place.ts";
 import { endRunning, pidFile, runningIn } from "../setup/background.ts";
 import { filesIn, hostOptions, regionOf, runnerOf, whyNoState } from "../setup/host.ts";
 import { commandsOf } from "../setup/processes.ts";
 import { supervise } from "../setup/supervisor.ts";
-import { inForceOrComplain } from "../topology/topology-in-force.ts";
+import { topologyInForce } from "../topology/topology-in-force.ts";
 
 interface Options {
   readonly configDir: string;
@@ -81,8 +81,8 @@ async function run({ configDir, stateDir, stop }: Options): Promise<void> {
     );
   const stateless = whyNoState({ stateDir });
   if (stateless !== "") return complain(stateless, exit.invalid);
-  const loaded = inForceOrComplain(filesIn(configDir).topology, stateDir)?.loaded;
-  if (!loaded || !hasRegionOrComplains(loaded.topology, region, loaded.file)) return;
+  const loaded = topologyInForce(filesIn(configDir).topology, stateDir).loaded;
+  requireHost(loaded.topology, region, loaded.file);
   writeFileSync(pidFile(stateDir), `${process.pid}\n`);
   const ending = new AbortController();
   for (const signal of ["SIGTERM", "SIGINT"] as const) process.on(signal, () => ending.abort());

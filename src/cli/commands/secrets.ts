@@ -14,8 +14,8 @@ import {
   stagedNames,
 } from "../../core/model/secrets.ts";
 import { userName } from "../../host/accounts.ts";
-import { askAgents, type Connection, type ConnectOptions, complain, withConnection } from "../connect.ts";
-import { exit, exitWith } from "../exit.ts";
+import { type Connection, type ConnectOptions, connect, withConnection } from "../connect.ts";
+import { complain, exit, exitWith, fail } from "../exit.ts";
 import { secretsDir } from "../place.ts";
 import { surveyOf, untilEverywhere } from "../secrets/everywhere.ts";
 import {
@@ -94,22 +94,21 @@ function secretOf(name: string): SecretName {
 }
 
 async function status(options: StatusOptions): Promise<void> {
-  await askAgents(options, async (connection) => {
-    const survey = await surveyOf(connection);
-    const waitsFor = whatLags(survey);
-    const regions = survey.map(({ region, view, because }) => ({
-      region,
-      because,
-      view: view && unsealed(view),
-    }));
-    process.stdout.write(
-      options.json
-        ? `${JSON.stringify({ waitsFor, regions }, null, 2)}\n`
-        : `${renderSurvey(survey, Date.now())}\n`,
-    );
-    if (survey.every(({ view }) => view === null)) exitWith(exit.unreachable);
-    else exitWith(waitsFor.length === 0 ? exit.ok : exit.failed);
-  });
+  const connection = connect(options);
+  const survey = await surveyOf(connection);
+  const waitsFor = whatLags(survey);
+  const regions = survey.map(({ region, view, because }) => ({
+    region,
+    because,
+    view: view && unsealed(view),
+  }));
+  process.stdout.write(
+    options.json
+      ? `${JSON.stringify({ waitsFor, regions }, null, 2)}\n`
+      : `${renderSurvey(survey, Date.now())}\n`,
+  );
+  if (survey.every(({ view }) => view === null)) exitWith(exit.unreachable);
+  else exitWith(waitsFor.length === 0 ? exit.ok : exit.failed);
 }
 
 /** Of no use to a reader. */
@@ -123,59 +122,50 @@ export async function change(
   name: SecretName,
   options: ChangeOptions,
 ): Promise<void> {
-  await askAgents(options, async (connection) => {
-    const survey = await surveyOf(connection);
-    const known = survey.find(({ view }) => view !== null)?.view;
-    if (!known) {
-      const each = survey.map(({ region, because }) => `  ${region}: ${because}`).join("\n");
-      return complain(`no agent could report its secrets:\n${each}`, exit.unreachable);
-    }
-    const outdated = survey.find(({ isOutdated }) => isOutdated);
-    if (outdated) return complain(`${outdated.region}: ${outdated.because}`, exit.refused);
-    if (name === "app" && !hasAppRole(survey))
-      return complain(
-        "this cluster has no role app, only roles of its own: rotate one that the topology names, or change its password with ALTER ROLE",
-        exit.refused,
-      );
-    const unknown = whyNoRole(act, name, survey);
-    if (unknown) return complain(unknown.because, unknown.code);
-    const refused =
-      act === "retire" && known.alsoBefore.includes(name) ? whyNotYet(name, survey, options) : "";
-    if (refused !== "") return complain(refused, exit.refused);
-    // Begun and not yet everywhere: it goes on, instead of another on top of it.
-    const goesOn = newestOf(survey)?.did === `${act} ${name}` && whatLags(survey).length > 0;
-    if (!goesOn) await ask(connection, act, name, survey);
-    if (!options.wait) {
-      process.stdout.write(`the change is under way; "holdfast secrets status" shows its progress\n`);
-      return;
-    }
-    let after = await untilEverywhere(connection);
-    // Accepted everywhere: now it can be used.
-    if (act === "rotate" && after?.some(({ view }) => view?.staged.includes(name))) {
-      await ask(connection, act, name, after);
-      after = await untilEverywhere(connection);
-    }
-    if (after) process.stdout.write(`${whatNow(act, name, after)}\n`);
-  });
+  const connection = connect(options);
+  const survey = await surveyOf(connection);
+  const known = survey.find(({ view }) => view !== null)?.view;
+  if (!known) {
+    const each = survey.map(({ region, because }) => `  ${region}: ${because}`).join("\n");
+    return complain(`no agent could report its secrets:\n${each}`, exit.unreachable);
+  }
+  const outdated = survey.find(({ isOutdated }) => isOutdated);
+  if (outdated) return complain(`${outdated.region}: ${outdated.because}`, exit.refused);
+  if (name === "app" && !hasAppRole(survey))
+    return complain(
+      "this cluster has no role app, only roles of its own: rotate one that the topology names, or change its password with ALTER ROLE",
+      exit.refused,
+    );
+  requireChangeable(act, name, survey);
+  const refused = act === "retire" && known.alsoBefore.includes(name) ? whyNotYet(name, survey, options) : "";
+  if (refused !== "") return complain(refused, exit.refused);
+  // Begun and not yet everywhere: it goes on, instead of another on top of it.
+  const goesOn = newestOf(survey)?.did === `${act} ${name}` && whatLags(survey).length > 0;
+  if (!goesOn) await ask(connection, act, name, survey);
+  if (!options.wait) {
+    process.stdout.write(`the change is under way; "holdfast secrets status" shows its progress\n`);
+    return;
+  }
+  let after = await untilEverywhere(connection);
+  // Accepted everywhere: now it can be used.
+  if (act === "rotate" && after.some(({ view }) => view?.staged.includes(name))) {
+    await ask(connection, act, name, after);
+    after = await untilEverywhere(connection);
+  }
+  process.stdout.write(`${whatNow(act, name, after)}\n`);
 }
 
-/** null: it is a secret that can be changed so. */
-function whyNoRole(act: SecretsBody["act"], name: SecretName, survey: Survey) {
+function requireChangeable(act: SecretsBody["act"], name: SecretName, survey: Survey): void {
   const role = roleOf(name);
   if (role === null) {
-    const isOurs = act === "rotate" || retiredByPeople.some((one) => one === name);
-    return isOurs
-      ? null
-      : { because: `${name} has no old password to retire: only agents use it`, code: exit.invalid };
+    if (act === "rotate" || retiredByPeople.some((one) => one === name)) return;
+    fail(`${name} has no old password to retire: only agents use it`, exit.invalid);
   }
   const old = survey.find(({ view }) => view !== null && view.roles === undefined);
-  if (old)
-    return { because: `the agent of ${old.region} cannot change ${role}: update it`, code: exit.refused };
+  if (old) fail(`the agent of ${old.region} cannot change ${role}: update it`, exit.refused);
   const roles = [...new Set(survey.flatMap(({ view }) => Object.keys(view?.roles ?? {})))];
   const names = [...(act === "rotate" ? secretNames : retiredByPeople), ...roles].join(", ");
-  return roles.includes(role)
-    ? null
-    : { because: `there is no secret ${role}; there is: ${names}`, code: exit.invalid };
+  if (!roles.includes(role)) fail(`there is no secret ${role}; there is: ${names}`, exit.invalid);
 }
 
 async function ask(
@@ -251,20 +241,19 @@ Move your services, one after the other, to
 }
 
 async function fetchSecrets(options: FetchOptions): Promise<void> {
-  await askAgents(options, async (connection) => {
-    const { secretsDir } = options;
-    if (!existsSync(join(secretsDir, "holdfast.key")))
-      return complain(
-        `there is no holdfast.key in ${secretsDir}: copy the whole folder from a region once; from then on this command keeps it up to date`,
-        exit.invalid,
-      );
-    const newest = newestOf(await surveyOf(connection));
-    const folder = new SecretsFolder(secretsDir);
-    if (newest === null || newest.number <= folder.number) {
-      process.stdout.write(`${secretsDir} has the newest secrets\n`);
-      return;
-    }
-    await folder.take({ schema: 1, ...newest });
-    process.stdout.write(`${secretsDir} has the newest secrets now ("${newest.did}" by ${newest.by})\n`);
-  });
+  const connection = connect(options);
+  const { secretsDir } = options;
+  if (!existsSync(join(secretsDir, "holdfast.key")))
+    return complain(
+      `there is no holdfast.key in ${secretsDir}: copy the whole folder from a region once; from then on this command keeps it up to date`,
+      exit.invalid,
+    );
+  const newest = newestOf(await surveyOf(connection));
+  const folder = new SecretsFolder(secretsDir);
+  if (newest === null || newest.number <= folder.number) {
+    process.stdout.write(`${secretsDir} has the newest secrets\n`);
+    return;
+  }
+  await folder.take({ schema: 1, ...newest });
+  process.stdout.write(`${secretsDir} has the newest secrets now ("${newest.did}" by ${newest.by})\n`);
 }

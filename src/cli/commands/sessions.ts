@@ -2,7 +2,7 @@
 import type { Command } from "commander";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { MemberSessions, SessionSight } from "../../core/model/session.ts";
-import { askAgents, type ConnectOptions, withConnection } from "../connect.ts";
+import { type ConnectOptions, connect, withConnection } from "../connect.ts";
 import { exit, exitWith } from "../exit.ts";
 
 interface SessionsOptions extends ConnectOptions {
@@ -27,27 +27,26 @@ export function register(program: Command): void {
 }
 
 async function list(options: SessionsOptions): Promise<void> {
-  await askAgents(options, async (connection) => {
-    const answers = await connection.askEach((client) =>
-      client.sessions().then(
-        (members) => ({ members, because: "" }),
-        (error: unknown) => {
-          // An older agent answers, and knows no sessions.
-          if (error instanceof HoldfastError && error.code !== "HOLDFAST_AGENT_UNREACHABLE")
-            return { members: null, because: error.message };
-          throw error;
-        },
-      ),
-    );
-    const regions = answers.map(
-      ({ region, answer, because }): RegionSessions =>
-        answer ? { region, ...answer } : { region, members: null, because },
-    );
-    process.stdout.write(options.json ? `${JSON.stringify(regions, null, 2)}\n` : render(regions));
-    for (const { region, because } of regions)
-      if (because !== "") process.stderr.write(`the sessions in ${region} are unknown: ${because}\n`);
-    exitWith(answers.every(({ answer }) => answer === null) ? exit.unreachable : exit.ok);
-  });
+  const connection = connect(options);
+  const answers = await connection.askEach((client) =>
+    client.sessions().then(
+      (members) => ({ members, because: "" }),
+      (error: unknown) => {
+        // An older agent answers, and knows no sessions.
+        if (error instanceof HoldfastError && error.code !== "HOLDFAST_AGENT_UNREACHABLE")
+          return { members: null, because: error.message };
+        throw error;
+      },
+    ),
+  );
+  const regions = answers.map(
+    ({ region, answer, because }): RegionSessions =>
+      answer ? { region, ...answer } : { region, members: null, because },
+  );
+  process.stdout.write(options.json ? `${JSON.stringify(regions, null, 2)}\n` : render(regions));
+  for (const { region, because } of regions)
+    if (because !== "") process.stderr.write(`the sessions in ${region} are unknown: ${because}\n`);
+  exitWith(answers.every(({ answer }) => answer === null) ? exit.unreachable : exit.ok);
 }
 
 function render(regions: readonly RegionSessions[]): string {

@@ -1,7 +1,7 @@
 /** `holdfast settle`: say that a person has dealt with writes that a failover has lost. */
 import type { Command } from "commander";
 import { userName } from "../../host/accounts.ts";
-import { askAgents, type ConnectOptions, withConnection } from "../connect.ts";
+import { type ConnectOptions, connect, withConnection } from "../connect.ts";
 import { reasonOption } from "../input/reason.ts";
 
 export function register(program: Command): void {
@@ -14,10 +14,9 @@ export function register(program: Command): void {
       .argument("<loss>", 'its name, as in "holdfast status"'),
   )
     .addOption(reasonOption("what became of these writes; it is kept").makeOptionMandatory())
-    .action((loss: string, options: ConnectOptions & { readonly reason: string }) =>
-      askAgents(options, async (connection) => {
-        await connection.ask((client) => client.settle(loss, { by: userName(), why: options.reason }));
-        process.stdout.write(`${loss} is settled: ${options.reason}\n`);
-      }),
-    );
+    .action(async (loss: string, options: ConnectOptions & { readonly reason: string }) => {
+      const connection = connect(options);
+      await connection.ask((client) => client.settle(loss, { by: userName(), why: options.reason }));
+      process.stdout.write(`${loss} is settled: ${options.reason}\n`);
+    });
 }

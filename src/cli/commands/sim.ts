@@ -15,7 +15,6 @@ import { shrink } from "../../sim/shrink.ts";
 import { neverHappened } from "../../sim/sometimes.ts";
 import { planFor } from "../../sim/swarm.ts";
 import { storyText } from "../../sim/tell.ts";
-import { orComplain } from "../connect.ts";
 import { exit, exitWith } from "../exit.ts";
 import { print } from "../output/print.ts";
 
@@ -48,13 +47,11 @@ export function register(program: Command): void {
       ),
     )
     .option("--keep <plan.json>", "save the smallest plan that reproduces the first failure to this file")
-    .action((options: Options) =>
-      orComplain(async () => {
-        if (options.file !== undefined) return tellKept(options.file);
-        if (options.seed !== undefined) return tellOne(planFor(options.seed, false, options.profile));
-        return tellHunt(options);
-      }),
-    );
+    .action((options: Options) => {
+      if (options.file !== undefined) return tellKept(options.file);
+      if (options.seed !== undefined) return tellOne(planFor(options.seed, false, options.profile));
+      return tellHunt(options);
+    });
 }
 
 /** With the version that kept it: another one may decide otherwise, and break nothing. */

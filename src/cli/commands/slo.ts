@@ -2,8 +2,8 @@
 import type { Command } from "commander";
 import { openSlo, prometheusRules } from "../../core/spec/slo.ts";
 import { importOpenSlo } from "../../core/spec/slo-import.ts";
-import { exit, exitWith } from "../exit.ts";
-import { defaultFile, readOrComplain, tellDoubts, topologyOrComplain } from "../topology/topology-file.ts";
+import { exit, fail } from "../exit.ts";
+import { defaultFile, requireText, requireTopology, tellDoubts } from "../topology/topology-file.ts";
 
 interface Options {
   readonly openslo?: boolean;
@@ -21,24 +21,20 @@ export function register(program: Command): void {
       "print the topology with the availabilities of these OpenSLO documents instead, and say what else they ask for",
     )
     .action((file: string, options: Options) => {
-      const loaded = topologyOrComplain(file);
-      if (!loaded) return;
+      const loaded = requireTopology(file);
       if (options.import === undefined)
         return void process.stdout.write(
           options.openslo ? openSlo(loaded.topology) : prometheusRules(loaded.topology),
         );
-      const text = readOrComplain(options.import);
-      if (text === null) return;
+      const text = requireText(options.import);
       const read = importOpenSlo(loaded, { file: options.import, text });
       tellDoubts({ doubts: read.problems, text });
       for (const { service, before, availability } of read.taken)
         process.stderr.write(
           `${service}: availability ${before} -> ${Number((availability * 100).toPrecision(12))}%\n`,
         );
-      if (read.taken.length === 0) {
-        process.stderr.write(`${options.import} has no objective that the topology can take\n`);
-        return exitWith(exit.invalid);
-      }
+      if (read.taken.length === 0)
+        fail(`${options.import} has no objective that the topology can take`, exit.invalid);
       process.stdout.write(read.text);
     });
 }

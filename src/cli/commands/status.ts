@@ -5,8 +5,8 @@ import type { Command } from "commander";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { isUnserved } from "../../core/model/needed.ts";
 import type { StatusView } from "../../core/model/status.ts";
-import { askAgents, type Connection, type ConnectOptions, complain, withConnection } from "../connect.ts";
-import { exit, exitWith } from "../exit.ts";
+import { type Connection, type ConnectOptions, connect, withConnection } from "../connect.ts";
+import { complain, exit, exitWith } from "../exit.ts";
 import { describeFailure } from "../failure.ts";
 import { paintFor } from "../output/paint.ts";
 import { statusText } from "../status/status.ts";
@@ -26,30 +26,29 @@ export function register(program: Command): void {
   )
     .option("--json", "print the status as JSON")
     .option("--watch", "refresh every second until Ctrl-C")
-    .action((options: Options) =>
-      askAgents(options, async (connection) => {
-        for (;;) {
-          const view = await bestStatus(connection).catch((error: Error) => error);
-          // Operators watch during failures, and agents may be back in a moment.
-          const isGone = view instanceof HoldfastError && view.code === "HOLDFAST_AGENT_UNREACHABLE";
-          if (view instanceof Error && !(options.watch && isGone)) throw view;
-          if (options.watch && process.stdout.isTTY) process.stdout.write("\u001b[2J\u001b[H");
-          if (view instanceof Error) {
-            complain(describeFailure(view)?.text ?? view.message, exit.unreachable);
-            await sleep(1000);
-            continue;
-          }
-          process.stdout.write(
-            options.json
-              ? `${JSON.stringify(view, null, 2)}\n`
-              : `${statusText(view, paintFor(process.stdout))}\n`,
-          );
-          exitWith(view.dataStores.some((store) => isUnserved(store, view)) ? exit.failed : exit.ok);
-          if (!options.watch) return;
+    .action(async (options: Options) => {
+      const connection = connect(options);
+      for (;;) {
+        const view = await bestStatus(connection).catch((error: Error) => error);
+        // Operators watch during failures, and agents may be back in a moment.
+        const isGone = view instanceof HoldfastError && view.code === "HOLDFAST_AGENT_UNREACHABLE";
+        if (view instanceof Error && !(options.watch && isGone)) throw view;
+        if (options.watch && process.stdout.isTTY) process.stdout.write("\u001b[2J\u001b[H");
+        if (view instanceof Error) {
+          complain(describeFailure(view)?.text ?? view.message, exit.unreachable);
           await sleep(1000);
+          continue;
         }
-      }),
-    );
+        process.stdout.write(
+          options.json
+            ? `${JSON.stringify(view, null, 2)}\n`
+            : `${statusText(view, paintFor(process.stdout))}\n`,
+        );
+        exitWith(view.dataStores.some((store) => isUnserved(store, view)) ? exit.failed : exit.ok);
+        if (!options.watch) return;
+        await sleep(1000);
+      }
+    });
 }
 
 /** An agent that has lost the control store may be the one that is cut off: then another one knows more. */

@@ -5,11 +5,10 @@ import type { Command } from "commander";
 import { makeId, migrate, openMarkedStore, placeOf, undo } from "../../adapters/adapters.ts";
 import { timing } from "../../core/machine/timing.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import { complain, orComplain } from "../connect.ts";
-import { exit, exitWith } from "../exit.ts";
+import { complain, exit } from "../exit.ts";
 import { printJson } from "../output/print.ts";
 import { secretsDir } from "../place.ts";
-import { topologyOrComplain } from "../topology/topology-file.ts";
+import { requireTopology } from "../topology/topology-file.ts";
 
 interface Options {
   readonly secretsDir: string;
@@ -45,9 +44,8 @@ export function register(program: Command): void {
 }
 
 async function run(fromFile: string, toFile: string, options: Options): Promise<void> {
-  const from = topologyOrComplain(fromFile)?.topology;
-  const to = from && topologyOrComplain(toFile)?.topology;
-  if (!from || !to) return;
+  const from = requireTopology(fromFile).topology;
+  const to = requireTopology(toFile).topology;
   const wrong = whyNotPair(from, to);
   if (wrong) return complain(wrong, exit.invalid);
   if (from.store.kind === "embedded" && !existsSync(from.store.path))
@@ -55,37 +53,35 @@ async function run(fromFile: string, toFile: string, options: Options): Promise<
       `${fromFile} names the control store ${from.store.path}, which does not exist here: run this on the agents' host`,
       exit.invalid,
     );
-  await orComplain(async () => {
-    await using places = new Places(options.secretsDir);
-    const source = { name: placeOf(from.store), store: await places.open(from) };
-    const isNew = to.store.kind === "embedded" && !existsSync(to.store.path);
-    const place = placeOf(to.store);
-    if (options.undo) {
-      const store = await places.open(to).catch((error: Error) => {
-        process.stderr.write(
-          `${error.message}\nundoing the move without it: its mark stays until the next move to it\n`,
-        );
-        return null;
-      });
-      const { kind, because } = await undo({ from: source, to: { name: place, store }, id: makeId() });
-      if (options.json) printJson({ outcome: kind, because: [because] });
-      if (kind === "refused") return complain(`cannot undo the move: ${because}`, exit.refused);
-      if (!options.json) process.stdout.write(`${because}\n`);
-      return;
-    }
-    const outcome = await migrate({
-      from: source,
-      to: { name: place, store: options.dryRun && isNew ? null : await places.open(to) },
-      members: new Map(to.dataStores.map(({ name, members }) => [name, members.map((one) => one.name)])),
-      // A living agent writes at each beat; one that has not for this long is silent for the others as well.
-      quietMs: Math.max(timing(from.profile).silentMs, timing(to.profile).silentMs),
-      dryRun: options.dryRun ?? false,
-      id: makeId(),
-      wall: Date.now,
-      say: (text) => void process.stderr.write(`${text}\n`),
+  await using places = new Places(options.secretsDir);
+  const source = { name: placeOf(from.store), store: await places.open(from) };
+  const isNew = to.store.kind === "embedded" && !existsSync(to.store.path);
+  const place = placeOf(to.store);
+  if (options.undo) {
+    const store = await places.open(to).catch((error: Error) => {
+      process.stderr.write(
+        `${error.message}\nundoing the move without it: its mark stays until the next move to it\n`,
+      );
+      return null;
     });
-    tell(outcome, source.name, place, toFile, options.json ?? false);
+    const { kind, because } = await undo({ from: source, to: { name: place, store }, id: makeId() });
+    if (options.json) printJson({ outcome: kind, because: [because] });
+    if (kind === "refused") return complain(`cannot undo the move: ${because}`, exit.refused);
+    if (!options.json) process.stdout.write(`${because}\n`);
+    return;
+  }
+  const outcome = await migrate({
+    from: source,
+    to: { name: place, store: options.dryRun && isNew ? null : await places.open(to) },
+    members: new Map(to.dataStores.map(({ name, members }) => [name, members.map((one) => one.name)])),
+    // A living agent writes at each beat; one that has not for this long is silent for the others as well.
+    quietMs: Math.max(timing(from.profile).silentMs, timing(to.profile).silentMs),
+    dryRun: options.dryRun ?? false,
+    id: makeId(),
+    wall: Date.now,
+    say: (text) => void process.stderr.write(`${text}\n`),
   });
+  tell(outcome, source.name, place, toFile, options.json ?? false);
 }
 
 function tell(
@@ -124,11 +120,11 @@ function tell(
     case "moved-before":
       return say(`${because.join("")}; there is nothing left to do`);
     case "refused":
-      complain(
+      return complain(
         [`nothing was moved from ${from} to ${to}:`, ...because.map((one) => `  - ${one}`)].join("\n"),
         exit.refused,
       );
-      return exitWith(exit.refused);
+
     default:
       return outcome satisfies never;
   }

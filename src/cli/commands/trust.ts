@@ -13,14 +13,14 @@ import {
 } from "../../adapters/adapters.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { readTextFile } from "../../host/files/text-file.ts";
-import { type ConnectOptions, complain, orComplain, withConnection } from "../connect.ts";
-import { exit, exitWith } from "../exit.ts";
+import { type ConnectOptions, withConnection } from "../connect.ts";
+import { complain, exit, exitWith } from "../exit.ts";
 import { rowLines } from "../output/rows.ts";
 import { fromHere, secretsDir } from "../place.ts";
 import { certificatePlaces, isWell, tellCertificate } from "../process-certificates.ts";
 import { revoke } from "../revoke.ts";
 import { defaultFile } from "../topology/topology-file.ts";
-import { runningOrComplain } from "../topology/topology-in-force.ts";
+import { runningTopology } from "../topology/topology-in-force.ts";
 import { change } from "./secrets.ts";
 
 interface StatusOptions extends ConnectOptions {
@@ -89,8 +89,7 @@ interface PackOptions {
 }
 
 async function packEdge(name: string, { out, topology: file, secretsDir }: PackOptions): Promise<void> {
-  const topology = runningOrComplain(file)?.topology;
-  if (!topology) return;
+  const { topology } = runningTopology(file);
   const edge = topology.edges.find((one) => one.name === name);
   if (!edge) return complain(`${file} has no edge ${name}`, exit.invalid);
   const trust = trustFolderOf(secretsDir);
@@ -98,28 +97,25 @@ async function packEdge(name: string, { out, topology: file, secretsDir }: PackO
   const { authorities, revoked } = readTrust(trust);
   if (authority === null || authorities === null)
     return complain(`${trust} has no authority: "holdfast trust upgrade" makes one`, exit.invalid);
-  await orComplain(async () => {
-    const identity = { topology: topology.name, region: edge.region, role: "edge", name } as const;
-    const { acmeAccount } = readEdgeSecrets(secretsDir);
-    const { certificate, key } = await issueLeaf(authority, { identity, hosts: [edge.admin.host] });
-    const files = {
-      token: readTextFile(join(secretsDir, "token")),
-      "holdfast.pub": readTextFile(join(secretsDir, "holdfast.pub")),
-      ...(acmeAccount !== null && { "acme.key": acmeAccount }),
-      "trust/authority.pem": authorities,
-      ...(revoked !== "" && { "trust/revoked.pem": revoked }),
-      [`trust/${leafFileOf(identity)}`]: key + certificate,
-    };
-    for (const [path, text] of Object.entries(files)) replaceFile(join(out, path), text);
-    process.stdout.write(
-      `${out} is the secrets folder for the host of ${name}: move it there, and name it with --secrets-dir\n`,
-    );
-  });
+  const identity = { topology: topology.name, region: edge.region, role: "edge", name } as const;
+  const { acmeAccount } = readEdgeSecrets(secretsDir);
+  const { certificate, key } = await issueLeaf(authority, { identity, hosts: [edge.admin.host] });
+  const files = {
+    token: readTextFile(join(secretsDir, "token")),
+    "holdfast.pub": readTextFile(join(secretsDir, "holdfast.pub")),
+    ...(acmeAccount !== null && { "acme.key": acmeAccount }),
+    "trust/authority.pem": authorities,
+    ...(revoked !== "" && { "trust/revoked.pem": revoked }),
+    [`trust/${leafFileOf(identity)}`]: key + certificate,
+  };
+  for (const [path, text] of Object.entries(files)) replaceFile(join(out, path), text);
+  process.stdout.write(
+    `${out} is the secrets folder for the host of ${name}: move it there, and name it with --secrets-dir\n`,
+  );
 }
 
 async function status(file: string, options: StatusOptions): Promise<void> {
-  const loaded = runningOrComplain(file, options);
-  if (!loaded) return;
+  const loaded = runningTopology(file, options);
   const found = await checkCertificates(certificatePlaces(loaded.topology));
   if (options.json) process.stdout.write(`${JSON.stringify(found, null, 2)}\n`);
   else {

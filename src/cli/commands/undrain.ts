@@ -1,8 +1,8 @@
 /** `holdfast undrain`: let requests into a drained region again. */
 import type { Command } from "commander";
-import { askAgents, type ConnectOptions, complain, withConnection } from "../connect.ts";
+import { type ConnectOptions, connect, withConnection } from "../connect.ts";
 import { order, tellLate, untilRouted } from "../drains.ts";
-import { exit } from "../exit.ts";
+import { complain, exit } from "../exit.ts";
 
 interface Options extends ConnectOptions {
   readonly service?: string;
@@ -20,19 +20,18 @@ export function register(program: Command): void {
     .option("--service <name>", "stop draining this service")
     .option("--no-wait", "do not wait until edges and routers follow")
     .option("--json", "print the order as JSON")
-    .action((region: string, options: Options) =>
-      askAgents(options, async (connection) => {
-        const { service = null } = options;
-        const record = await order(connection, region, { service, percent: 0 });
-        if (options.json) process.stdout.write(`${JSON.stringify(record, null, 2)}\n`);
-        const routed = options.wait ? await untilRouted(connection, record) : null;
-        const what = service === null ? region : `${service} in ${region}`;
-        const late = routed === null ? "" : tellLate(routed);
-        if (late !== "") return complain(`the drain of ${what} has ended, but ${late}`, exit.unknown);
-        const others = routed?.view?.regions.find(({ name }) => name === region)?.drains ?? [];
-        const still = others.map((drain) => drain.service ?? "the whole region").join(", ");
-        if (!options.json)
-          process.stdout.write(`${what} gets requests again${still && `; still drained there: ${still}`}\n`);
-      }),
-    );
+    .action(async (region: string, options: Options) => {
+      const connection = connect(options);
+      const { service = null } = options;
+      const record = await order(connection, region, { service, percent: 0 });
+      if (options.json) process.stdout.write(`${JSON.stringify(record, null, 2)}\n`);
+      const routed = options.wait ? await untilRouted(connection, record) : null;
+      const what = service === null ? region : `${service} in ${region}`;
+      const late = routed === null ? "" : tellLate(routed);
+      if (late !== "") return complain(`the drain of ${what} has ended, but ${late}`, exit.unknown);
+      const others = routed?.view?.regions.find(({ name }) => name === region)?.drains ?? [];
+      const still = others.map((drain) => drain.service ?? "the whole region").join(", ");
+      if (!options.json)
+        process.stdout.write(`${what} gets requests again${still && `; still drained there: ${still}`}\n`);
+    });
 }

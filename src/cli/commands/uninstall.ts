@@ -1,6 +1,5 @@
 /** `holdfast uninstall`: end everything that runs on this host, in order, and remove what Holdfast made. */
 import type { Command } from "commander";
-import { orComplain } from "../connect.ts";
 import { fromHere } from "../place.ts";
 import { hostOptions } from "../setup/host.ts";
 import type { GivenUninstall } from "../setup/uninstall.ts";
@@ -27,6 +26,6 @@ export function register(program: Command): void {
     )
     .action(async (options: GivenUninstall) => {
       const { uninstall } = await import("../setup/uninstall.ts");
-      await orComplain(() => uninstall(options));
+      await uninstall(options);
     });
 }

@@ -2,8 +2,8 @@
 import { existsSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { Argument, type Command } from "commander";
-import { complain } from "../connect.ts";
-import { exit } from "../exit.ts";
+import { complain, exit } from "../exit.ts";
+import { requireHost } from "../place.ts";
 import { isHardened } from "../setup/host.ts";
 import { processesIn } from "../setup/processes.ts";
 import {
@@ -93,7 +93,6 @@ export function register(program: Command): void {
         isHardened: before.isHardened ?? isHardened(dirname(resolve(options.topology))),
       };
       const needed = names.length === 0 ? neededIn(options) : names;
-      if (needed === null) return;
       // Those that were installed on request are renewed too.
       const there = options.install && names.length === 0 ? installedUnits(options.folder) : [];
       const more = unitNames.filter(
@@ -105,16 +104,12 @@ export function register(program: Command): void {
     });
 }
 
-/** The units that the region needs; null if it does not exist. */
-function neededIn({ region, topology: file }: Options): readonly UnitName[] | null {
+/** The units that the region needs. */
+function neededIn({ region, topology: file }: Options): readonly UnitName[] {
   const loaded = region === undefined ? null : loadTopology(file);
   if (region === undefined || loaded?.kind !== "valid") return usual;
   const { topology } = loaded;
-  const known = topology.regions.flatMap((one) => (one.hosts ?? [one]).map(({ name }) => name));
-  if (!known.includes(region)) {
-    complain(`no region ${region} in ${file}; known regions: ${known.join(", ")}`, exit.invalid);
-    return null;
-  }
+  requireHost(topology, region, file);
   const needed: readonly UnitName[] = processesIn(topology, region);
   return usual.filter((name) => needed.includes(name));
 }

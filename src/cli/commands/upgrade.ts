@@ -3,8 +3,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Command, InvalidArgumentError } from "commander";
 import { hostViews } from "../../core/model/status.ts";
 import { firstVersion, version } from "../../core/model/version.ts";
-import { askAgents, type Connection, type ConnectOptions, complain, withConnection } from "../connect.ts";
-import { exit } from "../exit.ts";
+import { type Connection, type ConnectOptions, connect, withConnection } from "../connect.ts";
+import { complain, exit } from "../exit.ts";
 import { registerPostgres } from "../upgrade/postgres.ts";
 import { newest, planUpgrade, type UpgradePlan, type UpgradeRow } from "../upgrade/upgrade-plan.ts";
 
@@ -27,21 +27,20 @@ export function register(program: Command): void {
     )
     .option("--wait", "wait until the next host may be upgraded")
     .option("--json", "print the plan as JSON")
-    .action((options: Options) =>
-      askAgents(options, async (connection) => {
-        let plan = await look(connection, options);
-        for (let told = ""; options.wait && plan.waitsFor.length > 0; ) {
-          const text = `waiting: without ${plan.next} ${plan.waitsFor.join("; ")}\n`;
-          if (text !== told) process.stderr.write(text);
-          told = text;
-          await sleep(1000);
-          plan = await look(connection, options);
-        }
-        process.stdout.write(options.json ? `${JSON.stringify(plan, null, 2)}\n` : `${render(plan)}\n`);
-        if (plan.waitsFor.length > 0)
-          complain(`do not upgrade ${plan.next} now: without it ${plan.waitsFor.join("; ")}`, exit.refused);
-      }),
-    );
+    .action(async (options: Options) => {
+      const connection = connect(options);
+      let plan = await look(connection, options);
+      for (let told = ""; options.wait && plan.waitsFor.length > 0; ) {
+        const text = `waiting: without ${plan.next} ${plan.waitsFor.join("; ")}\n`;
+        if (text !== told) process.stderr.write(text);
+        told = text;
+        await sleep(1000);
+        plan = await look(connection, options);
+      }
+      process.stdout.write(options.json ? `${JSON.stringify(plan, null, 2)}\n` : `${render(plan)}\n`);
+      if (plan.waitsFor.length > 0)
+        complain(`do not upgrade ${plan.next} now: without it ${plan.waitsFor.join("; ")}`, exit.refused);
+    });
   registerPostgres(upgrade);
 }
 

@@ -5,10 +5,11 @@ import { describeSpan } from "../../core/model/primitives/describe.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { hasAgent } from "../../core/model/voters.ts";
 import { formatAddress } from "../../core/spec/decoding/units.ts";
+import { orComplain } from "../failure.ts";
 import { type Paint, paintFor } from "../output/paint.ts";
 import { gathered } from "../output/rows.ts";
 import { describeRoom, type TableRoom } from "../topology/table-size.ts";
-import { defaultFile, tellDoubts, topologyOrComplain } from "../topology/topology-file.ts";
+import { defaultFile, requireTopology, tellDoubts } from "../topology/topology-file.ts";
 
 export function register(program: Command): void {
   program
@@ -19,8 +20,9 @@ export function register(program: Command): void {
       `topology files, each a topology of its own, or "-" for standard input (default: ${defaultFile})`,
     )
     .option("--json", "print the result as JSON")
-    .action((files: readonly string[], options: Options) => {
-      for (const file of files.length === 0 ? [defaultFile] : files) validate(file, options);
+    .action(async (files: readonly string[], options: Options) => {
+      for (const file of files.length === 0 ? [defaultFile] : files)
+        await orComplain(() => validate(file, options));
     });
 }
 
@@ -29,8 +31,7 @@ interface Options {
 }
 
 function validate(file: string, options: Options): void {
-  const loaded = topologyOrComplain(file, { ...options, isStrict: true });
-  if (loaded === null) return;
+  const loaded = requireTopology(file, { ...options, isStrict: true });
   const { topology } = loaded;
   const told = {
     valid: true,

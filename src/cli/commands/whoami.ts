@@ -1,6 +1,6 @@
 /** `holdfast whoami`: in whose name commands run, and what they may do. */
 import type { Command } from "commander";
-import { askAgents, type ConnectOptions, withConnection } from "../connect.ts";
+import { type ConnectOptions, connect, withConnection } from "../connect.ts";
 import { sayMe } from "../login/identity.ts";
 
 export function register(program: Command): void {
@@ -8,10 +8,9 @@ export function register(program: Command): void {
     program.command("whoami").description("show in whose name your commands run, and what they may do"),
   )
     .option("--json", "print as JSON")
-    .action((options: ConnectOptions & { readonly json?: boolean }) =>
-      askAgents(options, async (connection) => {
-        const me = await connection.ask((client) => client.me());
-        process.stdout.write(options.json ? `${JSON.stringify(me, null, 2)}\n` : `${sayMe(me)}\n`);
-      }),
-    );
+    .action(async (options: ConnectOptions & { readonly json?: boolean }) => {
+      const connection = connect(options);
+      const me = await connection.ask((client) => client.me());
+      process.stdout.write(options.json ? `${JSON.stringify(me, null, 2)}\n` : `${sayMe(me)}\n`);
+    });
 }

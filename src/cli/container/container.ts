@@ -14,16 +14,16 @@ import { votersOf } from "../../core/model/voters.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { readTextIfAny } from "../../host/files/text-file.ts";
 import { logResource } from "../../host/telemetry/log-resource.ts";
-import { complain, connect } from "../connect.ts";
-import { exit } from "../exit.ts";
-import { hasRegionOrComplains } from "../place.ts";
+import { connect } from "../connect.ts";
+import { complain, exit, fail } from "../exit.ts";
+import { requireHost } from "../place.ts";
 import { makeEtcdCertificate } from "../setup/etcd-certificates.ts";
 import { filesIn, type HostFolders, isRoot, regionOf, whyUnwritable, writeRegion } from "../setup/host.ts";
 import { commandsOf } from "../setup/processes.ts";
 import { supervise } from "../setup/supervisor.ts";
 import { whyStoreNeeds } from "../store-without.ts";
-import { topologyOrComplain } from "../topology/topology-file.ts";
-import { inForceOrComplain } from "../topology/topology-in-force.ts";
+import { requireTopology } from "../topology/topology-file.ts";
+import { topologyInForce } from "../topology/topology-in-force.ts";
 import { bootstrapEtcd, ensureVote } from "./etcd-bootstrap.ts";
 import { type Handover, handOver, resume } from "./handover.ts";
 import { copySecrets, lockVolume, restorePermissions } from "./volume.ts";
@@ -67,8 +67,7 @@ export async function runContainer(options: ContainerOptions): Promise<void> {
       stopping.signal,
     );
     const container = { ...options, configDir, log };
-    const topology = configure(container);
-    if (topology !== null) await serve(container, topology, stopping.signal);
+    await serve(container, configure(container), stopping.signal);
   } catch (error) {
     if ((error as Error).name !== "AbortError") throw error;
   } finally {
@@ -76,23 +75,17 @@ export async function runContainer(options: ContainerOptions): Promise<void> {
   }
 }
 
-/** The topology to run; null after printing the problem. */
-function configure(container: Container): Topology | null {
+/** The topology to run. */
+function configure(container: Container): Topology {
   const { host, configDir, stateDir, log } = container;
   const [mounted, own] = [filesIn(container.from), filesIn(configDir)];
   const owner = regionOf(configDir);
-  if (owner !== null && owner !== host) {
-    complain(`${stateDir} belongs to the host ${owner}: give ${host} its own volume`, exit.refused);
-    return null;
-  }
+  if (owner !== null && owner !== host)
+    fail(`${stateDir} belongs to the host ${owner}: give ${host} its own volume`, exit.refused);
   // Once an agent has run, a change needs a rollout. A restart must not bring it in unchecked, or after a rollback.
-  if (readKept(stateDir) === null) {
-    const loaded = topologyOrComplain(mounted.topology);
-    if (loaded === null) return null;
-    replaceFile(own.topology, loaded.text, 0o644);
-  }
-  const inForce = inForceOrComplain(own.topology, stateDir);
-  if (inForce === null || !hasRegionOrComplains(inForce.topology, host, mounted.topology)) return null;
+  if (readKept(stateDir) === null) replaceFile(own.topology, requireTopology(mounted.topology).text, 0o644);
+  const inForce = topologyInForce(own.topology, stateDir);
+  requireHost(inForce.topology, host, mounted.topology);
   if (inForce.text !== readTextIfAny(mounted.topology))
     log(`${mounted.topology} differs from the running topology, and takes effect only with "holdfast apply"`);
   copySecrets(mounted.secrets, own.secrets);
@@ -157,7 +150,6 @@ async function throughAgent(
       tokenFile: process.env.HOLDFAST_TOKEN_FILE ?? token,
       agent: host,
     });
-    if (connection === null) return;
     const storeNeeds = (scope: string) => whyStoreNeeds(scope, connection, { topology, tokenFile: token });
     await action({ connection, host, storeNeeds, log });
   } catch (error) {

@@ -7,8 +7,8 @@ import type { StatusView } from "../../core/model/status.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import { outcomeText } from "../../core/review/failures.ts";
 import { userName } from "../../host/accounts.ts";
-import { askAgents, type Connection, type ConnectOptions, complain, orNotYet } from "../connect.ts";
-import { exit, exitWith } from "../exit.ts";
+import { type Connection, type ConnectOptions, connect, orNotYet } from "../connect.ts";
+import { complain, exit, exitWith } from "../exit.ts";
 import { askPerson } from "../input/prompt.ts";
 
 export interface InjectOptions extends ConnectOptions {
@@ -37,35 +37,32 @@ export async function inject(kind: Kind, options: InjectOptions): Promise<void> 
   if (delay < 1 || 10_000 < delay) return complain("--delay must be from 1ms to 10s", exit.usage);
   if (!options.yes && !(process.stdin.isTTY && process.stderr.isTTY))
     return complain("this drill affects real users: confirm it at a terminal, or add --yes", exit.usage);
-  await askAgents(options, async (connection) => {
-    const view = await connection.ask((client) => client.status());
-    const target = kind === "primary-crash" ? crashIn(view, options) : requestFaultIn(view, kind, options);
-    if (typeof target === "string") return complain(target, exit.invalid);
-    if (!options.yes) {
-      const question = `In this drill ${faultText(target)}. This affects real users.\nType the name of the installation (${view.topology}) to start: `;
-      if ((await askPerson(question)) !== view.topology)
-        return complain("No fault was injected.", exit.interrupted);
-    }
-    const forMs = options.for ?? (kind === "primary-crash" ? 600_000 : 60_000);
-    const body = { ...target, id: randomUUID(), forMs, by: userName(), why: options.reason };
-    const started = await connection.ask((client) => client.injectFault(body));
-    if (!options.json)
-      process.stdout.write(
-        `drill ${started.number}: ${faultText(started)}\nIt stops by itself within ${describeSpan(forMs)}, also without this command. To stop it now: holdfast drill stop\n`,
-      );
-    const order = options.wait ? await untilStopped(connection, started) : started;
-    print(order, options);
-    if (!options.wait) return;
-    if (order.result === null)
-      return complain('no agent has reported a result: see "holdfast drill history"', exit.unknown);
-    if (!["met", "done"].includes(order.result.outcome)) exitWith(exit.objectivesNotMet);
-  });
+  const connection = connect(options);
+  const view = await connection.ask((client) => client.status());
+  const target = kind === "primary-crash" ? crashIn(view, options) : requestFaultIn(view, kind, options);
+  if (typeof target === "string") return complain(target, exit.invalid);
+  if (!options.yes) {
+    const question = `In this drill ${faultText(target)}. This affects real users.\nType the name of the installation (${view.topology}) to start: `;
+    if ((await askPerson(question)) !== view.topology)
+      return complain("No fault was injected.", exit.interrupted);
+  }
+  const forMs = options.for ?? (kind === "primary-crash" ? 600_000 : 60_000);
+  const body = { ...target, id: randomUUID(), forMs, by: userName(), why: options.reason };
+  const started = await connection.ask((client) => client.injectFault(body));
+  if (!options.json)
+    process.stdout.write(
+      `drill ${started.number}: ${faultText(started)}\nIt stops by itself within ${describeSpan(forMs)}, also without this command. To stop it now: holdfast drill stop\n`,
+    );
+  const order = options.wait ? await untilStopped(connection, started) : started;
+  print(order, options);
+  if (!options.wait) return;
+  if (order.result === null)
+    return complain('no agent has reported a result: see "holdfast drill history"', exit.unknown);
+  if (!["met", "done"].includes(order.result.outcome)) exitWith(exit.objectivesNotMet);
 }
 
 export async function stop(options: ConnectOptions & { readonly json?: boolean }): Promise<void> {
-  await askAgents(options, async (connection) =>
-    print(await connection.ask((client) => client.stopFault(userName())), options),
-  );
+  print(await connect(options).ask((client) => client.stopFault(userName())), options);
 }
 
 function print(order: FaultOrder, { json }: { readonly json?: boolean }): void {

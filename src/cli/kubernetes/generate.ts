@@ -11,13 +11,12 @@ import { readTextIfAny } from "../../host/files/text-file.ts";
 import { packageFolder } from "../../host/program-file.ts";
 import { loadOrMakeToken } from "../../host/token.ts";
 import { passwordsKeyFile } from "../../host/witness-secrets.ts";
-import { complain } from "../connect.ts";
-import { exit } from "../exit.ts";
+import { complain, exit } from "../exit.ts";
 import { makeEtcdAuthority } from "../setup/etcd-certificates.ts";
 import { filesIn } from "../setup/host.ts";
 import { whyApart } from "../setup/questions.ts";
 import { say } from "../setup/say.ts";
-import { compileOrComplain } from "../topology/topology-file.ts";
+import { requireValid } from "../topology/topology-file.ts";
 import { podsIn, volumePath } from "./pods.ts";
 import { secretValues, updateValues } from "./values.ts";
 
@@ -53,8 +52,7 @@ export async function generate(directory: string, options: GenerateOptions): Pro
       exit.usage,
     );
   if (whyApart(regions) !== "") return complain(whyApart(regions), exit.usage);
-  const topology = compileOrComplain(text, files.topology);
-  if (topology === null) return;
+  const topology = requireValid(text, files.topology);
 
   const names = topology.regions.map(({ name }) => name);
   const unknown = options.only?.find((name) => !names.includes(name));

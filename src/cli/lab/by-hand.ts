@@ -7,9 +7,8 @@ import { heal as healPlaces } from "../../lab/net/filter.ts";
 import { describeNetwork } from "../../lab/net/network.ts";
 import { cut, type cutNames } from "../../lab/scenarios/cut.ts";
 import { type FoundLab, findLabs, takeDown } from "../../lab/scenarios/labs.ts";
-import { complain } from "../connect.ts";
-import { exit } from "../exit.ts";
-import { isPossible } from "./in-lab.ts";
+import { complain, exit } from "../exit.ts";
+import { requireLabTools } from "./in-lab.ts";
 
 export const heal = "heal";
 
@@ -25,7 +24,7 @@ interface FaultOptions {
 type FaultByHand = (typeof cutNames)[number] | DiskFault["kind"] | typeof heal;
 
 export function breakByHand(name: FaultByHand, options: FaultOptions): void {
-  if (!isPossible()) return;
+  requireLabTools();
   const labs = findLabs().filter(
     ({ slot, isRunning }) => isRunning && (options.slot === undefined || slot === options.slot),
   );
@@ -83,7 +82,7 @@ function diskIn({ state }: FoundLab, region: string): string {
 }
 
 export async function endLabs(slot: number | undefined, options: { readonly all?: boolean }): Promise<void> {
-  if (!isPossible()) return;
+  requireLabTools();
   const labs = findLabs();
   const chosen = options.all ? labs : slot === undefined ? labs : labs.filter((lab) => lab.slot === slot);
   if (slot !== undefined && chosen.length === 0)

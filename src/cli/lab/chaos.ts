@@ -7,9 +7,8 @@ import { drawRound } from "../../lab/scenarios/chaos.ts";
 import type { Scenario } from "../../lab/scenarios/scenario.ts";
 import type { Verdict } from "../../lab/scenarios/verdict.ts";
 import { type Played, tableOf } from "../../lab/scenarios/verdict-text.ts";
-import { complain } from "../connect.ts";
-import { exit, exitWith } from "../exit.ts";
-import { inLab, isPossible, mayMakeNetworks, noLinks, plain } from "./in-lab.ts";
+import { complain, exit, exitWith } from "../exit.ts";
+import { enterOwnNamespaces, inLab, noLinks, plain, requireLabTools } from "./in-lab.ts";
 import { codeOf, playKeeping, writeJson } from "./playing.ts";
 import { interrupted, quitSoon } from "./session.ts";
 
@@ -23,7 +22,8 @@ interface ChaosOptions {
 }
 
 export async function chaos(options: ChaosOptions): Promise<void> {
-  if (!isPossible() || !mayMakeNetworks()) return;
+  requireLabTools();
+  enterOwnNamespaces();
   const { for: forMs = 600_000, seed = 1 } = options;
   const chance = chanceFrom(seed, "faults");
   const { profile, rpo = 0 } = options;

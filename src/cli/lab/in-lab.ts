@@ -5,8 +5,7 @@ import { enclose, ownEnclosure, whyNoEnclosure } from "../../lab/net/enclosure.t
 import { type Lab, startLab } from "../../lab/scenarios/lab.ts";
 import { whatLabsMiss } from "../../lab/scenarios/requirements.ts";
 import type { Scenario } from "../../lab/scenarios/scenario.ts";
-import { complain } from "../connect.ts";
-import { exit } from "../exit.ts";
+import { exit, fail } from "../exit.ts";
 import { beginSession, interrupted } from "./session.ts";
 
 export const plain: Scenario["topology"] = {
@@ -49,24 +48,18 @@ export async function inLab(
   return stop.signal.aborted ? interrupted : because;
 }
 
-/** False after printing what this machine lacks and setting the exit code. */
-export function isPossible(): boolean {
+export function requireLabTools(): void {
   const missing = whatLabsMiss();
-  if (missing.length === 0) return true;
-  complain(`the lab cannot run here: ${missing.join("; ")}`, exit.unreachable);
-  return false;
+  if (missing.length > 0) fail(`the lab cannot run here: ${missing.join("; ")}`, exit.unreachable);
 }
 
-/** Restarts this command in its own namespaces if the user is not root. False after printing why that is impossible. */
-export function mayMakeNetworks(): boolean {
+/** Restarts this command in its own namespaces if the user is not root. */
+export function enterOwnNamespaces(): void {
   const own = ownEnclosure();
-  if (own !== null && own.pid !== process.pid) {
-    complain("this shell runs inside a lab; start another lab from a shell outside", exit.refused);
-    return false;
-  }
-  if (process.geteuid?.() === 0) return true;
+  if (own !== null && own.pid !== process.pid)
+    fail("this shell runs inside a lab; start another lab from a shell outside", exit.refused);
+  if (process.geteuid?.() === 0) return;
   const because = whyNoEnclosure();
   if (because === null) enclose();
-  complain(`the lab cannot run here: ${because}`, exit.unreachable);
-  return false;
+  fail(`the lab cannot run here: ${because}`, exit.unreachable);
 }

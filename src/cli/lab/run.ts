@@ -7,10 +7,9 @@ import { whatScenarioMisses } from "../../lab/scenarios/requirements.ts";
 import { readScenario, type Scenario } from "../../lab/scenarios/scenario.ts";
 import type { Verdict } from "../../lab/scenarios/verdict.ts";
 import { describeVerdict, type Played, tableOf } from "../../lab/scenarios/verdict-text.ts";
-import { complain } from "../connect.ts";
-import { exit, exitWith } from "../exit.ts";
+import { complain, exit, exitWith } from "../exit.ts";
 import { paintFor } from "../output/paint.ts";
-import { inLab, isPossible, mayMakeNetworks } from "./in-lab.ts";
+import { enterOwnNamespaces, inLab, requireLabTools } from "./in-lab.ts";
 import { codeOf, playKeeping, writeJson } from "./playing.ts";
 import { defaultFolder, namesIn } from "./scenario-folder.ts";
 import { interrupted, quitSoon } from "./session.ts";
@@ -45,11 +44,11 @@ export async function run(names: readonly string[], options: RunOptions): Promis
     );
     scenarios.push({ ...read.scenario, faults });
   }
-  if (!isPossible()) return;
+  requireLabTools();
   const missing = scenarios.map((scenario) => whatScenarioMisses(scenario).join("; "));
   if (missing.every((text) => text !== ""))
     return complain(`this machine cannot run it: ${[...new Set(missing)].join("; ")}`, exit.unreachable);
-  if (!mayMakeNetworks()) return;
+  enterOwnNamespaces();
   const played: Played[] = [];
   // After each scenario, so that a crash of this machine loses one at most.
   const keep = (one: Played) => {

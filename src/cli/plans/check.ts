@@ -1,37 +1,36 @@
 /** Asks each host about the steps of all plans, and prints which would fail. */
 
 import { troublesIn } from "../../features/plans/decisions/troubles.ts";
-import { askAgents, type ConnectOptions, complain } from "../connect.ts";
-import { exit } from "../exit.ts";
+import { type ConnectOptions, connect } from "../connect.ts";
+import { complain, exit } from "../exit.ts";
 
 export async function checkPlans(
   name: string | undefined,
   options: ConnectOptions & { readonly json?: boolean },
 ): Promise<void> {
-  await askAgents(options, async (connection) => {
-    const told = await connection.askEach((client) => client.checkPlans());
-    const heard = told.flatMap(({ answer }) => answer ?? []);
-    if (heard.length === 0)
-      return complain(`no agent answers: ${told.map(({ because }) => because).join("; ")}`, exit.unreachable);
-    const isMeant = ({ plan }: { readonly plan: string }) =>
-      name === undefined || plan === name || plan.startsWith(`${name} `);
-    const all = heard.flatMap(({ steps }) => steps.filter(isMeant).map(({ plan }) => plan));
-    if (name !== undefined && all.length === 0) return complain(`there is no plan "${name}"`, exit.invalid);
-    const troubles = troublesIn(heard).filter(isMeant);
-    const silent = told.flatMap(({ region, answer }) => (answer === null ? [region] : []));
-    if (options.json) process.stdout.write(`${JSON.stringify({ troubles, silent }, null, 2)}\n`);
-    else {
-      for (const plan of new Set(all)) {
-        const own = troubles.filter((one) => one.plan === plan);
-        process.stdout.write(`${own.length === 0 ? "✓" : "×"} ${plan}\n`);
-        for (const { step, because } of own) process.stdout.write(`    ${step}: ${because}\n`);
-      }
-      if (silent.length > 0) process.stdout.write(`not asked, since silent: ${silent.join(", ")}\n`);
+  const connection = connect(options);
+  const told = await connection.askEach((client) => client.checkPlans());
+  const heard = told.flatMap(({ answer }) => answer ?? []);
+  if (heard.length === 0)
+    return complain(`no agent answers: ${told.map(({ because }) => because).join("; ")}`, exit.unreachable);
+  const isMeant = ({ plan }: { readonly plan: string }) =>
+    name === undefined || plan === name || plan.startsWith(`${name} `);
+  const all = heard.flatMap(({ steps }) => steps.filter(isMeant).map(({ plan }) => plan));
+  if (name !== undefined && all.length === 0) return complain(`there is no plan "${name}"`, exit.invalid);
+  const troubles = troublesIn(heard).filter(isMeant);
+  const silent = told.flatMap(({ region, answer }) => (answer === null ? [region] : []));
+  if (options.json) process.stdout.write(`${JSON.stringify({ troubles, silent }, null, 2)}\n`);
+  else {
+    for (const plan of new Set(all)) {
+      const own = troubles.filter((one) => one.plan === plan);
+      process.stdout.write(`${own.length === 0 ? "✓" : "×"} ${plan}\n`);
+      for (const { step, because } of own) process.stdout.write(`    ${step}: ${because}\n`);
     }
-    if (troubles.length > 0)
-      complain(
-        `${troubles.length} ${troubles.length === 1 ? "step" : "steps"} would fail now`,
-        exit.objectivesNotMet,
-      );
-  });
+    if (silent.length > 0) process.stdout.write(`not asked, since silent: ${silent.join(", ")}\n`);
+  }
+  if (troubles.length > 0)
+    complain(
+      `${troubles.length} ${troubles.length === 1 ? "step" : "steps"} would fail now`,
+      exit.objectivesNotMet,
+    );
 }

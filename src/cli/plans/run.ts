@@ -5,15 +5,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { RunAnswer, RunStepView, RunView } from "../../core/model/run.ts";
 import { runText, stepText } from "../../features/plans/decisions/run-view.ts";
 import { userName } from "../../host/accounts.ts";
-import {
-  askAgents,
-  type Connection,
-  type ConnectOptions,
-  complain,
-  orComplain,
-  orNotYet,
-} from "../connect.ts";
-import { type ExitCode, exit, exitWith } from "../exit.ts";
+import { type Connection, type ConnectOptions, connect, orNotYet } from "../connect.ts";
+import { complain, type ExitCode, exit, exitWith } from "../exit.ts";
+import { orComplain } from "../failure.ts";
 import { askPerson } from "../input/prompt.ts";
 import { canAsk } from "../setup/questions.ts";
 import { iso } from "./show.ts";
@@ -36,17 +30,16 @@ const exitCodes: Readonly<Record<string, ExitCode>> = {
 export async function startPlan(plan: string, options: RunOptions): Promise<void> {
   const { reason: why = "", planned, unplanned } = options;
   if (planned && unplanned) return complain("give either --planned or --unplanned", exit.usage);
-  await askAgents(options, async (connection) => {
-    const now = planned ? "planned" : unplanned ? "unplanned" : undefined;
-    const key = randomUUID();
-    const run = await connection.ask((client) => client.startRun({ plan, now, by: userName(), why }, key));
-    if (!options.wait) return tell(run, options.json === true);
-    if (!options.json)
-      process.stdout.write(
-        `${plan} has begun (${run.id}). Ctrl-C does not stop it, "holdfast plan answer ${run.id} stop" does\n`,
-      );
-    await follow(connection, run, options.json === true);
-  });
+  const connection = connect(options);
+  const now = planned ? "planned" : unplanned ? "unplanned" : undefined;
+  const key = randomUUID();
+  const run = await connection.ask((client) => client.startRun({ plan, now, by: userName(), why }, key));
+  if (!options.wait) return tell(run, options.json === true);
+  if (!options.json)
+    process.stdout.write(
+      `${plan} has begun (${run.id}). Ctrl-C does not stop it, "holdfast plan answer ${run.id} stop" does\n`,
+    );
+  await follow(connection, run, options.json === true);
 }
 
 /** Until it is over, or waits for a person who is not here. */
@@ -106,21 +99,20 @@ export async function listRuns(
   id: string | undefined,
   options: ConnectOptions & { readonly json?: boolean },
 ): Promise<void> {
-  await askAgents(options, async (connection) => {
-    const all = await connection.ask((client) => client.runs());
-    if (id !== undefined) {
-      const found = all.find((run) => run.id === id);
-      if (!found) return complain(`there is no run ${id}; "holdfast plan runs" lists them`, exit.invalid);
-      return tell(found, options.json === true);
-    }
-    if (options.json) return void process.stdout.write(`${JSON.stringify(all, null, 2)}\n`);
-    if (all.length === 0) return void process.stdout.write("no plan was started yet\n");
-    for (const { id: name, plan, at, by, ended, steps } of all) {
-      const asks = steps.filter(({ answers }) => answers.length > 0).length;
-      const state = ended?.how ?? (asks > 0 ? "waits for an operator" : "under way");
-      process.stdout.write(`${iso(at)}  ${name.padEnd(28)} ${plan}, begun by ${by} (${state})\n`);
-    }
-  });
+  const connection = connect(options);
+  const all = await connection.ask((client) => client.runs());
+  if (id !== undefined) {
+    const found = all.find((run) => run.id === id);
+    if (!found) return complain(`there is no run ${id}; "holdfast plan runs" lists them`, exit.invalid);
+    return tell(found, options.json === true);
+  }
+  if (options.json) return void process.stdout.write(`${JSON.stringify(all, null, 2)}\n`);
+  if (all.length === 0) return void process.stdout.write("no plan was started yet\n");
+  for (const { id: name, plan, at, by, ended, steps } of all) {
+    const asks = steps.filter(({ answers }) => answers.length > 0).length;
+    const state = ended?.how ?? (asks > 0 ? "waits for an operator" : "under way");
+    process.stdout.write(`${iso(at)}  ${name.padEnd(28)} ${plan}, begun by ${by} (${state})\n`);
+  }
 }
 
 export async function answerRun(
@@ -128,11 +120,10 @@ export async function answerRun(
   answer: RunAnswer,
   options: ConnectOptions & { readonly step?: string; readonly reason?: string; readonly json?: boolean },
 ): Promise<void> {
-  await askAgents(options, async (connection) => {
-    const { step, reason: why = "" } = options;
-    const body = { step, answer, by: userName(), why };
-    tell(await connection.ask((client) => client.answerRun(id, body)), options.json === true);
-  });
+  const connection = connect(options);
+  const { step, reason: why = "" } = options;
+  const body = { step, answer, by: userName(), why };
+  tell(await connection.ask((client) => client.answerRun(id, body)), options.json === true);
 }
 
 function tell(run: RunView, isJson: boolean): void {

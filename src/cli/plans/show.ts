@@ -3,9 +3,9 @@ import { join } from "node:path";
 import { plansFolder, readKeptPlans } from "../../agent/process/kept-plans.ts";
 import type { PlanCase, PlansView } from "../../core/model/plan.ts";
 import { planMarkdown, planText } from "../../features/plans/decisions/page.ts";
-import { type ConnectOptions, complain, connect } from "../connect.ts";
-import { exit, exitWith } from "../exit.ts";
-import { describeFailure } from "../failure.ts";
+import { type ConnectOptions, connect } from "../connect.ts";
+import { complain, exit, exitWith, fail } from "../exit.ts";
+import { orComplain } from "../failure.ts";
 
 export interface ShowOptions extends ConnectOptions {
   readonly planned?: boolean;
@@ -47,18 +47,11 @@ function knownPlans({ plans }: PlansView, name: string): string {
 
 /** null after printing the problem: a login may be what is missing. */
 export async function plansFor(options: ShowOptions): Promise<PlansView | null> {
-  if (options.from !== undefined) {
-    const kept = fromDisk(options.from);
-    if (kept === null) complain(`no agent has kept plans in ${options.from}`, exit.invalid);
-    return kept;
-  }
-  const connection = connect(options);
-  const told = await connection?.ask((client) => client.plans()).catch((error: unknown) => error);
-  if (told !== undefined && !(told instanceof Error)) return told as PlansView;
-  const failure = told === undefined ? null : describeFailure(told);
-  if (told !== undefined && failure === null) throw told;
+  if (options.from !== undefined)
+    return fromDisk(options.from) ?? fail(`no agent has kept plans in ${options.from}`, exit.invalid);
+  const told = await orComplain(() => connect(options).ask((client) => client.plans()));
+  if (told !== null) return told;
   const kept = fromDisk(folderHere);
-  if (failure) complain(failure.text, failure.code);
   if (kept === null) return null;
   process.stderr.write(`so these are the plans in ${folderHere}\n\n`);
   exitWith(exit.ok);

@@ -1,8 +1,8 @@
 /** Asks all regions which secrets they have, until a change has reached them. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { HoldfastError } from "../../core/model/error-code.ts";
-import { type Connection, complain } from "../connect.ts";
-import { exit } from "../exit.ts";
+import type { Connection } from "../connect.ts";
+import { exit, fail } from "../exit.ts";
 import { type Survey, whatLags } from "./survey.ts";
 
 const waitMaxMs = 60_000;
@@ -32,8 +32,7 @@ export async function surveyOf(connection: Connection): Promise<Survey> {
   );
 }
 
-/** null: after telling what it still waits for. */
-export async function untilEverywhere(connection: Connection): Promise<Survey | null> {
+export async function untilEverywhere(connection: Connection): Promise<Survey> {
   const until = Date.now() + waitMaxMs;
   let told = "";
   for (;;) {
@@ -41,13 +40,11 @@ export async function untilEverywhere(connection: Connection): Promise<Survey | 
     const lags = whatLags(survey);
     if (lags.length === 0) return survey;
     const text = lags.join("\n  ");
-    if (until < Date.now()) {
-      complain(
+    if (until < Date.now())
+      fail(
         `the change has not reached all regions after ${waitMaxMs / 1000} s; the old secret stays valid:\n  ${text}\nRun the same command again to continue.`,
         exit.unknown,
       );
-      return null;
-    }
     if (text !== told) process.stderr.write(`waiting: ${text}\n`);
     told = text;
     await sleep(askEveryMs);

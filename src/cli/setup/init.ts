@@ -15,12 +15,11 @@ import { replaceFile } from "../../host/files/atomic-file.ts";
 import { localHost } from "../../host/network/nat.ts";
 import { loadOrMakeToken } from "../../host/token.ts";
 import { passwordsKeyFile } from "../../host/witness-secrets.ts";
-import { complain } from "../connect.ts";
-import { exit } from "../exit.ts";
+import { complain, exit, fail } from "../exit.ts";
 import { statusOf } from "../status-of.ts";
 import { saveHostNetwork } from "../topology/host-network.ts";
-import { compileOrComplain } from "../topology/topology-file.ts";
-import { inForceOrComplain } from "../topology/topology-in-force.ts";
+import { requireValid } from "../topology/topology-file.ts";
+import { topologyInForce } from "../topology/topology-in-force.ts";
 import { type AwaitPart, awaitParts } from "./await-part.ts";
 import { whyUsedBefore } from "./earlier.ts";
 import { makeEtcdAuthority, makeEtcdCertificate } from "./etcd-certificates.ts";
@@ -75,12 +74,10 @@ export async function init(given: GivenInit): Promise<void> {
   const isNew = !existsSync(files.topology);
   const regions = [...(given.region ?? []), ...(given.witness ?? [])];
   const kit = isNew && given.kit !== undefined ? readKit(given.kit, regions) : null;
-  const text = isNew ? (kit?.topology ?? (await composeOrComplain(given))) : "";
-  if (text === null) return;
+  const text = isNew ? (kit?.topology ?? (await compose(given))) : "";
   const topology = isNew
-    ? compileOrComplain(text, files.topology)
-    : inForceOrComplain(files.topology, stateDir)?.topology;
-  if (!topology) return;
+    ? requireValid(text, files.topology)
+    : topologyInForce(files.topology, stateDir).topology;
   const other = isNew && !kit ? "" : whyOther(topology, given);
   if (other !== "")
     return complain(
@@ -142,7 +139,7 @@ export async function init(given: GivenInit): Promise<void> {
   await inviteOthers(topology, region, clusters, options);
 }
 
-async function composeOrComplain(options: GivenInit): Promise<string | null> {
+async function compose(options: GivenInit): Promise<string> {
   const given = [...(options.region ?? []), ...(options.witness ?? [])];
   const isComplete = given.length > 0 && options.name !== undefined;
   const { name, service } = options;
@@ -154,24 +151,16 @@ async function composeOrComplain(options: GivenInit): Promise<string | null> {
           ...(service !== undefined && { servicePort: service }),
         })
       : { name: name ?? "app", regions: given, servicePort: service ?? null };
-  if (answers === null) {
-    complain("\nNothing was changed.", exit.interrupted);
-    return null;
-  }
+  if (answers === null) fail("\nNothing was changed.", exit.interrupted);
   const { regions } = answers;
   const serving = regions.filter(({ votesOnly }) => !votesOnly);
-  if (regions.length < 3 || serving.length < 2) {
-    complain(
+  if (regions.length < 3 || serving.length < 2)
+    fail(
       `${regions.length === 0 ? "name the regions" : "these regions are too few"}: --region NAME=ADDRESS for at least two, and a third with --region or --witness, so that two can agree when one is lost`,
       exit.usage,
     );
-    return null;
-  }
   const apart = whyApart(regions);
-  if (apart !== "") {
-    complain(apart, exit.usage);
-    return null;
-  }
+  if (apart !== "") fail(apart, exit.usage);
   return starterText({
     ...answers,
     mode: options.mode,

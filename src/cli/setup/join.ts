@@ -10,11 +10,10 @@ import type { Topology } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { readTextFile } from "../../host/files/text-file.ts";
-import { complain } from "../connect.ts";
-import { exit } from "../exit.ts";
+import { complain, exit, fail } from "../exit.ts";
 import { saveHostNetwork } from "../topology/host-network.ts";
-import { compileOrComplain } from "../topology/topology-file.ts";
-import { inForceOrComplain } from "../topology/topology-in-force.ts";
+import { requireValid } from "../topology/topology-file.ts";
+import { topologyInForce } from "../topology/topology-in-force.ts";
 import { setEarlierWalAside, whyUsedBefore } from "./earlier.ts";
 import { makeEtcdCertificate } from "./etcd-certificates.ts";
 import { giveVote, joinCluster } from "./etcd-member.ts";
@@ -62,7 +61,6 @@ export async function join(text: string | undefined, given: GivenJoin): Promise<
   if (!isKnown && !token)
     return complain('this host has not joined yet, and needs a token from "holdfast invite"', exit.usage);
   const host = token && !isKnown ? await arrive(token, given) : await knownHost(token, given);
-  if (host === null) return;
   const options = withUser(given);
   const { topology, region } = host;
   // It was on a disk that was lost.
@@ -98,36 +96,28 @@ interface KnownHost {
 /** It is there until this host has all that it was promised: its name for the one that invited it. */
 const guestFile = (configDir: string) => pathOf(configDir, "joining");
 
-async function knownHost(
-  token: Token | undefined,
-  { configDir, stateDir }: HostFolders,
-): Promise<KnownHost | null> {
+async function knownHost(token: Token | undefined, { configDir, stateDir }: HostFolders): Promise<KnownHost> {
   const files = filesIn(configDir);
-  const topology = inForceOrComplain(files.topology, stateDir)?.topology;
+  const { topology } = topologyInForce(files.topology, stateDir);
   const region = regionOf(configDir);
-  if (!topology) return null;
-  if (region === null) {
-    complain(
+  if (region === null)
+    fail(
       `${files.topology} is here already, and ${files.region} does not name the region of this host: write REGION=NAME there to go on with it, or move ${configDir} away to join as a new host. Nothing was changed.`,
       exit.refused,
     );
-    return null;
-  }
   // The host that made the token may be gone, and this one needs nothing more of it.
   const seen = token && (await askInviter(token, { guest: makeId(), step: "look" }).catch(() => null));
-  if (seen?.kind === "seen" && seen.region !== region) {
-    complain(
+  if (seen?.kind === "seen" && seen.region !== region)
+    fail(
       `this is the host of ${region}, and the token is for ${seen.region}: type the command on the host of ${seen.region}. Nothing was changed.`,
       exit.refused,
     );
-    return null;
-  }
   say("kept", `${files.topology}: this host is ${region} of ${topology.name} already`);
   return { topology, region };
 }
 
 /** Looks first, and takes the invitation only if this host has all that it needs. */
-async function arrive(token: Token, given: GivenJoin): Promise<KnownHost | null> {
+async function arrive(token: Token, given: GivenJoin): Promise<KnownHost> {
   const { configDir } = given;
   const files = filesIn(configDir);
   const guest = existsSync(guestFile(configDir))
@@ -136,27 +126,22 @@ async function arrive(token: Token, given: GivenJoin): Promise<KnownHost | null>
   const seen = await askInviter(token, { guest, step: "look" });
   if (seen.kind !== "seen") return refused(seen);
   const { region } = seen;
-  const topology = compileOrComplain(seen.topology, files.topology);
-  if (topology === null) return null;
+  const topology = requireValid(seen.topology, files.topology);
   if (seen.version !== version)
     process.stderr.write(`warning: this is Holdfast ${version}, and the other host has ${seen.version}\n`);
   const isOurEtcd = seen.hasOwnEtcd !== false;
   const member = isOurEtcd ? ownMember(topology, region) : null;
   const usedBefore = whyUsedBefore(given, topology, region, member);
-  if (usedBefore !== "") {
-    complain(`${usedBefore}. Nothing was changed, and the invitation is still valid.`, exit.refused);
-    return null;
-  }
+  if (usedBefore !== "")
+    fail(`${usedBefore}. Nothing was changed, and the invitation is still valid.`, exit.refused);
   const { found, obstacles: own } = await surveyAndInstall(topology, region, member, given, seen.etcdVersion);
   for (const line of found) say("found", line);
   const obstacles = [...own, ...(await closedPorts(topology, region, token.address.host, isOurEtcd))];
-  if (obstacles.length > 0) {
-    complain(
+  if (obstacles.length > 0)
+    fail(
       `${obstacles.join("\n")}\nThen run this command again: the invitation is still valid.`,
       exit.refused,
     );
-    return null;
-  }
   prepareHost(withUser(given));
   replaceFile(guestFile(configDir), `${guest}\n`);
   const welcome = await askInviter(token, { guest, step: "take" });
@@ -171,12 +156,8 @@ async function arrive(token: Token, given: GivenJoin): Promise<KnownHost | null>
   return { topology, region };
 }
 
-function refused(answer: Answer): null {
-  complain(
-    answer.kind === "refused" ? answer.because : "the other host gave an unexpected answer",
-    exit.refused,
-  );
-  return null;
+function refused(answer: Answer): never {
+  fail(answer.kind === "refused" ? answer.because : "the other host gave an unexpected answer", exit.refused);
 }
 
 async function tellProgress(topology: Topology, region: string, host: HostFolders): Promise<void> {

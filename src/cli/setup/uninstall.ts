@@ -10,16 +10,16 @@ import type { StatusView } from "../../core/model/status.ts";
 import { hostViews } from "../../core/model/status.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { electorateOf, isVoteQuorum } from "../../core/model/voters.ts";
-import { complain, connect } from "../connect.ts";
-import { exit } from "../exit.ts";
-import { describeFailure } from "../failure.ts";
+import { connect } from "../connect.ts";
+import { complain, exit } from "../exit.ts";
+import { describeFailure, orComplain } from "../failure.ts";
 import { askPerson } from "../input/prompt.ts";
 import { savedLogin } from "../login/login-file.ts";
 import { move } from "../maintenance.ts";
 import { statusOfAll } from "../status-of.ts";
 import { storeNeeds } from "../store-without.ts";
 import { findProgram, installedPlaces, unitFolder } from "../systemd-units.ts";
-import { inForceOrComplain } from "../topology/topology-in-force.ts";
+import { topologyInForce } from "../topology/topology-in-force.ts";
 import { endRunning, runningIn } from "./background.ts";
 import { type Belongings, belongingsOf, unitsOf } from "./belongings.ts";
 import { filesIn, type HostFolders, regionOf, usualConfigDir, whyUnwritable } from "./host.ts";
@@ -57,7 +57,9 @@ export async function uninstall(given: GivenUninstall): Promise<void> {
   if (unwritable !== "" && !dryRun) return complain(unwritable, exit.refused);
   const file = own.topology ?? filesIn(configDir).topology;
   const region = own.region ?? regionOf(configDir) ?? "";
-  const topology = existsSync(file) ? (inForceOrComplain(file, host.stateDir)?.topology ?? null) : null;
+  const topology = existsSync(file)
+    ? await orComplain(() => topologyInForce(file, host.stateDir).topology)
+    : null;
   // It may be unreadable: what runs ends all the same.
   process.exitCode = exit.ok;
   const units = inOrder(unitsOf(host));
@@ -167,15 +169,15 @@ async function handOver(
   const { token } = filesIn(configDir);
   const needs: string[] = [];
   const led = ledIn(view, hostScope(view, region));
-  const connection = led.length === 0 ? null : connect({ topology: file, tokenFile: token });
+  const connection =
+    led.length === 0 ? null : await orComplain(() => connect({ topology: file, tokenFile: token }));
   if (connection === null) return needs;
   for (const { name } of led) {
     const wish = { kind: "switchover", dataStore: name, toRegion: null } as const;
     // PEOPLE-4
     const withLogin = (error: Error & { code?: string }) => {
       const own = error.code === "HOLDFAST_REQUEST_FORBIDDEN" && savedLogin(connection.login) !== null;
-      const person = own ? connect({ topology: file }) : null;
-      return person ? move(person, wish, "uninstall") : Promise.reject(error);
+      return own ? move(connect({ topology: file }), wish, "uninstall") : Promise.reject(error);
     };
     const refused = await Promise.race([
       move(connection, wish, "uninstall").catch(withLogin),

@@ -9,9 +9,10 @@ import { digest } from "../../host/digest.ts";
 import { readBounded } from "../../host/files/bounded-file.ts";
 import { decodeText } from "../../host/files/text-file.ts";
 import { packageFolder } from "../../host/program-file.ts";
-import { exit, exitWith } from "../exit.ts";
+import { exit, fail } from "../exit.ts";
 import { frameProblem } from "../output/frame.ts";
 import { paintFor } from "../output/paint.ts";
+import { printJson } from "../output/print.ts";
 import { certificateDoubts } from "./certificate-warnings.ts";
 import { type TableRoom, tableDoubts } from "./table-size.ts";
 import { zoneFileDoubts } from "./zone-file-warnings.ts";
@@ -91,13 +92,10 @@ function readTextOf(file: string): ReadText {
     : { kind: "read", text: decoded.text };
 }
 
-/** The text of a file that is no topology; null after printing why not and setting the exit code. */
-export function readOrComplain(file: string): string | null {
+/** The text of a file that is no topology. */
+export function requireText(file: string): string {
   const read = readTextOf(file);
-  if (read.kind === "read") return read.text;
-  process.stderr.write(complaint({ ...read, file }));
-  exitWith(exit.invalid);
-  return null;
+  return read.kind === "read" ? read.text : fail(complaint({ ...read, file }), exit.invalid);
 }
 
 /** The folder that relative paths in a topology file start from. */
@@ -105,32 +103,24 @@ export function baseDirOf(file: string): string {
   return file === "-" ? process.cwd() : dirname(resolve(file));
 }
 
-/** The topology; null after printing the problems and setting the exit code. */
-export function topologyOrComplain(file: string, options: LoadOptions = {}) {
+/** Fails with the problems of an invalid file. */
+export function requireTopology(file: string, options: LoadOptions = {}) {
   const read = options.isStrict ? lookedInto(loadTopology(file, options)) : loadTopology(file, options);
   const isRefused = options.isStrict && read.kind === "valid" && read.doubts.some(isError);
   if (read.kind === "valid" && !isRefused) return read;
   const loaded = read.kind === "valid" ? { ...read, kind: "invalid" as const, problems: read.doubts } : read;
-  exitWith(exit.invalid);
-  if (options.json) {
-    const problems = loaded.kind === "invalid" ? loaded.problems : [];
-    const because = loaded.kind === "unreadable" ? { because: loaded.because } : {};
-    process.stdout.write(
-      `${JSON.stringify({ valid: false, file: loaded.file, ...because, problems }, null, 2)}\n`,
-    );
-  } else {
-    process.stderr.write(complaint(loaded));
-  }
-  return null;
+  if (!options.json) fail(complaint(loaded), exit.invalid);
+  const problems = loaded.kind === "invalid" ? loaded.problems : [];
+  const because = loaded.kind === "unreadable" ? { because: loaded.because } : {};
+  printJson({ valid: false, file: loaded.file, ...because, problems });
+  fail("", exit.invalid);
 }
 
-/** The topology of a text that is in no file yet; null after printing its problems and setting the exit code. */
-export function compileOrComplain(text: string, file: string): Topology | null {
+/** The topology of a text that is in no file yet. */
+export function requireValid(text: string, file: string): Topology {
   const compiled = compileTopology({ text, file, baseDir: dirname(file) }, digest);
   if (compiled.kind === "valid") return compiled.topology;
-  process.stderr.write(complaint({ ...compiled, file, text }));
-  exitWith(exit.invalid);
-  return null;
+  fail(complaint({ ...compiled, file, text }), exit.invalid);
 }
 
 /** Adds problems that need more than the text: the size of the routing table, certificates and zone files. */
@@ -180,14 +170,14 @@ function complaint(loaded: Exclude<LoadedTopology, { kind: "valid" }>): string {
           : loaded.because === folder
             ? `name a file. If several files make one topology: cat ${join(loaded.file, "*.yaml")} | holdfast COMMAND -`
             : "check the path and the permissions";
-    return `${paint("red", paint("bold", "error"))}: cannot read ${loaded.file}: ${loaded.because}\n  = help: ${hint}\n`;
+    return `${paint("red", paint("bold", "error"))}: cannot read ${loaded.file}: ${loaded.because}\n  = help: ${hint}`;
   }
   const { problems, file, text } = loaded;
   const frames = problems.slice(0, shownMax).map((problem) => frameProblem(problem, text, paint));
   if (problems.length > shownMax)
     frames.push(`... and ${problems.length - shownMax} more; --json lists all\n`);
   const count = problems.length === 1 ? "1 problem" : `${problems.length} problems`;
-  return `${frames.join("\n")}\n${paint("bold", `${file} is not valid: ${count}`)}\n`;
+  return `${frames.join("\n")}\n${paint("bold", `${file} is not valid: ${count}`)}`;
 }
 
 const absent = "no such file";

@@ -9,7 +9,7 @@ import {
   type LoadedTopology,
   type LoadOptions,
   loadTopology,
-  topologyOrComplain,
+  requireTopology,
 } from "./topology-file.ts";
 
 interface Host {
@@ -24,19 +24,19 @@ function hostOf(file: string): Host {
 
 /**
  * For commands that work on what runs. `holdfast apply` leaves the hosts' files as they are, so the file of this host may be outdated;
- * any other file counts as it is. null after printing the problems and setting the exit code.
+ * any other file counts as it is.
  */
-export function runningOrComplain(named: string, options: LoadOptions = {}) {
+export function runningTopology(named: string, options: LoadOptions = {}) {
   const file = resolve(fileFor(named));
   const host = hostOf(file);
-  if (file !== host.file) return topologyOrComplain(named, options);
-  return inForceOrComplain(host.file, host.stateDir, options)?.loaded ?? null;
+  if (file !== host.file) return requireTopology(named, options);
+  return topologyInForce(host.file, host.stateDir, options).loaded;
 }
 
 /** The same for commands that act by the file itself, and not through an agent: an old copy names other places and folders. */
 export function runningToActBy(named: string) {
-  const loaded = runningOrComplain(named);
-  if (loaded) tellIfOtherRuns(named, loaded.topology);
+  const loaded = runningTopology(named);
+  tellIfOtherRuns(named, loaded.topology);
   return loaded;
 }
 
@@ -53,17 +53,17 @@ export function tellIfOtherRuns(
     );
 }
 
-/** The topology that a process of this host starts with; null after printing the problems and setting the exit code. */
-export function inForceOrComplain(
+/** The topology that a process of this host starts with. */
+export function topologyInForce(
   file: string,
   stateDir: string,
   options: LoadOptions = {},
-): (TopologyInForce & { readonly loaded: Extract<LoadedTopology, { kind: "valid" }> }) | null {
+): TopologyInForce & { readonly loaded: Extract<LoadedTopology, { kind: "valid" }> } {
   const kept = readKept(stateDir);
   const compiled = kept && compileInPlace(file, kept.text);
   if (kept === null || compiled?.kind !== "valid") {
-    const loaded = topologyOrComplain(file, options);
-    return loaded && { loaded, topology: loaded.topology, text: loaded.text, number: 0, overrides: null };
+    const loaded = requireTopology(file, options);
+    return { loaded, topology: loaded.topology, text: loaded.text, number: 0, overrides: null };
   }
   const own = loadTopology(file);
   if (own.kind === "valid" && own.text === kept.text)

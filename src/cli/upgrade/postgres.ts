@@ -9,15 +9,8 @@ import {
   upgradeRisks,
 } from "../../core/model/database/major-upgrade.ts";
 import { userName } from "../../host/accounts.ts";
-import {
-  askAgents,
-  type Connection,
-  type ConnectOptions,
-  complain,
-  orNotYet,
-  withConnection,
-} from "../connect.ts";
-import { exit } from "../exit.ts";
+import { type Connection, type ConnectOptions, connect, orNotYet, withConnection } from "../connect.ts";
+import { complain, exit } from "../exit.ts";
 import { parseSpanWithin } from "../input/span.ts";
 import { progressLines, resultText } from "./postgres-text.ts";
 
@@ -63,7 +56,7 @@ export function registerPostgres(upgrade: Command): void {
     .action(async (dataStore: string, options: Options) => {
       if ((options.check || options.rehearse) && options.to === undefined)
         return complain("--check and --rehearse need --to <major>", exit.usage);
-      await askAgents(options, (connection) => run(connection, dataStore, options));
+      await run(connect(options), dataStore, options);
     });
 }
 

@@ -29,7 +29,7 @@ import { makeEtcdAuthority } from "../../../src/cli/setup/etcd-certificates.ts";
 import { filesIn } from "../../../src/cli/setup/host.ts";
 import { pinIn } from "../../../src/cli/setup/inviter.ts";
 import { makeSecret, writeToken } from "../../../src/cli/setup/token.ts";
-import { compileOrComplain } from "../../../src/cli/topology/topology-file.ts";
+import { requireValid } from "../../../src/cli/topology/topology-file.ts";
 import { starterText } from "../../../src/core/spec/starter.ts";
 import { hasEtcd, leaveOut, startCluster } from "../../adapters/etcd/cluster.ts";
 import { until } from "../../edge/parts/edges.ts";
@@ -81,7 +81,7 @@ test("a join that is killed at any step is completed by the next one", {
     ...{ name: "shop", mode: "auto", regions, servicePort: null, stateDir: host.stateDir },
     etcd: [`http://${inviter}:${(relay.address() as AddressInfo).port}`, `http://${guest}:2379`],
   });
-  const topology = compileOrComplain(topologyText, "shop.yaml");
+  const topology = requireValid(topologyText, "shop.yaml");
   assert.ok(topology);
   loadOrMakeSecrets(there.secretsDir);
   await makeTrust(trustFolderOf(there.secretsDir), topology.name);

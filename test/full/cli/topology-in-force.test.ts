@@ -9,7 +9,7 @@ import { compileFor, keepApplied } from "../../../src/agent/process/kept-topolog
 import { secretsDir, stateDir } from "../../../src/cli/place.ts";
 import { writeRegion } from "../../../src/cli/setup/host.ts";
 import { takeHostFolders } from "../../../src/cli/topology/host-directories.ts";
-import { inForceOrComplain, runningOrComplain } from "../../../src/cli/topology/topology-in-force.ts";
+import { runningTopology, topologyInForce } from "../../../src/cli/topology/topology-in-force.ts";
 import { composed } from "../../agent/three-regions.ts";
 import { holdfast } from "../../cli/run.ts";
 
@@ -22,11 +22,11 @@ test("the applied topology counts until a person changes the file", (context) =>
   context.after(() => rmSync(folder, { recursive: true, force: true }));
   const file = join(folder, "holdfast.yaml");
   const started = () => {
-    const found = inForceOrComplain(file, folder);
+    const found = topologyInForce(file, folder);
     return found && [found.topology.profile.name, found.number, found.overrides];
   };
   writeFileSync(file, file1);
-  const first = inForceOrComplain(file, folder);
+  const first = topologyInForce(file, folder);
   assert.ok(first);
   assert.deepEqual(started(), ["fast", 0, null], "nothing was applied");
   keepApplied(folder, file, first);
@@ -47,7 +47,7 @@ test("the applied topology counts until a person changes the file", (context) =>
   writeFileSync(file, file1);
   assert.deepEqual(started(), ["balanced", 3, null], "it is mended, and as it was");
   writeFileSync(file, file2);
-  const changed = inForceOrComplain(file, folder);
+  const changed = topologyInForce(file, folder);
   assert.ok(changed);
   keepApplied(folder, file, changed);
   assert.deepEqual(started(), ["cautious", 0, 3], "it ran");
@@ -72,7 +72,7 @@ test("commands on a host work on the topology that was applied, and on another f
   const topology = compileFor(host.file, applied);
   assert.ok(typeof topology !== "string", "the topology is not valid");
   keepApplied(stateDir, host.file, { topology, text: applied, number: 3, overrides: null });
-  const found = [host.file, other].map((file) => runningOrComplain(file)?.topology.profile.name);
+  const found = [host.file, other].map((file) => runningTopology(file)?.topology.profile.name);
   assert.deepEqual(found, ["balanced", "fast"]);
 });
 
