@@ -1,7 +1,7 @@
 /** docs/reference/cli.md, made from the commands, as the man pages are. */
 import { readFileSync } from "node:fs";
 import { type Command, Command as EmptyCommand, Help } from "commander";
-import { withConnection } from "../src/cli/connect.ts";
+import { agentCommand } from "../src/cli/connect.ts";
 import { exit } from "../src/cli/exit.ts";
 import { commandOf, nouns, tasks } from "../src/cli/help/nouns.ts";
 import { helpAfter, isLeaf } from "./man-pages.ts";
@@ -34,7 +34,7 @@ const exitCodes: Readonly<Record<keyof typeof exit, readonly [means: string, the
 
 const help = new Help();
 /** Of each command that asks an agent: told once. */
-const connecting = withConnection(new EmptyCommand()).options;
+const connecting = agentCommand(new EmptyCommand(), "any").options;
 
 export function commandReference(program: Command): string {
   const commands = program.commands.flatMap((one) => sectionsOf(one, one.name()));

@@ -2,7 +2,7 @@
 
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { type Command, Option } from "commander";
+import { type Command, type CommandOptions, Option } from "commander";
 import { AgentClient, operatorConnector } from "../adapters/client.ts";
 import { HoldfastError } from "../core/model/error-code.ts";
 import { hostsOf } from "../core/model/hosts.ts";
@@ -23,6 +23,7 @@ export interface ConnectOptions {
   readonly isTokenNamed?: boolean;
   readonly state?: string;
   readonly agent?: string;
+  readonly json?: boolean;
   /** The demo or lab that is meant, or why it cannot be read. Absent: the agents of a topology are meant. */
   readonly demo?: LabState | Error;
 }
@@ -42,8 +43,10 @@ export function tokenFile(): Option {
   ).env("HOLDFAST_TOKEN_FILE");
 }
 
-export function withConnection(command: Command): Command {
-  return command
+/** Adds a command that calls agents. */
+export function agentCommand(parent: Command, name: string, options?: CommandOptions): Command {
+  return parent
+    .command(name, options)
     .addOption(new Option("--state <file>", "state file of a running demo or lab").env("HOLDFAST_STATE"))
     .addOption(
       new Option("--topology <file>", `topology file, to find the agents (default: ${defaultFile})`).env(

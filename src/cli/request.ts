@@ -9,7 +9,7 @@ import type { RequestRecord } from "../core/model/record.ts";
 import type { RequestBody } from "../core/model/status.ts";
 import { targetName } from "../core/model/survival.ts";
 import { userName } from "../host/accounts.ts";
-import { type Connection, type ConnectOptions, connect, orNotYet, withConnection } from "./connect.ts";
+import { agentCommand, type Connection, type ConnectOptions, connect, orNotYet } from "./connect.ts";
 import { complain, exit, fail } from "./exit.ts";
 import { reasonOption } from "./input/reason.ts";
 
@@ -17,7 +17,6 @@ export interface WishOptions extends ConnectOptions {
   readonly reason?: string;
   readonly ifEpoch?: number;
   readonly wait: boolean;
-  readonly json?: boolean;
 }
 
 interface WishCommand {
@@ -30,25 +29,27 @@ interface WishCommand {
 
 /** Registers a command that requests another primary. */
 export function registerWish(program: Command, wish: WishCommand): void {
-  const command = withConnection(
-    program
-      .command(wish.kind)
-      .description(wish.description)
-      .argument("[data-store]", "data store; may be omitted if there is only one"),
-  );
+  const command = agentCommand(program, wish.kind)
+    .description(wish.description)
+    .argument("[data-store]", "data store; may be omitted if there is only one");
   if (wish.without !== null)
     command.option("--to <region>", `region, host or member of the new primary; default: ${wish.without}`);
-  command
-    .option("--if-epoch <n>", 'refuse if the epoch is no longer n, the one in "holdfast status"', parseEpoch)
-    .addOption(reasonOption('reason, shown by "holdfast review" of the incident'))
-    .option("--no-wait", "do not wait for the outcome")
-    .option("--json", "print the request as JSON")
-    .action(async (named: string | undefined, options: WishOptions & { readonly to?: string }) => {
+  withRequestOptions(command, 'reason, shown by "holdfast review" of the incident').action(
+    async (named: string | undefined, options: WishOptions & { readonly to?: string }) => {
       const connection = connect(options);
       const dataStore = await onlyStore(named, connection);
       if (wish.kind !== "approve") await tellLoss(dataStore, connection);
       await askAndFollow({ kind: wish.kind, dataStore, toRegion: options.to ?? null }, options);
-    });
+    },
+  );
+}
+
+export function withRequestOptions(command: Command, reason = "reason, recorded with the request"): Command {
+  return command
+    .option("--if-epoch <n>", 'refuse if the epoch is no longer n, the one in "holdfast status"', parseEpoch)
+    .addOption(reasonOption(reason))
+    .option("--no-wait", "do not wait for the outcome")
+    .option("--json", "print the request as JSON");
 }
 
 /** Says what a planned change loses, while Ctrl-C still helps. Says nothing if no agent answers. */

@@ -16,9 +16,9 @@ import {
 } from "../../adapters/adapters.ts";
 import { complain, exit, exitWith } from "../exit.ts";
 import { paintFor } from "../output/paint.ts";
-import { printJson } from "../output/print.ts";
+import { printJson, printResult } from "../output/print.ts";
 import { statusOf } from "../status-of.ts";
-import { entranceOf, type FromOptions, type Place, say } from "./options.ts";
+import { entranceOf, type FromOptions, type Place } from "./options.ts";
 import { obstacleLines } from "./report.ts";
 
 export async function finish(place: Place, options: FromOptions): Promise<void> {
@@ -30,7 +30,7 @@ export async function finish(place: Place, options: FromOptions): Promise<void> 
       exit.refused,
     );
   if (handover.phase === "adopted")
-    return say(options, `${member.name} has taken over writes already`, { phase: "adopted" });
+    return printResult(options, { phase: "adopted" }, `${member.name} has taken over writes already`);
   const where = addressesOf(handover.from);
   const isFollowing = handover.phase === "following";
   const obstacles = isFollowing ? await findObstacles(place, handover, options) : [];
@@ -137,14 +137,14 @@ async function awaitWrites(
   const others = store.members.filter(({ name }) => name !== member.name).map(({ name }) => name);
   const rest =
     others.length === 0 ? "" : `; "holdfast status" shows when ${others.join(" and ")} can take over from it`;
-  say(
+  printResult(
     options,
+    { phase: "adopted", member: member.name },
     [
       `${member.name} is the primary of ${store.name}: connect clients to ${entranceOf(place)}; ${where} accepts no writes any more${rest}`,
       ...keepEnded(before, options),
       ...notes,
     ].join("\n"),
-    { phase: "adopted", member: member.name },
   );
 }
 

@@ -15,10 +15,10 @@ import {
 import type { DataStore, Member, Topology } from "../../core/model/topology.ts";
 import { complain, exit, exitWith } from "../exit.ts";
 import { paintFor } from "../output/paint.ts";
-import { printJson } from "../output/print.ts";
+import { printJson, printResult } from "../output/print.ts";
 import { statusOf } from "../status-of.ts";
 import { finish } from "./finish.ts";
-import { type FromOptions, type Place, say } from "./options.ts";
+import type { FromOptions, Place } from "./options.ts";
 import { copyReportLines } from "./report.ts";
 
 /** For the command line. */
@@ -67,9 +67,11 @@ async function begin(place: Place, options: FromOptions, others: readonly Obstac
       `after the handover, "holdfast status" could not tell whether ${where} accepts writes again: let the role ${watchRoleOf(member.name)} log in to the database postgres there (${unwatched})\n`,
     );
   if (!options.wait)
-    return say(options, `the agent of ${member.name} copies ${where}, which is still the primary`, {
-      phase: "following",
-    });
+    return printResult(
+      options,
+      { phase: "following" },
+      `the agent of ${member.name} copies ${where}, which is still the primary`,
+    );
   await awaitCopy(place, where, options);
 }
 
@@ -83,10 +85,10 @@ async function awaitCopy({ topology, store, member }: Place, where: string, opti
   for (;;) {
     const seen = await viewOf(topology, store, member, options);
     if (seen?.streaming && seen.lagBytes !== null)
-      return say(
+      return printResult(
         options,
-        `${member.name} follows ${where}, which is still the primary; "holdfast adopt ${store.name} --finish" hands its writes over`,
         { phase: "following", lagBytes: seen.lagBytes },
+        `${member.name} follows ${where}, which is still the primary; "holdfast adopt ${store.name} --finish" hands its writes over`,
       );
     if (until < performance.now())
       return complain(
@@ -119,11 +121,15 @@ async function cancel({ store, member }: Place, options: FromOptions): Promise<v
   const where = addressesOf(handover.from);
   const left = await cancelCopy(member);
   if (handover.phase === "adopted")
-    return say(options, `${where} is no longer watched; ${member.name} keeps its data`, { phase: "adopted" });
+    return printResult(
+      options,
+      { phase: "adopted" },
+      `${where} is no longer watched; ${member.name} keeps its data`,
+    );
   if (left !== "" && !options.json) process.stderr.write(`on ${where}, ${left}\n`);
-  say(
+  printResult(
     options,
-    `${member.name} no longer follows ${where}, which is still the primary; remove ${store.name} from holdfast.yaml, and ${member.dataDir} when you no longer need the copy`,
     { phase: "cancelled" },
+    `${member.name} no longer follows ${where}, which is still the primary; remove ${store.name} from holdfast.yaml, and ${member.dataDir} when you no longer need the copy`,
   );
 }

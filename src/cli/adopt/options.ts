@@ -2,7 +2,6 @@
 
 import type { DataStore, Member, Topology } from "../../core/model/topology.ts";
 import { formatAddress } from "../../core/spec/decoding/units.ts";
-import { printJson } from "../output/print.ts";
 
 export interface FromOptions {
   readonly from?: string;
@@ -30,9 +29,4 @@ export function entranceOf({ topology, store, member }: Place): string {
   const edge = edges.find(({ region }) => region === member.region) ?? edges[0];
   const address = edge?.tcp[store.name];
   return address === undefined ? "an edge" : `the edge at ${formatAddress(address)}`;
-}
-
-export function say({ json }: Pick<FromOptions, "json">, text: string, outcome: object): void {
-  if (json) printJson(outcome);
-  else process.stdout.write(`${text}\n`);
 }

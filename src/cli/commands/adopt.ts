@@ -12,12 +12,12 @@ import {
 } from "../../adapters/adapters.ts";
 import type { DataStore, Member, Topology } from "../../core/model/topology.ts";
 import { adoptFrom, readFrom } from "../adopt/from.ts";
-import { entranceOf, type FromOptions, type Place, say } from "../adopt/options.ts";
+import { entranceOf, type FromOptions, type Place } from "../adopt/options.ts";
 import { reportLines } from "../adopt/report.ts";
 import { complain, exit, exitWith, fail } from "../exit.ts";
-import { parseSpan } from "../input/span.ts";
+import { spanOption } from "../input/span.ts";
 import { paintFor } from "../output/paint.ts";
-import { printJson } from "../output/print.ts";
+import { printJson, printResult } from "../output/print.ts";
 import { fromHere, requireStore } from "../place.ts";
 import { statusOf } from "../status-of.ts";
 import { defaultFile } from "../topology/topology-file.ts";
@@ -87,12 +87,11 @@ export function register(program: Command): void {
     .option("--dry-run", "show what was found, what would change and what prevents it, without a change")
     .option("--no-wait", "do not wait until the agent has taken over the cluster")
     .addOption(
-      new Option(
+      spanOption(
         "--within <span>",
         "how long to wait, such as 10m. The agent can still take over the cluster later",
-      )
-        .argParser(parseSpan)
-        .default(300_000, "5m"),
+        "5m",
+      ),
     )
     .option("--json", "print the findings and the result as JSON")
     .action(run);
@@ -116,7 +115,7 @@ async function run(name: string, options: Options): Promise<void> {
   const adoption = adoptionOf(member);
   const phase = adoption?.phase;
   if (phase === "adopted" || phase === "taken") {
-    if (options.dryRun) return say(options, `${member.name} is already taken over`, { phase });
+    if (options.dryRun) return printResult(options, { phase }, `${member.name} is already taken over`);
     return await follow(topology, store, member, options);
   }
   const found = await lookAtCluster({
@@ -137,12 +136,10 @@ async function run(name: string, options: Options): Promise<void> {
   }
   await markForAdoption(member, found);
   if (!options.wait)
-    return say(
+    return printResult(
       options,
+      { phase: "ready" },
       `${member.name} is ready: its agent takes it over when the agents of all regions run`,
-      {
-        phase: "ready",
-      },
     );
   await follow(topology, store, member, options);
 }
@@ -197,7 +194,7 @@ async function follow(topology: Topology, store: DataStore, member: Member, opti
       const unit = await maskUnit(adoption.former, true);
       const service = unit === null ? "" : `; ${unit} is stopped and masked`;
       const text = `${member.name} is the primary of ${store.name}${service}. Connect clients to ${entranceOf({ topology, store, member })}, with the same databases, roles and passwords. "holdfast status" shows the progress of the standbys in other regions`;
-      return say(options, text, { phase: "adopted", masked: unit });
+      return printResult(options, { phase: "adopted", masked: unit }, text);
     }
     if (until < performance.now())
       return complain(

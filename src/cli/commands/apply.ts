@@ -8,12 +8,12 @@ import { describeSpan } from "../../core/model/primitives/describe.ts";
 import type { HostLacks, RolloutView, TopologyView } from "../../core/model/rollout.ts";
 import { userName } from "../../host/accounts.ts";
 import {
+  agentCommand,
   type Connection,
   type ConnectOptions,
   connect,
   connectBy,
   orNotYet,
-  withConnection,
 } from "../connect.ts";
 import { complain, exit } from "../exit.ts";
 import { askPerson } from "../input/prompt.ts";
@@ -34,19 +34,15 @@ interface Options extends ConnectOptions {
   readonly yes?: boolean;
   readonly wait: boolean;
   readonly reason?: string;
-  readonly json?: boolean;
 }
 
 /** Enough to look at a service. Without a terminal nobody is there to confirm. */
 const confirmWithinMs = 600_000;
 
 export function register(program: Command): void {
-  withConnection(
-    program
-      .command("apply")
-      .description("roll a topology out to all regions, one after the other, while they run")
-      .argument("[file]", `topology file, or "-" for standard input (default: ${defaultFile})`),
-  )
+  agentCommand(program, "apply")
+    .description("roll a topology out to all regions, one after the other, while they run")
+    .argument("[file]", `topology file, or "-" for standard input (default: ${defaultFile})`)
     .option("--print", "print the topology that runs, to change it and apply it")
     .option("--dry-run", "show the plan, and change nothing")
     .option(

@@ -4,18 +4,15 @@ import type { Command } from "commander";
 import type { AuditEntry } from "../../core/model/access/audit.ts";
 import { type Copy, entryIn, flawsOf, lateIn } from "../../core/people/chain.ts";
 import { digest } from "../../host/digest.ts";
-import { type Connection, type ConnectOptions, connect, withConnection } from "../connect.ts";
+import { agentCommand, type Connection, type ConnectOptions, connect } from "../connect.ts";
 import { exit, exitWith } from "../exit.ts";
 import { parseSpan } from "../input/span.ts";
 import { visible } from "../output/frame.ts";
 import { type Paint, paintFor } from "../output/paint.ts";
+import { printJson } from "../output/print.ts";
 import { parseEpoch } from "../request.ts";
 
-interface Options extends ConnectOptions {
-  readonly json?: boolean;
-}
-
-interface ListOptions extends Options {
+interface ListOptions extends ConnectOptions {
   readonly last: number;
   readonly since?: number;
   readonly who?: string;
@@ -25,11 +22,8 @@ interface ListOptions extends Options {
 
 export function register(program: Command): void {
   const audit = program.command("audit").description("the audit log of users and agents, and its integrity");
-  withConnection(
-    audit
-      .command("list")
-      .description("list what users did, and what agents did by themselves; the newest last"),
-  )
+  agentCommand(audit, "list")
+    .description("list what users did, and what agents did by themselves; the newest last")
     .option("--last <n>", "how many entries at most", parseEpoch, 50)
     .option("--since <span>", "only the last hours or days, such as 24h", parseSpan)
     .option("--who <text>", "only those whose name contains this")
@@ -45,11 +39,8 @@ export function register(program: Command): void {
       if (found.length === 0) process.stderr.write("no such entries\n");
     });
 
-  withConnection(
-    audit
-      .command("verify")
-      .description("compare the copies of all regions, and find what was edited, left out or cut off"),
-  )
+  agentCommand(audit, "verify")
+    .description("compare the copies of all regions, and find what was edited, left out or cut off")
     .option("--json", "print what was found as JSON")
     .action(verify);
 }
@@ -121,7 +112,7 @@ function tell({ at, who, how, act, on, outcome, why, epoch, evidence }: AuditEnt
 const looksMax = 5;
 const againAfterMs = 1000;
 
-async function verify(options: Options): Promise<void> {
+async function verify(options: ConnectOptions): Promise<void> {
   const connection = connect(options);
   let found = await compare(connection);
   for (let look = 1; look < looksMax && found.isUneven; look++) {
@@ -130,10 +121,7 @@ async function verify(options: Options): Promise<void> {
   }
   const { copies, silent, flaws, late } = found;
   const counts = copies.map(({ region, lines }) => ({ region, entries: lines.length }));
-  if (options.json)
-    process.stdout.write(
-      `${JSON.stringify({ copies: counts, flaws, late, silent: silent.map(({ region }) => region) }, null, 2)}\n`,
-    );
+  if (options.json) printJson({ copies: counts, flaws, late, silent: silent.map(({ region }) => region) });
   else {
     const paint = paintFor(process.stdout);
     for (const { region, entries } of counts) {

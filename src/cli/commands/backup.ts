@@ -26,7 +26,7 @@ import { fitBackups } from "../../core/spec/analysis/fit-backups.ts";
 import { backupsOf, onlyBackupsOf, type PlaceOptions, splitPath } from "../backups-of.ts";
 import { bounded } from "../bounded.ts";
 import { complain, exit, exitWith } from "../exit.ts";
-import { parseSpan } from "../input/span.ts";
+import { spanOption } from "../input/span.ts";
 import { columns } from "../output/columns.ts";
 import { severityInks } from "../output/diagnostics.ts";
 import { type Paint, paintFor } from "../output/paint.ts";
@@ -59,9 +59,6 @@ interface ListOptions extends PlaceOptions {
 }
 
 const secretsOfHost = "/etc/holdfast/secrets";
-
-/** Default of `--within`: a backup that takes longer than a night needs another tool. */
-const nightMs = 12 * 3_600_000;
 
 export function register(program: Command): void {
   const backup = program.command("backup").description("take, test, list and verify backups");
@@ -118,9 +115,8 @@ export function register(program: Command): void {
     .action(verifyArchives);
 }
 
-function timeLimit(): Option {
-  return new Option("--within <span>", "time limit, such as 2h").argParser(parseSpan).default(nightMs, "12h");
-}
+/** A backup that takes longer than a night needs another tool. */
+const timeLimit = () => spanOption("--within <span>", "time limit, such as 2h", "12h");
 
 function withStore(command: Command): Command {
   return command

@@ -2,7 +2,7 @@
 import { type Command, Option } from "commander";
 import { formatDuration } from "../../core/model/primitives/describe.ts";
 import { userName } from "../../host/accounts.ts";
-import { type ConnectOptions, connect, withConnection } from "../connect.ts";
+import { agentCommand, type ConnectOptions, connect } from "../connect.ts";
 import { complain, exit } from "../exit.ts";
 import { reasonOption } from "../input/reason.ts";
 import { parseSpanWithin } from "../input/span.ts";
@@ -17,11 +17,8 @@ interface Options extends ConnectOptions {
 const hourMs = 3_600_000;
 
 export function register(program: Command): void {
-  withConnection(
-    program
-      .command("break-glass")
-      .description("in an emergency: act as an admin, alone and for a short time; visible to all users"),
-  )
+  agentCommand(program, "break-glass")
+    .description("in an emergency: act as an admin, alone and for a short time; visible to all users")
     .addOption(reasonOption("reason, recorded in the audit and shown to all users"))
     .addOption(
       new Option("--for <span>", "how long, 4h at most")

@@ -15,6 +15,7 @@ import { parseDuration } from "../../core/spec/decoding/units.ts";
 import { exit, exitWith } from "../exit.ts";
 import { countOf, sourceFrame } from "../output/diagnostics.ts";
 import { type Paint, paintFor } from "../output/paint.ts";
+import { printResult } from "../output/print.ts";
 import { gathered } from "../output/rows.ts";
 import { defaultFile, type LoadedTopology, requireTopology, tellDoubts } from "../topology/topology-file.ts";
 import { runningTopology, tellIfOtherRuns } from "../topology/topology-in-force.ts";
@@ -54,20 +55,18 @@ export function register(program: Command): void {
       const findings = lint(loaded.topology, assumptions);
       const silence = recoveryFrom("silence", loaded.topology, assumptions);
       const crash = recoveryFrom("crash", loaded.topology, assumptions);
-      const output = options.json
-        ? JSON.stringify(
-            {
-              file: loaded.file,
-              assumptions,
-              recovery: { silence, crash },
-              findings: findings.map(checkJson),
-              warnings: loaded.doubts,
-            },
-            null,
-            2,
-          )
-        : report(loaded, findings, { silence, crash }, assumptions, paintFor(process.stdout));
-      process.stdout.write(`${output}\n`);
+      const recovery = { silence, crash };
+      printResult(
+        options,
+        {
+          file: loaded.file,
+          assumptions,
+          recovery,
+          findings: findings.map(checkJson),
+          warnings: loaded.doubts,
+        },
+        report(loaded, findings, recovery, assumptions, paintFor(process.stdout)),
+      );
       if (worstOf(findings) === "error") exitWith(exit.objectivesNotMet);
     });
 }

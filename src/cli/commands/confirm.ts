@@ -1,21 +1,14 @@
 /** `holdfast confirm`: be the second person for an act that takes two. */
 import type { Command } from "commander";
 import type { RequestRecord } from "../../core/model/record.ts";
-import { type ConnectOptions, connect, withConnection } from "../connect.ts";
-
-interface Options extends ConnectOptions {
-  readonly json?: boolean;
-}
+import { agentCommand, type ConnectOptions, connect } from "../connect.ts";
 
 export function register(program: Command): void {
-  withConnection(
-    program
-      .command("confirm")
-      .description("confirm what another user asked for, so that it is done now")
-      .argument("<id>", 'id of what waits for a second user, from "holdfast status"'),
-  )
+  agentCommand(program, "confirm")
+    .description("confirm what another user asked for, so that it is done now")
+    .argument("<id>", 'id of what waits for a second user, from "holdfast status"')
     .option("--json", "print the agent's response as JSON")
-    .action(async (id: string, options: Options) => {
+    .action(async (id: string, options: ConnectOptions) => {
       const connection = connect(options);
       const answer = await connection.ask((client) => client.confirm(id));
       process.stdout.write(options.json ? `${JSON.stringify(answer, null, 2)}\n` : tell(id, answer));

@@ -1,6 +1,6 @@
 /** `holdfast console`: print the address of the console, with the token in it. */
 import type { Command } from "commander";
-import { type ConnectOptions, connect, withConnection } from "../connect.ts";
+import { agentCommand, type ConnectOptions, connect } from "../connect.ts";
 import { complain, exit } from "../exit.ts";
 
 const withoutAccount = `The shared token opens nothing in a browser. Unless you log in there with an identity provider, make an account, and run this command again:
@@ -8,21 +8,19 @@ const withoutAccount = `The shared token opens nothing in a browser. Unless you 
 Your commands then act as NAME, for whom a restore in place needs a second user, until "holdfast logout".`;
 
 export function register(program: Command): void {
-  withConnection(
-    program
-      .command("console")
-      .description("print the address of the console, which shows the status in a browser"),
-  ).action(async (options: ConnectOptions) => {
-    const connection = connect(options);
-    const { region, regions, certificates = [] } = await connection.ask((client) => client.status());
-    const agent = regions.find(({ name }) => name === region)?.agent;
-    if (agent === undefined)
-      return complain(`the agent of ${region} is older than its console: update it`, exit.failed);
-    const isSecure = certificates.length > 0;
-    const page = `${isSecure ? agent.replace(/^http:/, "https:") : agent}/console/`;
-    if (!isSecure || (await connection.ask((client) => client.me())).how !== "shared-token")
-      return void process.stdout.write(`${page}#/now&token=${encodeURIComponent(connection.token)}\n`);
-    process.stdout.write(`${page}\n`);
-    process.stderr.write(`${withoutAccount}\n`);
-  });
+  agentCommand(program, "console")
+    .description("print the address of the console, which shows the status in a browser")
+    .action(async (options: ConnectOptions) => {
+      const connection = connect(options);
+      const { region, regions, certificates = [] } = await connection.ask((client) => client.status());
+      const agent = regions.find(({ name }) => name === region)?.agent;
+      if (agent === undefined)
+        return complain(`the agent of ${region} is older than its console: update it`, exit.failed);
+      const isSecure = certificates.length > 0;
+      const page = `${isSecure ? agent.replace(/^http:/, "https:") : agent}/console/`;
+      if (!isSecure || (await connection.ask((client) => client.me())).how !== "shared-token")
+        return void process.stdout.write(`${page}#/now&token=${encodeURIComponent(connection.token)}\n`);
+      process.stdout.write(`${page}\n`);
+      process.stderr.write(`${withoutAccount}\n`);
+    });
 }

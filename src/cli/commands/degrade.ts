@@ -5,7 +5,7 @@ import { type Command, InvalidArgumentError } from "commander";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import type { LevelRecord } from "../../core/model/traffic/degradation.ts";
 import { userName } from "../../host/accounts.ts";
-import { type Connection, type ConnectOptions, connect, orNotYet, withConnection } from "../connect.ts";
+import { agentCommand, type Connection, type ConnectOptions, connect, orNotYet } from "../connect.ts";
 import { complain, exit } from "../exit.ts";
 import { parseSpan } from "../input/span.ts";
 
@@ -15,19 +15,15 @@ interface Options extends ConnectOptions {
   readonly for?: number;
   readonly reason?: string;
   readonly wait: boolean;
-  readonly json?: boolean;
 }
 
 /** A table is published and applied in milliseconds; a store that elects takes a second or two. */
 const waitMaxMs = 10_000;
 
 export function register(program: Command): void {
-  withConnection(
-    program
-      .command("degrade")
-      .description("turn features of a service off while capacity is short, or back on")
-      .argument("<service>", "service to degrade"),
-  )
+  agentCommand(program, "degrade")
+    .description("turn features of a service off while capacity is short, or back on")
+    .argument("<service>", "service to degrade")
     .option("--level <n>", "degradation level from the topology, 0 to 9; 0 turns everything on", parseLevel)
     .option("--off", "the same as --level 0")
     .option(

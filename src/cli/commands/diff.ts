@@ -2,26 +2,23 @@
 import type { Command } from "commander";
 import { compileFor } from "../../agent/process/kept-topology.ts";
 import { type Change, diffTopologies } from "../../core/spec/diff.ts";
-import { type ConnectOptions, connectBy, withConnection } from "../connect.ts";
+import { agentCommand, type ConnectOptions, connectBy } from "../connect.ts";
 import { complain, exit, exitWith } from "../exit.ts";
 import { changeLines } from "../output/changes.ts";
 import { type Paint, paintFor } from "../output/paint.ts";
+import { print, printJson } from "../output/print.ts";
 import { baseDirOf, defaultFile, requireTopology } from "../topology/topology-file.ts";
 
 interface Options extends ConnectOptions {
   readonly running?: boolean;
-  readonly json?: boolean;
   readonly exitCode?: boolean;
 }
 
 export function register(program: Command): void {
-  withConnection(
-    program
-      .command("diff")
-      .description("show the differences between two topology files, or between a file and what runs")
-      .argument("[before]", 'topology file, or "-" for standard input')
-      .argument("[after]", "topology file"),
-  )
+  agentCommand(program, "diff")
+    .description("show the differences between two topology files, or between a file and what runs")
+    .argument("[before]", 'topology file, or "-" for standard input')
+    .argument("[after]", "topology file")
     .option("--running", "compare one file with the topology that each region runs")
     .option("--exit-code", "exit with 1 if there are differences")
     .option("--json", "print the changes as JSON")
@@ -38,10 +35,8 @@ export function register(program: Command): void {
       const before = requireTopology(beforeFile, { ...options, baseDir });
       const after = requireTopology(afterFile, { ...options, baseDir });
       const changes = diffTopologies(before.topology, after.topology);
-      const output = options.json
-        ? JSON.stringify({ before: before.file, after: after.file, changes }, null, 2)
-        : report(before.file, after, changes, paintFor(process.stdout));
-      process.stdout.write(`${output}\n`);
+      if (options.json) printJson({ before: before.file, after: after.file, changes });
+      else print(report(before.file, after, changes, paintFor(process.stdout)));
       if (options.exitCode && changes.length > 0) exitWith(exit.failed);
     });
 }
@@ -78,10 +73,8 @@ async function compareRunning(file: string, options: Options): Promise<void> {
     return { region, source, number, because: "", changes: diffTopologies(running, wanted.topology) };
   });
   const paint = paintFor(process.stdout);
-  const output = options.json
-    ? JSON.stringify({ file: wanted.file, regions: drifts }, null, 2)
-    : drifts.map((drift) => describeDrift(drift, drifts, wanted, paint)).join("\n");
-  process.stdout.write(`${output}\n`);
+  if (options.json) printJson({ file: wanted.file, regions: drifts });
+  else print(drifts.map((drift) => describeDrift(drift, drifts, wanted, paint)).join("\n"));
   if (drifts.some(({ source }) => source === null)) exitWith(exit.unreachable);
   else if (options.exitCode && drifts.some(({ changes }) => changes.length > 0)) exitWith(exit.failed);
 }

@@ -15,9 +15,10 @@ import { agentLines, diskLines, nameLines, partLines, watchLoop } from "../docto
 import { storeLines } from "../doctor/store-lines.ts";
 import { versionLines } from "../doctor/version-lines.ts";
 import { complain, exit, exitWith } from "../exit.ts";
-import { parseSpan } from "../input/span.ts";
+import { parseSpan, parseSpanWithin } from "../input/span.ts";
 import { measurementTable } from "../output/diagnostics.ts";
 import { paintFor } from "../output/paint.ts";
+import { printJson } from "../output/print.ts";
 import { secretsDir } from "../place.ts";
 import { regionsHere } from "../regions-here.ts";
 import { defaultFile } from "../topology/topology-file.ts";
@@ -57,7 +58,7 @@ export function register(program: Command): void {
         "--for <span>",
         "how long to measure, 3s to 1h. Longer: rarer elections, and a smaller error of the clocks' speed",
       )
-        .argParser(parseFor)
+        .argParser(parseSpanWithin(spanMs.min, spanMs.max))
         .default(10_000, "10s"),
     )
     .addOption(
@@ -155,17 +156,8 @@ async function run(file: string, options: Options): Promise<void> {
 
 function tell(file: string, topology: Topology, lines: readonly Diagnostic[], isJson: boolean): void {
   const { fit } = severityNames[worstOf(lines)];
-  if (isJson)
-    process.stdout.write(
-      `${JSON.stringify({ file, profile: topology.profile.name, fit, lines: lines.map(doctorJson) }, null, 2)}\n`,
-    );
+  if (isJson) printJson({ file, profile: topology.profile.name, fit, lines: lines.map(doctorJson) });
   else process.stdout.write(`${measurementTable(lines, paintFor(process.stdout))}\n`);
   const silent = lines.some(({ code }) => code === "store-unreachable");
   exitWith(silent ? exit.unreachable : fit === "problem" ? exit.objectivesNotMet : exit.ok);
-}
-
-function parseFor(text: string): number {
-  const span = parseSpan(text);
-  if (spanMs.min <= span && span <= spanMs.max) return span;
-  throw new InvalidArgumentError("must be a duration from 3s to 1h");
 }

@@ -1,7 +1,7 @@
 /** `holdfast drain`: lead requests out of a region, as a whole, in part, or of one service. */
 import type { Command } from "commander";
 import type { StatusView } from "../../core/model/status.ts";
-import { type ConnectOptions, connect, withConnection } from "../connect.ts";
+import { agentCommand, type ConnectOptions, connect } from "../connect.ts";
 import { order, tellEnd, tellLate, tellStaying, untilRouted } from "../drains.ts";
 import { complain, exit } from "../exit.ts";
 import { parsePercent } from "../input/percent.ts";
@@ -14,16 +14,12 @@ interface Options extends ConnectOptions {
   readonly for?: number;
   readonly reason: string;
   readonly wait: boolean;
-  readonly json?: boolean;
 }
 
 export function register(program: Command): void {
-  withConnection(
-    program
-      .command("drain")
-      .description("route requests out of a region; its databases stay as they are")
-      .argument("<region>", "region that gets no more requests; it does not have to be reachable"),
-  )
+  agentCommand(program, "drain")
+    .description("route requests out of a region; its databases stay as they are")
+    .argument("<region>", "region that gets no more requests; it does not have to be reachable")
     .requiredOption("--reason <text>", "reason, shown in the status")
     .option("--service <name>", "drain only this service")
     .option("--percent <n>", "share of the region's requests that leaves, 1 to 100", parsePercent, 100)

@@ -11,12 +11,13 @@ import { readBounded } from "../../host/files/bounded-file.ts";
 import type { DrillView } from "../../lab/control.ts";
 import { faultTexts } from "../../lab/faults.ts";
 import type { LabState } from "../../lab/net/state-file.ts";
-import { type ConnectOptions, connect, demoStateFile, withConnection } from "../connect.ts";
+import { agentCommand, type ConnectOptions, connect, demoStateFile } from "../connect.ts";
 import type { InjectOptions } from "../drill/live-drill.ts";
 import { complain, exit } from "../exit.ts";
 import { parsePercent } from "../input/percent.ts";
 import { parseSpan } from "../input/span.ts";
 import { columns } from "../output/columns.ts";
+import { print } from "../output/print.ts";
 
 interface Options {
   readonly region?: string;
@@ -30,14 +31,9 @@ export function register(program: Command): void {
   const drill = program
     .command("drill")
     .description("inject faults into this installation or a demo, and file what was rehearsed");
-  withConnection(
-    drill
-      .command("inject")
-      .description(
-        "inject a fault into this installation; the agents stop it, even if this command is killed",
-      )
-      .addArgument(new Argument("<fault>", "fault to inject").choices(liveFaults)),
-  )
+  agentCommand(drill, "inject")
+    .description("inject a fault into this installation; the agents stop it, even if this command is killed")
+    .addArgument(new Argument("<fault>", "fault to inject").choices(liveFaults))
     .requiredOption("--reason <text>", "reason, shown in the status and the audit")
     .option("--data-store <name>", "primary-crash: whose primary is killed; default: the only data store")
     .option("--region <name>", "region whose edges fail or delay requests; primary-crash: expected region")
@@ -51,7 +47,8 @@ export function register(program: Command): void {
     .action(async (fault: LiveFault["kind"], options: InjectOptions) =>
       (await import("../drill/live-drill.ts")).inject(fault, options),
     );
-  withConnection(drill.command("stop").description("stop the drill that is running on this installation"))
+  agentCommand(drill, "stop")
+    .description("stop the drill that is running on this installation")
     .option("--json", "print the drill as JSON")
     .action(async (options: ConnectOptions) => (await import("../drill/live-drill.ts")).stop(options));
   drill
@@ -71,25 +68,16 @@ export function register(program: Command): void {
   drill
     .command("list")
     .description("list the faults of the demo")
-    .action(
-      () =>
-        void process.stdout.write(
-          `${Object.entries(faultTexts)
-            .map(([name, text]) => `${name.padEnd(14)} ${text}`)
-            .join("\n")}\n`,
-        ),
-    );
-  withConnection(
-    drill
-      .command("record")
-      .description("file simulated drills, so that all regions know what was rehearsed, and when")
-      .argument("<files...>", 'reports of "demo --once --json", verdicts of "lab run --json"'),
-  )
+    .action(() => {
+      for (const [name, text] of Object.entries(faultTexts)) print(`${name.padEnd(14)} ${text}`);
+    });
+  agentCommand(drill, "record")
+    .description("file simulated drills, so that all regions know what was rehearsed, and when")
+    .argument("<files...>", 'reports of "demo --once --json", verdicts of "lab run --json"')
     .option("--report <url>", "where the whole report can be read, for a single drill")
     .action(record);
-  withConnection(
-    drill.command("history").description("print how long ago each kind of failure was rehearsed"),
-  )
+  agentCommand(drill, "history")
+    .description("print how long ago each kind of failure was rehearsed")
     .option("--json", "print all filed drills as JSON")
     .action(history);
 }
@@ -123,7 +111,7 @@ async function record(files: readonly string[], options: RecordOptions): Promise
   }
 }
 
-async function history(options: ConnectOptions & { readonly json?: boolean }): Promise<void> {
+async function history(options: ConnectOptions): Promise<void> {
   const connection = connect(options);
   const drills = await connection.ask((client) => client.drills());
   if (options.json) return void process.stdout.write(`${JSON.stringify(drills, null, 2)}\n`);

@@ -8,7 +8,7 @@ import { entryIn, flawsOf } from "../../core/people/chain.ts";
 import { evidenceOf } from "../../core/review/evidence.ts";
 import { userName } from "../../host/accounts.ts";
 import { digest } from "../../host/digest.ts";
-import { type Connection, type ConnectOptions, connect, withConnection } from "../connect.ts";
+import { agentCommand, type Connection, type ConnectOptions, connect } from "../connect.ts";
 import { complain, exit } from "../exit.ts";
 
 interface Options extends ConnectOptions {
@@ -22,12 +22,9 @@ const signature = `${sums}.sig`;
 const dayMs = 86_400_000;
 
 export function register(program: Command): void {
-  withConnection(
-    program
-      .command("evidence")
-      .description("write what was rehearsed, and what happened, into one signed directory for auditors")
-      .argument("<dir>", "new or empty directory; with --check: one that was written before"),
-  )
+  agentCommand(program, "evidence")
+    .description("write what was rehearsed, and what happened, into one signed directory for auditors")
+    .argument("<dir>", "new or empty directory; with --check: one that was written before")
     .option("--from <day>", "first day, such as 2026-01-01; default: 13 months ago")
     .option("--to <day>", "last day, such as 2026-12-31; default: today")
     .option("--check", "check whether the directory was modified; asks no agent")

@@ -1,17 +1,14 @@
 /** `holdfast failover`: promote a standby that may lack acknowledged writes; a recorded request, never a setting. */
 import type { Command } from "commander";
-import { withConnection } from "../connect.ts";
+import { agentCommand } from "../connect.ts";
 import { complain, exit } from "../exit.ts";
 import { reasonOption } from "../input/reason.ts";
 import { askAndFollow, parseEpoch, type WishOptions } from "../request.ts";
 
 export function register(program: Command): void {
-  withConnection(
-    program
-      .command("failover")
-      .description("last resort: promote a standby although acknowledged writes may be lost")
-      .argument("<data-store>", "data store to fail over"),
-  )
+  agentCommand(program, "failover")
+    .description("last resort: promote a standby although acknowledged writes may be lost")
+    .argument("<data-store>", "data store to fail over")
     .requiredOption(
       "--if-epoch <n>",
       'current epoch in "holdfast status"; the request is refused if the epoch has changed',

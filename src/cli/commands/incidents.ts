@@ -7,14 +7,10 @@ import type { Degradation } from "../../core/model/traffic/degradation.ts";
 import type { IncidentRecord } from "../../core/review/incident.ts";
 import { measured, statusText, titleOf } from "../../core/review/incident.ts";
 import { runText } from "../../features/plans/decisions/run-view.ts";
-import { type ConnectOptions, connect, withConnection } from "../connect.ts";
+import { agentCommand, type ConnectOptions, connect } from "../connect.ts";
 import { type Paint, paintFor } from "../output/paint.ts";
 import { iso } from "../plans/show.ts";
 import { printReview } from "./review.ts";
-
-interface Options extends ConnectOptions {
-  readonly json?: boolean;
-}
 
 interface Summary {
   readonly id: string;
@@ -24,16 +20,13 @@ interface Summary {
 }
 
 export function register(program: Command): void {
-  withConnection(
-    program
-      .command("incidents")
-      .description(
-        "list changes of primary and degradations, or show one with its cause and the time of each step",
-      )
-      .argument("[id]", "id of one incident, to show its details"),
-  )
+  agentCommand(program, "incidents")
+    .description(
+      "list changes of primary and degradations, or show one with its cause and the time of each step",
+    )
+    .argument("[id]", "id of one incident, to show its details")
     .option("--json", "print as JSON")
-    .action(async (id: string | undefined, options: Options) => {
+    .action(async (id: string | undefined, options: ConnectOptions) => {
       const connection = connect(options);
       // All that is known of an alarm is in its review.
       if (id !== undefined && /^alarm-\d{10}$/.test(id))

@@ -1,10 +1,9 @@
 /** `holdfast init`: set up the first host of a new installation. */
 import { type Command, InvalidArgumentError, Option } from "commander";
-import type { StarterRegion } from "../../core/spec/starter.ts";
 import { fromHere } from "../place.ts";
 import { hostOptions } from "../setup/host.ts";
 import type { GivenInit } from "../setup/init.ts";
-import { isPort, parseEndpoints, parseName, parseRegion } from "../setup/questions.ts";
+import { collectRegion, isPort, parseEndpoints, parseName } from "../setup/questions.ts";
 import { networkOptions } from "../topology/host-network.ts";
 
 export function register(program: Command): void {
@@ -21,12 +20,12 @@ export function register(program: Command): void {
     .option(
       "--region <name=address>",
       "region with a database, and the address of its host. Repeat it: the order is the failover plan, and the first region gets the first primary",
-      regionThat(false),
+      collectRegion(false),
     )
     .option(
       "--witness <name=address>",
       "region without a database, and the address of its host. It votes, and beside two databases keeps the newest WAL. At least three regions are needed in all, two of them with a database",
-      regionThat(true),
+      collectRegion(true),
     )
     .option("--here <region>", "region of this host; default: the one whose address this host has")
     .option(
@@ -60,10 +59,6 @@ export function register(program: Command): void {
       const { init } = await import("../setup/init.ts");
       await init(options);
     });
-}
-
-function regionThat(votesOnly: boolean) {
-  return (text: string, before: readonly StarterRegion[] = []) => [...before, parseRegion(text, votesOnly)];
 }
 
 function parseService(text: string): number | null {

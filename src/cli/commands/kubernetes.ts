@@ -1,9 +1,8 @@
 /** `holdfast kubernetes`: generate each region's values and secrets for the Helm chart. */
 import type { Command } from "commander";
-import type { StarterRegion } from "../../core/spec/starter.ts";
 import type { GenerateOptions } from "../kubernetes/generate.ts";
 import { fromHere } from "../place.ts";
-import { parseName, parseRegion } from "../setup/questions.ts";
+import { collectRegion, parseName } from "../setup/questions.ts";
 
 export function register(program: Command): void {
   program
@@ -42,8 +41,4 @@ export function register(program: Command): void {
       const { generate } = await import("../kubernetes/generate.ts");
       await generate(directory, options);
     });
-}
-
-function collectRegion(votesOnly: boolean) {
-  return (text: string, before: readonly StarterRegion[] = []) => [...before, parseRegion(text, votesOnly)];
 }

@@ -2,7 +2,7 @@
 import { rmSync } from "node:fs";
 import { text } from "node:stream/consumers";
 import { type Command, Option } from "commander";
-import { type Connection, type ConnectOptions, connect, withConnection } from "../connect.ts";
+import { agentCommand, type Connection, type ConnectOptions, connect } from "../connect.ts";
 import { exit, fail } from "../exit.ts";
 import { orComplain } from "../failure.ts";
 import { sayMe } from "../login/identity.ts";
@@ -14,9 +14,8 @@ interface Options extends ConnectOptions {
 }
 
 export function register(program: Command): void {
-  withConnection(
-    program.command("login").description("log in, so that the next commands are run in your name"),
-  )
+  agentCommand(program, "login")
+    .description("log in, so that the next commands are run in your name")
     .addOption(
       new Option(
         "--by <way>",

@@ -4,22 +4,18 @@ import type { AgentClient } from "../../adapters/client.ts";
 import type { LostVersion } from "../../core/model/database/active-active.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { userName } from "../../host/accounts.ts";
-import { type Connection, type ConnectOptions, connect, withConnection } from "../connect.ts";
+import { agentCommand, type Connection, type ConnectOptions, connect } from "../connect.ts";
 import { complain, exit } from "../exit.ts";
 
 interface Options extends ConnectOptions {
   readonly bringBack?: string;
   readonly leave?: string;
   readonly open?: boolean;
-  readonly json?: boolean;
 }
 
 export function register(program: Command): void {
-  withConnection(
-    program
-      .command("lost")
-      .description("show row versions that lost a conflict in active-active replication, and restore one"),
-  )
+  agentCommand(program, "lost")
+    .description("show row versions that lost a conflict in active-active replication, and restore one")
     .option("--bring-back <id>", "write this version again, over the row as it is now")
     .option("--leave <id>", "leave the row as it is: the version is settled, and kept for 30 days")
     .option("--open", "show only those that are not settled")

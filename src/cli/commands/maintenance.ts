@@ -1,9 +1,9 @@
 /** `holdfast maintenance`: free a region of everything, so that its hosts can be switched off, and bring it back. */
-import { type Command, Option } from "commander";
+import type { Command } from "commander";
 import { hostScope, scopeView } from "../../core/model/scope.ts";
-import { type ConnectOptions, connect, withConnection } from "../connect.ts";
+import { agentCommand, type ConnectOptions, connect } from "../connect.ts";
 import { complain, exit } from "../exit.ts";
-import { parseSpan } from "../input/span.ts";
+import { spanOption } from "../input/span.ts";
 import { beginMaintenance, endMaintenance } from "../maintenance.ts";
 import { whyStoreNeeds } from "../store-without.ts";
 
@@ -18,15 +18,12 @@ interface Options extends ConnectOptions {
 }
 
 export function register(program: Command): void {
-  withConnection(
-    program
-      .command("maintenance")
-      .description("free a region or one host of requests and primaries, so that it can be switched off")
-      .argument(
-        "<region>",
-        "region or host that you work on; REGION:HOST for a host that is named like its region",
-      ),
-  )
+  agentCommand(program, "maintenance")
+    .description("free a region or one host of requests and primaries, so that it can be switched off")
+    .argument(
+      "<region>",
+      "region or host that you work on; REGION:HOST for a host that is named like its region",
+    )
     .option("--begin", "drain it, hand over its primaries, and wait until nothing needs it")
     .option("--end", "wait until it is back, let requests in again, and hand its primaries back")
     .option("--reason <text>", "needed with --begin: reason, shown in the status")
@@ -36,17 +33,18 @@ export function register(program: Command): void {
     )
     .option("--keep-primaries", "with --end: leave the primaries where they are now")
     .addOption(
-      new Option("--timeout <duration>", "longest time to wait for the other regions, or for this one")
-        .argParser(parseSpan)
-        .default(600_000, "10m"),
+      spanOption(
+        "--timeout <duration>",
+        "longest time to wait for the other regions, or for this one",
+        "10m",
+      ),
     )
     .addOption(
-      new Option(
+      spanOption(
         "--grace <duration>",
         "with --begin: time for requests under way to finish; drainMs + graceMs of your edges",
-      )
-        .argParser(parseSpan)
-        .default(35_000, "35s"),
+        "35s",
+      ),
     )
     .action(async (name: string, options: Options) => {
       const {

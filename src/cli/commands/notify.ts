@@ -1,17 +1,15 @@
 /** `holdfast notify`: send a test message, and say whether it arrived. */
 import type { Command } from "commander";
 import { userName } from "../../host/accounts.ts";
-import { type ConnectOptions, connect, withConnection } from "../connect.ts";
+import { agentCommand, type ConnectOptions, connect } from "../connect.ts";
 
 export function register(program: Command): void {
-  withConnection(
-    program
-      .command("notify")
-      .description("send a test notification to a notifier of the topology")
-      .argument("<name>", "name of the Notification in the topology"),
-  ).action(async (name: string, options: ConnectOptions) => {
-    const connection = connect(options);
-    await connection.ask((client) => client.tryNotifier(name, userName()));
-    process.stdout.write(`${name} accepted the test notification\n`);
-  });
+  agentCommand(program, "notify")
+    .description("send a test notification to a notifier of the topology")
+    .argument("<name>", "name of the Notification in the topology")
+    .action(async (name: string, options: ConnectOptions) => {
+      const connection = connect(options);
+      await connection.ask((client) => client.tryNotifier(name, userName()));
+      process.stdout.write(`${name} accepted the test notification\n`);
+    });
 }

@@ -9,15 +9,11 @@ import {
 } from "../../core/model/access/users.ts";
 import { tokenForMaxMs } from "../../core/people/directory.ts";
 import { userName } from "../../host/accounts.ts";
-import { type Connection, type ConnectOptions, connect, orNotYet, withConnection } from "../connect.ts";
+import { agentCommand, type Connection, type ConnectOptions, connect, orNotYet } from "../connect.ts";
 import { complain, exit } from "../exit.ts";
 import { parseSpanWithin } from "../input/span.ts";
 import { sayGrant } from "../login/identity.ts";
 import { paintFor } from "../output/paint.ts";
-
-interface Options extends ConnectOptions {
-  readonly json?: boolean;
-}
 
 const quarterMs = 90 * 86_400_000;
 const validFor = (text: string) =>
@@ -29,9 +25,9 @@ const collect = (value: string, before: readonly string[] = []) => [...before, v
 export function register(program: Command): void {
   const people = program.command("people").description("manage users, service accounts, tokens");
   const add = (name: string, description: string) =>
-    withConnection(people.command(name).description(description)).option("--json", "print as JSON");
+    agentCommand(people, name).description(description).option("--json", "print as JSON");
 
-  add("list", "list accounts with their roles and tokens").action(async (options: Options) => {
+  add("list", "list accounts with their roles and tokens").action(async (options: ConnectOptions) => {
     const connection = connect(options);
     const view = await connection.ask((client) => client.people());
     process.stdout.write(options.json ? `${JSON.stringify(view, null, 2)}\n` : render(view));
@@ -48,7 +44,7 @@ export function register(program: Command): void {
     .addOption(validFor("how long the token is valid, 366 days at most"))
     .option("--no-token", "make no token: they log in at the identity provider, or have one")
     .option("--machine", "a service account, such as a pipeline")
-    .action((name: string, options: Options & AddOptions) =>
+    .action((name: string, options: ConnectOptions & AddOptions) =>
       send(options, {
         act: "add",
         name,
@@ -62,18 +58,18 @@ export function register(program: Command): void {
 
   add("remove", "remove an account with its tokens and sessions, at once")
     .argument("<name>", "account")
-    .action((name: string, options: Options) => send(options, { act: "remove", name }));
+    .action((name: string, options: ConnectOptions) => send(options, { act: "remove", name }));
 
   add("token", "make another token for an account, such as before its last one expires")
     .argument("<name>", "account")
     .addOption(validFor("how long it is valid, 366 days at most"))
-    .action((name: string, options: Options & { readonly for: number }) =>
+    .action((name: string, options: ConnectOptions & { readonly for: number }) =>
       send(options, { act: "new-token", name, forMs: options.for }),
     );
 
   add("revoke", "revoke a token at once")
     .argument("<id>", 'id of the token, from "holdfast people list"')
-    .action((id: string, options: Options) => send(options, { act: "revoke-token", id }));
+    .action((id: string, options: ConnectOptions) => send(options, { act: "revoke-token", id }));
 
   add("provider", "let users log in at your identity provider (OpenID Connect)")
     .option("--issuer <url>", "its issuer, such as https://login.example.com/realms/ops")
@@ -88,7 +84,7 @@ export function register(program: Command): void {
     )
     .option("--group <name=role>", "role of all members of a group; may be repeated", collectGroup)
     .option("--none", "go on without one; open sessions stay until they expire")
-    .action(async (options: Options & ProviderOptions) => {
+    .action(async (options: ConnectOptions & ProviderOptions) => {
       const { issuer, clientId, claim, group } = options;
       if (options.none) return await send(options, { act: "no-provider" });
       if (issuer === undefined || clientId === undefined)
@@ -107,13 +103,13 @@ export function register(program: Command): void {
       "<for>",
       '"processes": users can only read with it, and open an emergency access ("holdfast break-glass"); "admin": it allows everything, as at first',
     )
-    .action(async (use: string, options: Options) => {
+    .action(async (use: string, options: ConnectOptions) => {
       if (use !== "processes" && use !== "admin") return complain('say "processes" or "admin"', exit.usage);
       await send(options, { act: "shared-token", for: use });
     });
 
   add("sign-out", "close all sessions and revoke emergency access; tokens stay valid").action(
-    (options: Options) => send(options, { act: "sign-out" }),
+    (options: ConnectOptions) => send(options, { act: "sign-out" }),
   );
 }
 
@@ -145,7 +141,7 @@ function collectGroup(
   return { ...before, [text.slice(0, at)]: role };
 }
 
-async function send(options: Options, change: PeopleChange): Promise<void> {
+async function send(options: ConnectOptions, change: PeopleChange): Promise<void> {
   const connection = connect(options);
   const answer = await connection.ask((client) => client.changePeople({ ...change, by: userName() }));
   if (change.act === "add") await warnOfUnknown(connection, change);

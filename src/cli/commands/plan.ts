@@ -1,7 +1,7 @@
 /** `holdfast plan`: what to do in an outage, step by step: to read, to try, and to carry out. */
 import { Argument, type Command } from "commander";
-import { type RunAnswer, runAnswers } from "../../core/model/run.ts";
-import { type ConnectOptions, withConnection } from "../connect.ts";
+import { runAnswers } from "../../core/model/run.ts";
+import { agentCommand } from "../connect.ts";
 import { reasonOption } from "../input/reason.ts";
 import { checkPlans } from "../plans/check.ts";
 import { answerRun, listRuns, type RunOptions, startPlan } from "../plans/run.ts";
@@ -13,30 +13,22 @@ export function register(program: Command): void {
     .description("what to do to leave a region, to return to it, and in your own plans, step by step");
   registerPage(plan, "leave", "print how to move requests and primaries out of a region");
   registerPage(plan, "return", "print how to bring requests and primaries back to a region");
-  withPage(
-    plan
-      .command("show")
-      .description("print a plan of the topology")
-      .argument("<name>", "name of the Plan")
-      .argument("[region]", "region that it is about, if it leaves that out"),
-  ).action((name: string, region: string | undefined, options: ShowOptions) =>
-    showPlan(join(name, region), options),
-  );
-  withConnection(
-    plan
-      .command("check")
-      .description("try what the steps of plans need, on all hosts, and change nothing")
-      .argument("[name]", "plan; default: all"),
-  )
+  pageCommand(plan, "show")
+    .description("print a plan of the topology")
+    .argument("<name>", "name of the Plan")
+    .argument("[region]", "region that it is about, if it leaves that out")
+    .action((name: string, region: string | undefined, options: ShowOptions) =>
+      showPlan(join(name, region), options),
+    );
+  agentCommand(plan, "check")
+    .description("try what the steps of plans need, on all hosts, and change nothing")
+    .argument("[name]", "plan; default: all")
     .option("--json", "print as JSON")
     .action(checkPlans);
-  withConnection(
-    plan
-      .command("run")
-      .description("run a plan; agents continue it if this command stops or a region fails")
-      .argument("<name>", "name of a Plan, or leave or return")
-      .argument("[region]", "region that it is about"),
-  )
+  agentCommand(plan, "run")
+    .description("run a plan; agents continue it if this command stops or a region fails")
+    .argument("<name>", "name of a Plan, or leave or return")
+    .argument("[region]", "region that it is about")
     .addOption(reasonOption("reason, recorded with everything that is done"))
     .option("--planned", "take the steps for a reachable region (default: by its current state)")
     .option("--unplanned", "take the steps for an unreachable region")
@@ -45,40 +37,30 @@ export function register(program: Command): void {
     .action((name: string, region: string | undefined, options: RunOptions) =>
       startPlan(join(name, region), options),
     );
-  withConnection(
-    plan
-      .command("runs")
-      .description("list the plans that are carried out, or were, or show one with its steps")
-      .argument("[id]", "id of one run"),
-  )
+  agentCommand(plan, "runs")
+    .description("list the plans that are carried out, or were, or show one with its steps")
+    .argument("[id]", "id of one run")
     .option("--json", "print as JSON")
     .action(listRuns);
-  withConnection(
-    plan
-      .command("answer")
-      .description("respond to a step that waits for an operator, roll back all steps, or stop")
-      .argument("<id>", 'id of the run, from "holdfast plan runs"')
-      .addArgument(new Argument("<answer>", "your response").choices([...runAnswers])),
-  )
+  agentCommand(plan, "answer")
+    .description("respond to a step that waits for an operator, roll back all steps, or stop")
+    .argument("<id>", 'id of the run, from "holdfast plan runs"')
+    .addArgument(new Argument("<answer>", "your response").choices([...runAnswers]))
     .option("--step <id>", "step that you respond to; may be omitted if only one is waiting")
     .addOption(reasonOption("reason; needed to skip a step"))
     .option("--json", "print the run as JSON")
-    .action(
-      (
-        id: string,
-        answer: RunAnswer,
-        options: ConnectOptions & { readonly step?: string; readonly reason?: string },
-      ) => answerRun(id, answer, options),
-    );
+    .action(answerRun);
 }
 
 function registerPage(plan: Command, name: "leave" | "return", description: string): void {
-  const command = plan.command(name).description(description).argument("<region>", "region that it is about");
-  withPage(command).action((region: string, options: ShowOptions) => showPlan(join(name, region), options));
+  pageCommand(plan, name)
+    .description(description)
+    .argument("<region>", "region that it is about")
+    .action((region: string, options: ShowOptions) => showPlan(join(name, region), options));
 }
 
-function withPage(command: Command): Command {
-  return withConnection(command)
+function pageCommand(plan: Command, name: string): Command {
+  return agentCommand(plan, name)
     .option("--planned", "the steps for a reachable region (default: by its current state)")
     .option("--unplanned", "the steps for an unreachable region")
     .option("--markdown", "print a page with all cases, to have on paper")

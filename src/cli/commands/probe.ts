@@ -1,6 +1,6 @@
 /** `holdfast probe`: what people reach of a topology from here, wherever that is; no agent is asked, and none is needed. */
 import { setTimeout as pause } from "node:timers/promises";
-import { type Command, Option } from "commander";
+import type { Command } from "commander";
 import { askNameServer, HttpProber, type Knock, knock } from "../../adapters/adapters.ts";
 import { urlOf } from "../../core/model/address.ts";
 import type { Address, Topology } from "../../core/model/topology.ts";
@@ -11,7 +11,7 @@ import { type ListeningHost, reachedAt } from "../../core/spec/reached-at.ts";
 import { measureDistances, nearRule } from "../distances.ts";
 import { firstGood, isPrivate, placesOf, Surroundings, serverPlaces, tryPlaces } from "../entrance-places.ts";
 import { complain, exit, exitWith } from "../exit.ts";
-import { parseSpan } from "../input/span.ts";
+import { spanOption } from "../input/span.ts";
 import { type Paint, paintFor } from "../output/paint.ts";
 import { defaultFile } from "../topology/topology-file.ts";
 import { runningTopology } from "../topology/topology-in-force.ts";
@@ -51,12 +51,8 @@ export function register(program: Command): void {
       "--watch",
       "repeat until Ctrl-C, with a line for each change. An entry point is down after three failures in a row, and up again after five successes",
     )
-    .addOption(
-      new Option("--every <span>", "with --watch: how often").argParser(parseSpan).default(2000, "2s"),
-    )
-    .addOption(
-      new Option("--timeout <span>", "time limit for one response").argParser(parseSpan).default(2000, "2s"),
-    )
+    .addOption(spanOption("--every <span>", "with --watch: how often", "2s"))
+    .addOption(spanOption("--timeout <span>", "time limit for one response", "2s"))
     .option(
       "--near <network>",
       'measure how far each region is from here, and print the "near" rule of a DnsZone for this network',

@@ -12,7 +12,7 @@ import {
 } from "../../core/model/review/readiness.ts";
 import { changesSince } from "../../core/review/since.ts";
 import { readAs } from "../../host/files/read-as.ts";
-import { type ConnectOptions, connect, withConnection } from "../connect.ts";
+import { agentCommand, type ConnectOptions, connect } from "../connect.ts";
 import { complain, exit, exitWith } from "../exit.ts";
 import { columns } from "../output/columns.ts";
 import { numberedList } from "../output/diagnostics.ts";
@@ -22,15 +22,11 @@ interface Options extends ConnectOptions {
   readonly atLeast: Grade;
   readonly assumptions?: boolean;
   readonly since?: string;
-  readonly json?: boolean;
 }
 
 export function register(program: Command): void {
-  withConnection(
-    program
-      .command("readiness")
-      .description("say what each failure would bring now, from what was measured, and what to do about it"),
-  )
+  agentCommand(program, "readiness")
+    .description("say what each failure would bring now, from what was measured, and what to do about it")
     .addOption(
       new Option("--at-least <grade>", "exit with 7 if the lowest finding is below this")
         .choices(grades.slice(0, -1))

@@ -16,6 +16,7 @@ import { fencerSocket } from "../../agent/units.ts";
 import type { Member } from "../../core/model/topology.ts";
 import { userName } from "../../host/accounts.ts";
 import { complain, exit } from "../exit.ts";
+import { printResult } from "../output/print.ts";
 import { requireStore, secretsDir, stateDir } from "../place.ts";
 import { defaultFile } from "../topology/topology-file.ts";
 import { runningToActBy } from "../topology/topology-in-force.ts";
@@ -49,15 +50,14 @@ export function register(program: Command): void {
 async function run(dataStore: string, options: Options): Promise<void> {
   const { topology } = runningToActBy(options.topology);
   const store = requireStore(topology, dataStore, options.topology);
-  const tell = (text: string, outcome: object) =>
-    void process.stdout.write(`${options.json ? JSON.stringify(outcome, null, 2) : text}\n`);
   const member = store.members.find((one) => adoptionOf(one) !== null);
   if (!member) return complain(`no cluster of this host was adopted for ${store.name}`, exit.refused);
   if (await unmark(member, options.pgUser))
-    return tell(`the adoption of ${member.name} is cancelled: the cluster keeps running as it is`, {
-      member: member.name,
-      phase: "none",
-    });
+    return printResult(
+      options,
+      { member: member.name, phase: "none" },
+      `the adoption of ${member.name} is cancelled: the cluster keeps running as it is`,
+    );
   const phase = adoptionOf(member)?.phase;
   if (phase !== "releasing" && phase !== "released") {
     await readyRelease(member, options.pgUser);
@@ -81,9 +81,10 @@ async function run(dataStore: string, options: Options): Promise<void> {
     options.pgUser,
   );
   const service = unit || (name === "" ? "PostgreSQL" : `cluster ${major} ${name}`);
-  tell(
-    `${service} runs again on port ${port}, as before its adoption: connect clients there. "holdfast adopt ${store.name}" adopts it again. If you do not want that, remove ${store.name} from holdfast.yaml, and its standbys in other regions`,
+  printResult(
+    options,
     { member: member.name, phase: "released", port, service },
+    `${service} runs again on port ${port}, as before its adoption: connect clients there. "holdfast adopt ${store.name}" adopts it again. If you do not want that, remove ${store.name} from holdfast.yaml, and its standbys in other regions`,
   );
 }
 

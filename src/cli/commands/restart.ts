@@ -1,40 +1,30 @@
 /** `holdfast restart`: restart the members of a data store one after the other, so that pending settings take effect. */
 import type { Command } from "commander";
 import { targetName } from "../../core/model/survival.ts";
-import { connect, withConnection } from "../connect.ts";
-import { reasonOption } from "../input/reason.ts";
-import { askAndFollow, onlyStore, parseEpoch, tellLoss, type WishOptions } from "../request.ts";
+import { agentCommand, connect } from "../connect.ts";
+import { askAndFollow, onlyStore, tellLoss, type WishOptions, withRequestOptions } from "../request.ts";
 
 export function register(program: Command): void {
-  withConnection(
-    program
-      .command("restart")
-      .description(
-        "restart the members of a data store one after the other, so that pending settings take effect",
-      )
-      .argument("[data-store]", "data store; may be omitted if there is only one"),
-  )
-    .option("--rolling", "one member at a time, the only way there is; may be omitted")
-    .option("--if-epoch <n>", 'refuse if the epoch is no longer n, the one in "holdfast status"', parseEpoch)
-    .addOption(reasonOption("reason, recorded with the request"))
-    .option("--no-wait", "do not wait for the outcome")
-    .option("--json", "print the request as JSON")
-    .action(async (named: string | undefined, options: WishOptions) => {
-      const connection = connect(options);
-      const dataStore = await onlyStore(named, connection);
-      await tellLoss(dataStore, connection);
-      const leader = async () => {
-        const view = await connection.ask((client) => client.status()).catch(() => null);
-        const store = view?.dataStores.find(({ name }) => name === dataStore);
-        return store?.primary
-          ? targetName(store, { ...store.primary, name: store.primary.member })
-          : undefined;
-      };
-      const before = await leader();
-      await askAndFollow({ kind: "restart", dataStore, toRegion: null }, options);
-      if (before !== undefined && options.wait && before !== ((await leader()) ?? before))
-        process.stderr.write(
-          `note: ${before} was primary before; "holdfast switchover ${dataStore} --to ${before}" returns its role\n`,
-        );
-    });
+  const command = agentCommand(program, "restart")
+    .description(
+      "restart the members of a data store one after the other, so that pending settings take effect",
+    )
+    .argument("[data-store]", "data store; may be omitted if there is only one")
+    .option("--rolling", "one member at a time, the only way there is; may be omitted");
+  withRequestOptions(command).action(async (named: string | undefined, options: WishOptions) => {
+    const connection = connect(options);
+    const dataStore = await onlyStore(named, connection);
+    await tellLoss(dataStore, connection);
+    const leader = async () => {
+      const view = await connection.ask((client) => client.status()).catch(() => null);
+      const store = view?.dataStores.find(({ name }) => name === dataStore);
+      return store?.primary ? targetName(store, { ...store.primary, name: store.primary.member }) : undefined;
+    };
+    const before = await leader();
+    await askAndFollow({ kind: "restart", dataStore, toRegion: null }, options);
+    if (before !== undefined && options.wait && before !== ((await leader()) ?? before))
+      process.stderr.write(
+        `note: ${before} was primary before; "holdfast switchover ${dataStore} --to ${before}" returns its role\n`,
+      );
+  });
 }

@@ -8,7 +8,7 @@ import { tokenFile } from "../connect.ts";
 import { complain, exit, fail } from "../exit.ts";
 import { parseMoment } from "../input/moment.ts";
 import { reasonOption } from "../input/reason.ts";
-import { parseSpan } from "../input/span.ts";
+import { spanOption } from "../input/span.ts";
 import { fromHere, secretsDir } from "../place.ts";
 import { askInPlace, planInPlace, restoreAsFirst } from "../restore/begin-again.ts";
 import { endCopy, restoreBeside } from "../restore/beside.ts";
@@ -24,7 +24,6 @@ const ways = {
 };
 /** The clock that a person has read may be ahead of this host's. */
 const aheadMaxMs = 5 * 60_000;
-const dayMs = 24 * 3_600_000;
 
 export function register(program: Command): void {
   program
@@ -92,9 +91,7 @@ export function register(program: Command): void {
       "--pg-user <name>",
       "user to run PostgreSQL as, if this runs as root; default: the same as an agent uses",
     )
-    .addOption(
-      new Option("--within <span>", "time limit, such as 2h").argParser(parseSpan).default(dayMs, "24h"),
-    )
+    .addOption(spanOption("--within <span>", "time limit, such as 2h", "24h"))
     .action(run);
 }
 

@@ -5,7 +5,7 @@ import type { ReviewBody } from "../../core/model/review/review.ts";
 import { reviewMarkdown } from "../../core/review/review.ts";
 import { describeBudget, describeSpread } from "../../core/review/trends.ts";
 import { userName } from "../../host/accounts.ts";
-import { type Connection, type ConnectOptions, connect, withConnection } from "../connect.ts";
+import { agentCommand, type Connection, type ConnectOptions, connect } from "../connect.ts";
 import { complain, exit } from "../exit.ts";
 import { columns } from "../output/columns.ts";
 
@@ -19,17 +19,13 @@ interface Options extends ConnectOptions {
   readonly role?: string;
   readonly person?: string;
   readonly html?: string;
-  readonly json?: boolean;
   readonly trends?: boolean;
 }
 
 export function register(program: Command): void {
-  withConnection(
-    program
-      .command("review")
-      .description("print the review of an incident as Markdown, or add to it")
-      .argument("[id]", 'id from "holdfast incidents"; not needed with --trends'),
-  )
+  agentCommand(program, "review")
+    .description("print the review of an incident as Markdown, or add to it")
+    .argument("[id]", 'id from "holdfast incidents"; not needed with --trends')
     .option("--note <text>", "add a note")
     .option("--action <text>", "add an action that would have made it shorter, or impossible")
     .option("--owner <name>", "with --action: who does it; default: you")

@@ -4,13 +4,13 @@ import type { Command } from "commander";
 import { prepareForeignRouter } from "../../adapters/adapters.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { PlaneView, RoutersView } from "../../core/model/traffic/plane.ts";
-import { type ConnectOptions, connect, withConnection } from "../connect.ts";
+import { agentCommand, type ConnectOptions, connect } from "../connect.ts";
 import { complain, exit, exitWith } from "../exit.ts";
 import { type Paint, paintFor } from "../output/paint.ts";
+import { print, printJson } from "../output/print.ts";
 import { runningTopology } from "../topology/topology-in-force.ts";
 
 interface ListOptions extends ConnectOptions {
-  readonly json?: boolean;
   readonly abilities?: boolean;
 }
 
@@ -33,13 +33,10 @@ export function register(program: Command): void {
     .description(
       "list the data planes (edges and HAProxy) of every region, with the routing table that each uses",
     );
-  withConnection(
-    routers
-      .command("list", { isDefault: true })
-      .description(
-        "list the routing table of each data plane, drift that was found, and features that it lacks",
-      ),
-  )
+  agentCommand(routers, "list", { isDefault: true })
+    .description(
+      "list the routing table of each data plane, drift that was found, and features that it lacks",
+    )
     .option(
       "--abilities",
       "show how each data plane supports every feature of a routing table, not only the features that it lacks",
@@ -66,10 +63,8 @@ async function list(options: ListOptions): Promise<void> {
   const isWell = answers.every(
     ({ view }) => view?.planes.every((plane) => isCurrent(plane, newest)) ?? false,
   );
-  const text = options.json
-    ? JSON.stringify({ newest, regions: answers }, null, 2)
-    : render(answers, newest, options.abilities ?? false, paintFor(process.stdout));
-  process.stdout.write(`${text}\n`);
+  if (options.json) printJson({ newest, regions: answers });
+  else print(render(answers, newest, options.abilities ?? false, paintFor(process.stdout)));
   if (answers.every(({ view }) => view === null)) exitWith(exit.unreachable);
   else exitWith(isWell ? exit.ok : exit.failed);
 }

@@ -14,8 +14,9 @@ import {
   stagedNames,
 } from "../../core/model/secrets.ts";
 import { userName } from "../../host/accounts.ts";
-import { type Connection, type ConnectOptions, connect, withConnection } from "../connect.ts";
+import { agentCommand, type Connection, type ConnectOptions, connect } from "../connect.ts";
 import { complain, exit, exitWith, fail } from "../exit.ts";
+import { print, printJson } from "../output/print.ts";
 import { secretsDir } from "../place.ts";
 import { surveyOf, untilEverywhere } from "../secrets/everywhere.ts";
 import {
@@ -30,10 +31,6 @@ import {
   whatLags,
 } from "../secrets/survey.ts";
 
-interface StatusOptions extends ConnectOptions {
-  readonly json?: boolean;
-}
-
 export interface ChangeOptions extends ConnectOptions {
   readonly wait: boolean;
   readonly force?: boolean;
@@ -47,39 +44,25 @@ export function register(program: Command): void {
   const secrets = program
     .command("secrets")
     .description("show the age of passwords and keys, and replace them while the system runs");
-  withConnection(
-    secrets
-      .command("status", { isDefault: true })
-      .description(
-        "show the age of each secret, regions with a different one, and clients that still use the old one",
-      ),
-  )
+  agentCommand(secrets, "status", { isDefault: true })
+    .description(
+      "show the age of each secret, regions with a different one, and clients that still use the old one",
+    )
     .option("--json", "print the agents' responses as JSON")
     .action(status);
-  withConnection(
-    secrets
-      .command("rotate")
-      .description("replace a secret in all regions, without a restart or a failed login")
-      .addArgument(new Argument("<secret>", `a role of the topology, or one of: ${secretNames.join(", ")}`)),
-  )
+  agentCommand(secrets, "rotate")
+    .description("replace a secret in all regions, without a restart or a failed login")
+    .addArgument(new Argument("<secret>", `a role of the topology, or one of: ${secretNames.join(", ")}`))
     .option("--no-wait", "do not wait until all regions have the new secret")
     .action((name: string, options: ChangeOptions) => change("rotate", secretOf(name), options));
-  withConnection(
-    secrets
-      .command("retire")
-      .description("stop accepting the old secret after a rotation, once no client uses it")
-      .addArgument(
-        new Argument("<secret>", `a role of the topology, or one of: ${retiredByPeople.join(", ")}`),
-      ),
-  )
+  agentCommand(secrets, "retire")
+    .description("stop accepting the old secret after a rotation, once no client uses it")
+    .addArgument(new Argument("<secret>", `a role of the topology, or one of: ${retiredByPeople.join(", ")}`))
     .option("--no-wait", "do not wait until all regions refuse the old secret")
     .option("--force", "retire it even if clients still use it. Open sessions stay; the next login fails")
     .action((name: string, options: ChangeOptions) => change("retire", secretOf(name), options));
-  withConnection(
-    secrets
-      .command("fetch")
-      .description("update the secrets directory of a host without an agent, such as a backup host"),
-  )
+  agentCommand(secrets, "fetch")
+    .description("update the secrets directory of a host without an agent, such as a backup host")
     .addOption(
       secretsDir(
         "directory to update; it must be a copy of a region's secrets directory, with its holdfast.key",
@@ -93,7 +76,7 @@ function secretOf(name: string): SecretName {
   return secretNames.find((known) => known === name) ?? `role:${name}`;
 }
 
-async function status(options: StatusOptions): Promise<void> {
+async function status(options: ConnectOptions): Promise<void> {
   const connection = connect(options);
   const survey = await surveyOf(connection);
   const waitsFor = whatLags(survey);
@@ -102,11 +85,8 @@ async function status(options: StatusOptions): Promise<void> {
     because,
     view: view && unsealed(view),
   }));
-  process.stdout.write(
-    options.json
-      ? `${JSON.stringify({ waitsFor, regions }, null, 2)}\n`
-      : `${renderSurvey(survey, Date.now())}\n`,
-  );
+  if (options.json) printJson({ waitsFor, regions });
+  else print(renderSurvey(survey, Date.now()));
   if (survey.every(({ view }) => view === null)) exitWith(exit.unreachable);
   else exitWith(waitsFor.length === 0 ? exit.ok : exit.failed);
 }

@@ -2,12 +2,9 @@
 import type { Command } from "commander";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { MemberSessions, SessionSight } from "../../core/model/session.ts";
-import { type ConnectOptions, connect, withConnection } from "../connect.ts";
+import { agentCommand, type ConnectOptions, connect } from "../connect.ts";
 import { exit, exitWith } from "../exit.ts";
-
-interface SessionsOptions extends ConnectOptions {
-  readonly json?: boolean;
-}
+import { columns } from "../output/columns.ts";
 
 interface RegionSessions {
   readonly region: string;
@@ -17,16 +14,13 @@ interface RegionSessions {
 }
 
 export function register(program: Command): void {
-  withConnection(
-    program
-      .command("sessions")
-      .description("list the clients connected to PostgreSQL, with the process id of each session"),
-  )
+  agentCommand(program, "sessions")
+    .description("list the clients connected to PostgreSQL, with the process id of each session")
     .option("--json", "print the agents' responses as JSON")
     .action(list);
 }
 
-async function list(options: SessionsOptions): Promise<void> {
+async function list(options: ConnectOptions): Promise<void> {
   const connection = connect(options);
   const answers = await connection.askEach((client) =>
     client.sessions().then(
@@ -56,16 +50,8 @@ function render(regions: readonly RegionSessions[]): string {
     sessions === null ? `the sessions of ${member} are unknown: ${because}\n` : [],
   );
   const table = [["PID", "MEMBER", "CLIENT", "THROUGH", "STATE", "FOR"], ...rows];
-  const widths =
-    table[0]?.map((_, column) => Math.max(...table.map((row) => row[column]?.length ?? 0))) ?? [];
-  const lines = table.map((row) =>
-    row
-      .map((cell, column) => cell.padEnd(widths[column] ?? 0))
-      .join("  ")
-      .trimEnd(),
-  );
   const isWhole = silent.length === 0 && regions.every((region) => region.members !== null);
-  const shown = rows.length > 0 ? `${lines.join("\n")}\n` : isWhole ? "no sessions\n" : "";
+  const shown = rows.length > 0 ? columns(table) : isWhole ? "no sessions\n" : "";
   return `${shown}${silent.join("")}`;
 }
 

@@ -1,18 +1,13 @@
 /** `holdfast settle`: say that a person has dealt with writes that a failover has lost. */
 import type { Command } from "commander";
 import { userName } from "../../host/accounts.ts";
-import { type ConnectOptions, connect, withConnection } from "../connect.ts";
+import { agentCommand, type ConnectOptions, connect } from "../connect.ts";
 import { reasonOption } from "../input/reason.ts";
 
 export function register(program: Command): void {
-  withConnection(
-    program
-      .command("settle")
-      .description(
-        "settle a loss of writes: status and notifications no longer report it, and its files stay",
-      )
-      .argument("<loss>", 'its name, as in "holdfast status"'),
-  )
+  agentCommand(program, "settle")
+    .description("settle a loss of writes: status and notifications no longer report it, and its files stay")
+    .argument("<loss>", 'its name, as in "holdfast status"')
     .addOption(reasonOption("what became of these writes; it is kept").makeOptionMandatory())
     .action(async (loss: string, options: ConnectOptions & { readonly reason: string }) => {
       const connection = connect(options);

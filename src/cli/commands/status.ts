@@ -5,25 +5,22 @@ import type { Command } from "commander";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { isUnserved } from "../../core/model/needed.ts";
 import type { StatusView } from "../../core/model/status.ts";
-import { type Connection, type ConnectOptions, connect, withConnection } from "../connect.ts";
+import { agentCommand, type Connection, type ConnectOptions, connect } from "../connect.ts";
 import { complain, exit, exitWith } from "../exit.ts";
 import { describeFailure } from "../failure.ts";
 import { paintFor } from "../output/paint.ts";
+import { print, printJson } from "../output/print.ts";
 import { statusText } from "../status/status.ts";
 
 interface Options extends ConnectOptions {
-  readonly json?: boolean;
   readonly watch?: boolean;
 }
 
 export function register(program: Command): void {
-  withConnection(
-    program
-      .command("status")
-      .description(
-        "show which region serves, which member is primary, and what happens if that region fails now",
-      ),
-  )
+  agentCommand(program, "status")
+    .description(
+      "show which region serves, which member is primary, and what happens if that region fails now",
+    )
     .option("--json", "print the status as JSON")
     .option("--watch", "refresh every second until Ctrl-C")
     .action(async (options: Options) => {
@@ -39,11 +36,8 @@ export function register(program: Command): void {
           await sleep(1000);
           continue;
         }
-        process.stdout.write(
-          options.json
-            ? `${JSON.stringify(view, null, 2)}\n`
-            : `${statusText(view, paintFor(process.stdout))}\n`,
-        );
+        if (options.json) printJson(view);
+        else print(statusText(view, paintFor(process.stdout)));
         exitWith(view.dataStores.some((store) => isUnserved(store, view)) ? exit.failed : exit.ok);
         if (!options.watch) return;
         await sleep(1000);

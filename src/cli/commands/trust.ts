@@ -13,7 +13,7 @@ import {
 } from "../../adapters/adapters.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { readTextFile } from "../../host/files/text-file.ts";
-import { type ConnectOptions, withConnection } from "../connect.ts";
+import { agentCommand, type ConnectOptions } from "../connect.ts";
 import { complain, exit, exitWith } from "../exit.ts";
 import { rowLines } from "../output/rows.ts";
 import { fromHere, secretsDir } from "../place.ts";
@@ -22,10 +22,6 @@ import { revoke } from "../revoke.ts";
 import { defaultFile } from "../topology/topology-file.ts";
 import { runningTopology } from "../topology/topology-in-force.ts";
 import { change } from "./secrets.ts";
-
-interface StatusOptions extends ConnectOptions {
-  readonly json?: boolean;
-}
 
 export function register(program: Command): void {
   const trust = program
@@ -40,7 +36,8 @@ export function register(program: Command): void {
     .option("--json", "print all certificates as JSON")
     .action(status);
   const step = (name: string, act: "rotate" | "retire", description: string) =>
-    withConnection(trust.command(name).description(description))
+    agentCommand(trust, name)
+      .description(description)
       .option("--no-wait", "do not wait until all regions have it")
       .action((options: ConnectOptions & { readonly wait: boolean }) => change(act, "authority", options));
   step(
@@ -62,15 +59,12 @@ export function register(program: Command): void {
     .addOption(secretsDir("secrets directory of a host with an agent"))
     .action(packEdge);
   step("retire", "retire", "refuse certificates of the old authority");
-  withConnection(
-    trust
-      .command("revoke")
-      .description("refuse a certificate everywhere before it expires, because its key may have leaked")
-      .argument(
-        "[process...]",
-        'as "holdfast trust" names it, such as "edge edge-west": the certificate that it shows now',
-      ),
-  )
+  agentCommand(trust, "revoke")
+    .description("refuse a certificate everywhere before it expires, because its key may have leaked")
+    .argument(
+      "[process...]",
+      'as "holdfast trust" names it, such as "edge edge-west": the certificate that it shows now',
+    )
     .option(
       "--file <file>",
       "the certificate in this file, such as that of a database or of a lost host",
@@ -114,7 +108,7 @@ async function packEdge(name: string, { out, topology: file, secretsDir }: PackO
   );
 }
 
-async function status(file: string, options: StatusOptions): Promise<void> {
+async function status(file: string, options: ConnectOptions): Promise<void> {
   const loaded = runningTopology(file, options);
   const found = await checkCertificates(certificatePlaces(loaded.topology));
   if (options.json) process.stdout.write(`${JSON.stringify(found, null, 2)}\n`);

@@ -1,22 +1,18 @@
 /** `holdfast undrain`: let requests into a drained region again. */
 import type { Command } from "commander";
-import { type ConnectOptions, connect, withConnection } from "../connect.ts";
+import { agentCommand, type ConnectOptions, connect } from "../connect.ts";
 import { order, tellLate, untilRouted } from "../drains.ts";
 import { complain, exit } from "../exit.ts";
 
 interface Options extends ConnectOptions {
   readonly service?: string;
   readonly wait: boolean;
-  readonly json?: boolean;
 }
 
 export function register(program: Command): void {
-  withConnection(
-    program
-      .command("undrain")
-      .description("let requests into a drained region again")
-      .argument("<region>", "region that was drained"),
-  )
+  agentCommand(program, "undrain")
+    .description("let requests into a drained region again")
+    .argument("<region>", "region that was drained")
     .option("--service <name>", "stop draining this service")
     .option("--no-wait", "do not wait until edges and routers follow")
     .option("--json", "print the order as JSON")

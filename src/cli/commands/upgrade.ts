@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Command, InvalidArgumentError } from "commander";
 import { hostViews } from "../../core/model/status.ts";
 import { firstVersion, version } from "../../core/model/version.ts";
-import { type Connection, type ConnectOptions, connect, withConnection } from "../connect.ts";
+import { agentCommand, type Connection, type ConnectOptions, connect } from "../connect.ts";
 import { complain, exit } from "../exit.ts";
 import { registerPostgres } from "../upgrade/postgres.ts";
 import { newest, planUpgrade, type UpgradePlan, type UpgradeRow } from "../upgrade/upgrade-plan.ts";
@@ -11,15 +11,11 @@ import { newest, planUpgrade, type UpgradePlan, type UpgradeRow } from "../upgra
 interface Options extends ConnectOptions {
   readonly to?: string;
   readonly wait?: boolean;
-  readonly json?: boolean;
 }
 
 export function register(program: Command): void {
-  const upgrade = withConnection(
-    program
-      .command("upgrade")
-      .description("show which version runs where, and which host to upgrade next; changes nothing"),
-  )
+  const upgrade = agentCommand(program, "upgrade")
+    .description("show which version runs where, and which host to upgrade next; changes nothing")
     .option(
       "--to <version>",
       "version to bring all regions to (default: the newest that is known)",

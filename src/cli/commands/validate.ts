@@ -7,6 +7,7 @@ import { hasAgent } from "../../core/model/voters.ts";
 import { formatAddress } from "../../core/spec/decoding/units.ts";
 import { orComplain } from "../failure.ts";
 import { type Paint, paintFor } from "../output/paint.ts";
+import { print, printJson } from "../output/print.ts";
 import { gathered } from "../output/rows.ts";
 import { describeRoom, type TableRoom } from "../topology/table-size.ts";
 import { defaultFile, requireTopology, tellDoubts } from "../topology/topology-file.ts";
@@ -41,8 +42,8 @@ function validate(file: string, options: Options): void {
     warnings: loaded.doubts,
   };
   if (!options.json) tellDoubts(loaded);
-  const output = options.json ? JSON.stringify(told, null, 2) : summary(loaded, paintFor(process.stdout));
-  process.stdout.write(`${output}\n`);
+  if (options.json) printJson(told);
+  else print(summary(loaded, paintFor(process.stdout)));
 }
 
 function summary(

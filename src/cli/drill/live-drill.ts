@@ -21,7 +21,6 @@ export interface InjectOptions extends ConnectOptions {
   readonly for?: SpanMs;
   readonly yes?: boolean;
   readonly wait: boolean;
-  readonly json?: boolean;
 }
 
 type Kind = LiveFault["kind"];
@@ -61,7 +60,7 @@ export async function inject(kind: Kind, options: InjectOptions): Promise<void> 
   if (!["met", "done"].includes(order.result.outcome)) exitWith(exit.objectivesNotMet);
 }
 
-export async function stop(options: ConnectOptions & { readonly json?: boolean }): Promise<void> {
+export async function stop(options: ConnectOptions): Promise<void> {
   print(await connect(options).ask((client) => client.stopFault(userName())), options);
 }
 

@@ -1,5 +1,5 @@
 /** Durations on the command line: `8s`, `500ms`, `2m`. */
-import { InvalidArgumentError } from "commander";
+import { InvalidArgumentError, Option } from "commander";
 import { formatDuration } from "../../core/model/primitives/describe.ts";
 import { parseDuration } from "../../core/spec/decoding/units.ts";
 
@@ -24,4 +24,8 @@ export function parseSpanWithin(least: number, most: number): (text: string) => 
     if (least <= span && span <= most) return span;
     throw new InvalidArgumentError(`must be from ${formatDuration(least)} to ${formatDuration(most)}`);
   };
+}
+
+export function spanOption(flags: string, description: string, byDefault: string): Option {
+  return new Option(flags, description).argParser(parseSpan).default(parseSpan(byDefault), byDefault);
 }

@@ -8,3 +8,9 @@ export function print(line: string): void {
 export function printJson(value: unknown): void {
   print(JSON.stringify(value, null, 2));
 }
+
+/** Prints the value with `--json`, and otherwise the text. */
+export function printResult({ json }: { readonly json?: boolean }, value: unknown, text: string): void {
+  if (json) printJson(value);
+  else print(text);
+}

@@ -4,10 +4,7 @@ import { troublesIn } from "../../features/plans/decisions/troubles.ts";
 import { type ConnectOptions, connect } from "../connect.ts";
 import { complain, exit } from "../exit.ts";
 
-export async function checkPlans(
-  name: string | undefined,
-  options: ConnectOptions & { readonly json?: boolean },
-): Promise<void> {
+export async function checkPlans(name: string | undefined, options: ConnectOptions): Promise<void> {
   const connection = connect(options);
   const told = await connection.askEach((client) => client.checkPlans());
   const heard = told.flatMap(({ answer }) => answer ?? []);

@@ -17,7 +17,6 @@ export interface RunOptions extends ConnectOptions {
   readonly unplanned?: boolean;
   readonly reason?: string;
   readonly wait: boolean;
-  readonly json?: boolean;
 }
 
 const lookEveryMs = 500;
@@ -95,10 +94,7 @@ function complainOrSay({ plan, ended }: RunView, isJson: boolean): void {
   if (!isJson) process.stdout.write(`${text}\n`);
 }
 
-export async function listRuns(
-  id: string | undefined,
-  options: ConnectOptions & { readonly json?: boolean },
-): Promise<void> {
+export async function listRuns(id: string | undefined, options: ConnectOptions): Promise<void> {
   const connection = connect(options);
   const all = await connection.ask((client) => client.runs());
   if (id !== undefined) {

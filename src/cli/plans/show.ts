@@ -6,13 +6,13 @@ import { planMarkdown, planText } from "../../features/plans/decisions/page.ts";
 import { type ConnectOptions, connect } from "../connect.ts";
 import { complain, exit, exitWith, fail } from "../exit.ts";
 import { orComplain } from "../failure.ts";
+import { printJson } from "../output/print.ts";
 
 export interface ShowOptions extends ConnectOptions {
   readonly planned?: boolean;
   readonly unplanned?: boolean;
   readonly from?: string;
   readonly markdown?: boolean;
-  readonly json?: boolean;
 }
 
 /** Where the agent of this host keeps them. */
@@ -28,13 +28,8 @@ export async function showPlan(name: string, options: ShowOptions): Promise<void
   const found = view.plans.find((one) => one.name === name);
   if (!found) return complain(`there is no plan "${name}": ${knownPlans(view, name)}`, exit.invalid);
   const now: PlanCase = options.planned ? "planned" : options.unplanned ? "unplanned" : found.now;
-  process.stdout.write(
-    options.json
-      ? `${JSON.stringify(found, null, 2)}\n`
-      : options.markdown
-        ? planMarkdown(view, found, iso)
-        : planText(view, found, now, iso),
-  );
+  if (options.json) return printJson(found);
+  process.stdout.write(options.markdown ? planMarkdown(view, found, iso) : planText(view, found, now, iso));
 }
 
 /** Those that begin with the same word, else all. */

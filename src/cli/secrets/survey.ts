@@ -9,6 +9,7 @@ import {
   secretNames,
   stagedNames,
 } from "../../core/model/secrets.ts";
+import { columns } from "../output/columns.ts";
 
 export interface RegionSecrets {
   readonly region: string;
@@ -102,17 +103,10 @@ export function renderSurvey(survey: Survey, now: number): string {
     const where = groups.map((regions) => regions.join(", ")).join("; another in ");
     return [name, age, where || "no region"];
   });
-  const head = ["SECRET", "AGE", "THE SAME IN"];
-  const widths = [0, 1].map((column) =>
-    Math.max(...[head, ...rows].map((row) => (row[column] as string).length)),
-  );
-  const table = [head, ...rows].map(([name = "", age = "", where = ""]) =>
-    `${name.padEnd(widths[0] as number)}  ${age.padEnd(widths[1] as number)}  ${where}`.trimEnd(),
-  );
   const lags = whatLags(survey);
   const also = stagedNames.filter((name) => survey.some(({ view }) => view?.alsoBefore.includes(name)));
   return [
-    ...table,
+    columns([["SECRET", "AGE", "THE SAME IN"], ...rows]).trimEnd(),
     "",
     ...loginLines(survey),
     ...also.map((name) => `the old ${name} still works; end it with "holdfast secrets retire ${name}"`),

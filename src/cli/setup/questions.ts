@@ -146,3 +146,7 @@ export function parseEndpoints(text: string): readonly string[] {
   if (urls.every((one) => /^https?:\/\//.test(one) && URL.canParse(one))) return urls;
   throw new InvalidArgumentError("must be a URL for each member, such as http://10.1.0.5:2379");
 }
+
+export function collectRegion(votesOnly: boolean) {
+  return (text: string, before: readonly StarterRegion[] = []) => [...before, parseRegion(text, votesOnly)];
+}

@@ -9,7 +9,7 @@ import {
   upgradeRisks,
 } from "../../core/model/database/major-upgrade.ts";
 import { userName } from "../../host/accounts.ts";
-import { type Connection, type ConnectOptions, connect, orNotYet, withConnection } from "../connect.ts";
+import { agentCommand, type Connection, type ConnectOptions, connect, orNotYet } from "../connect.ts";
 import { complain, exit } from "../exit.ts";
 import { parseSpanWithin } from "../input/span.ts";
 import { progressLines, resultText } from "./postgres-text.ts";
@@ -33,12 +33,9 @@ const silentMaxMs = 120_000;
 export function registerPostgres(upgrade: Command): void {
   const mode = (flags: string, description: string, ...conflicts: string[]) =>
     new Option(flags, description).conflicts(conflicts);
-  withConnection(
-    upgrade
-      .command("postgres")
-      .description("upgrade a data store to a later major version of PostgreSQL")
-      .argument("<data-store>", "name of the data store"),
-  )
+  agentCommand(upgrade, "postgres")
+    .description("upgrade a data store to a later major version of PostgreSQL")
+    .argument("<data-store>", "name of the data store")
     .option("--to <major>", "the major version, such as 18", parseMajor)
     .addOption(mode("--check", "only check every host, and print the plan", "rehearse"))
     .option("--rehearse", "upgrade a scratch copy, and report the pause to expect")
