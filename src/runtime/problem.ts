@@ -42,3 +42,5 @@ export function problemResponse(given: Problem, headers: Readonly<Record<string,
     headers: { "content-type": "application/problem+json", ...headers },
   });
 }
+
+export const refusal = (code: RequestErrorCode, detail: string) => problemResponse(problem(code, detail));

@@ -12,6 +12,12 @@ export const looks = {
 /** A route that changes something. */
 export const acts = { method: "post", contentType: "application/json" } as const;
 
+export function idempotencyKey(effect: string) {
+  const description = `the same one with every repeat: then ${effect} once`;
+  const schema = { type: "string", pattern: "^[!-~]{1,255}$" };
+  return { in: "header", name: "Idempotency-Key", description, schema } as const;
+}
+
 export const whole = z.int();
 export const millis = z.number().describe("milliseconds");
 export const text = z.string();

@@ -12,7 +12,7 @@ import { type Actor, nobody, type PeopleRecord, type Role } from "../../core/mod
 import { type Guarded, isLifted, liftersOf, type PlannedAct } from "../../core/people/guardrails.ts";
 import { type Act, type Judgement, judgeAct, rules, secondsFor } from "../../core/people/rules.ts";
 import type { AuditNote } from "../../ports/audit.ts";
-import { problem, problemResponse } from "../../runtime/problem.ts";
+import { problem, problemResponse, refusal } from "../../runtime/problem.ts";
 import type { Access } from "../people/handlers.ts";
 import type { Identified } from "../people/people.ts";
 import { type Asked, actOf } from "./acts.ts";
@@ -134,7 +134,7 @@ export function createDoor(
       refusals.set(key, now);
       await note(actor, asked, body, { outcome: "refused", evidence: { because } });
     }
-    return problemResponse(problem("HOLDFAST_REQUEST_FORBIDDEN", because));
+    return refusal("HOLDFAST_REQUEST_FORBIDDEN", because);
   };
 
   const propose = async (
@@ -156,8 +156,7 @@ export function createDoor(
       ...(needs && { needs }),
       request: { method: c.req.method, path: c.req.path, body: JSON.stringify(body) },
     });
-    if (typeof made === "string")
-      return problemResponse(problem("HOLDFAST_REQUEST_UNAVAILABLE", `${because}, but ${made}`));
+    if (typeof made === "string") return refusal("HOLDFAST_REQUEST_UNAVAILABLE", `${because}, but ${made}`);
     await note(actor, asked, body, {
       id: `asked/${made.id}`,
       outcome: "asked",
@@ -168,11 +167,9 @@ export function createDoor(
       names.length > 0
         ? names.slice(0, 5).join(" or ")
         : `another ${(needs ?? ["approver", "admin"]).join(" or ")}`;
-    return problemResponse(
-      problem(
-        "HOLDFAST_REQUEST_NEEDS_SECOND",
-        `${because}. ${who} can run "holdfast confirm ${made.id}" until ${new Date(made.until).toISOString()}`,
-      ),
+    return refusal(
+      "HOLDFAST_REQUEST_NEEDS_SECOND",
+      `${because}. ${who} can run "holdfast confirm ${made.id}" until ${new Date(made.until).toISOString()}`,
     );
   };
 
@@ -185,11 +182,7 @@ export function createDoor(
 
   return {
     knows: (c) => whoAsks(c).kind === "known",
-    async pass<N extends RouteName>(
-      c: Context,
-      name: N,
-      answer: (asking: Asking<BodyOf<N>>) => Response | Promise<Response>,
-    ) {
+    async pass(c, name, answer) {
       const { needs, takes }: Route = routes[name];
       if (needs.length === 0) {
         const read = takes === null ? nothing : await parseBody(c, takes);
@@ -212,7 +205,7 @@ export function createDoor(
         );
         const refused = each.every(({ kind }) => kind === "refused") ? each[0] : undefined;
         if (refused?.kind !== "refused") return problemResponse(read.problem);
-        return problemResponse(problem("HOLDFAST_REQUEST_FORBIDDEN", refused.because));
+        return refusal("HOLDFAST_REQUEST_FORBIDDEN", refused.because);
       }
       const body = read.value;
       const id = c.req.param("id") ?? "";

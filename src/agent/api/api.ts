@@ -12,12 +12,17 @@ import type { RequestRecord } from "../../core/model/record.ts";
 import type { RequestBody } from "../../core/model/status.ts";
 import type { Address } from "../../core/model/topology.ts";
 import { whyNotOther } from "../../core/people/rules.ts";
-import type { RunOutcome } from "../../features/plans/requests.ts";
 import type { Rollout } from "../../features/rollout/controller.ts";
 import { topologyBytesMax } from "../../features/rollout/record.ts";
 import { localHost } from "../../host/network/nat.ts";
 import { serveBoth } from "../../host/trust/serve-both.ts";
-import { problem, problemResponse, type RequestErrorCode } from "../../runtime/problem.ts";
+import {
+  problem,
+  problemResponse,
+  type Refused,
+  type RequestErrorCode,
+  refusal,
+} from "../../runtime/problem.ts";
 import type { Access, PeopleHandlers } from "../people/handlers.ts";
 import { bearerOf, createDoor, type Guard, openAccess, type Serve } from "./access.ts";
 import type { ApiHandlers } from "./handlers.ts";
@@ -88,8 +93,7 @@ export function createApi(options: ApiOptions): Api {
   const limited = (maxSize: number) =>
     bodyLimit({
       maxSize,
-      onError: () =>
-        problemResponse(problem("HOLDFAST_REQUEST_TOO_LARGE", `a body may have at most ${maxSize} bytes`)),
+      onError: () => refusal("HOLDFAST_REQUEST_TOO_LARGE", `a body may have at most ${maxSize} bytes`),
     });
   const [few, foreign, many] = [
     limited(bodyBytesMax),
@@ -106,7 +110,7 @@ export function createApi(options: ApiOptions): Api {
   serve("ready", (c) => {
     const { ready, because, replay } = handlers.ready();
     if (ready) return c.json({ ready, ...(replay && { replay }) });
-    return problemResponse(problem("HOLDFAST_REQUEST_UNAVAILABLE", because));
+    return refusal("HOLDFAST_REQUEST_UNAVAILABLE", because);
   });
   serve("metrics", (c) => c.body(handlers.metrics(), 200, { "content-type": "text/plain; version=0.0.4" }));
   serve("openapi", (c) => c.json(openApi()));
@@ -128,14 +132,8 @@ export function createApi(options: ApiOptions): Api {
     return c.json(record, repeated ? 200 : 202, { location: `/v1/requests/${record.id}` });
   });
   serve("request", async (c) => found(c, "request", await handlers.request(id(c))));
-  serve("level", async (c, { body }) => {
-    const outcome = await handlers.degrade(id(c), body, within(c));
-    return outcome.kind === "refused" ? problemResponse(outcome.problem) : c.json(outcome.record);
-  });
-  serve("drain", async (c, { body }) => {
-    const outcome = await handlers.drain(id(c), body, within(c));
-    return outcome.kind === "refused" ? problemResponse(outcome.problem) : c.json(outcome.record);
-  });
+  serve("level", async (c, { body }) => reply(c, "record", await handlers.degrade(id(c), body, within(c))));
+  serve("drain", async (c, { body }) => reply(c, "record", await handlers.drain(id(c), body, within(c))));
   serve("acknowledge", async (c, { body }) => done(c, await handlers.acknowledge(body.by, within(c))));
   serve("review", async (c) => found(c, "review", await handlers.review(id(c))));
   serve("changeReview", async (c, { body }) => done(c, await handlers.changeReview(id(c), body, within(c))));
@@ -147,14 +145,8 @@ export function createApi(options: ApiOptions): Api {
     done(c, await handlers.fileDrill(drill, by, within(c))),
   );
   serve("faults", (c) => c.json(handlers.faults()));
-  serve("injectFault", async (c, { body }) => {
-    const outcome = await handlers.injectFault(body, within(c));
-    return outcome.kind === "refused" ? problemResponse(outcome.problem) : c.json(outcome.order);
-  });
-  serve("stopFault", async (c, { body }) => {
-    const outcome = await handlers.stopFault(body.by, within(c));
-    return outcome.kind === "refused" ? problemResponse(outcome.problem) : c.json(outcome.order);
-  });
+  serve("injectFault", async (c, { body }) => reply(c, "order", await handlers.injectFault(body, within(c))));
+  serve("stopFault", async (c, { body }) => reply(c, "order", await handlers.stopFault(body.by, within(c))));
   serve("readiness", async (c) => c.json(await handlers.readiness()));
   serve("trends", async (c) => c.json(await handlers.trends()));
   serve("plans", (c) => c.json(handlers.plans()));
@@ -164,14 +156,12 @@ export function createApi(options: ApiOptions): Api {
   serve("startRun", async (c, { body }) => {
     const key = c.req.header("idempotency-key");
     if (key !== undefined && !isKey(key)) return invalid("Idempotency-Key: 1 to 255 printable characters");
-    return ran(c, await handlers.startRun(requestId(key), body, within(c)));
+    return reply(c, "view", await handlers.startRun(requestId(key), body, within(c)));
   });
-  serve("answerRun", async (c, { body, actor }) =>
-    ran(
-      c,
-      await handlers.answerRun(id(c), body, ({ by }) => whyNotOther(actor, by, access.people), within(c)),
-    ),
-  );
+  serve("answerRun", async (c, { body, actor }) => {
+    const whyNot = ({ by }: { readonly by: string }) => whyNotOther(actor, by, access.people);
+    return reply(c, "view", await handlers.answerRun(id(c), body, whyNot, within(c)));
+  });
   serve("tryNotifier", async (c, { body }) => {
     const because = await handlers.tryNotifier(id(c), body.by, c.req.raw.signal);
     return because === null ? found(c, "notifier", null) : done(c, because, "HOLDFAST_MESSAGE_NOT_TAKEN");
@@ -188,14 +178,11 @@ export function createApi(options: ApiOptions): Api {
     const { number, because } = outcome;
     return c.json({ number, because });
   });
-  const noRollout = () =>
-    problemResponse(problem("HOLDFAST_REQUEST_UNAVAILABLE", "this agent brings no topologies"));
+  const noRollout = () => refusal("HOLDFAST_REQUEST_UNAVAILABLE", "this agent brings no topologies");
   serve("topology", (c) => (options.rollout ? c.json(options.rollout.view()) : noRollout()));
-  serve("changeTopology", async (c, { body }) => {
-    if (!options.rollout) return noRollout();
-    const outcome = await options.rollout.change(body, c.req.raw.signal);
-    return outcome.kind === "refused" ? problemResponse(outcome.problem) : c.json(outcome.view);
-  });
+  serve("changeTopology", async (c, { body }) =>
+    options.rollout ? reply(c, "view", await options.rollout.change(body, c.req.raw.signal)) : noRollout(),
+  );
   serve("incidents", async (c) => c.json(await handlers.incidents()));
   serve("incident", async (c) => found(c, "incident", await handlers.incident(id(c))));
   serve("peer", async (c, { body }) => c.json(await handlers.peer(body)));
@@ -204,10 +191,9 @@ export function createApi(options: ApiOptions): Api {
     return c.body(null, 204);
   });
   serve("majorUpgrades", (c) => c.json(handlers.majorUpgrades()));
-  serve("upgradeMajor", async (c, { body }) => {
-    const outcome = await handlers.upgradeMajor(body, within(c));
-    return outcome.kind === "refused" ? problemResponse(outcome.problem) : c.json(outcome.record);
-  });
+  serve("upgradeMajor", async (c, { body }) =>
+    reply(c, "record", await handlers.upgradeMajor(body, within(c))),
+  );
   serve("upgradePiece", async (c, { body }) => {
     const bytes = await handlers.upgradePiece(body.member, body.index);
     return found(c, "piece", bytes && { bytes: bytes.toString("base64") });
@@ -246,16 +232,11 @@ export function createApi(options: ApiOptions): Api {
   });
   app.notFound(async (c) => {
     const other = await options.otherwise?.(c.req.raw);
-    return (
-      other ??
-      problemResponse(problem("HOLDFAST_REQUEST_UNKNOWN", `${c.req.method} ${c.req.path} is no route`))
-    );
+    return other ?? refusal("HOLDFAST_REQUEST_UNKNOWN", `${c.req.method} ${c.req.path} is no route`);
   });
   app.onError((error, c) => {
     logger("an API handler failed", { method: c.req.method, path: c.req.path, error: error.stack });
-    return problemResponse(
-      problem("HOLDFAST_REQUEST_FAILED", `${c.req.method} ${c.req.path}: ${error.message}`),
-    );
+    return refusal("HOLDFAST_REQUEST_FAILED", `${c.req.method} ${c.req.path}: ${error.message}`);
   });
 
   let server: Server | null = null;
@@ -296,8 +277,9 @@ export function createApi(options: ApiOptions): Api {
 
 const isKey = (text: string) => /^[!-~]{1,255}$/.test(text);
 
-function ran(c: Context, outcome: RunOutcome): Response {
-  return outcome.kind === "refused" ? problemResponse(outcome.problem) : c.json(outcome.view);
+/** Responds with one field of the outcome, or with its problem. */
+function reply<K extends string>(c: Context, field: K, outcome: Refused | Record<NoInfer<K>, object>) {
+  return "problem" in outcome ? problemResponse(outcome.problem) : c.json<object>(outcome[field]);
 }
 
 /** The same key is the same request, at whichever agent it arrives: the id is made of the key. */
@@ -321,7 +303,7 @@ function isSameRequest(record: RequestRecord, body: RequestBody): boolean {
 }
 
 function invalid(detail: string): Response {
-  return problemResponse(problem("HOLDFAST_REQUEST_INVALID", detail));
+  return refusal("HOLDFAST_REQUEST_INVALID", detail);
 }
 
 /** Ends with the request, or before its sender gives up. */
@@ -331,7 +313,7 @@ function within(c: Context): AbortSignal {
 
 /** `because`: why not; empty: it is done. */
 function done(c: Context, because: string, code: RequestErrorCode = "HOLDFAST_REQUEST_CONFLICT"): Response {
-  return because === "" ? c.body(null, 204) : problemResponse(problem(code, because));
+  return because === "" ? c.body(null, 204) : refusal(code, because);
 }
 
 function id(c: Context): string {
@@ -340,7 +322,7 @@ function id(c: Context): string {
 
 function found(c: Context, what: string, value: unknown): Response {
   if (value !== null && value !== undefined) return c.json(value as object);
-  return problemResponse(problem("HOLDFAST_REQUEST_UNKNOWN", `there is no ${what} ${id(c)}`));
+  return refusal("HOLDFAST_REQUEST_UNKNOWN", `there is no ${what} ${id(c)}`);
 }
 
 /** Takes as long for a near miss as for a far one. */

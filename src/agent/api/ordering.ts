@@ -6,7 +6,7 @@ import type { RequestRecord } from "../../core/model/record.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { DrainBody, LevelBody, RequestBody } from "../../core/model/status.ts";
 import { whyNoRestore } from "../../features/restore/decisions.ts";
-import { problem, refuse } from "../../runtime/problem.ts";
+import { refuse } from "../../runtime/problem.ts";
 import { type Update, writeUntilKnown } from "../../runtime/writes.ts";
 import { orderDrain, whyNoDrain } from "../orders/drains.ts";
 import { orderLevel } from "../orders/levels.ts";
@@ -27,7 +27,7 @@ export function createOrdering(
     const known = state().requests[id]?.record;
     if (known) return { kind: "accepted", record: known, repeated: true };
     const refused = whyRefused(state(), body);
-    if (refused) return { kind: "refused", problem: refused };
+    if (refused) return refused;
     // An approval is for the loss of this primary. It stays open until the change is declared, and the next one may be lost before.
     const { epoch = 0 } = state().dataStores[body.dataStore ?? ""]?.lease?.record ?? {};
     const ifEpoch = body.kind === "approve" && body.ifEpoch === 0 ? epoch : body.ifEpoch;
@@ -51,14 +51,14 @@ export function createOrdering(
 
   const degrade = async (service: string, body: LevelBody, signal: AbortSignal): Promise<DegradeOutcome> => {
     const refused = whyNoLevel(state(), service, body.level);
-    if (refused) return { kind: "refused", problem: refused };
+    if (refused) return refused;
     const outcome = await orderLevel(parts, service, body, signal);
     return answered(outcome, `level ${body.level} of ${service}`);
   };
 
   const drain = async (region: string, body: DrainBody, signal: AbortSignal): Promise<DrainOutcome> => {
-    const refused = whyNoDrain(state(), region, body);
-    if (refused) return { kind: "refused", problem: refused };
+    const found = whyNoDrain(state(), region, body);
+    if (found) return { kind: "refused", problem: found };
     const outcome = await orderDrain(parts, state(), region, body, signal);
     return answered(outcome, `the drain of ${region}`);
   };
@@ -73,6 +73,9 @@ function answered<R>(outcome: Update<R>, what: string) {
   return refuse("HOLDFAST_REQUEST_UNAVAILABLE", `cannot order ${what}: ${outcome.because}`);
 }
 
+const invalid = (detail: string) => refuse("HOLDFAST_REQUEST_INVALID", detail);
+const conflict = (detail: string) => refuse("HOLDFAST_REQUEST_CONFLICT", detail);
+
 function inDoubt(what: string, { because }: { readonly because: string }) {
   return refuse(
     "HOLDFAST_REQUEST_OUTCOME_UNKNOWN",
@@ -84,10 +87,7 @@ function whyNoLevel({ topology }: AgentState, name: string, level: number) {
   const service = topology.services.find((candidate) => candidate.name === name);
   if (!service) {
     const names = topology.services.map((one) => one.name).join(", ");
-    return problem(
-      "HOLDFAST_REQUEST_INVALID",
-      `no service ${name} in topology ${topology.name}; known services: ${names}`,
-    );
+    return invalid(`no service ${name} in topology ${topology.name}; known services: ${names}`);
   }
   const steps = service.levels?.steps ?? [];
   if (level <= steps.length) return null;
@@ -95,7 +95,7 @@ function whyNoLevel({ topology }: AgentState, name: string, level: number) {
     steps.length === 0
       ? "it has no levels: add them in the topology"
       : `it has ${["0 (everything)", ...steps.map((step, index) => `${index + 1} (${step.name})`)].join(", ")}`;
-  return problem("HOLDFAST_REQUEST_INVALID", `${name} has no level ${level}; ${known}`);
+  return invalid(`${name} has no level ${level}; ${known}`);
 }
 
 /** Checks a request before it is stored: names that are not in the topology, an old epoch, an unknown kind. */
@@ -104,8 +104,7 @@ function whyRefused(state: AgentState, body: RequestBody) {
   const names = (list: readonly { readonly name: string }[]) => list.map((one) => one.name).join(", ");
   const store = topology.dataStores.find((candidate) => candidate.name === body.dataStore);
   if (!store)
-    return problem(
-      "HOLDFAST_REQUEST_INVALID",
+    return invalid(
       `no data store ${body.dataStore} in topology ${topology.name}; known data stores: ${names(topology.dataStores)}`,
     );
   // Roles and guardrails have judged the region, so the member must be in it.
@@ -115,29 +114,25 @@ function whyRefused(state: AgentState, body: RequestBody) {
       ? body.kind === "reseed" && 1 < there.length
       : !there.some(({ name }) => name === body.toMember)
   )
-    return problem(
-      "HOLDFAST_REQUEST_INVALID",
+    return invalid(
       `name a member of ${store.name} in ${body.toRegion ?? "toRegion"}: ${names(there) || "there is none"}`,
     );
   if (body.toRegion !== null && !topology.regions.some((region) => region.name === body.toRegion))
-    return problem(
-      "HOLDFAST_REQUEST_INVALID",
+    return invalid(
       `no region ${body.toRegion} in topology ${topology.name}; known regions: ${names(topology.regions)}`,
     );
   if (body.kind === "restore") {
     const because = whyNoRestore(state, store);
-    if (because !== "") return problem("HOLDFAST_REQUEST_CONFLICT", because);
+    if (because !== "") return conflict(because);
   }
   const outdated = body.kind === "restart" && !everyAgentReads(state, "restarts");
   if (outdated)
-    return problem(
-      "HOLDFAST_REQUEST_CONFLICT",
+    return conflict(
       'an agent is silent, or of a version that cannot restart members: "holdfast status" shows which',
     );
   const epoch = dataStores[store.name]?.lease?.record.epoch ?? 0;
   if (body.ifEpoch !== 0 && body.ifEpoch !== epoch)
-    return problem(
-      "HOLDFAST_REQUEST_CONFLICT",
+    return conflict(
       `the request is for epoch ${body.ifEpoch}, but ${store.name} is at epoch ${epoch}; check "holdfast status" before you send it again`,
     );
   return null;

@@ -2,7 +2,7 @@
 
 import type { Actor } from "../../core/model/access/users.ts";
 import { type Act, judgeAct, rules, whyNotSecond } from "../../core/people/rules.ts";
-import { problem, problemResponse } from "../../runtime/problem.ts";
+import { problemResponse, refusal } from "../../runtime/problem.ts";
 import type { Access, PeopleHandlers } from "../people/handlers.ts";
 import type { LoggedIn } from "../people/people.ts";
 import { bearerOf, type Confirmed, type Serve } from "./access.ts";
@@ -48,7 +48,7 @@ export function servePeople(
       const client = { ...provider, secret: access.clientSecret };
       return c.json(tellSession(await access.login(await endLogin(client, body.back, body.answer, body))));
     } catch (error) {
-      return problemResponse(problem("HOLDFAST_REQUEST_UNAUTHENTICATED", (error as Error).message));
+      return refusal("HOLDFAST_REQUEST_UNAUTHENTICATED", (error as Error).message);
     }
   });
   serve("beginLogin", async (c) => {
@@ -61,7 +61,7 @@ export function servePeople(
       keepLogin(c, secrets);
       return c.json({ url });
     } catch (error) {
-      return problemResponse(problem("HOLDFAST_REQUEST_UNAVAILABLE", (error as Error).message));
+      return refusal("HOLDFAST_REQUEST_UNAVAILABLE", (error as Error).message);
     }
   });
   serve("endLogin", async (c, { body }) => {
@@ -70,11 +70,9 @@ export function servePeople(
     if (provider === null || back === null) return noLogin(provider === null);
     const secrets = takeLogin(c);
     if (secrets === null)
-      return problemResponse(
-        problem(
-          "HOLDFAST_REQUEST_UNAUTHENTICATED",
-          "this browser has not begun a login in the last 10 minutes",
-        ),
+      return refusal(
+        "HOLDFAST_REQUEST_UNAUTHENTICATED",
+        "this browser has not begun a login in the last 10 minutes",
       );
     const { endLogin } = await import("../people/browser-login.ts");
     try {
@@ -84,7 +82,7 @@ export function servePeople(
       const { name, grant, until } = session;
       return c.json({ name, ...grant, until });
     } catch (error) {
-      return problemResponse(problem("HOLDFAST_REQUEST_UNAUTHENTICATED", (error as Error).message));
+      return refusal("HOLDFAST_REQUEST_UNAUTHENTICATED", (error as Error).message);
     }
   });
   serve("logout", (c) => {
@@ -99,14 +97,12 @@ export function servePeople(
       return because;
     });
     if ("code" in taken)
-      return problemResponse(
-        because === ""
-          ? taken
-          : problem(
-              "HOLDFAST_REQUEST_FORBIDDEN",
-              `rule "confirm" (${rules.confirm.means}): ${because} (PEOPLE-2)`,
-            ),
-      );
+      return because === ""
+        ? problemResponse(taken)
+        : refusal(
+            "HOLDFAST_REQUEST_FORBIDDEN",
+            `rule "confirm" (${rules.confirm.means}): ${because} (PEOPLE-2)`,
+          );
     const { by, how, grant, request } = taken;
     const { method, path, body } = request;
     const headers = { "content-type": "application/json", "idempotency-key": `proposal-${id}` };
@@ -139,14 +135,12 @@ export function servePeople(
 }
 
 function noLogin(isWithoutProvider: boolean): Response {
-  return problemResponse(
-    isWithoutProvider
-      ? problem("HOLDFAST_REQUEST_CONFLICT", "there is no identity provider")
-      : problem(
-          "HOLDFAST_REQUEST_FORBIDDEN",
-          "only the console of this agent can ask for a login in a browser",
-        ),
-  );
+  return isWithoutProvider
+    ? refusal("HOLDFAST_REQUEST_CONFLICT", "there is no identity provider")
+    : refusal(
+        "HOLDFAST_REQUEST_FORBIDDEN",
+        "only the console of this agent can ask for a login in a browser",
+      );
 }
 
 function tellSession({ token, session: { id, name, grant, until } }: LoggedIn) {

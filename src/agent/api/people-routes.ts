@@ -110,7 +110,6 @@ export const accessAnswer = {
 };
 
 const sessionAnswer = z.looseObject({ token: text, id: text, name: text, ...grant, until: wall });
-const json = { contentType: "application/json" } as const;
 
 export const peopleRoutes = {
   me: {
@@ -158,15 +157,13 @@ export const peopleRoutes = {
     },
   },
   provider: {
-    method: "get",
+    ...looks,
     path: "/v1/login",
     summary: "Where users log in",
     needs: [],
-    takes: null,
     gives: z.looseObject({
       provider: z.looseObject({ issuer: text, clientId: text, hasSecret: z.boolean() }).nullable(),
     }),
-    ...json,
     answers: { 200: "the identity provider; null: there is none" },
   },
   login: {

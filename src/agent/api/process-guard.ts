@@ -12,7 +12,7 @@ import type { Context, Hono } from "hono";
 import type { LiveTrust } from "../../host/trust/live-trust.ts";
 import { whyNot } from "../../host/trust/peer.ts";
 import { askerOf, isLatePlainText } from "../../host/trust/serve-both.ts";
-import { problem, problemResponse } from "../../runtime/problem.ts";
+import { refusal } from "../../runtime/problem.ts";
 import { routes } from "./routes.ts";
 
 export interface ProcessTrust {
@@ -46,7 +46,7 @@ export function guardProcesses(app: Hono, trust: ProcessTrust, isShared: (c: Con
       const { pathname, search } = new URL(c.req.url);
       return c.redirect(`https://${c.req.header("host")}${pathname}${search}`, 308);
     }
-    return problemResponse(problem("HOLDFAST_REQUEST_PROCESS", `${c.req.path}: ${because}`));
+    return refusal("HOLDFAST_REQUEST_PROCESS", `${c.req.path}: ${because}`);
   });
 }
 

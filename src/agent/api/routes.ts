@@ -7,7 +7,7 @@ import { majorUpgradeRoutes } from "../../features/major-upgrade/routes.ts";
 import { planRoutes } from "../../features/plans/routes.ts";
 import { rolloutRoutes } from "../../features/rollout/routes.ts";
 import { secretsRoutes } from "../../features/secrets/routes.ts";
-import { acts, looks } from "../../runtime/routes.ts";
+import { acts, idempotencyKey, looks } from "../../runtime/routes.ts";
 import {
   drainAnswer,
   incidentAnswer,
@@ -59,34 +59,28 @@ export interface Route {
 }
 
 const json = "application/json";
-const noProblem = { takes: null, contentType: json } as const;
+const open = { ...looks, needs: [] } as const;
 
 export const routes = {
   live: {
-    method: "get",
+    ...open,
     path: "/livez",
     gives: liveAnswer,
     summary: "Whether the agent is alive",
-    needs: [],
-    ...noProblem,
     answers: { 200: "it does" },
   },
   ready: {
-    method: "get",
+    ...open,
     path: "/readyz",
     gives: readyAnswer,
     summary: "Whether it can take part in decisions",
-    needs: [],
-    ...noProblem,
     answers: { 200: "it can", 503: "it cannot, and why" },
   },
   metrics: {
-    method: "get",
+    ...open,
     path: "/metrics",
     gives: null,
     summary: "Figures for Prometheus",
-    needs: [],
-    takes: null,
     contentType: "text/plain",
     answers: { 200: "text format 0.0.4" },
   },
@@ -118,14 +112,7 @@ export const routes = {
     summary: "Ask for a switchover, a failback, an approval, a mode, a new copy, a restore",
     needs: ["switchover", "failback", "approve", "allow-data-loss", "reseed", "restart", "restore"],
     takes: requestBodySchema,
-    reads: [
-      {
-        in: "header",
-        name: "Idempotency-Key",
-        description: "the same one with every repeat: then the request is taken up once",
-        schema: { type: "string", pattern: "^[!-~]{1,255}$" },
-      },
-    ],
+    reads: [idempotencyKey("the request is taken up")],
     answers: {
       200: "repeated Idempotency-Key: the outcome of the first request",
       202: "taken up; see Location",
@@ -217,12 +204,10 @@ export const routes = {
     answers: { 200: "a WalPiece", 404: "no copy of that name", 422: "not a question" },
   },
   events: {
-    method: "get",
+    ...looks,
     path: "/v1/events",
     gives: null,
     summary: "What happens, as server-sent events",
-    needs: ["see"],
-    takes: null,
     reads: [
       {
         in: "header",
@@ -240,12 +225,10 @@ export const routes = {
   ...planRoutes,
   ...peopleRoutes,
   openapi: {
-    method: "get",
+    ...open,
     path: "/v1/openapi.json",
     gives: null,
     summary: "This description",
-    needs: [],
-    ...noProblem,
     answers: { 200: "OpenAPI 3.1" },
   },
 } as const satisfies Readonly<Record<string, Route>>;

@@ -36,14 +36,15 @@ export function orderDrain(
   );
 }
 
+const invalid = (detail: string) => problem("HOLDFAST_REQUEST_INVALID", detail);
+const refusal = (detail: string) => problem("HOLDFAST_DRAIN_REFUSED", detail);
+
 /** null: it may be ordered. */
 export function whyNoDrain(state: AgentState, region: RegionName, body: DrainBody): Problem | null {
   const { topology, drains = {} } = state;
   const { service, percent } = body;
   const place = topology.regions.find(({ name }) => name === regionOfScope(region));
   const serving = topology.regions.filter(({ role }) => role !== "witness").map(({ name }) => name);
-  const invalid = (detail: string) => problem("HOLDFAST_REQUEST_INVALID", detail);
-  const refusal = (detail: string) => problem("HOLDFAST_DRAIN_REFUSED", detail);
   // In maintenance it counts as absent, although it has no requests to lose.
   if (place?.role === "witness" && !body.maintenance)
     return invalid(`${region} only votes and serves no requests; regions that serve: ${serving.join(", ")}`);
@@ -116,30 +117,25 @@ function whyNoTrial(
     state.topology.services.find(({ name }) => name === service) ?? {};
   const there = [...endpoints, ...versions].filter((one) => one.region === region);
   if (!there.some((one) => one.version === version))
-    return problem(
-      "HOLDFAST_REQUEST_INVALID",
+    return invalid(
       `no version ${version} of ${service} in ${region}; versions there: ${there.flatMap((one) => one.version ?? []).join(", ") || "none has a name"}`,
     );
   if (standing?.version !== undefined && standing.version !== version && standing.percent === 100)
-    return problem(
-      "HOLDFAST_DRAIN_REFUSED",
+    return refusal(
       `all requests to ${service} in ${region} go to version ${standing.version}, and the others would go back to the one before it: first make ${standing.version} the first endpoint of ${region} in holdfast.yaml, apply that, and run "holdfast undrain ${region} --service ${service}"`,
     );
   const [router] = state.topology.routers ?? [];
-  if (router)
-    return problem("HOLDFAST_DRAIN_REFUSED", `${router.name} cannot share requests between two versions`);
+  if (router) return refusal(`${router.name} cannot share requests between two versions`);
   return everyAgentReads(state, "versions")
     ? null
-    : problem(
-        "HOLDFAST_DRAIN_REFUSED",
+    : refusal(
         'an agent or an edge is of a version that cannot tell two versions of a service apart: "holdfast upgrade" shows which',
       );
 }
 
 function whyNotEnded(region: RegionName, body: DrainBody, order: DrainOrder | undefined): Problem | null {
   if (!order?.maintenance || body.maintenance) return null;
-  return problem(
-    "HOLDFAST_DRAIN_REFUSED",
+  return refusal(
     `${region} is in maintenance since ${new Date(order.at).toISOString()} (${order.by}: ${order.why}); end that with "holdfast maintenance ${region} --end"`,
   );
 }

@@ -2,7 +2,7 @@
 
 import { z } from "zod";
 import { runAnswers } from "../../core/model/run.ts";
-import { acts, by, looks, millis, text, whole, why, word } from "../../runtime/routes.ts";
+import { acts, by, idempotencyKey, looks, millis, text, whole, why, word } from "../../runtime/routes.ts";
 
 export const runBodySchema = z.strictObject({
   plan: z
@@ -157,14 +157,7 @@ export const planRoutes = {
     summary: "Start a plan, which the agents of all regions carry on",
     needs: ["run-plan"],
     takes: runBodySchema,
-    reads: [
-      {
-        in: "header",
-        name: "Idempotency-Key",
-        description: "the same one with every repeat: then the plan is started once",
-        schema: { type: "string", pattern: "^[!-~]{1,255}$" },
-      },
-    ],
+    reads: [idempotencyKey("the plan is started")],
     answers: {
       200: "a RunView",
       409: "the same plan is under way, or maintenance is refused",

@@ -25,6 +25,8 @@ interface Facts {
   readonly seal: Seal;
 }
 
+const conflict = (detail: string) => problem("HOLDFAST_REQUEST_CONFLICT", detail);
+
 /** The first step of a rollout, or why there is none. */
 export function beginRollout(
   body: Extract<TopologyBody, { act: "apply" }>,
@@ -35,39 +37,29 @@ export function beginRollout(
   const state = now.state();
   const { topology, text, number, overrides } = now.inForce();
   if (last?.ended === null)
-    return problem(
-      "HOLDFAST_REQUEST_CONFLICT",
+    return conflict(
       `topology ${last.next.number} of ${last.by} is still on its way; wait for its end, or roll it back with "holdfast apply --take-back"`,
     );
   if (body.after !== topology.digest)
-    return problem(
-      "HOLDFAST_REQUEST_CONFLICT",
-      `the plan was made for another topology than the one that ${region} runs`,
-    );
+    return conflict(`the plan was made for another topology than the one that ${region} runs`);
   if (!everyAgentReads(number === 0 ? state : withoutAwaited(state), "topologies"))
-    return problem(
-      "HOLDFAST_REQUEST_CONFLICT",
+    return conflict(
       'an agent was never heard, or it or its fencer is of a version that cannot take a topology while it runs: "holdfast status" shows which',
     );
   if (typeof next === "string") return problem("HOLDFAST_REQUEST_INVALID", next);
   // FORMAT-3
-  if (hasInstances(next) && !hasInstances(topology) && !everyAgentReads(withoutAwaited(state), "instances"))
-    return problem(
-      "HOLDFAST_REQUEST_CONFLICT",
+  const isTooNew = (isUsedBy: typeof hasInstances, capability: Parameters<typeof everyAgentReads>[1]) =>
+    isUsedBy(next) && !isUsedBy(topology) && !everyAgentReads(withoutAwaited(state), capability);
+  if (isTooNew(hasInstances, "instances"))
+    return conflict(
       'several instances per region, discover, private and protocol need version 0.4 of every agent and edge: "holdfast status" shows which is older or silent',
     );
-  if (
-    hasSingletons(next) &&
-    !hasSingletons(topology) &&
-    !everyAgentReads(withoutAwaited(state), "singletons")
-  )
-    return problem(
-      "HOLDFAST_REQUEST_CONFLICT",
+  if (isTooNew(hasSingletons, "singletons"))
+    return conflict(
       'singletons, onRoleChange and tcpRoutes need version 0.4.0 of every agent, edge and fencer: "holdfast status" shows which to upgrade',
     );
-  if (listsHosts(next) && !listsHosts(topology) && !everyAgentReads(withoutAwaited(state), "hosts"))
-    return problem(
-      "HOLDFAST_REQUEST_CONFLICT",
+  if (isTooNew(listsHosts, "hosts"))
+    return conflict(
       'hosts need version 0.4.0 of every agent and edge: "holdfast status" shows which to upgrade',
     );
   const agents = agentsOf(state, clock.now());
@@ -75,7 +67,7 @@ export function beginRollout(
   const alive = votersOf(topology).filter((name) => (agents[name]?.silentForMs ?? silentMs) < silentMs);
   const holders = leadersOf(state);
   const why = whyNotApplicable(topology, next, { alive: new Set(alive), leading: new Set(holders) });
-  if (why.length > 0) return problem("HOLDFAST_REQUEST_CONFLICT", why.join("; "));
+  if (why.length > 0) return conflict(why.join("; "));
   const regions = inOrder(topology, alive, holders).filter((name) => votersOf(next).includes(name));
   const nextNumber = Math.max(last?.next.number ?? 0, number, overrides ?? 0) + 1;
   return {
@@ -115,8 +107,7 @@ export function answerRollout(
   clock: Clock,
 ): RolloutRecord | Problem {
   if (!last || last.next.number !== number || last.ended !== null)
-    return problem(
-      "HOLDFAST_REQUEST_CONFLICT",
+    return conflict(
       last?.ended
         ? `topology ${last.next.number} is no longer on its way: ${last.ended.how === "kept" ? "it is in force" : "it was rolled back"}, because ${last.ended.because}`
         : `topology ${number} is not on its way`,
