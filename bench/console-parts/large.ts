@@ -1,5 +1,6 @@
 /** An agent's API and console before a status that is made up: 8 regions, 200 services, 6 data stores, and a region that is lost. */
 import { setTimeout as sleep } from "node:timers/promises";
+import { systemClock } from "../../src/adapters/system/clock.ts";
 import { createApi } from "../../src/agent/api/api.ts";
 import { createConsole } from "../../src/agent/api/console.ts";
 import type { ApiEvent } from "../../src/agent/api/handlers.ts";
@@ -55,6 +56,7 @@ export async function startLarge(): Promise<Large> {
   const status = () => statusOf(moment === "lost" || (moment === "flapping" && updates % 2 === 1));
   const recent = recentOf(Date.now());
   const api = createApi({
+    clock: systemClock,
     token,
     logger: (text, details) => console.error(text, details),
     otherwise: createConsole(),

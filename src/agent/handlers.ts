@@ -54,7 +54,7 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
   const kept = () => [...parts.members.values()].flatMap(({ database }) => database.kept ?? []);
   const status = () => agent.view();
   const complete = (view: StatusView) => withAccount(agent.state().topology, view);
-  const live = createLiveView(status, complete);
+  const live = createLiveView(clock, status, complete);
 
   const runs = () => agent.planning.runs?.all() ?? [];
 

@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import { systemClock } from "../../src/adapters/system/clock.ts";
 import { createApi } from "../../src/agent/api/api.ts";
 import type { StatusView } from "../../src/core/model/status.ts";
 import { fakeHandlers } from "../agent/api/fake-handlers.ts";
@@ -13,7 +14,12 @@ import { runHere } from "./run-here.ts";
 
 async function said(command: string, view: StatusView): Promise<string> {
   const token = "a-token-of-this-test-alone";
-  const api = createApi({ token, logger: () => undefined, handlers: fakeHandlers({ status: () => view }) });
+  const api = createApi({
+    clock: systemClock,
+    token,
+    logger: () => undefined,
+    handlers: fakeHandlers({ status: () => view }),
+  });
   const { port } = await api.listen({ host: "127.0.0.1", port: 0 });
   const folder = mkdtempSync(join(tmpdir(), "holdfast-night-"));
   try {

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { issueLeaf, makeAuthority } from "../../src/adapters/system/authority.ts";
+import { systemClock } from "../../src/adapters/system/clock.ts";
 import { type Api, createApi } from "../../src/agent/api/api.ts";
 import { Credentials } from "../../src/host/trust/credentials.ts";
 import { agentOf } from "../../src/host/trust/identity.ts";
@@ -22,7 +23,13 @@ before(async () => {
   );
   live.isRequired = true;
   const trust = { live, topology: "shop" };
-  api = createApi({ handlers: fakeHandlers(), token: "a-test", logger: () => undefined, trust });
+  api = createApi({
+    clock: systemClock,
+    handlers: fakeHandlers(),
+    token: "a-test",
+    logger: () => undefined,
+    trust,
+  });
   const { port } = await api.listen({ host: "127.0.0.1", port: 0 });
   host = `127.0.0.1:${port}`;
 });

@@ -12,6 +12,7 @@ import { type Actor, nobody, type PeopleRecord, type Role } from "../../core/mod
 import { type Guarded, isLifted, liftersOf, type PlannedAct } from "../../core/people/guardrails.ts";
 import { type Act, type Judgement, judgeAct, rules, secondsFor } from "../../core/people/rules.ts";
 import type { AuditNote } from "../../ports/audit.ts";
+import type { Clock } from "../../ports/clock.ts";
 import { problem, problemResponse, refusal } from "../../runtime/problem.ts";
 import type { Access } from "../people/handlers.ts";
 import type { Identified } from "../people/people.ts";
@@ -83,6 +84,7 @@ export interface Guard {
 const unguarded: Guard = { does: () => [], against: () => null };
 
 export function createDoor(
+  clock: Clock,
   access: Access,
   isShared: (token: string) => boolean,
   guard: Guard = unguarded,
@@ -128,7 +130,7 @@ export function createDoor(
 
   const refuse = async (actor: Actor, asked: Asked, body: unknown, because: string) => {
     const key = `${actor.name} ${asked.act}`;
-    const now = performance.now();
+    const now = clock.now();
     if (refusedEveryMs <= now - (refusals.get(key) ?? Number.NEGATIVE_INFINITY)) {
       if (refusalsMax <= refusals.size) refusals.clear();
       refusals.set(key, now);

@@ -16,6 +16,7 @@ import type { Rollout } from "../../features/rollout/controller.ts";
 import { topologyBytesMax } from "../../features/rollout/record.ts";
 import { localHost } from "../../host/network/nat.ts";
 import { serveBoth } from "../../host/trust/serve-both.ts";
+import type { Clock } from "../../ports/clock.ts";
 import {
   problem,
   problemResponse,
@@ -32,6 +33,7 @@ import { openApi, routes } from "./routes.ts";
 
 export interface ApiOptions {
   readonly handlers: ApiHandlers;
+  readonly clock: Clock;
   /** Bearer token of every route but health, figures and the description; several while it is being changed. */
   readonly token: string | (() => readonly string[]);
   readonly logger: (text: string, details: Readonly<Record<string, unknown>>) => void;
@@ -74,7 +76,9 @@ const submitTimeoutMs = 2_500;
 const closeGraceMs = 500;
 
 export function createApi(options: ApiOptions): Api {
-  const { handlers, logger } = options;
+  const { handlers, clock, logger } = options;
+  /** Ends with the request, or before its sender gives up. */
+  const within = (c: Context) => clock.timeout(submitTimeoutMs, c.req.raw.signal);
   const closing = new AbortController();
   const { token } = options;
   const tokens = typeof token === "string" ? () => [token] : token;
@@ -82,7 +86,7 @@ export function createApi(options: ApiOptions): Api {
   const app = new Hono();
 
   const access = options.access ?? openAccess;
-  const door = createDoor(access, (given) => isOneOf(tokens(), given), options.guard);
+  const door = createDoor(clock, access, (given) => isOneOf(tokens(), given), options.guard);
   const serve: Serve = (name, answer) => {
     const { method, path } = routes[name];
     app.on(method.toUpperCase(), path, (c) => door.pass(c, name, (asking) => answer(c, asking)));
@@ -214,10 +218,13 @@ export function createApi(options: ApiOptions): Api {
       const gone = new AbortController();
       stream.onAbort(() => gone.abort());
       const signal = AbortSignal.any([closing.signal, gone.signal]);
-      const beat = setInterval(() => {
-        if (door.knows(c)) void stream.write(": still here\n\n").catch(() => {});
-        else gone.abort();
-      }, keepAliveMs);
+      const keepAlive = () =>
+        clock.after(keepAliveMs, () => {
+          if (!door.knows(c)) return gone.abort();
+          void stream.write(": still here\n\n").catch(() => {});
+          cancel = keepAlive();
+        });
+      let cancel = keepAlive();
       try {
         await stream.write(": welcome\n\n");
         for await (const event of handlers.events(signal, c.req.header("last-event-id") ?? null)) {
@@ -225,7 +232,7 @@ export function createApi(options: ApiOptions): Api {
           await stream.writeSSE({ id: event.id, event: event.kind, data: JSON.stringify(event.data) });
         }
       } finally {
-        clearInterval(beat);
+        cancel();
         listeners -= 1;
       }
     });
@@ -268,9 +275,7 @@ export function createApi(options: ApiOptions): Api {
       if (server === null) return;
       const closed = new Promise((done) => server?.close(done));
       server.closeIdleConnections();
-      const timer = setTimeout(() => server?.closeAllConnections(), closeGraceMs);
-      await closed;
-      clearTimeout(timer);
+      await closed.finally(clock.after(closeGraceMs, () => server?.closeAllConnections()));
     },
   };
 }
@@ -304,11 +309,6 @@ function isSameRequest(record: RequestRecord, body: RequestBody): boolean {
 
 function invalid(detail: string): Response {
   return refusal("HOLDFAST_REQUEST_INVALID", detail);
-}
-
-/** Ends with the request, or before its sender gives up. */
-function within(c: Context): AbortSignal {
-  return AbortSignal.any([c.req.raw.signal, AbortSignal.timeout(submitTimeoutMs)]);
 }
 
 /** `because`: why not; empty: it is done. */

@@ -23,6 +23,7 @@ import {
 import { readAs } from "../../host/files/read-as.ts";
 import { localHost } from "../../host/network/nat.ts";
 import type { Clock } from "../../ports/clock.ts";
+import { sleep } from "../../runtime/waiting.ts";
 
 export interface BeaconsOptions {
   readonly region: RegionName;
@@ -31,7 +32,7 @@ export interface BeaconsOptions {
   readonly agents: Readonly<Record<RegionName, Address>>;
   /** The shared tokens: the agent sends the first, and accepts any of them during a rotation. Called each time. */
   readonly tokens: () => readonly string[];
-  readonly clock: Pick<Clock, "now">;
+  readonly clock: Clock;
 }
 
 /**
@@ -64,7 +65,7 @@ export class Beacons {
   readonly #rows = new Map<RegionName, { readonly hears: Hearings; readonly at: InstantMs }>();
   readonly #sentAt = new Map<number, InstantMs>();
   #socket: Socket | null = null;
-  #timer: NodeJS.Timeout | null = null;
+  #stopSending = () => {};
   /** Region -> start of its agent that has said that it stops. */
   readonly #stopped = new Map<RegionName, string>();
   #number = 0;
@@ -80,9 +81,13 @@ export class Beacons {
     this.#socket = socket;
     socket.on("error", (error) => complain(error.message));
     socket.on("message", (bytes) => this.#hear(bytes));
-    socket.bind({ address: localHost(at.host), port: at.port }, () => {
-      this.#timer = setInterval(() => this.#send(), beaconEveryMs);
-    });
+    const sendSoon = () => {
+      this.#stopSending = this.#options.clock.after(beaconEveryMs, () => {
+        sendSoon();
+        void this.#send();
+      });
+    };
+    socket.bind({ address: localHost(at.host), port: at.port }, sendSoon);
   }
 
   /** Every known link, from the latest report of each listener. */
@@ -102,29 +107,22 @@ export class Beacons {
   };
 
   /** Tells the others that this agent stops. Resolves when the port is free. */
-  close(): Promise<void> {
-    if (this.#timer) clearInterval(this.#timer);
+  async close(): Promise<void> {
+    this.#stopSending();
     const socket = this.#socket;
-    if (socket === null) return Promise.resolve();
-    return new Promise((resolve) => {
-      const end = () => {
-        clearTimeout(timer);
-        if (this.#socket === null) return;
-        this.#socket = null;
-        socket.close(() => resolve());
-      };
-      // A host name that nobody resolves must not keep the port.
-      const timer = setTimeout(end, goodbyeWithinMs);
-      this.#send({ stops: true }, end);
-    });
+    if (socket === null) return;
+    // A host name that nobody resolves must not keep the port.
+    await Promise.race([this.#send({ stops: true }), sleep(this.#options.clock, goodbyeWithinMs)]);
+    this.#socket = null;
+    await socket[Symbol.asyncDispose]();
   }
 
   #hearings(now: InstantMs): Hearings {
     return Object.fromEntries([...this.#traces].map(([region, trace]) => [region, hearingOf(trace, now)]));
   }
 
-  /** `sent` is called when all are on their way. */
-  #send(more: Pick<Beacon, "stops"> = {}, sent: () => void = () => undefined): void {
+  /** Resolves when all are on their way. */
+  #send(more: Pick<Beacon, "stops"> = {}): Promise<unknown> {
     const { region, boot, agents, clock, tokens } = this.#options;
     const now = clock.now();
     const number = this.#number++;
@@ -147,13 +145,9 @@ export class Beacons {
     const bytes = Buffer.concat([seal(text, tokens()[0] ?? ""), Buffer.from(text)]);
     // An unknown name or an absent agent shows up as loss, which is what this measures.
     const others = Object.entries(agents).filter(([name]) => name !== region);
-    let left = others.length;
-    if (left === 0) sent();
-    for (const [, { host, port }] of others)
-      this.#socket?.send(bytes, port, host, () => {
-        left--;
-        if (left === 0) sent();
-      });
+    const send = ({ host, port }: Address) =>
+      new Promise((sent) => this.#socket?.send(bytes, port, host, sent));
+    return Promise.all(others.map(([, address]) => send(address)));
   }
 
   #hear(bytes: Buffer): void {

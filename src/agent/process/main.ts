@@ -223,7 +223,9 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
     `${JSON.stringify({ event: "agent-started", version, pid: process.pid, region, address })}\n`,
   );
 
-  const endWelcome = welcomeGuests({
+  // A runtime of their own: the process does not wait for these loops when it stops.
+  const background = createRuntime(ports, stopping.signal);
+  welcomeGuests(background, {
     ...options,
     log,
     get topology() {
@@ -237,11 +239,9 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
       return load && { ...load, cores: availableParallelism() };
     },
   });
-  // A runtime of its own: the process does not wait for this loop when it stops.
-  trust.keep(() => life.agent.state(), createRuntime(ports, stopping.signal));
+  trust.keep(() => life.agent.state(), background);
   await askedToEnd;
   stopping.abort();
-  endWelcome();
   await runtime.idle();
   await listening.close();
   await life.close();

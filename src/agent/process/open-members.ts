@@ -5,12 +5,12 @@
  */
 
 import { existsSync } from "node:fs";
-import { setTimeout as sleep } from "node:timers/promises";
-import { isDiskFailure, readAdoption } from "../../adapters/adapters.ts";
+import { isDiskFailure, readAdoption, systemClock } from "../../adapters/adapters.ts";
 import { messageOf } from "../../core/model/error-code.ts";
 import type { MemberName } from "../../core/model/id.ts";
 import type { Member } from "../../core/model/topology.ts";
 import type { Log } from "../../runtime/log.ts";
+import { sleep } from "../../runtime/waiting.ts";
 import type { MemberParts } from "../parts.ts";
 
 /** How often a member with a failed disk is tried again; a try reads one file and creates one folder. */
@@ -61,7 +61,7 @@ export async function openMembers(
     }
   const openLate = async (member: Member, take: (parts: MemberParts) => void, signal: AbortSignal) => {
     for (;;) {
-      await sleep(lateEveryMs, undefined, { signal }).catch(() => {});
+      await sleep(systemClock, lateEveryMs, signal);
       if (signal.aborted) return;
       try {
         const parts = await open(member);

@@ -206,6 +206,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
   });
   const consoleFiles = createConsole();
   const api = createApi({
+    clock: systemClock,
     handlers,
     token: () => secrets.tokens,
     access: people.access,

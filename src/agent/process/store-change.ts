@@ -1,11 +1,17 @@
 /** What a new topology means for etcd: whether agents can use the endpoints that it names, and which members leave. */
-import { setTimeout as sleep } from "node:timers/promises";
-import { askEtcd, EtcdCluster, openMarkedStore, readEtcdSecrets } from "../../adapters/adapters.ts";
+import {
+  askEtcd,
+  EtcdCluster,
+  openMarkedStore,
+  readEtcdSecrets,
+  systemClock,
+} from "../../adapters/adapters.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { hostChanges } from "../../core/spec/plan.ts";
 import { decodeRollout } from "../../features/rollout/record.ts";
 import type { Log } from "../../runtime/log.ts";
+import { sleep } from "../../runtime/waiting.ts";
 import { hasOwnEtcd, membersOnlyIn, type OwnMember, ownMember } from "./own-member.ts";
 
 const answerWithinMs = 2000;
@@ -71,7 +77,7 @@ export async function releaseMembers(
       log("alarm", text, { error: failures.join("; ") });
     }
     const { first, longest } = releaseEveryMs;
-    await sleep(Math.min(longest, first * 2 ** (tries - 1)), undefined, { ref: false });
+    await sleep(systemClock, Math.min(longest, first * 2 ** (tries - 1)));
   }
 }
 
@@ -120,7 +126,7 @@ async function membersAt(endpoints: readonly string[], secretsDir: string): Prom
 async function isLatest(now: Topology, secretsDir: string): Promise<boolean> {
   const store = await openMarkedStore(now, secretsDir, answerWithinMs);
   try {
-    const record = await store.get(recordKeys.topology, AbortSignal.timeout(answerWithinMs));
+    const record = await store.get(recordKeys.topology, systemClock.timeout(answerWithinMs));
     const rollout = record && decodeRollout(record.value);
     if (!rollout?.ended) return false;
     const { how } = rollout.ended;

@@ -9,6 +9,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { AgentClient } from "../../../src/adapters/http/agent-client.ts";
 import { PeersClient } from "../../../src/adapters/http/peers-client.ts";
 import { HttpProber } from "../../../src/adapters/http/prober.ts";
+import { systemClock } from "../../../src/adapters/system/clock.ts";
 import { findFreePorts } from "../../../src/adapters/system/free-port.ts";
 import { createApi } from "../../../src/agent/api/api.ts";
 import { fakeHandlers, statusView } from "../../agent/api/fake-handlers.ts";
@@ -153,7 +154,7 @@ test("a journey does its steps in order, stops at the first that fails, and has 
 
 test("a peer's promise arrives, and whatever is not one to the letter is an error", async (t) => {
   const handlers = fakeHandlers();
-  const api = createApi({ handlers, token: "t0", logger: () => {} });
+  const api = createApi({ clock: systemClock, handlers, token: "t0", logger: () => {} });
   const { port } = await api.listen({ host, port: 0 });
   t.after(() => api.close());
   const { port: odd } = await serve(t, (_request, response) => void response.end(`{"kind":"Promised"}`));
@@ -190,7 +191,7 @@ test("a peer's promise arrives, and whatever is not one to the letter is an erro
 
 test("what is told goes over a connection that is kept, and who is not there is not waited for", async (t) => {
   const handlers = fakeHandlers();
-  const api = createApi({ handlers, token: "t0", logger: () => {} });
+  const api = createApi({ clock: systemClock, handlers, token: "t0", logger: () => {} });
   const { port } = await api.listen({ host, port: 0 });
   t.after(() => api.close());
   const [free] = await findFreePorts(1);
@@ -231,7 +232,7 @@ const sealedReport = {
 } as const;
 
 test("a problem of the agent becomes an error that says what was tried, what is known, and what to do", async (t) => {
-  const api = createApi({ handlers: fakeHandlers(), token: "t0", logger: () => {} });
+  const api = createApi({ clock: systemClock, handlers: fakeHandlers(), token: "t0", logger: () => {} });
   const { port } = await api.listen({ host, port: 0 });
   const client = new AgentClient({ address: { host, port }, token: "t0", timeoutMs: 2000 });
   const [free] = await findFreePorts(1);

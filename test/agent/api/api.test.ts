@@ -5,6 +5,7 @@ import { get, type IncomingMessage } from "node:http";
 import { connect } from "node:net";
 import { text as textOf } from "node:stream/consumers";
 import { type TestContext, test } from "node:test";
+import { systemClock } from "../../../src/adapters/system/clock.ts";
 import { createApi } from "../../../src/agent/api/api.ts";
 import type { ApiHandlers } from "../../../src/agent/api/handlers.ts";
 import { peopleRoutes } from "../../../src/agent/api/people-routes.ts";
@@ -16,7 +17,7 @@ const token = "secret-token";
 async function scene(t: TestContext, more: Partial<ApiHandlers> = {}) {
   const handlers = fakeHandlers(more);
   const said: string[] = [];
-  const api = createApi({ handlers, token, logger: (text) => said.push(text) });
+  const api = createApi({ clock: systemClock, handlers, token, logger: (text) => said.push(text) });
   const { port } = await api.listen({ host: "127.0.0.1", port: 0 });
   t.after(() => api.close());
   const call = async (
@@ -224,7 +225,7 @@ test("a listener hears events, its leaving is noticed, and it does not keep the 
 test("a listener whose token is retired hears nothing more", { timeout: 30_000 }, async (t) => {
   let tokens = [token];
   const handlers = fakeHandlers();
-  const api = createApi({ handlers, token: () => tokens, logger: () => undefined });
+  const api = createApi({ clock: systemClock, handlers, token: () => tokens, logger: () => undefined });
   const { port } = await api.listen({ host: "127.0.0.1", port: 0 });
   t.after(() => api.close());
   t.mock.timers.enable({ apis: ["setInterval"] });
@@ -246,7 +247,7 @@ test("when another API takes over, listeners are sent away, and hear that one wh
   one.resume();
   await until(() => handlers.listening === 1, "it listens");
   const next = fakeHandlers();
-  api.answerBy(createApi({ handlers: next, token, logger: () => {} }));
+  api.answerBy(createApi({ clock: systemClock, handlers: next, token, logger: () => {} }));
   await ended;
   assert.equal(handlers.listening, 0);
   const again = await listen(port);
@@ -258,7 +259,7 @@ test("when another API takes over, listeners are sent away, and hear that one wh
 
 test("an address that is taken is said to be", async (t) => {
   const { port } = await scene(t);
-  const second = createApi({ handlers: fakeHandlers(), token, logger: () => {} });
+  const second = createApi({ clock: systemClock, handlers: fakeHandlers(), token, logger: () => {} });
   await assert.rejects(second.listen({ host: "127.0.0.1", port }), {
     code: "HOLDFAST_ADDRESS_UNUSABLE",
     message: `cannot listen on 127.0.0.1:${port}: another process listens there`,

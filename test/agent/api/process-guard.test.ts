@@ -4,6 +4,7 @@ import { after, before, test } from "node:test";
 import { createSecureContext } from "node:tls";
 import { Agent, request } from "undici";
 import { type Authority, issueLeaf, makeAuthority } from "../../../src/adapters/system/authority.ts";
+import { systemClock } from "../../../src/adapters/system/clock.ts";
 import { type Api, createApi } from "../../../src/agent/api/api.ts";
 import type { Address } from "../../../src/core/model/topology.ts";
 import { connectorTo } from "../../../src/host/trust/connector.ts";
@@ -29,7 +30,7 @@ before(async () => {
   authority = await makeAuthority("orders");
   live.replace(await credentials(agentOf("orders", "eu-west")));
   const trust = { live, topology: "orders" };
-  api = createApi({ handlers: fakeHandlers(), token, logger: () => undefined, trust });
+  api = createApi({ clock: systemClock, handlers: fakeHandlers(), token, logger: () => undefined, trust });
   at = await api.listen({ host: "127.0.0.1", port: 0 });
 });
 

@@ -80,6 +80,7 @@ export async function openRegion(root: string, name: string, store: Store, guard
   });
   const handlers = fakeHandlers();
   const api = createApi({
+    clock: systemClock,
     handlers,
     token: secrets.token,
     logger: () => undefined,

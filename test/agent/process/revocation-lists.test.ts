@@ -6,6 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { makeAuthority, revocationList } from "../../../src/adapters/system/authority.ts";
+import { systemClock } from "../../../src/adapters/system/clock.ts";
 import { createApi } from "../../../src/agent/api/api.ts";
 import {
   askForLists,
@@ -36,6 +37,7 @@ test("an agent hears of a list that is late on the host of another region, and c
   const ofThird = { ...late, region: "east" };
   const revocationLists = [late, well, ofThird];
   const api = createApi({
+    clock: systemClock,
     handlers: fakeHandlers({ status: () => ({ ...statusView, revocationLists }) }),
     ...{ token: "t0", logger: () => {} },
   });
@@ -75,6 +77,7 @@ test("a list that ends is told of days before, with what to do, and wakes people
   const state = initialState({ self: "west", boot: "a", topology: threeRegions(), at: 0 });
   let lists = revocationListsIn("", now);
   const api = createApi({
+    clock: systemClock,
     handlers: fakeHandlers({ status: () => ({ ...statusView, revocationLists: lists }) }),
     ...{ token: "t0", logger: () => {} },
   });

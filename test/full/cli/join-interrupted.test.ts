@@ -17,6 +17,7 @@ import {
   makeTrust,
   trustFolderOf,
 } from "../../../src/adapters/adapters.ts";
+import { systemClock } from "../../../src/adapters/system/clock.ts";
 import {
   invitationsIn,
   invitedForMs,
@@ -33,6 +34,7 @@ import { requireValid } from "../../../src/cli/topology/topology-file.ts";
 import { starterText } from "../../../src/core/spec/starter.ts";
 import { hasEtcd, leaveOut, startCluster } from "../../adapters/etcd/cluster.ts";
 import { until } from "../../edge/parts/edges.ts";
+import { timedRuntime } from "../../runtime/runtimes.ts";
 
 const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
 /** Linux has all addresses of 127.0.0.0/8 on its loopback interface, so each can be a host. */
@@ -93,7 +95,9 @@ test("a join that is killed at any step is completed by the next one", {
     ...{ region: "north", listen: address, until: Date.now() + invitedForMs },
   });
   const pin = pinIn(await inviterCertificate(there.stateDir, "shop", "west"));
-  const endWelcome = welcomeGuests({
+  const welcoming = new AbortController();
+  const endWelcome = () => welcoming.abort();
+  welcomeGuests(timedRuntime({ clock: systemClock }, welcoming.signal), {
     ...{ ...there, topology, topologyText, region: "west" },
     log: (_, said) => void reached(/has joined/.test(said) ? "taken" : said),
   });

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { chromium } from "playwright-core";
+import { systemClock } from "../../../src/adapters/system/clock.ts";
 import { createApi } from "../../../src/agent/api/api.ts";
 import { createConsole } from "../../../src/agent/api/console.ts";
 import type { ApiEvent } from "../../../src/agent/api/handlers.ts";
@@ -33,6 +34,7 @@ const status: StatusView = {
   ],
 };
 const api = createApi({
+  clock: systemClock,
   token: "a-test",
   logger: () => undefined,
   otherwise: createConsole(),

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { chromium } from "playwright-core";
+import { systemClock } from "../../../src/adapters/system/clock.ts";
 import { createApi } from "../../../src/agent/api/api.ts";
 import { createConsole } from "../../../src/agent/api/console.ts";
 import type { ApiEvent } from "../../../src/agent/api/handlers.ts";
@@ -60,6 +61,7 @@ const change = (kind: "began" | "ended", secondsAgo: number) => ({
 /** Told after what ended later, and wider than a phone. */
 const lasting = { key: "disk/pg-west", text: `full: /${"folder".repeat(12)}` };
 const api = createApi({
+  clock: systemClock,
   token: "a-test",
   logger: () => undefined,
   otherwise: createConsole(),

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import { after, test } from "node:test";
 import { chromium } from "playwright-core";
+import { systemClock } from "../../../src/adapters/system/clock.ts";
 import { createApi } from "../../../src/agent/api/api.ts";
 import { createConsole } from "../../../src/agent/api/console.ts";
 import type { ApiEvent } from "../../../src/agent/api/handlers.ts";
@@ -19,6 +20,7 @@ const status: StatusView = {
   regions: [region("eu-west", "http://127.0.0.1:1"), region("eu-central", "http://127.0.0.1:2")],
 };
 const talking = createApi({
+  clock: systemClock,
   token: "a-test",
   logger: () => undefined,
   otherwise: files,

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { type Browser, chromium } from "playwright-core";
+import { systemClock } from "../../../src/adapters/system/clock.ts";
 import { createApi } from "../../../src/agent/api/api.ts";
 import { createConsole } from "../../../src/agent/api/console.ts";
 import type { ApiEvent } from "../../../src/agent/api/handlers.ts";
@@ -206,6 +207,7 @@ const handlers = fakeHandlers({
   },
 });
 const api = createApi({
+  clock: systemClock,
   handlers,
   token: "a-test",
   logger: () => undefined,

@@ -7,6 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { findFreePorts } from "../../../src/adapters/adapters.ts";
+import { systemClock } from "../../../src/adapters/system/clock.ts";
 import { writeBaggage } from "../../../src/agent/process/guests/baggage.ts";
 import {
   idOf,
@@ -21,6 +22,7 @@ import { askInviter, pinIn } from "../../../src/cli/setup/inviter.ts";
 import { makeSecret, readToken, type Token, writeToken } from "../../../src/cli/setup/token.ts";
 import type { Topology } from "../../../src/core/model/topology.ts";
 import { until } from "../../edge/parts/edges.ts";
+import { timedRuntime } from "../../runtime/runtimes.ts";
 
 const home = mkdtempSync(join(tmpdir(), "holdfast-invite-"));
 const secretsDir = join(home, "secrets");
@@ -50,15 +52,20 @@ before(async () => {
   for (const name of ["token", "etcd-ca.key", "etcd-cert.pem", "trust/authority.pem", "trust/agent-west.pem"])
     writeFileSync(join(secretsDir, name), `text of ${name}`);
   pin = pinIn(await inviterCertificate(home, "shop", "west"));
-  end = welcomeGuests({
-    topology,
-    topologyText: "the topology",
-    region: "west",
-    stateDir: home,
-    secretsDir,
-    log: (_level, text) => void logged.push(text),
-    needs: () => Promise.reject(new Error("the control store does not answer")),
-  });
+  const welcoming = new AbortController();
+  end = () => welcoming.abort();
+  welcomeGuests(
+    timedRuntime({ clock: systemClock, log: (_level, text) => void logged.push(text) }, welcoming.signal),
+    {
+      topology,
+      topologyText: "the topology",
+      region: "west",
+      stateDir: home,
+      secretsDir,
+      log: (_level, text) => void logged.push(text),
+      needs: () => Promise.reject(new Error("the control store does not answer")),
+    },
+  );
   const first = invite();
   const answers = () => askInviter(first, { guest, step: "look" }).then(Boolean, () => false);
   await until(answers, "the host answers those whom it invited", 20_000);

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { systemClock } from "../../../src/adapters/system/clock.ts";
 import { createApi } from "../../../src/agent/api/api.ts";
 import type { ApiHandlers } from "../../../src/agent/api/handlers.ts";
 import { exit } from "../../../src/cli/exit.ts";
@@ -22,7 +23,12 @@ async function ask(
   using home = folder();
   const regions = await Promise.all(
     agents.map(async (handlers, index) => {
-      const api = createApi({ handlers: fakeHandlers(handlers), token: "t0", logger: () => {} });
+      const api = createApi({
+        clock: systemClock,
+        handlers: fakeHandlers(handlers),
+        token: "t0",
+        logger: () => {},
+      });
       t.after(() => api.close());
       const { port } = await api.listen({ host: "127.0.0.1", port: 0 });
       return { name: `region-${index}`, agent: `http://127.0.0.1:${port}` };

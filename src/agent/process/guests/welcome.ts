@@ -17,6 +17,7 @@ import { version } from "../../../core/model/version.ts";
 import { formatAddress } from "../../../core/spec/decoding/units.ts";
 import { localHost } from "../../../host/network/nat.ts";
 import type { Log } from "../../../runtime/log.ts";
+import type { Runtime } from "../../../runtime/runtime.ts";
 import { bindToData } from "../etcd-settings.ts";
 import { hasOwnEtcd, ownMember } from "../own-member.ts";
 import { readBaggageFor } from "./baggage.ts";
@@ -47,55 +48,22 @@ const lookEveryMs = 1000;
 const bytesMax = 4096;
 const etcdWithinMs = 1500;
 
-/** Returns how to end it. */
-export function welcomeGuests(host: Host): () => void {
+export function welcomeGuests({ every, signal }: Runtime, host: Host): void {
   let server: Server | null = null;
   let at = "";
-  let isBusy = false;
-  let trouble = "";
-  let unbound = "";
-  const look = async () => {
-    const why = whyUnbound(host);
-    if (why !== "" && why !== unbound)
-      host.log("warning", "etcd of this host could start without its data", { error: why });
-    unbound = why;
+  every("keeping etcd of this host from starting without its data", lookEveryMs, () => {
+    const member = ownMember(host.topology, host.region);
+    if (member !== null) bindToData(join(dirname(host.secretsDir), "etcd"), host.stateDir, member);
+  });
+  every("listening for invited hosts", lookEveryMs, async () => {
     const [first] = readInvitations(invitationsIn(host.stateDir), Date.now());
     const wanted = first === undefined ? "" : formatAddress(first.listen);
     if (wanted === at) return;
     server?.close();
     server = first === undefined ? null : await listen(host, first.listen);
     at = wanted;
-    trouble = "";
-  };
-  const timer = setInterval(() => {
-    if (isBusy) return;
-    isBusy = true;
-    look()
-      .catch((error: Error) => {
-        if (error.message !== trouble)
-          host.log("warning", "invited hosts cannot be answered", { error: error.message });
-        trouble = error.message;
-      })
-      .finally(() => {
-        isBusy = false;
-      });
-  }, lookEveryMs);
-  return () => {
-    clearInterval(timer);
-    server?.close();
-    server?.closeAllConnections();
-  };
-}
-
-/** Empty: the settings of its etcd are bound to its data, or it has none. */
-function whyUnbound({ topology, region, stateDir, secretsDir }: Host): string {
-  try {
-    const member = ownMember(topology, region);
-    if (member !== null) bindToData(join(dirname(secretsDir), "etcd"), stateDir, member);
-    return "";
-  } catch (error) {
-    return (error as Error).message;
-  }
+  });
+  signal.addEventListener("abort", () => server?.close().closeAllConnections());
 }
 
 async function listen(host: Host, address: Address): Promise<Server> {
