@@ -34,7 +34,7 @@ function handlersWith(
   const writes: string[] = [];
   let current: StoredRecord | null = null;
   const store = {
-    get: async () => current,
+    get: async (key: string) => (current?.key === key ? current : null),
     async compareAndSwap(key: string, expect: number, value: string): Promise<CasOutcome> {
       writes.push(value);
       const isFree = (current?.revision ?? 0) === expect;

@@ -10,15 +10,16 @@ import type { ReadinessView } from "../../core/model/review/readiness.ts";
 import type { OutlookView, RecentView } from "../../core/model/review/recent.ts";
 import type { ReviewBody, ReviewView } from "../../core/model/review/review.ts";
 import type { TrendsView } from "../../core/model/review/trends.ts";
-import type { AnswerBody, Run, RunBody, RunView } from "../../core/model/run.ts";
+import type { RunView } from "../../core/model/run.ts";
 import type { SecretsBody, SecretsView } from "../../core/model/secrets.ts";
 import type { MemberSessions } from "../../core/model/session.ts";
 import type { DrainBody, LevelBody, RequestBody, StatusView } from "../../core/model/status.ts";
 import type { LevelRecord } from "../../core/model/traffic/degradation.ts";
 import type { DrainRecord } from "../../core/model/traffic/drain.ts";
 import type { RoutersView } from "../../core/model/traffic/plane.ts";
+import type { Notifying } from "../../features/alerts/controller.ts";
 import type { MajorUpgrades } from "../../features/major-upgrade/controller.ts";
-import type { RunOutcome } from "../../features/plans/requests.ts";
+import type { RunRequests } from "../../features/plans/requests.ts";
 import type { SecretsOutcome } from "../../features/secrets/controller.ts";
 import type { PeerAnswer, PeerQuestion, SealNotice, WalQuestion } from "../../ports/peers.ts";
 import type { WalPiece } from "../../ports/wal-tail.ts";
@@ -83,19 +84,10 @@ export interface ApiHandlers {
   checkPlans(): Promise<PlanChecksView>;
   /** The newest first. */
   runs(): readonly RunView[];
-  /** The same request begins one run. */
-  startRun(request: string, body: RunBody, signal: AbortSignal): Promise<RunOutcome>;
-  /** `whyNotOther`: why the sender may not give the approval of the run, which takes somebody else; empty: they may. */
-  answerRun(
-    id: string,
-    body: AnswerBody,
-    whyNotOther: (run: Pick<Run, "by">) => string,
-    signal: AbortSignal,
-  ): Promise<RunOutcome>;
-  /** Acknowledges the open alarm. Resolves with why it was not taken; empty: it was. */
-  acknowledge(by: string, signal: AbortSignal): Promise<string>;
-  /** Sends a message to a notifier, to see that it arrives. Resolves with why not; null: no notifier has this name. */
-  tryNotifier(name: string, by: string, signal: AbortSignal): Promise<string | null>;
+  startRun: RunRequests["start"];
+  answerRun: RunRequests["answer"];
+  acknowledge: Notifying["acknowledge"];
+  tryNotifier: Notifying["try"];
   /** The newest first. */
   incidents(): readonly IncidentSummary[] | Promise<readonly IncidentSummary[]>;
   /** As the review wrote it; null: none with this id. */

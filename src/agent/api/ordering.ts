@@ -11,7 +11,7 @@ import { type Update, writeUntilKnown } from "../../runtime/writes.ts";
 import { orderDrain, whyNoDrain } from "../orders/drains.ts";
 import { orderLevel } from "../orders/levels.ts";
 import type { AgentParts } from "../parts.ts";
-import { decodeRecord } from "../store/decode.ts";
+import { recordIn } from "../store/decode.ts";
 import type { ApiHandlers, DegradeOutcome, DrainOutcome, SubmitOutcome } from "./handlers.ts";
 
 export type Ordering = Pick<ApiHandlers, "submit" | "degrade" | "drain">;
@@ -38,11 +38,8 @@ export function createOrdering(
     const outcome = await writeUntilKnown(parts, recordKeys.request(id), 0, JSON.stringify(record), signal);
     if (outcome.kind === "succeeded") return { kind: "accepted", record, repeated: false };
     if (outcome.kind === "unknown") return inDoubt(`request ${id}`, outcome);
-    if (outcome.current) {
-      const decoded = decodeRecord(outcome.current.key, outcome.current.value);
-      if (decoded.kind === "decoded")
-        return { kind: "accepted", record: decoded.record as RequestRecord, repeated: true };
-    }
+    const stored = recordIn<RequestRecord>(outcome.current);
+    if (stored) return { kind: "accepted", record: stored, repeated: true };
     return refuse(
       "HOLDFAST_REQUEST_UNAVAILABLE",
       "cannot write the request to the control store: an unreadable record has the same id",

@@ -2,6 +2,8 @@
 
 import { z } from "zod";
 import { acts, looks, millis, text, whole, word } from "../../runtime/routes.ts";
+import { drillRecord } from "../history/drills.ts";
+import { reviewRecord } from "../history/reviews.ts";
 import { drillBodySchema, reviewBodySchema, settleBodySchema, settleVersionBodySchema } from "./schema.ts";
 
 const urgency = word("page", "look", "note");
@@ -69,22 +71,9 @@ const reviewAnswer = z.looseObject({
     z.looseObject({ at: millis, text, kind: word("began", "ended", "happened"), seenBy: z.array(text) }),
   ),
   silent: z.array(text).describe("regions that nothing is known from"),
-  notes: z.array(z.looseObject({ at: millis, by: text, text })),
-  actions: z.array(
-    z.looseObject({
-      number: whole,
-      text,
-      owner: text,
-      due: text,
-      by: text,
-      at: millis,
-      done: z.looseObject({ at: millis, by: text, how: text }).nullable(),
-    }),
-  ),
-  roles: z
-    .array(z.looseObject({ role: text, person: text, by: text, at: millis }))
-    .optional()
-    .describe("who has each role now"),
+  notes: reviewRecord.shape.notes,
+  actions: reviewRecord.shape.actions,
+  roles: reviewRecord.shape.roles.describe("who has each role now"),
 });
 
 const span = millis.nullable();
@@ -100,36 +89,7 @@ const lostVersionsAnswer = z.array(
   }),
 );
 
-const drillsAnswer = z.array(
-  z.looseObject({
-    schema: whole,
-    id: text,
-    by: text.describe("who filed it"),
-    at: millis.describe("when it began, since 1970"),
-    failure: text,
-    isSimulated: z
-      .boolean()
-      .optional()
-      .describe("true: it ran in a demo or lab, and not on this installation"),
-    text,
-    outcome: word("met", "missed", "done", "unproven"),
-    problems: z.array(text),
-    objectives: z.array(
-      z.looseObject({
-        label: text,
-        unit: word("ms", "count"),
-        atMost: z.number(),
-        measured: z.number().nullable(),
-        met: z.boolean(),
-      }),
-    ),
-    detectedMs: span,
-    recoveredMs: span,
-    events: z.array(z.looseObject({ atMs: millis, who: text, what: text })),
-    version: text,
-    report: text.describe("address of the whole report; empty: none"),
-  }),
-);
+const drillsAnswer = z.array(drillRecord.extend({ schema: whole }));
 
 const spread = z.looseObject({ of: whole, medianMs: millis, worstMs: millis }).nullable();
 

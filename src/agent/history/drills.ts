@@ -5,6 +5,7 @@ import { recordKeys } from "../../core/model/record.ts";
 import { type DrillBody, type DrillRecord, drillId, isSimulated } from "../../core/model/review/drill.ts";
 import { rehearsedOf } from "../../core/review/failures.ts";
 import { readAs } from "../../host/files/read-as.ts";
+import { millis, text, word } from "../../runtime/routes.ts";
 import { failureOf, type StorePorts, storeTimeoutMs, writeUntilKnown } from "../../runtime/writes.ts";
 
 export interface Rehearsals {
@@ -18,30 +19,30 @@ export interface Rehearsals {
 const keptMax = 100;
 
 /** Fields of later versions are carried on. */
-const drillRecord = z.looseObject({
+export const drillRecord = z.looseObject({
   schema: z.literal(1),
-  id: z.string(),
-  by: z.string(),
-  at: z.number(),
-  failure: z.string(),
-  isSimulated: z.boolean().optional(),
-  text: z.string(),
-  outcome: z.string(),
-  problems: z.array(z.string()),
+  id: text,
+  by: text.describe("who filed it"),
+  at: millis.describe("when it began, since 1970"),
+  failure: text,
+  isSimulated: z.boolean().optional().describe("true: it ran in a demo or lab, and not on this installation"),
+  text,
+  outcome: word("met", "missed", "done", "unproven"),
+  problems: z.array(text),
   objectives: z.array(
     z.looseObject({
-      label: z.string(),
-      unit: z.string(),
+      label: text,
+      unit: word("ms", "count"),
       atMost: z.number(),
       measured: z.number().nullable(),
       met: z.boolean(),
     }),
   ),
-  detectedMs: z.number().nullable(),
-  recoveredMs: z.number().nullable(),
-  events: z.array(z.looseObject({ atMs: z.number(), who: z.string(), what: z.string() })),
-  version: z.string(),
-  report: z.string(),
+  detectedMs: millis.nullable(),
+  recoveredMs: millis.nullable(),
+  events: z.array(z.looseObject({ atMs: millis, who: text, what: text })),
+  version: text,
+  report: text.describe("address of the whole report; empty: none"),
 });
 
 export function createRehearsals(ports: StorePorts): Rehearsals {

@@ -21,6 +21,7 @@ import { changedReview, reviewOf } from "../../core/review/review.ts";
 import { changesDuring } from "../../core/review/trends.ts";
 import { readAs } from "../../host/files/read-as.ts";
 import type { StoredRecord } from "../../ports/store.ts";
+import { millis } from "../../runtime/routes.ts";
 import { failureOf, storeTimeoutMs, updateRecord, writeUntilKnown } from "../../runtime/writes.ts";
 import type { AgentParts } from "../parts.ts";
 import type { Trail } from "./trail.ts";
@@ -64,9 +65,9 @@ const evidenceRecord = z.looseObject({
   schema: z.literal(1),
   alarm: z.looseObject({ openedAt: z.number() }),
 });
-const reviewRecord = z.looseObject({
+export const reviewRecord = z.looseObject({
   schema: z.literal(1),
-  notes: z.array(z.looseObject({ at: z.number(), by: z.string(), text: z.string() })),
+  notes: z.array(z.looseObject({ at: millis, by: z.string(), text: z.string() })),
   actions: z.array(
     z.looseObject({
       number: z.int(),
@@ -74,12 +75,12 @@ const reviewRecord = z.looseObject({
       owner: z.string(),
       due: z.string(),
       by: z.string(),
-      at: z.number(),
-      done: z.looseObject({ at: z.number(), by: z.string(), how: z.string() }).nullable(),
+      at: millis,
+      done: z.looseObject({ at: millis, by: z.string(), how: z.string() }).nullable(),
     }),
   ),
   roles: z
-    .array(z.looseObject({ role: z.string(), person: z.string(), by: z.string(), at: z.number() }))
+    .array(z.looseObject({ role: z.string(), person: z.string(), by: z.string(), at: millis }))
     .optional(),
 });
 

@@ -13,7 +13,7 @@ import { recordKeys } from "../../core/model/record.ts";
 import type { InstantMs } from "../../core/model/time.ts";
 import type { Ports } from "../../runtime/runtime.ts";
 import { type StorePorts, type Update, updateRecord, writeUntilKnown } from "../../runtime/writes.ts";
-import { decodeRecord } from "../store/decode.ts";
+import { recordIn } from "../store/decode.ts";
 
 /** `next`: the record with the new order, given the present one; null: there is none, or it cannot be read. */
 export function placeOrder<R extends OrderRecord<TimedOrder>>(
@@ -22,18 +22,8 @@ export function placeOrder<R extends OrderRecord<TimedOrder>>(
   next: (before: R | null, at: number) => R,
   signal: AbortSignal,
 ): Promise<Update<R>> {
-  return updateRecord(
-    ports,
-    key,
-    (found) => next(found && read<R>(key, found.value), ports.clock.wall()),
-    signal,
-  );
-}
-
-/** An unreadable record is replaced, so that it does not block the order of a person. */
-function read<R>(key: string, text: string): R | null {
-  const decoded = decodeRecord(key, text);
-  return decoded.kind === "decoded" ? (decoded.record as unknown as R) : null;
+  // An unreadable record is replaced, so that it does not block the order of an operator.
+  return updateRecord(ports, key, (found) => next(recordIn<R>(found), ports.clock.wall()), signal);
 }
 
 /** By key of the control store. */

@@ -7,11 +7,12 @@
  * - TRAIL-3. The store keeps the newest entries alone. A region that was away for longer gets the others from another region.
  */
 
-import { createHash, randomBytes } from "node:crypto";
+import { randomBytes } from "node:crypto";
 import type { AuditDraft } from "../../core/model/access/audit.ts";
 import type { OpenGlass } from "../../core/model/access/users.ts";
 import { recordKeys, splitKey } from "../../core/model/record.ts";
 import { entryIn, firstLink, isWhole, type Link, lineAfter } from "../../core/people/chain.ts";
+import { digest } from "../../host/digest.ts";
 import type { AuditCopy, AuditNote } from "../../ports/audit.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Store, StoredRecord } from "../../ports/store.ts";
@@ -37,8 +38,6 @@ export interface AuditParts {
   /** Entries that the control store keeps, for tests. Default 500: some 300 KB. */
   readonly storedMax?: number;
 }
-
-const sha256 = (text: string) => createHash("sha256").update(text).digest("hex");
 
 export class Audit {
   readonly #parts: AuditParts;
@@ -97,7 +96,7 @@ export class Audit {
     if (n <= this.#kept.n || this.#heard.has(n)) return;
     // Also a damaged entry has its place: the chain goes on after it, and "audit verify" finds it.
     const line = value.replaceAll("\n", " ");
-    if (!isWhole(line, sha256))
+    if (!isWhole(line, digest))
       this.#parts.log("alarm", `audit entry ${n} was modified in the control store`);
     this.#heard.set(n, line);
     this.#remember(n, line);
@@ -212,7 +211,7 @@ export class Audit {
       const before = this.#kept.n;
       for (const line of lines) {
         const entry = entryIn(line);
-        if (entry && isWhole(line, sha256) && !this.#heard.has(entry.n)) this.#heard.set(entry.n, line);
+        if (entry && isWhole(line, digest) && !this.#heard.has(entry.n)) this.#heard.set(entry.n, line);
       }
       await this.#write();
       if (this.#heard.size === 0 || this.#kept.n === before) break;
@@ -236,7 +235,7 @@ export class Audit {
       if (!this.#ids.has(draft.id)) {
         await this.#hearMissed();
         if (this.#ids.has(draft.id)) continue;
-        const line = lineAfter(this.#head, draft, sha256);
+        const line = lineAfter(this.#head, draft, digest);
         const key = recordKeys.audit(this.#head.n + 1);
         const outcome = await writeUntilKnown(this.#parts, key, 0, line, this.#soon());
         if (outcome.kind === "unknown") return;

@@ -6,7 +6,7 @@
  * - Each request is judged by the current record, so removing an account ends its tokens and sessions at once.
  */
 
-import { createHash, randomBytes } from "node:crypto";
+import { randomBytes } from "node:crypto";
 import { z } from "zod";
 import {
   type Actor,
@@ -20,6 +20,7 @@ import {
 } from "../../core/model/access/users.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import { type Changed, changePeople, withoutProposal, withProposal } from "../../core/people/directory.ts";
+import { digest } from "../../host/digest.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Seal } from "../../ports/secrets.ts";
 import type { Store, StoredRecord } from "../../ports/store.ts";
@@ -79,7 +80,6 @@ const peopleRecord = z.looseObject({
 });
 
 const tokenPrefix = "hfp_";
-const sha256 = (text: string) => createHash("sha256").update(text).digest("hex");
 
 export class People {
   readonly #parts: PeopleParts;
@@ -134,7 +134,7 @@ export class People {
   identify(token: string): Identified {
     const now = this.#parts.clock.wall();
     if (token.startsWith(sessionPrefix)) return this.#ofSession(token, now);
-    const hash = sha256(token);
+    const hash = digest(token);
     for (const account of this.#record.accounts)
       for (const { hash: known, id, until } of account.tokens)
         if (known === hash)
@@ -229,7 +229,7 @@ export class People {
 
   async change(change: PeopleChange, by: string, signal: AbortSignal): Promise<PeopleOutcome> {
     const token = `${tokenPrefix}${randomBytes(32).toString("base64url")}`;
-    const made = { id: randomBytes(4).toString("hex"), hash: sha256(token) };
+    const made = { id: randomBytes(4).toString("hex"), hash: digest(token) };
     const at = this.#parts.clock.wall();
     const outcome = await this.#swap((record) => changePeople(record, change, made, by, at), signal);
     if (outcome.kind !== "changed") return outcome;

@@ -35,7 +35,7 @@ export function archiveTasks({ secretsDir, pgBin, pgUser }: Omit<TaskInput, "ord
     child.stdin.write(`${JSON.stringify(input)}\n`);
     let last: TaskAnswer | null = null;
     createInterface({ input: child.stdout }).on("line", (line) => {
-      last = parsed(line);
+      last = jsonIfAny(line) as TaskAnswer | null;
       if (last && "progress" in last) say?.(last.progress);
     });
     const how = await new Promise<string>((resolve) => {
@@ -50,8 +50,4 @@ export function archiveTasks({ secretsDir, pgBin, pgUser }: Omit<TaskInput, "ord
       answer && "because" in answer ? answer.because : `the process of the archive ended: ${how}`,
     );
   };
-}
-
-function parsed(text: string): TaskAnswer | null {
-  return jsonIfAny(text) as TaskAnswer | null;
 }

@@ -12,6 +12,7 @@ import { z } from "zod";
 import type { SharedRecord } from "../../core/machine/event.ts";
 import { recordKeys, splitKey } from "../../core/model/record.ts";
 import type { SignedTable } from "../../core/model/routing.ts";
+import type { StoredRecord } from "../../ports/store.ts";
 import { unpackTable } from "./table-text.ts";
 
 const whole = z.number().int().nonnegative();
@@ -254,15 +255,15 @@ const signedTable = z.looseObject({
   signature: z.string(),
 });
 
-const levelOrder = z.looseObject({
-  number: whole,
-  level: whole,
+const timedOrder = {
   by: z.string(),
   why: z.string().default(""),
   at: z.number(),
   forMs: z.number().nonnegative(),
   ended: z.looseObject({ at: z.number(), because: z.string() }).nullable(),
-});
+};
+
+const levelOrder = z.looseObject({ number: whole, level: whole, ...timedOrder });
 
 const levelRecord = z.looseObject({
   schema: z.literal(1),
@@ -274,11 +275,7 @@ const levelRecord = z.looseObject({
 const drainOrder = z.looseObject({
   number: whole,
   percent: whole.max(100),
-  by: z.string(),
-  why: z.string().default(""),
-  at: z.number(),
-  forMs: z.number().nonnegative(),
-  ended: z.looseObject({ at: z.number(), because: z.string() }).nullable(),
+  ...timedOrder,
   version: z.string().optional(),
   automatic: z
     .looseObject({
@@ -337,6 +334,12 @@ export function decodeRecord(key: string, text: string): Decoded {
     kind: "poisoned",
     because: `${key} does not fit: ${issue?.path.join(".") || "record"}: ${issue?.message ?? "unknown"}`,
   };
+}
+
+/** null: there is none, or it cannot be read. `R` must be the type of its key. */
+export function recordIn<R>(stored: StoredRecord | null): R | null {
+  const decoded = stored && decodeRecord(stored.key, stored.value);
+  return decoded?.kind === "decoded" ? (decoded.record as R) : null;
 }
 
 function decodeTable(record: SignedTable): Decoded {

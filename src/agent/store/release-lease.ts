@@ -6,7 +6,7 @@ import { type AgentRecord, type LeaseRecord, recordKeys } from "../../core/model
 import type { DataStore, Topology } from "../../core/model/topology.ts";
 import type { StoredRecord } from "../../ports/store.ts";
 import { failureOf, type StorePorts, updateRecord } from "../../runtime/writes.ts";
-import { decodeRecord } from "./decode.ts";
+import { recordIn } from "./decode.ts";
 
 /** Conflicts are normal, since the holder renews several times a second. */
 const triesMax = 50;
@@ -20,12 +20,8 @@ export async function releaseLease(
   member: MemberName,
   by: string,
 ): Promise<string> {
-  const decode = <T>(found: StoredRecord | null) => {
-    const decoded = found && decodeRecord(found.key, found.value);
-    return decoded?.kind === "decoded" ? (decoded.record as unknown as T) : null;
-  };
   for (const host of hostsOf({ regions })) {
-    const agent = decode<AgentRecord>(
+    const agent = recordIn<AgentRecord>(
       await ports.store.get(recordKeys.agent(host.name), ports.clock.timeout(withinMs)),
     );
     // FORMAT-3
@@ -33,7 +29,7 @@ export async function releaseLease(
       return `the agent of ${host.name} is too old to understand it: upgrade it first`;
   }
   const release = (found: StoredRecord | null): LeaseRecord | string => {
-    const record = decode<LeaseRecord>(found);
+    const record = recordIn<LeaseRecord>(found);
     if (record === null || record.phase === "released") return "";
     // FORMAT-2
     if (record.phase === "unknown")

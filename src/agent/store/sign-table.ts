@@ -3,14 +3,13 @@ import { recordKeys } from "../../core/model/record.ts";
 import type { SignedTable } from "../../core/model/routing.ts";
 import { writeUntilKnown } from "../../runtime/writes.ts";
 import type { AgentParts } from "../parts.ts";
-import { decodeRecord } from "./decode.ts";
+import { recordIn } from "./decode.ts";
 import { encodeTable } from "./table-text.ts";
 
 export async function signTableAgain(parts: AgentParts, signal: AbortSignal): Promise<boolean> {
   const found = await parts.store.get(recordKeys.routing, signal);
-  const decoded = found && decodeRecord(found.key, found.value);
-  if (!found || decoded?.kind !== "decoded") return true;
-  const signed = decoded.record as SignedTable;
+  const signed = recordIn<SignedTable>(found);
+  if (!found || !signed) return true;
   if (signed.keyId === parts.secrets.keyId) return true;
   if (!parts.isSigned(signed)) return false;
   const text = encodeTable(parts.sign(signed.table));

@@ -312,11 +312,6 @@ interface PrometheusResponse {
     | { readonly resultType: "matrix" | "string" };
 }
 
-/** Empty if it is no JSON: Prometheus refuses a login in plain text, and proxies in front of it send HTML. */
-function prometheusResponseIn(text: string): PrometheusResponse {
-  return jsonIfAny(text) ?? {};
-}
-
 function describeStatus(status: number): string {
   if (status === 401 || status === 403)
     return `status ${status}; put a valid login into the URL, as https://USER:PASSWORD@HOST`;
@@ -332,7 +327,8 @@ async function askPrometheus(
   const place = `${url.replace(/\/+$/, "")}/api/v1/query?query=${encodeURIComponent(query)}`;
   const { fetchOutside } = await import("../../host/network/external-fetch.ts");
   const response = await fetchOutside(place, { signal: clock.timeout(askWithinMs) });
-  const { data, error } = prometheusResponseIn(await answerText(response));
+  // Prometheus refuses a login in plain text, and proxies in front of it send HTML.
+  const { data, error }: PrometheusResponse = jsonIfAny(await answerText(response)) ?? {};
   if (!response.ok || !data)
     throw new Error(`${withoutLogin(url)} refuses ${query}: ${error ?? describeStatus(response.status)}`);
   if (data.resultType !== "scalar" && data.resultType !== "vector")
