@@ -189,20 +189,18 @@ function connectionTo(
     ...(options.tokenFile === undefined ? [] : [options.tokenFile]),
     ...(of.state === null ? [of.login, sharedTokenFile] : [of.state.tokenFile]),
   ]);
+  const way = { token, timeoutMs: 3000, connector };
   return {
     ...of,
     token,
     askEach: (question) =>
       Promise.all(
         chosen.map(async ({ name: region, address }) => {
-          const client = new AgentClient({ address, token, timeoutMs: 3000, connector });
           try {
-            return { region, answer: await question(client), because: "" };
+            return { region, answer: await AgentClient.ask({ ...way, address }, question), because: "" };
           } catch (error) {
             if (!(error instanceof HoldfastError) || error.code !== "HOLDFAST_AGENT_UNREACHABLE") throw error;
             return { region, answer: null, because: error.message };
-          } finally {
-            await client.close();
           }
         }),
       ),
@@ -210,9 +208,8 @@ function connectionTo(
       const silent: string[] = [];
       let isInDoubt = false;
       for (const agent of inTurn) {
-        const client = new AgentClient({ address: agent.address, token, timeoutMs: 3000, connector });
         try {
-          const answer = await question(client);
+          const answer = await AgentClient.ask({ ...way, address: agent.address }, question);
           inTurn.unshift(...inTurn.splice(inTurn.indexOf(agent), 1));
           return answer;
         } catch (error) {
@@ -221,8 +218,6 @@ function connectionTo(
           // A refusal does not tell whether an agent before it accepted the request.
           if (!isInDoubt && error.code !== "HOLDFAST_AGENT_UNREACHABLE") throw error;
           silent.push(`${agent.name}: ${error.message}`);
-        } finally {
-          await client.close();
         }
       }
       const each = silent.join("\n  ");

@@ -30,7 +30,7 @@ import { userName } from "../host/accounts.ts";
 import { type Connection, orNotYet } from "./connect.ts";
 import { order, tellLate, untilRouted } from "./drains.ts";
 import { exit, fail } from "./exit.ts";
-import { print } from "./output/print.ts";
+import { print, progress } from "./output/print.ts";
 import { follow } from "./request.ts";
 
 const everyMs = 200;
@@ -141,20 +141,15 @@ async function startPlan(asked: Maintenance, view: StatusView, request: Maintena
   const key = randomUUID();
   let run = await connection.ask((client) => client.startRun(body, key));
   return async ({ id, act }: MaintenanceStep) => {
-    let shown = "";
-    for (
-      const until = performance.now() + 2 * movedWithinMs;
-      performance.now() < until;
-      await sleep(everyMs)
-    ) {
+    const tell = progress();
+    const until = performance.now() + 2 * movedWithinMs;
+    for (; performance.now() < until; await sleep(everyMs)) {
       run = (await orNotYet(connection.ask((client) => client.run(run.id)))) ?? run;
       // The run has no step for a primary that has moved meanwhile.
       if ((run.steps.find((step) => step.id === id)?.state ?? "done") === "done") return "";
       if (run.ended) return `${run.ended.because}${act.kind === "drain" ? ': see "holdfast routers"' : ""}`;
       const { requests = [] } = (await orNotYet(connection.ask((client) => client.status()))) ?? {};
-      const detail = requests.find(({ kind, status }) => kind === act.kind && status === "pending")?.detail;
-      if (detail && detail !== shown) process.stderr.write(`${detail}\n`);
-      shown = detail ?? shown;
+      tell(requests.find(({ kind, status }) => kind === act.kind && status === "pending")?.detail);
     }
     return `its plan is still running: see "holdfast plan runs ${run.id}"`;
   };
@@ -198,13 +193,11 @@ const passing = (because: string): Need => ({ because, isLasting: false });
 
 /** Polls the status until no need is left that may pass, or until the timeout. Returns the remaining needs. */
 async function waitOut(asked: Maintenance, needsIn: (view: StatusView) => readonly Need[]) {
-  let told = "";
+  const tell = progress(print);
   for (const until = performance.now() + asked.timeoutMs; ; await sleep(everyMs)) {
     const view = await orNotYet(asked.connection.ask((client) => client.status()));
     const needs = view === null ? [passing("no agent answers")] : needsIn(view);
     if (until < performance.now() || needs.every(({ isLasting }) => isLasting)) return needs;
-    const text = needs.map(({ because }) => because).join("; ");
-    if (text !== told) print(`waiting: ${text}`);
-    told = text;
+    tell(`waiting: ${needs.map(({ because }) => because).join("; ")}`);
   }
 }

@@ -12,6 +12,7 @@ import { userName } from "../host/accounts.ts";
 import { agentCommand, type Connection, type ConnectOptions, connect, orNotYet } from "./connect.ts";
 import { complain, exit, fail } from "./exit.ts";
 import { reasonOption } from "./input/reason.ts";
+import { progress } from "./output/print.ts";
 
 export interface WishOptions extends ConnectOptions {
   readonly reason?: string;
@@ -120,11 +121,10 @@ export async function onlyStore(named: string | undefined, connection: Connectio
 export async function follow(connection: Connection, asked: RequestRecord): Promise<RequestRecord> {
   const until = Date.now() + waitOf(asked);
   let record = asked;
-  let told = "";
+  const tell = progress();
   while ((record.status === "pending" || record.status === "running") && Date.now() < until) {
     await sleep(100);
-    if (record.detail !== told && isShown(record)) process.stderr.write(`${record.detail}\n`);
-    told = record.detail;
+    if (isShown(record)) tell(record.detail);
     record = (await orNotYet(connection.ask((client) => client.request(asked.id)))) ?? record;
   }
   return record;

@@ -30,16 +30,13 @@ export async function statusOfAll(topology: Topology, tokenFile: string): Promis
 }
 
 async function statusAt(address: Address, tokenFile: string, timeoutMs: number): Promise<StatusView | null> {
-  let client: AgentClient | undefined;
   try {
     const token = readToken(tokenFile);
     if (token === null) return null;
-    client = new AgentClient({ address, token, timeoutMs, connector: operatorConnector([tokenFile]) });
-    return await client.status();
+    const connector = operatorConnector([tokenFile]);
+    return await AgentClient.ask({ address, token, timeoutMs, connector }, (client) => client.status());
   } catch {
     // No answer; or the token is another user's, or there is none yet.
     return null;
-  } finally {
-    await client?.close();
   }
 }

@@ -184,16 +184,12 @@ export class AgentClient {
 
   readonly readiness = () => this.#call<ReadinessView>("GET", "/v1/readiness");
 
-  lostVersions(): Promise<readonly LostVersion[]> {
-    return this.#call("GET", "/v1/lost-versions") as Promise<readonly LostVersion[]>;
-  }
+  readonly lostVersions = () => this.#call<readonly LostVersion[]>("GET", "/v1/lost-versions");
 
-  async settleVersion(
+  readonly settleVersion = (
     id: string,
     body: { readonly act: "bring-back" | "leave"; readonly by: string },
-  ): Promise<void> {
-    await this.#call("POST", `/v1/lost-versions/${encodeURIComponent(id)}`, body);
-  }
+  ) => this.#call<void>("POST", `/v1/lost-versions/${encodeURIComponent(id)}`, body);
 
   /** Idempotent. */
   readonly settle = (id: string, body: { readonly by: string; readonly why: string }) =>
@@ -213,6 +209,15 @@ export class AgentClient {
   readonly incidents = () => this.#call<readonly unknown[]>("GET", "/v1/incidents");
 
   readonly incident = (id: string) => this.#call<unknown>("GET", `/v1/incidents/${encodeURIComponent(id)}`);
+
+  /** Connects for one question. */
+  static async ask<T>(
+    options: AgentClientOptions,
+    question: (client: AgentClient) => Promise<T>,
+  ): Promise<T> {
+    const client = new AgentClient(options);
+    return await question(client).finally(() => client.close());
+  }
 
   async close(): Promise<void> {
     await this.#agent.destroy();

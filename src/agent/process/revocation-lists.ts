@@ -23,21 +23,16 @@ export async function askForLists(
   connector: Connector,
 ): Promise<void> {
   const ask = async ({ name, agent: address }: (typeof regions)[number]) => {
-    const client = new AgentClient({ address, token, timeoutMs: answersWithinMs, connector });
-    try {
-      const { revocationLists = [] } = await client.status();
-      // It knows those of others too.
-      known.set(
-        name,
-        revocationLists.filter(({ region }) => region === undefined),
-      );
-    } catch {
-      // Another line names regions that are silent.
-    } finally {
-      await client.close();
-    }
+    const way = { address, token, timeoutMs: answersWithinMs, connector };
+    const { revocationLists = [] } = await AgentClient.ask(way, (client) => client.status());
+    // It knows those of others too.
+    known.set(
+      name,
+      revocationLists.filter(({ region }) => region === undefined),
+    );
   };
-  await Promise.all(regions.map(ask));
+  // Another line names regions that are silent.
+  await Promise.allSettled(regions.map(ask));
 }
 
 /** Those that are late, or have ended since. */

@@ -14,6 +14,7 @@ import {
   reportStopFailure,
   takeOrderBack,
 } from "../../adapters/adapters.ts";
+import { poll } from "../../host/poll.ts";
 import { complain, exit, exitWith } from "../exit.ts";
 import { paintFor } from "../output/paint.ts";
 import { printJson, printResult } from "../output/print.ts";
@@ -176,12 +177,7 @@ const watchedForMs = 3000;
 
 /** Resolves with a problem if the old primary accepts writes again. */
 async function watchOld({ from }: Handover): Promise<string> {
-  const until = performance.now() + watchedForMs;
-  while (performance.now() < until) {
-    const seen = await lookAtOld(from, 1000);
-    if (seen.kind === "writes")
-      return `the old primary ${addressesOf(from)} accepts writes again, which Holdfast will never have: stop it now, and whatever has started it`;
-    await sleep(200);
-  }
-  return "";
+  if (!(await poll(200, watchedForMs, async () => (await lookAtOld(from, 1000)).kind === "writes")))
+    return "";
+  return `the old primary ${addressesOf(from)} accepts writes again, which Holdfast will never have: stop it now, and whatever has started it`;
 }

@@ -15,7 +15,7 @@ import {
 import type { DataStore, Member, Topology } from "../../core/model/topology.ts";
 import { complain, exit, exitWith } from "../exit.ts";
 import { paintFor } from "../output/paint.ts";
-import { printJson, printResult } from "../output/print.ts";
+import { printJson, printResult, progress } from "../output/print.ts";
 import { statusOf } from "../status-of.ts";
 import { finish } from "./finish.ts";
 import type { FromOptions, Place } from "./options.ts";
@@ -80,7 +80,7 @@ const sayEveryMs = 5000;
 
 async function awaitCopy({ topology, store, member }: Place, where: string, options: FromOptions) {
   const until = performance.now() + options.within;
-  let said = "";
+  const tell = progress();
   let sayAt = performance.now() + 1000;
   for (;;) {
     const seen = await viewOf(topology, store, member, options);
@@ -97,9 +97,7 @@ async function awaitCopy({ topology, store, member }: Place, where: string, opti
       );
     if (sayAt < performance.now() && !options.json) {
       sayAt = performance.now() + sayEveryMs;
-      const text = seen?.adoption ?? `waiting for the agent of ${member.region}: start it`;
-      if (text !== said) process.stderr.write(`${text}\n`);
-      said = text;
+      tell(seen?.adoption ?? `waiting for the agent of ${member.region}: start it`);
     }
     await sleep(lookEveryMs);
   }

@@ -17,7 +17,7 @@ import { reportLines } from "../adopt/report.ts";
 import { complain, exit, exitWith, fail } from "../exit.ts";
 import { spanOption } from "../input/span.ts";
 import { paintFor } from "../output/paint.ts";
-import { printJson, printResult } from "../output/print.ts";
+import { printJson, printResult, progress } from "../output/print.ts";
 import { fromHere, requireStore } from "../place.ts";
 import { statusOf } from "../status-of.ts";
 import { defaultFile } from "../topology/topology-file.ts";
@@ -183,7 +183,7 @@ const sayEveryMs = 5000;
 
 async function follow(topology: Topology, store: DataStore, member: Member, options: Options): Promise<void> {
   const until = performance.now() + options.within;
-  let said = "";
+  const tell = progress();
   let sayAt = performance.now() + 1000;
   for (;;) {
     const adoption = adoptionOf(member);
@@ -206,8 +206,7 @@ async function follow(topology: Topology, store: DataStore, member: Member, opti
       const view = await statusOf(topology, options.tokenFile);
       const holding = view?.dataStores.find((one) => one.name === store.name)?.holding;
       const text = view === null ? "waiting for an agent: start them in every region" : `waiting: ${holding}`;
-      if (text !== said && holding !== "" && !options.json) process.stderr.write(`${text}\n`);
-      said = text;
+      if (holding !== "" && !options.json) tell(text);
     }
     await sleep(lookEveryMs);
   }

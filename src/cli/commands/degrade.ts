@@ -1,10 +1,10 @@
 /** `holdfast degrade`: order a degradation level for a service, or end it. */
 
-import { setTimeout as sleep } from "node:timers/promises";
 import { type Command, InvalidArgumentError } from "commander";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import type { LevelRecord } from "../../core/model/traffic/degradation.ts";
 import { userName } from "../../host/accounts.ts";
+import { poll } from "../../host/poll.ts";
 import { agentCommand, type Connection, type ConnectOptions, connect, orNotYet } from "../connect.ts";
 import { complain, exit } from "../exit.ts";
 import { parseSpan } from "../input/span.ts";
@@ -60,11 +60,11 @@ export function register(program: Command): void {
 }
 
 async function untilRouted(connection: Connection, { service, order }: LevelRecord): Promise<boolean> {
-  for (const until = Date.now() + waitMaxMs; Date.now() < until; await sleep(50)) {
+  const isRouted = async () => {
     const view = await orNotYet(connection.ask((client) => client.status()));
-    if (view?.services.find(({ name }) => name === service)?.level === order.level) return true;
-  }
-  return false;
+    return view?.services.find(({ name }) => name === service)?.level === order.level;
+  };
+  return (await poll(50, waitMaxMs, isRouted)) !== null;
 }
 
 function sentence({ service, order }: LevelRecord, isRouted: boolean): string {

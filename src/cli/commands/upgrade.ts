@@ -5,6 +5,7 @@ import { hostViews } from "../../core/model/status.ts";
 import { firstVersion, version } from "../../core/model/version.ts";
 import { agentCommand, type Connection, type ConnectOptions, connect } from "../connect.ts";
 import { complain, exit } from "../exit.ts";
+import { progress } from "../output/print.ts";
 import { registerPostgres } from "../upgrade/postgres.ts";
 import { newest, planUpgrade, type UpgradePlan, type UpgradeRow } from "../upgrade/upgrade-plan.ts";
 
@@ -26,10 +27,9 @@ export function register(program: Command): void {
     .action(async (options: Options) => {
       const connection = connect(options);
       let plan = await look(connection, options);
-      for (let told = ""; options.wait && plan.waitsFor.length > 0; ) {
-        const text = `waiting: without ${plan.next} ${plan.waitsFor.join("; ")}\n`;
-        if (text !== told) process.stderr.write(text);
-        told = text;
+      const tell = progress();
+      while (options.wait && plan.waitsFor.length > 0) {
+        tell(`waiting: without ${plan.next} ${plan.waitsFor.join("; ")}`);
         await sleep(1000);
         plan = await look(connection, options);
       }

@@ -16,6 +16,7 @@ import { readTextIfAny } from "../../host/files/text-file.ts";
 import { logResource } from "../../host/telemetry/log-resource.ts";
 import { connect } from "../connect.ts";
 import { complain, exit, fail } from "../exit.ts";
+import { progress } from "../output/print.ts";
 import { requireHost } from "../place.ts";
 import { makeEtcdCertificate } from "../setup/etcd-certificates.ts";
 import { filesIn, type HostFolders, isRoot, regionOf, whyUnwritable, writeRegion } from "../setup/host.ts";
@@ -52,11 +53,7 @@ export async function runContainer(options: ContainerOptions): Promise<void> {
       exit.refused,
     );
   const logger = createLogger({ level: "info", pretty: false, resource: logResource("run", version, host) });
-  let last = "";
-  const log = (text: string) => {
-    if (text !== last) logger.log("info", text, {});
-    last = text;
-  };
+  const log = progress((text) => logger.log("info", text, {}));
   const stopping = new AbortController();
   for (const name of ["SIGTERM", "SIGINT"] as const) process.on(name, () => stopping.abort());
   try {

@@ -1,12 +1,12 @@
 /** `holdfast drill inject` and `holdfast drill stop`: drills on the real installation. */
 import { randomUUID } from "node:crypto";
-import { setTimeout as sleep } from "node:timers/promises";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import { type FaultBody, type FaultOrder, faultText, type LiveFault } from "../../core/model/review/fault.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import { outcomeText } from "../../core/review/failures.ts";
 import { userName } from "../../host/accounts.ts";
+import { poll } from "../../host/poll.ts";
 import { type Connection, type ConnectOptions, connect, orNotYet } from "../connect.ts";
 import { complain, exit, exitWith } from "../exit.ts";
 import { askPerson } from "../input/prompt.ts";
@@ -73,12 +73,11 @@ function print(order: FaultOrder, { json }: { readonly json?: boolean }): void {
 
 async function untilStopped(connection: Connection, started: FaultOrder): Promise<FaultOrder> {
   let order = started;
-  const until = performance.now() + started.forMs + verdictWithinMs;
-  while (order.result === null && performance.now() < until) {
-    await sleep(500);
+  await poll(500, started.forMs + verdictWithinMs, async () => {
     const orders = await orNotYet(connection.ask((client) => client.faults()));
     order = orders?.find(({ id }) => id === started.id) ?? order;
-  }
+    return order.result;
+  });
   return order;
 }
 

@@ -14,3 +14,12 @@ export function printResult({ json }: { readonly json?: boolean }, value: unknow
   if (json) printJson(value);
   else print(text);
 }
+
+/** Returns a function that prints what a command waits for, whenever that changes. */
+export function progress(write = (text: string): unknown => process.stderr.write(`${text}\n`)) {
+  let last = "";
+  return (text = ""): void => {
+    if (text !== "" && text !== last) write(text);
+    last = text || last;
+  };
+}

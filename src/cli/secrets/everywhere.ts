@@ -3,6 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { Connection } from "../connect.ts";
 import { exit, fail } from "../exit.ts";
+import { progress } from "../output/print.ts";
 import { type Survey, whatLags } from "./survey.ts";
 
 const waitMaxMs = 60_000;
@@ -34,7 +35,7 @@ export async function surveyOf(connection: Connection): Promise<Survey> {
 
 export async function untilEverywhere(connection: Connection): Promise<Survey> {
   const until = Date.now() + waitMaxMs;
-  let told = "";
+  const tell = progress();
   for (;;) {
     const survey = await surveyOf(connection);
     const lags = whatLags(survey);
@@ -45,8 +46,7 @@ export async function untilEverywhere(connection: Connection): Promise<Survey> {
         `the change has not reached all regions after ${waitMaxMs / 1000} s; the old secret stays valid:\n  ${text}\nRun the same command again to continue.`,
         exit.unknown,
       );
-    if (text !== told) process.stderr.write(`waiting: ${text}\n`);
-    told = text;
+    tell(`waiting: ${text}`);
     await sleep(askEveryMs);
   }
 }

@@ -2,7 +2,7 @@
 import { spawn } from "node:child_process";
 import { closeSync, existsSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
+import { poll } from "../../host/poll.ts";
 import { packageFolder } from "../../host/program-file.ts";
 import type { HostFolders } from "./host.ts";
 
@@ -57,11 +57,6 @@ export async function endRunning(pid: number): Promise<string> {
   process.kill(pid, "SIGTERM");
   // Ctrl-Z has stopped it, or a debugger: then it hears of nothing else.
   process.kill(pid, "SIGCONT");
-  const until = performance.now() + endWithinMs;
-  while (wordsOf(pid).length > 0) {
-    if (until < performance.now())
-      return `"holdfast run" (process ${pid}) has not ended after ${endWithinMs / 1000} s: see its log, and try again`;
-    await sleep(50);
-  }
-  return "";
+  if (await poll(50, endWithinMs, () => wordsOf(pid).length === 0)) return "";
+  return `"holdfast run" (process ${pid}) has not ended after ${endWithinMs / 1000} s: see its log, and try again`;
 }

@@ -3,6 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { StatusView } from "../../core/model/status.ts";
 import { hostViews } from "../../core/model/status.ts";
 import type { Topology } from "../../core/model/topology.ts";
+import { progress } from "../output/print.ts";
 import { statusOf } from "../status-of.ts";
 
 const lookEveryMs = 300;
@@ -23,14 +24,12 @@ export async function follow(
   say: (text: string) => void,
 ): Promise<Followed> {
   const until = performance.now() + withinMs;
-  let said = "";
+  const tell = progress(say);
   for (;;) {
     const view = await statusOf(topology, tokenFile);
     if (view !== null && enough(view)) return { view, isEnough: true };
     if (until < performance.now()) return { view, isEnough: false };
-    const text = view === null || absentAgents(view).includes(own) ? "" : view.servedBy;
-    if (text !== said && text !== "") say(text);
-    said = text || said;
+    if (view !== null && !absentAgents(view).includes(own)) tell(view.servedBy);
     await sleep(lookEveryMs);
   }
 }

@@ -12,6 +12,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";
 import { loadOrMakeSecrets } from "../../adapters/adapters.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
+import { poll } from "../../host/poll.ts";
 import type { World } from "../world.ts";
 
 const pageBytes = 8192;
@@ -45,12 +46,9 @@ async function checkpointOnStandby(world: World, region: string, primaryRegion: 
     async (query) => (await query("select pg_current_wal_lsn()::text as lsn"))[0]?.lsn ?? "",
   );
   await withSession(world, region, async (query) => {
-    const until = monotonicNow() + noticedWithinMs;
     const isThere = `select pg_last_wal_replay_lsn() >= '${position}' as there`;
-    while ((await query<boolean>(isThere))[0]?.there !== true) {
-      if (until < monotonicNow()) throw new Error(`${region} has not replayed ${position}`);
-      await sleep(50);
-    }
+    if (!(await poll(50, noticedWithinMs, async () => (await query<boolean>(isThere))[0]?.there)))
+      throw new Error(`${region} has not replayed ${position}`);
     await query("checkpoint");
   });
 }

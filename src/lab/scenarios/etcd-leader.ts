@@ -4,6 +4,7 @@ import { type IncomingMessage, request } from "node:http";
 import { json } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { groupBy } from "../../core/model/primitives/group-by.ts";
+import { poll } from "../../host/poll.ts";
 
 /** The part of `LabLayout` that is needed here. */
 export interface EtcdPlaces {
@@ -35,13 +36,9 @@ export async function etcdLeader(layout: EtcdPlaces): Promise<string | null> {
 
 /** Waits for the end of an election. Rejects after 5 s without a leader. */
 export async function untilEtcdLeads(layout: EtcdPlaces): Promise<string> {
-  const until = performance.now() + 5000;
-  for (;;) {
-    const leader = await etcdLeader(layout);
-    if (leader !== null) return leader;
-    if (until < performance.now()) throw new Error("etcd has had no leader for 5 s");
-    await sleep(100);
-  }
+  const leader = await poll(100, 5000, () => etcdLeader(layout));
+  if (leader === null) throw new Error("etcd has had no leader for 5 s");
+  return leader;
 }
 
 /** Moves the leadership to `region`; null: to any other member that can lead. Resolves with the new region, and rejects after 10 s. */

@@ -234,13 +234,8 @@ async function askStatus(lab: Lab, pattern: RegExp, until: AbortSignal): Promise
   let last = "";
   while (!until.aborted) {
     for (const { host, ports } of lab.world.layout.regions) {
-      const address = { host, port: ports.agent };
-      const client = new AgentClient({ address, token, timeoutMs: 2000, connector });
-      last = await client.status().then(
-        (status) => JSON.stringify(status),
-        () => last,
-      );
-      await client.close();
+      const way = { address: { host, port: ports.agent }, token, timeoutMs: 2000, connector };
+      last = await AgentClient.ask(way, (client) => client.status()).then(JSON.stringify, () => last);
       if (pattern.test(last)) return last;
     }
     await sleep(1000, undefined, { signal: until }).catch(() => undefined);
