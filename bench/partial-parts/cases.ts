@@ -5,8 +5,8 @@ import { chanceFrom } from "../../src/core/model/primitives/random.ts";
 import { regionNames } from "../../src/lab/layout.ts";
 import { breakDisk } from "../../src/lab/net/disk.ts";
 import { cut } from "../../src/lab/scenarios/cut.ts";
-import { withSession } from "../../src/lab/scenarios/damage.ts";
 import type { Lab } from "../../src/lab/scenarios/lab.ts";
+import { asAdmin } from "../../src/lab/sql-session.ts";
 import { primaryRegionOf } from "../parts/lab.ts";
 import { connect } from "../storage-parts/writers.ts";
 import type { ServiceFault, Site } from "./site.ts";
@@ -68,7 +68,7 @@ const fill = (rows: number) =>
 
 /** The checkpoints also keep the WAL within the lab's small volumes. */
 const checkpoint = ({ world }: Lab) =>
-  Promise.all(regionNames.map((name) => withSession(world, name, (query) => query("checkpoint"))));
+  Promise.all(regionNames.map((name) => asAdmin(world, name, "checkpoint")));
 
 const alone = (name: string, seconds: number, run: Case["run"]): Round => ({
   seconds,

@@ -102,10 +102,6 @@ export class DrillControl {
     return this.#drills.find((drill) => drill.id === id) ?? null;
   }
 
-  get latest(): DrillView | null {
-    return this.#drills.at(-1) ?? null;
-  }
-
   close(): Promise<void> {
     return new Promise((resolve) => {
       this.#server.close(() => resolve());

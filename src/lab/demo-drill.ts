@@ -6,7 +6,6 @@
  */
 import { randomUUID } from "node:crypto";
 import { join } from "node:path";
-import pg from "pg";
 import type { SpanMs } from "../core/model/time.ts";
 import type { Topology } from "../core/model/topology.ts";
 import { monotonicNow } from "../host/monotonic.ts";
@@ -36,6 +35,7 @@ import {
   type Mark,
   markNames,
 } from "./report.ts";
+import { openSession } from "./sql-session.ts";
 
 /** Time after each event, which shows that the state lasts. */
 const afterMs = 1500;
@@ -204,13 +204,7 @@ function describeEvents(
 
 /** The version that the server reports. */
 async function postgresVersion(url: string): Promise<string> {
-  const client = new pg.Client({ connectionString: url, connectionTimeoutMillis: 2000, query_timeout: 2000 });
-  client.on("error", () => undefined);
-  try {
-    await client.connect();
-    const { rows } = await client.query<{ server_version: string }>("SHOW server_version");
-    return rows[0]?.server_version ?? "";
-  } finally {
-    await client.end().catch(() => undefined);
-  }
+  await using client = await openSession(url, 2000, 2000);
+  const { rows } = await client.query<{ server_version: string }>("SHOW server_version");
+  return rows[0]?.server_version ?? "";
 }

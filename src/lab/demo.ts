@@ -3,8 +3,7 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { loadOrMakeSecrets, makeTrust, openStore, trustFolderOf } from "../adapters/adapters.ts";
-import { timing } from "../core/machine/timing.ts";
+import { loadOrMakeSecrets, makeTrust, trustFolderOf } from "../adapters/adapters.ts";
 import type { ProfileName } from "../core/model/profile.ts";
 import type { PolicyMode, Topology } from "../core/model/topology.ts";
 import type { Composition } from "./compose.ts";
@@ -99,7 +98,6 @@ export async function startDemo(options: DemoOptions): Promise<Demo> {
     topology,
     secrets: { token: secrets.token, publicKeys: secrets.publicKeys, appPassword: secrets.postgres.app },
     withService: true,
-    say,
     stateFile: options.stateFile,
     control: controlUrl,
     removeFolder: options.folder === null,
@@ -121,9 +119,7 @@ export async function startDemo(options: DemoOptions): Promise<Demo> {
     say(`starting three regions in ${root}`);
     if (options.withDisks) mountMemberDisks(layout);
     await world.start(signal);
-    observer = new Observer(
-      await openStore(topology, layout.secretsDir, timing(topology.profile).storeTimeoutMs),
-    );
+    observer = await Observer.open(topology, layout.secretsDir);
     say("all processes run; creating the first primary and its standbys");
     await untilRedundant(observer, topology, 120_000, signal);
     const lease = observer.seen.leases.get(topology.dataStores[0]?.name ?? "");
@@ -176,14 +172,9 @@ export async function startDemo(options: DemoOptions): Promise<Demo> {
       close,
     };
   } catch (error) {
-    const tails = world
-      .processes()
-      .filter((one) => one.pid === null)
-      .map((one) => `--- the end of ${one.spec.logFile}\n${one.logTail(5)}`);
+    const failure = signal.aborted ? error : world.withLogs(error);
     await close();
-    throw tails.length > 0 && !signal.aborted
-      ? new Error(`${(error as Error).message}\n${tails.join("\n")}`, { cause: error })
-      : error;
+    throw failure;
   }
 }
 

@@ -1,8 +1,8 @@
 /** A person's mistake: a table is dropped under load, and comes back from the archive, by the commands that a person types. */
 import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import pg from "pg";
 import { openPlace, readCatalogue } from "../adapters/adapters.ts";
 import type { Topology } from "../core/model/topology.ts";
 import { monotonicNow } from "../host/monotonic.ts";
@@ -10,6 +10,7 @@ import { programFile } from "../host/program-file.ts";
 import type { Composition } from "./compose.ts";
 import { pause } from "./faults.ts";
 import { regionNames } from "./layout.ts";
+import { openSession } from "./sql-session.ts";
 import type { World } from "./world.ts";
 
 const table = "orders";
@@ -54,20 +55,15 @@ export async function dropAndRestore({
   if (!store || !place || !region) throw new Error("this lab has no archive to restore the table from");
   say("waiting for the first base backup in the archive");
   await untilBackedUp(topology, signal);
-  const client = new pg.Client({ connectionString: world.databaseUrl(region.ports.edgeTcp, region.host) });
-  client.on("error", () => undefined);
-  await client.connect();
+  await using client = await openSession(world.databaseUrl(region.ports.edgeTcp, region.host));
   const at = monotonicNow();
-  let to = "";
-  try {
-    // Nobody writes to it between that moment and its end.
-    await client.query(`begin; lock table ${table} in access exclusive mode`);
-    const { rows } = await client.query<{ now: Date }>("select clock_timestamp() as now, pg_sleep(0.01)");
-    to = rows[0]?.now.toISOString() ?? "";
-    await client.query(`drop table ${table} cascade; commit`);
-  } finally {
-    await client.end().catch(() => undefined);
-  }
+
+  // Nobody writes to it between that moment and its end.
+  await client.query(`begin; lock table ${table} in access exclusive mode`);
+  const { rows } = await client.query<{ now: Date }>("select clock_timestamp() as now, pg_sleep(0.01)");
+  const to = rows[0]?.now.toISOString() ?? "";
+  await client.query(`drop table ${table} cascade; commit`);
+
   say(`the table ${table} was dropped at ${to}, and every standby has dropped it too`);
   const { topologyFile, secretsDir, root } = world.layout;
   const common = [
@@ -105,9 +101,6 @@ async function runCli(
       for (const line of text.split("\n").filter(Boolean)) say(`  ${line}`);
       last = text;
     });
-  const code = await new Promise((resolve, reject) => {
-    child.once("error", reject);
-    child.once("close", resolve);
-  });
+  const [code] = await once(child, "close");
   if (code !== 0) throw new Error(`holdfast ${args.join(" ")} failed: ${last}`);
 }

@@ -1,14 +1,14 @@
 /** `holdfast demo --eventual`: two regions that hear nothing of each other both go on selling, and what their carts have afterwards. */
 
 import { once } from "node:events";
-import { mkdirSync, mkdtempSync, readFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Client } from "pg";
 import { loadOrMakeSecrets } from "../adapters/adapters.ts";
 import { sharingRole } from "../core/model/database/postgres.ts";
 import { compileLayout, layOut } from "./layout.ts";
+import { asAdmin, openSession } from "./sql-session.ts";
 import { prepareFolders, World } from "./world.ts";
 
 export interface EventualDemo {
@@ -46,14 +46,16 @@ export async function showEventual({ say, print, signal, stateFile }: EventualDe
     topology: compileLayout(layout.topologyText, layout.topologyFile),
     secrets: { token: secrets.token, publicKeys: secrets.publicKeys, appPassword: secrets.postgres.app },
     withService: false,
-    say,
     stateFile,
     control: "http://127.0.0.1:1",
     removeFolder: true,
   });
   /** As a service of the region has it: through its edge. */
   const urlOf = (region: string) => world.databaseUrl(world.region(region).ports.edgeTcp);
-  const ask = (region: string, text: string) => inSession({ connectionString: urlOf(region) }, text);
+  const ask = async (region: string, text: string) => {
+    await using client = await openSession(urlOf(region), 10_000, 10_000);
+    return (await client.query<Item>(text)).rows;
+  };
   const serverOf = async (region: string) =>
     (await ask(region, "select current_setting('cluster_name') as product"))[0]?.product;
   const until = async (what: string, holds: () => Promise<boolean>) => {
@@ -69,18 +71,11 @@ export async function showEventual({ say, print, signal, stateFile }: EventualDe
     const [first, ...others] = await Promise.all(layout.regions.map(({ name }) => ask(name, rows)));
     return others.every((each) => JSON.stringify(each) === JSON.stringify(first));
   };
-  const asAdmin = (region: string, text: string) => {
-    const { member, ports } = world.region(region);
-    // Below a long path the socket is elsewhere: PostgreSQL names its folder in the fifth line.
-    const host = readFileSync(`${member?.dataDir}/postmaster.pid`, "utf8").split("\n")[4];
-    const way = { host, port: ports.postgres, database: "orders" };
-    return inSession({ ...way, user: "holdfast", password: secrets.postgres.admin }, text);
-  };
   /** Other regions read with this role. */
   const cut = async (region: string, isCut: boolean) => {
-    await asAdmin(region, `alter role ${sharingRole} ${isCut ? "nologin" : "login"}`);
+    await asAdmin(world, region, `alter role ${sharingRole} ${isCut ? "nologin" : "login"}`);
     const sessions = `select pg_terminate_backend(pid, 5000) from pg_stat_activity where usename = '${sharingRole}'`;
-    if (isCut) await asAdmin(region, sessions);
+    if (isCut) await asAdmin(world, region, sessions);
   };
   try {
     say(`starting three regions in ${root}: each has a PostgreSQL of its own that takes writes`);
@@ -115,7 +110,7 @@ export async function showEventual({ say, print, signal, stateFile }: EventualDe
     say(`they hear each other again: all regions are equal after ${await until("all are equal", same)} ms`);
     print(tableOf([before, ...apart, await ask(west, rows)]));
     const lost = "select row->>'note' as note from holdfast_shared.lost where row->>'note' is not null";
-    const kept = (await Promise.all(layout.regions.map(({ name }) => asAdmin(name, lost)))).flat();
+    const kept = (await Promise.all(layout.regions.map(({ name }) => asAdmin(world, name, lost)))).flat();
     for (const note of new Set(kept.map((one) => one.note)))
       print(`  The note "${note}" lost, and is kept: "holdfast lost" shows it, and can bring it back.\n`);
     if (stateFile === null)
@@ -128,17 +123,6 @@ export async function showEventual({ say, print, signal, stateFile }: EventualDe
   } finally {
     say("stopping all processes");
     await world.close();
-  }
-}
-
-async function inSession(way: object, text: string): Promise<readonly Item[]> {
-  const client = new Client({ ...way, connectionTimeoutMillis: 10_000, query_timeout: 10_000 });
-  client.on("error", () => undefined);
-  await client.connect();
-  try {
-    return (await client.query<Item>(text)).rows;
-  } finally {
-    await client.end();
   }
 }
 

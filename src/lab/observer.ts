@@ -1,12 +1,14 @@
 /** The lab's view of the control store, for waiting and for reports. */
 
-import { systemClock } from "../adapters/adapters.ts";
+import { openStore, systemClock } from "../adapters/adapters.ts";
 import { createRehearsals } from "../agent/history/drills.ts";
 import { decodeRecord } from "../agent/store/decode.ts";
+import { timing } from "../core/machine/timing.ts";
 import type { AgentRecord, LeaseRecord, RequestRecord } from "../core/model/record.ts";
 import { recordKeys, splitKey } from "../core/model/record.ts";
 import type { DrillBody } from "../core/model/review/drill.ts";
 import type { SignedTable } from "../core/model/routing.ts";
+import type { Topology } from "../core/model/topology.ts";
 import type { IncidentRecord } from "../core/review/incident.ts";
 import { monotonicNow } from "../host/monotonic.ts";
 import type { Store, StoredRecord } from "../ports/store.ts";
@@ -45,6 +47,10 @@ export class Observer {
   constructor(store: Store) {
     this.#store = store;
     this.#watching = this.#watch();
+  }
+
+  static async open(topology: Topology, secretsDir: string): Promise<Observer> {
+    return new Observer(await openStore(topology, secretsDir, timing(topology.profile).storeTimeoutMs));
   }
 
   get seen(): Seen {

@@ -5,6 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { endForGood, endTree, fencerArguments, findTree } from "../adapters/adapters.ts";
 import { writeDelays } from "../agent/history/kept-delays.ts";
 import { membersIn, writeEdgeConfig, writeFencerConfig } from "../agent/units.ts";
+import { messageOf } from "../core/model/error-code.ts";
 import type { SpanMs } from "../core/model/time.ts";
 import type { Topology } from "../core/model/topology.ts";
 import { programFile } from "../host/program-file.ts";
@@ -39,7 +40,6 @@ export interface WorldOptions {
   readonly more?: readonly ProcessSpec[];
   /** Role and database of the service. Default: `app` and `orders`. */
   readonly client?: { readonly role: string; readonly database: string };
-  readonly say: (text: string) => void;
   /** State file for other commands; null: only the one in the lab's own folder. */
   readonly stateFile: string | null;
   readonly control: string;
@@ -156,6 +156,14 @@ export class World {
 
   processes(): readonly LabProcess[] {
     return this.#processes;
+  }
+
+  /** The error of a failed start, with the last log lines of each process that does not run. */
+  withLogs(error: unknown): unknown {
+    const tails = this.#processes
+      .filter((one) => one.pid === null)
+      .map((one) => `--- the end of ${one.spec.logFile}\n${one.logTail(5)}`);
+    return tails.length === 0 ? error : new Error([messageOf(error), ...tails].join("\n"), { cause: error });
   }
 
   /** Ends everything, and removes the files if requested. */

@@ -14,7 +14,6 @@ export function newWorld(layout: LabLayout, { withService = false } = {}): World
     topology: compile(layout),
     secrets: { token: secrets.token, publicKeys: secrets.publicKeys, appPassword: secrets.postgres.app },
     withService,
-    say: () => {},
     stateFile: null,
     control: "http://127.0.0.1:1",
     removeFolder: false,

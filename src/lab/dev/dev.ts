@@ -10,14 +10,12 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import pg from "pg";
-import { openStore } from "../../adapters/adapters.ts";
-import { timing } from "../../core/machine/timing.ts";
 import type { LeaseRecord } from "../../core/model/record.ts";
 import { regionOf as regionIn, type Topology } from "../../core/model/topology.ts";
 import { mountMemberDisks } from "../hung-disk.ts";
 import { Observer } from "../observer.ts";
 import { untilRedundant } from "../rehearsal.ts";
+import { openSession } from "../sql-session.ts";
 import { World } from "../world.ts";
 import { adviceOn, isAboutLock } from "./advice.ts";
 import { isFound, variableOf, wordsOf as wordsOfCommand } from "./command.ts";
@@ -93,7 +91,7 @@ export class Dev {
     this.places = places;
     this.topology = topology;
     this.login = login;
-    const { command, folder, say } = options;
+    const { command, folder } = options;
     this.world = new World({
       layout: places.layout,
       topology,
@@ -106,7 +104,6 @@ export class Dev {
         onEnd: (region, how) => this.#onEnd(region, how),
       }),
       client: login,
-      say,
       stateFile: null,
       control: "",
       removeFolder: true,
@@ -154,13 +151,7 @@ export class Dev {
       );
     if (this.options.withDisks) mountMemberDisks(this.places.layout);
     await this.world.start(signal);
-    this.#observer = new Observer(
-      await openStore(
-        this.topology,
-        this.places.layout.secretsDir,
-        timing(this.topology.profile).storeTimeoutMs,
-      ),
-    );
+    this.#observer = await Observer.open(this.topology, this.places.layout.secretsDir);
     await this.#untilDatabaseAnswers();
     for (const dump of dumps) {
       say(`filling the database from ${dump}`);
@@ -373,17 +364,13 @@ export class Dev {
     const until = performance.now() + 120_000;
     for (;;) {
       signal.throwIfAborted();
-      const client = new pg.Client({ connectionString: this.databaseUrl, connectionTimeoutMillis: 5000 });
-      client.on("error", () => undefined);
       try {
-        await client.connect();
+        await using client = await openSession(this.databaseUrl, 5000);
         await client.query("select 1");
         return;
       } catch (error) {
         if (until < performance.now()) throw error;
         await sleep(200, undefined, { signal });
-      } finally {
-        await client.end().catch(() => undefined);
       }
     }
   }

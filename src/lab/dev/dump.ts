@@ -1,7 +1,8 @@
 /** Fills the database of a service from a dump: SQL text as `pg_dump` writes it, also compressed. Needs no psql. */
 import { gunzipSync } from "node:zlib";
-import pg from "pg";
+import type pg from "pg";
 import { readBounded } from "../../host/files/bounded-file.ts";
+import { openSession } from "../sql-session.ts";
 import { partsOf, type SqlPart } from "./sql-text.ts";
 
 /** A longer text does not fit into one string of Node. */
@@ -19,28 +20,22 @@ export async function loadDump(file: string, databaseUrl: string): Promise<reado
   )
     .toString("utf8")
     .replace(/^\uFEFF/, "");
-  const client = new pg.Client({ connectionString: databaseUrl });
-  client.on("error", () => undefined);
-  await client.connect();
+  await using client = await openSession(databaseUrl);
   const left: string[] = [];
-  try {
-    for (const part of partsOf(text)) {
-      try {
-        await (part.rows === undefined ? client.query(part.text) : copyIn(client, part));
-      } catch (error) {
-        const { code = "", message } = error as { code?: string; message: string };
-        const place = `${file}:${part.line}: ${message}`;
-        // Owners and rights of roles that are not here, and what only a superuser may say.
-        if (
-          !/^(alter .* owner to|grant|revoke|comment on extension|set)\b/is.test(part.text) ||
-          !code.startsWith("42")
-        )
-          throw new Error(place, { cause: error });
-        left.push(place);
-      }
+  for (const part of partsOf(text)) {
+    try {
+      await (part.rows === undefined ? client.query(part.text) : copyIn(client, part));
+    } catch (error) {
+      const { code = "", message } = error as { code?: string; message: string };
+      const place = `${file}:${part.line}: ${message}`;
+      // Owners and rights of roles that are not here, and what only a superuser may say.
+      if (
+        !/^(alter .* owner to|grant|revoke|comment on extension|set)\b/is.test(part.text) ||
+        !code.startsWith("42")
+      )
+        throw new Error(place, { cause: error });
+      left.push(place);
     }
-  } finally {
-    await client.end().catch(() => undefined);
   }
   return left;
 }

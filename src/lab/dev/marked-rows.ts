@@ -1,5 +1,7 @@
 /** Finds in any database the rows that hold words of ours, whatever its tables are. */
-import pg from "pg";
+
+import type pg from "pg";
+import { openSession } from "../sql-session.ts";
 
 /** Looking through more would take minutes. */
 const tableMaxBytes = 512 * 2 ** 20;
@@ -57,17 +59,7 @@ async function inEach(
   ask: (client: pg.Client) => Promise<void>,
 ): Promise<void> {
   for (const connectionString of databaseUrls) {
-    const client = new pg.Client({
-      connectionString,
-      connectionTimeoutMillis: 20_000,
-      query_timeout: withinMs,
-    });
-    client.on("error", () => undefined);
-    await client.connect();
-    try {
-      await ask(client);
-    } finally {
-      await client.end().catch(() => undefined);
-    }
+    await using client = await openSession(connectionString, 20_000, withinMs);
+    await ask(client);
   }
 }

@@ -6,13 +6,12 @@
  * - PostgreSQL notices the damage only when it reads the page from disk. So the page is first removed from memory,
  *   and then read.
  */
-import { closeSync, fsyncSync, openSync, readFileSync, readSync, writeSync } from "node:fs";
+import { closeSync, fsyncSync, openSync, readSync, writeSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import pg from "pg";
-import { loadOrMakeSecrets } from "../../adapters/adapters.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import { poll } from "../../host/poll.ts";
+import { asAdmin } from "../sql-session.ts";
 import type { World } from "../world.ts";
 
 const pageBytes = 8192;
@@ -21,18 +20,19 @@ const noticedWithinMs = 30_000;
 
 /** Resolves when a query has reported the damage. */
 export async function damagePage(world: World, region: string, primaryRegion: string): Promise<string> {
-  const { dataDir, name } = memberOf(world, region);
+  const { member } = world.region(region);
+  if (!member) throw new Error(`${region} has no member whose pages could be damaged`);
+  const { dataDir, name } = member;
   const isPrimary = region === primaryRegion;
-  const file = await withSession(world, primaryRegion, async (query) => {
-    await query("vacuum (freeze) orders");
-    await query("checkpoint");
-    return (await query("select pg_relation_filepath('orders') as file"))[0]?.file ?? "";
-  });
+  const onPrimary = (text: string) => asAdmin(world, primaryRegion, text);
+  await onPrimary("vacuum (freeze) orders");
+  await onPrimary("checkpoint");
+  const file = (await onPrimary("select pg_relation_filepath('orders') as file"))[0]?.file ?? "";
   if (!isPrimary) await checkpointOnStandby(world, region, primaryRegion);
   overwrite(join(dataDir, file));
   // A standby's memory goes with its processes, and its agent restarts it. A primary keeps running, so other pages displace this
   // one.
-  if (isPrimary) await withSession(world, region, (query) => query(crowdOut));
+  if (isPrimary) await asAdmin(world, region, crowdOut);
   else await world.endPostgres(region);
   await untilNoticed(world, region);
   return `page 0 of ${file} of ${name} is damaged, and was read`;
@@ -40,17 +40,11 @@ export async function damagePage(world: World, region: string, primaryRegion: st
 
 /** A standby can make a checkpoint only after it has received one from the primary. */
 async function checkpointOnStandby(world: World, region: string, primaryRegion: string): Promise<void> {
-  const position = await withSession(
-    world,
-    primaryRegion,
-    async (query) => (await query("select pg_current_wal_lsn()::text as lsn"))[0]?.lsn ?? "",
-  );
-  await withSession(world, region, async (query) => {
-    const isThere = `select pg_last_wal_replay_lsn() >= '${position}' as there`;
-    if (!(await poll(50, noticedWithinMs, async () => (await query<boolean>(isThere))[0]?.there)))
-      throw new Error(`${region} has not replayed ${position}`);
-    await query("checkpoint");
-  });
+  const position = (await asAdmin(world, primaryRegion, "select pg_current_wal_lsn()::text as lsn"))[0]?.lsn;
+  const replayed = `select 1 where pg_last_wal_replay_lsn() >= '${position}'`;
+  if (!(await poll(50, noticedWithinMs, async () => (await asAdmin(world, region, replayed))[0])))
+    throw new Error(`${region} has not replayed ${position}`);
+  await asAdmin(world, region, "checkpoint");
 }
 
 function overwrite(path: string): void {
@@ -84,7 +78,7 @@ async function untilNoticed(world: World, region: string): Promise<void> {
   let last = "every page was read";
   while (monotonicNow() < until) {
     try {
-      await withSession(world, region, (query) => query("select count(item) from orders"));
+      await asAdmin(world, region, "select count(item) from orders");
     } catch (error) {
       // data_corrupted
       if ((error as { code?: string }).code === "XX001") return;
@@ -93,38 +87,4 @@ async function untilNoticed(world: World, region: string): Promise<void> {
     await sleep(100);
   }
   throw new Error(`no query reported the damaged page of ${region}: ${last}`);
-}
-
-type Query = <T = string>(text: string) => Promise<readonly Record<string, T>[]>;
-
-/** Connects like the agent beside the member, through the socket that only the agent may use. */
-export async function withSession<T>(
-  world: World,
-  region: string,
-  act: (query: Query) => Promise<T>,
-): Promise<T> {
-  const { dataDir } = memberOf(world, region);
-  const [, , , port, socketDir] = readFileSync(join(dataDir, "postmaster.pid"), "utf8").split("\n");
-  const client = new pg.Client({
-    host: socketDir ?? "",
-    port: Number(port),
-    user: "holdfast",
-    password: loadOrMakeSecrets(world.layout.secretsDir).postgres.admin,
-    database: "orders",
-    connectionTimeoutMillis: 5000,
-    query_timeout: 30_000,
-  });
-  client.on("error", () => {});
-  await client.connect();
-  try {
-    return await act(async (text) => (await client.query(text)).rows);
-  } finally {
-    await client.end();
-  }
-}
-
-function memberOf(world: World, region: string) {
-  const { member } = world.region(region);
-  if (!member) throw new Error(`${region} has no member whose pages could be damaged`);
-  return member;
 }

@@ -5,8 +5,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { discover, findOsUser, loadOrMakeSecrets, openStore } from "../../adapters/adapters.ts";
-import { timing } from "../../core/machine/timing.ts";
+import { discover, findOsUser, loadOrMakeSecrets } from "../../adapters/adapters.ts";
 import type { ProfileName } from "../../core/model/profile.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { archiveIn, untilBackedUp } from "../dropped-table.ts";
@@ -126,7 +125,6 @@ export async function startLab(options: LabOptions): Promise<Lab> {
       topology,
       secrets: { token: secrets.token, publicKeys: secrets.publicKeys, appPassword: secrets.postgres.app },
       withService: true,
-      say,
       stateFile,
       control: "",
       removeFolder: true,
@@ -136,20 +134,16 @@ export async function startLab(options: LabOptions): Promise<Lab> {
     for (const disk of disks) settle(disk);
     say(`three regions: ${network.regions.map(({ name, address }) => `${name} ${address}`).join(", ")}`);
     await world.start(signal);
-    observer = new Observer(await openStorePatiently(byAddress(topology, layout), layout.secretsDir, signal));
+    observer = await observePatiently(byAddress(topology, layout), layout.secretsDir, signal);
     say("all processes run; creating the first primary and its standbys");
     await untilRedundant(observer, topology, 300_000, signal);
     await untilBackedUp(topology, AbortSignal.any([signal, AbortSignal.timeout(300_000)]));
     world.publish();
     return { network, world, observer, topology, stateFile, close };
   } catch (error) {
-    const tails = (world?.processes() ?? [])
-      .filter((one) => one.pid === null)
-      .map((one) => `--- the end of ${one.spec.logFile}\n${one.logTail(5)}`);
+    const failure = signal.aborted || !world ? error : world.withLogs(error);
     await close();
-    throw tails.length > 0 && !signal.aborted
-      ? new Error(`${(error as Error).message}\n${tails.join("\n")}`, { cause: error })
-      : error;
+    throw failure;
   }
 }
 
@@ -183,11 +177,11 @@ function byAddress(topology: Topology, { regions }: LabLayout): Topology {
 }
 
 /** Retries, because on a busy machine etcd needs a while for its first election. */
-async function openStorePatiently(topology: Topology, secretsDir: string, signal: AbortSignal) {
+async function observePatiently(topology: Topology, secretsDir: string, signal: AbortSignal) {
   const until = performance.now() + storeWithinMs;
   for (;;) {
     try {
-      return await openStore(topology, secretsDir, timing(topology.profile).storeTimeoutMs);
+      return await Observer.open(topology, secretsDir);
     } catch (error) {
       if (signal.aborted || until < performance.now()) throw error;
       await sleep(500);
