@@ -11,7 +11,7 @@ import { forkText, readOwnHistory } from "../replication/local-timeline.ts";
 import { letReplayGo } from "../replication/replay.ts";
 import type { WarmReplication } from "../replication/warm-replication.ts";
 import { endOfRecords } from "../replication/whole-records.ts";
-import { lookAt, positionOf, requireStandby, type StandbyRow } from "../server/checks/standby-status.ts";
+import { lookAt, lookAtStandby, positionOf, type StandbyRow } from "../server/checks/standby-status.ts";
 import { readLog } from "../server/process/postmaster.ts";
 import { StallDetector } from "../server/process/starting.ts";
 import type { Server } from "../server/server.ts";
@@ -135,8 +135,7 @@ async function attach(
   forerunner: WarmReplication | null = null,
   seen: StandbyRow | null = null,
 ): Promise<RoleSettings> {
-  const row = seen ?? (await lookAt(server));
-  requireStandby(row, server, "attach");
+  const row = await lookAtStandby(server, "attach", seen);
   // Both writes run in parallel. If an old seal survives on disk, it has no effect, because its basis is not that of the new
   // primary.
   const { account, conf } = server.place;

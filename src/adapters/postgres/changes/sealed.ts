@@ -6,7 +6,7 @@ import { keepLeftWal } from "../replication/left-wal.ts";
 import { unwrittenHistories } from "../replication/local-timeline.ts";
 import { endHolders, isShortOfSettings, pauseState } from "../replication/replay.ts";
 import { endOfRecords } from "../replication/whole-records.ts";
-import { endSlotSync, lookAt, positionOf, requireStandby } from "../server/checks/standby-status.ts";
+import { endSlotSync, lookAt, lookAtStandby, positionOf } from "../server/checks/standby-status.ts";
 import { runTool, tellToReload } from "../server/process/postmaster.ts";
 import { RecoveryStuck } from "../server/process/starting.ts";
 import type { Server } from "../server/server.ts";
@@ -18,8 +18,7 @@ import { startStandby } from "./new-tablespaces.ts";
 
 /** The end of the WAL of a running standby that is about to follow another upstream. */
 export async function endOfStandby(server: Server, file: MemberFile, signal: AbortSignal): Promise<Lsn> {
-  const row = await lookAt(server);
-  requireStandby(row, server, "compare the history of");
+  const row = await lookAtStandby(server, "compare the history of");
   const end = endOfRecords(server.dataDir, row);
   // Only a standby that receives nothing can tell for certain which timelines it has no WAL of.
   return unwrittenHistories(server.dataDir, end).length === 0
@@ -38,8 +37,7 @@ export async function sealStandby(
   basis: number,
   signal: AbortSignal,
 ): Promise<Lsn> {
-  const before = await lookAt(server);
-  requireStandby(before, server, "seal");
+  const before = await lookAtStandby(server, "seal");
   const told = before.receiver === null ? [before.startup] : [before.startup, before.receiver];
   await server.files.setRole({ conninfo: "", syncNames: frozenNames }, told);
   endSlotSync(before);
@@ -58,8 +56,7 @@ export async function sealStandby(
   let patience = 100;
   const position = await until(
     async () => {
-      const row = await lookAt(server);
-      requireStandby(row, server, "seal");
+      const row = await lookAtStandby(server, "seal");
       if (row.receiver === null && row.receiver_status === null) return positionOf(row);
       patience -= 1;
       if (patience % 50 === 0 && row.receiver !== null)
@@ -168,8 +165,7 @@ async function startAlone(server: Server, signal: AbortSignal): Promise<Lsn> {
   await startStandby(server, signal, "alone");
   return await until(
     async () => {
-      const row = await lookAt(server);
-      requireStandby(row, server, "start sealed");
+      const row = await lookAtStandby(server, "start sealed");
       // The startup process waits like this only when it has found no further record in any source.
       const isAtEnd = ["RecoveryRetrieveRetryInterval", "RecoveryWalStream", "RecoveryWalAll"].includes(
         row.startup_waits ?? "",

@@ -23,7 +23,7 @@ import {
 } from "../replication/local-timeline.ts";
 import { segmentSize } from "../replication/wal-files.ts";
 import { endOfRecords } from "../replication/whole-records.ts";
-import { lookAt, positionOf, requireStandby } from "../server/checks/standby-status.ts";
+import { lookAtStandby, positionOf } from "../server/checks/standby-status.ts";
 import { tellToReload } from "../server/process/postmaster.ts";
 import type { Server } from "../server/server.ts";
 import { syncFolder, writeDurable } from "../server/storage/durable-file.ts";
@@ -55,8 +55,7 @@ export async function takeWal(
       "HOLDFAST_PG_DIVERGED",
       `${member.name} cannot take over the end of the WAL: ${because}`,
     );
-  const row = await lookAt(server);
-  requireStandby(row, server, "complete the WAL of");
+  const row = await lookAtStandby(server, "complete the WAL of");
   const { sealedBasis, ownEnd, sealedPosition } = file.memory;
   if (sealedBasis !== request.basis || row.receiver !== null) throw refuse("it is not sealed");
   const received = positionOf(row);
@@ -127,8 +126,7 @@ export async function readSealed(
   from: Lsn,
   length: number,
 ): Promise<WalPiece> {
-  const row = await lookAt(server);
-  requireStandby(row, server, "read the WAL of");
+  const row = await lookAtStandby(server, "read the WAL of");
   if (file.memory.sealedBasis === 0 || row.receiver !== null)
     throw new DatabaseError("HOLDFAST_PG_DIVERGED", `${file.memory.member} is not sealed`);
   const end = endOfRecords(server.dataDir, row);
@@ -151,8 +149,7 @@ async function replayTo(
   let [at, since, wokenAt] = [from, performance.now(), 0];
   return until(
     async () => {
-      const row = await lookAt(server);
-      requireStandby(row, server, "complete the WAL of");
+      const row = await lookAtStandby(server, "complete the WAL of");
       const replayed = parseLsn(row.replayed);
       const now = performance.now();
       if (at < replayed) [at, since] = [replayed, now];

@@ -21,7 +21,7 @@ export interface StandbyRow {
 }
 
 /** `current_user` fails in a session whose role is gone, which would see a standby without a startup process. */
-const lookAtStandby: Prepared = {
+const standbyQuery: Prepared = {
   name: "standby",
   text: `select pg_is_in_recovery() as standby, current_user, s.pid as startup, s.wait_event as startup_waits,
             a.pid as receiver, r.status as receiver_status, r.conninfo as receiver_conninfo, r.received_tli as receiver_timeline, c.pid as slot_sync,
@@ -35,16 +35,14 @@ const lookAtStandby: Prepared = {
 };
 
 export async function lookAt(server: Server): Promise<StandbyRow> {
-  const rows = await server.query<StandbyRow>(lookAtStandby);
+  const rows = await server.query<StandbyRow>(standbyQuery);
   return rows[0] as StandbyRow;
 }
 
-export function requireStandby(
-  row: StandbyRow,
-  server: Server,
-  what: string,
-): asserts row is StandbyRow & { startup: number } {
-  if (row.standby && row.startup !== null) return;
+/** Rejects on a primary. `what`: the operation, for the error. `seen`: a row that was just read. */
+export async function lookAtStandby(server: Server, what: string, seen?: StandbyRow | null) {
+  const row = seen ?? (await lookAt(server));
+  if (row.standby && row.startup !== null) return { ...row, startup: row.startup };
   throw new DatabaseError(
     "HOLDFAST_PG_STATE",
     `cannot ${what} ${server.place.conf.member.name}: it is a primary; end it first`,
