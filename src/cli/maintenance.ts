@@ -2,6 +2,7 @@
 
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
+import type { HoldfastError } from "../core/model/error-code.ts";
 import type { Need } from "../core/model/needed.ts";
 import {
   awaitedThere,
@@ -13,6 +14,7 @@ import {
   whyNotBack,
 } from "../core/model/needed.ts";
 import { lostByChange } from "../core/model/planned-change.ts";
+import type { RunView } from "../core/model/run.ts";
 import { isHostScope, type Scope } from "../core/model/scope.ts";
 import type { RequestBody, StatusView } from "../core/model/status.ts";
 import {
@@ -135,11 +137,18 @@ async function afterEarlierRun(asked: Maintenance): Promise<StatusView> {
 /** Returns a function that resolves when a step is over: with why it has failed, or empty. */
 async function startPlan(asked: Maintenance, view: StatusView, request: MaintenanceRequest) {
   const { connection, why } = asked;
-  if (!agentsRunMaintenance(view)) return ({ act }: MaintenanceStep) => sendOrder(asked, act);
+  const oneByOne = ({ act }: MaintenanceStep) => sendOrder(asked, act);
+  if (!agentsRunMaintenance(view)) return oneByOne;
   const { direction, region, ...maintenance } = request;
   const body = { plan: `${direction} ${region}`, maintenance, by: userName(), why };
   const key = randomUUID();
-  let run = await connection.ask((client) => client.startRun(body, key));
+  let run: RunView;
+  try {
+    run = await connection.ask((client) => client.startRun(body, key));
+  } catch (error) {
+    if ((error as HoldfastError).code === "HOLDFAST_REQUEST_FORBIDDEN") return oneByOne;
+    throw error;
+  }
   return async ({ id, act }: MaintenanceStep) => {
     const tell = progress();
     const until = performance.now() + 2 * movedWithinMs;
@@ -155,7 +164,7 @@ async function startPlan(asked: Maintenance, view: StatusView, request: Maintena
   };
 }
 
-/** Performs a step beside agents of earlier releases. Empty: it is done. */
+/** Performs a step without a run. Empty: it is done. */
 async function sendOrder({ connection, region, why }: Maintenance, act: MaintenanceAct): Promise<string> {
   if ("dataStore" in act) return await move(connection, act, why);
   const record = await order(connection, region, drainOrder(act, userName(), why));

@@ -17,7 +17,7 @@ import {
 } from "../features/plans/decisions/maintenance.ts";
 import { type Act, followed } from "./act.ts";
 import { keptBy } from "./acts.ts";
-import { ask, send } from "./ask.ts";
+import { type AskError, ask, send } from "./ask.ts";
 import { html } from "./html.ts";
 import { pause, quoted } from "./parts.ts";
 
@@ -88,12 +88,14 @@ async function runPlan(request: MaintenanceRequest, by: string, why: string): Pr
   const view = await ask<StatusView>("/v1/status");
   const refusal = whyNoMaintenance(view, request);
   if (refusal !== "") throw new Error(refusal);
-  if (!agentsRunMaintenance(view)) {
+  const { direction, region, ...maintenance } = request;
+  const body = { plan: `${direction} ${region}`, maintenance, by, why };
+  const ifForbidden = (error: AskError) => (error.status === 403 ? null : Promise.reject(error));
+  let run = agentsRunMaintenance(view) && (await send<RunView>("POST", "/v1/runs", body).catch(ifForbidden));
+  if (!run) {
     for (const { act } of maintenanceSteps(view, request)) await sendOrder(act, by, why);
     return;
   }
-  const { direction, region, ...maintenance } = request;
-  let run = await send<RunView>("POST", "/v1/runs", { plan: `${direction} ${region}`, maintenance, by, why });
   for (let waitedMs = 0; !run.ended && waitedMs < run.steps.length * movedWithinMs; waitedMs += 500) {
     await pause(500);
     run = await ask<RunView>(`/v1/runs/${run.id}`);
@@ -101,7 +103,7 @@ async function runPlan(request: MaintenanceRequest, by: string, why: string): Pr
   if (run.ended?.how !== "done") throw new Error(run.ended?.because ?? "it is still running: see Plans");
 }
 
-/** Performs a step beside agents of earlier releases. */
+/** Performs a step without a run. */
 async function sendOrder(act: MaintenanceAct, by: string, why: string): Promise<void> {
   if (!("dataStore" in act)) return await send("PUT", `/v1/drains/${act.region}`, drainOrder(act, by, why));
   const { kind, dataStore, toRegion } = act;

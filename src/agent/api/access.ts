@@ -222,6 +222,9 @@ export function createDoor(
         if (found.kind === "refused") return await refuse(actor, asked, body, found.because);
       }
       const guarded = guard.against(acts);
+      // Each order of a maintenance needs its own confirmation, and its end none (GUARD-2). Clients then send the orders.
+      if (guarded && asked.isMaintenancePlan)
+        return await refuse(actor, asked, body, `${guarded.because}. Its steps must be ordered one by one`);
       // GUARD-3
       if (guarded && !isLifted(guarded, actor)) {
         const lifters = liftersOf(guarded.guardrail);

@@ -20,6 +20,7 @@ export interface Asked {
   readonly did: string;
   /** The run of a plan that is answered. */
   readonly run?: string;
+  readonly isMaintenancePlan?: true;
 }
 
 /** Bodies name what they are about in these fields. */
@@ -68,7 +69,8 @@ export function actOf(
       const did = maintenance
         ? `${first === "return" ? "end of " : ""}${maintenanceText(of ?? "")}`
         : `start the plan ${plan}`;
-      return { act, on: of ? { region: regionOfScope(of) } : {}, did };
+      const asked = { on: of ? { region: regionOfScope(of) } : {}, did };
+      return maintenance ? { ...asked, act: "drain", isMaintenancePlan: true } : { ...asked, act };
     }
     case "answerRun": {
       const { answer, step } = body as AnswerBody;

@@ -28,7 +28,7 @@ export function createGuard({ topology, view, clock, expand, runs }: Options): G
         const run = runs().find(({ id }) => id === asked.run);
         return run === undefined ? [] : begunBy(run, body as AnswerBody).flatMap(({ act }) => plannedIn(act));
       }
-      if (asked.act === "run-plan") {
+      if (asked.act === "run-plan" || asked.isMaintenancePlan) {
         const steps = stepsOf(body as RunBody, expand, view());
         return steps.flatMap(({ act }) => plannedIn(act));
       }

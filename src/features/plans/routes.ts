@@ -155,7 +155,7 @@ export const planRoutes = {
     path: "/v1/runs",
     gives: runAnswer,
     summary: "Start a plan, which the agents of all regions carry on",
-    needs: ["run-plan"],
+    needs: ["run-plan", "drain"],
     takes: runBodySchema,
     reads: [idempotencyKey("the plan is started")],
     answers: {

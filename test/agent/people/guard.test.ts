@@ -12,7 +12,7 @@ import {
   type Refusal,
 } from "../../../src/core/model/access/guardrail.ts";
 import type { Run } from "../../../src/core/model/run.ts";
-import { expandPlan } from "../../../src/features/plans/decisions/expand.ts";
+import { expandMaintenance, expandPlan } from "../../../src/features/plans/decisions/expand.ts";
 import { storeName } from "../../../src/sim/shapes.ts";
 import { seen, topology } from "../../features/plans/decisions/seen.ts";
 import { eventually } from "../../lab/demo-process.ts";
@@ -209,6 +209,39 @@ test("a person with limits can start a plan only if they may do each of its step
     assert.equal(east.code, "HOLDFAST_REQUEST_CONFLICT", "it only drains, and comes to the agent");
   } finally {
     await region.close();
+    await store.close();
+    rmSync(root, { recursive: true, force: true });
+  }
+});
+
+test("maintenance is judged order by order: one confirmation cannot lift the guardrail of a later step", async () => {
+  const root = mkdtempSync(join(tmpdir(), "holdfast-guard-"));
+  const store = await openSharedStore(root);
+  const guardrails: Guardrail[] = [
+    { ...guardrail, name: "drains", acts: ["drain"], regions: ["west"], liftedBy: "approver" },
+    guardrail,
+  ];
+  const expand = (name: string) => expandMaintenance(facts, name, {});
+  const west = await openRegion(
+    root,
+    "west",
+    store,
+    createGuard({ ...options, topology: { ...topology, guardrails }, expand }),
+  );
+  try {
+    const operator = await west.add("olga", "operator");
+    const start = async (token: string, plan: string) =>
+      (await west.ask(token, "POST", "/v1/runs", { plan, maintenance: {}, by: "x", why: "a test" })).json;
+    assert.equal((await start(operator, "leave west")).code, "HOLDFAST_REQUEST_FORBIDDEN");
+    assert.deepEqual(west.people.record.proposals, []);
+    assert.equal(
+      (await start(operator, "leave east")).code,
+      "HOLDFAST_REQUEST_CONFLICT",
+      "it reaches the handler",
+    );
+    assert.match((await start(await west.add("vera", "viewer"), "leave east")).detail, /^rule "drain"/);
+  } finally {
+    await west.close();
     await store.close();
     rmSync(root, { recursive: true, force: true });
   }

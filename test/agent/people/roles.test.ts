@@ -21,7 +21,10 @@ const bodies: Readonly<Record<string, Readonly<Partial<Record<Act, object>>>>> =
     ]),
   ),
   drain: { drain: { percent: 0, by: "x" } },
-  startRun: { "run-plan": { plan: "leave west", by: "x" } },
+  startRun: {
+    drain: { plan: "leave west", maintenance: {}, by: "x" },
+    "run-plan": { plan: "leave west", by: "x" },
+  },
   answerRun: { "run-plan": { answer: "stop", by: "x" }, "approve-step": { answer: "approve", by: "x" } },
   changeReview: { review: { add: "note", text: "a test", by: "x" } },
   settle: { review: { why: "a test", by: "x" } },

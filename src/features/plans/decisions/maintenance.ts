@@ -1,6 +1,7 @@
 /**
  * The two plans of `holdfast maintenance`. A failed step stops the run instead of asking an operator, who runs the command again.
- * Beside agents of earlier releases, the CLI and the console send the orders of the same steps themselves.
+ * Beside agents of earlier releases, or if a guardrail or a limit of the user forbids a step, the CLI and the console send the
+ * orders of the same steps themselves.
  */
 import { ledIn, maintenanceOf, whyNotBack, whyNowhere } from "../../../core/model/needed.ts";
 import type { DrainAct, MaintenanceOptions, PlanStep, StepAct } from "../../../core/model/plan.ts";

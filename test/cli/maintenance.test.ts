@@ -1,0 +1,67 @@
+/** `holdfast maintenance` under guardrails, against the API of an agent. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { AgentClient } from "../../src/adapters/client.ts";
+import { systemClock } from "../../src/adapters/system/clock.ts";
+import { createApi } from "../../src/agent/api/api.ts";
+import { createGuard } from "../../src/agent/api/guard.ts";
+import type { Connection } from "../../src/cli/connect.ts";
+import { endMaintenance } from "../../src/cli/maintenance.ts";
+import type { Guardrail } from "../../src/core/model/access/guardrail.ts";
+import type { StatusView } from "../../src/core/model/status.ts";
+import { expandMaintenance } from "../../src/features/plans/decisions/expand.ts";
+import { storeName } from "../../src/sim/shapes.ts";
+import { fakeHandlers } from "../agent/api/fake-handlers.ts";
+import { seen, topology } from "../features/plans/decisions/seen.ts";
+
+test("GUARD-2: a guardrail against the failback does not keep a region in maintenance", async (t) => {
+  const guardrail: Guardrail = {
+    ...{ name: "freeze", about: "a sale", acts: [], regions: [], services: [], dataStores: [] },
+    ...{ refuse: { kind: "always" }, liftedBy: "admin" },
+  };
+  const drain = {
+    number: 1,
+    percent: 100,
+    by: "olga",
+    why: "a kernel",
+    at: 1,
+    forMs: 0,
+    ended: null,
+    service: null,
+    staying: [],
+    maintenance: { led: [storeName] },
+  };
+  const healthy = seen({});
+  const view: StatusView = {
+    ...healthy,
+    routing: { generation: 1, epoch: 1, because: "" },
+    regions: healthy.regions.map((one) => ({
+      ...one,
+      version: "0.4.0",
+      drains: one.name === "central" ? [drain] : [],
+    })),
+  };
+  const handlers = fakeHandlers({ status: () => view });
+  const drains = t.mock.method(handlers, "drain");
+  const guard = createGuard({
+    topology: { ...topology, guardrails: [guardrail] },
+    view: () => view,
+    clock: systemClock,
+    expand: (name) => expandMaintenance({ topology, view, past: {}, whyNoDrain: () => "" }, name, {}),
+    runs: () => [],
+  });
+  const api = createApi({ clock: systemClock, handlers, guard, token: "t", logger() {} });
+  const address = await api.listen({ host: "127.0.0.1", port: 0 });
+  t.after(() => api.close());
+  const connection = { ask: (question) => AgentClient.ask({ address, token: "t" }, question) } as Connection;
+  const asked = { connection, region: "central", why: "", alone: false, timeoutMs: 0, graceMs: 0 };
+
+  await assert.rejects(endMaintenance({ ...asked, storeNeeds: async () => "" }, false), {
+    code: "HOLDFAST_REQUEST_FORBIDDEN",
+  });
+  assert.deepEqual(
+    drains.mock.calls.map(({ arguments: [region, { percent }] }) => [region, percent]),
+    [["central", 0]],
+  );
+  assert.equal(handlers.records.size, 0, "no failback was requested");
+});
