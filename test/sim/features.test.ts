@@ -3,16 +3,20 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { isThorough } from "../thorough.ts";
+import { alerting } from "./agents/alerts.ts";
 import { archiving } from "./agents/archiving.ts";
 import { crashRun, type Stage } from "./agents/crash-run.ts";
 import { majorUpgrade } from "./agents/major-upgrade.ts";
 import { maintenance, planRun, restoreInPlace, rollout } from "./agents/scenarios.ts";
+import { secretRotation } from "./agents/secrets.ts";
 
 const scenarios = {
   "a restore in place": restoreInPlace,
   "a plan run": planRun,
   maintenance,
   ...(isThorough && { archiving }),
+  "a secret rotation": secretRotation,
+  "a notification": alerting,
   "a rollout": (stage: Stage) => rollout(stage, false),
   "the rollback of a broken topology": (stage: Stage) => rollout(stage, true),
 };

@@ -31,9 +31,8 @@ export interface Hooks {
   effects?(
     agent: WholeAgent,
     life: Life,
-  ): { readonly run?: NonNullable<AgentParts["plans"]>["commands"]["run"] } & Pick<
-    AgentParts,
-    "runArchiveTask" | "openPlace"
+  ): { readonly run?: NonNullable<AgentParts["plans"]>["commands"]["run"] } & Partial<
+    Pick<AgentParts, "runArchiveTask" | "openPlace" | "secrets" | "channels">
   > & { readonly wal?: MemberWal };
 }
 
@@ -99,11 +98,12 @@ export class WholeAgent extends Agent {
       ...effects
     } = hooks.effects?.(this, life) ?? {};
     const parts: AgentParts = {
-      ...{ clock, store, log, digest: textDigest, isSigned: () => true, ...effects },
+      ...{ clock, store, log, digest: textDigest, isSigned: () => true },
       ...hostParts(world, site, disk, life, clock),
       sign: (table) => ({ table, keyId: "sim", signature: "0" }),
       journal: { append: async () => {}, close: async () => {} },
       secrets: { number: 0, revokedHere: [], look: async () => {} } as unknown as AgentParts["secrets"],
+      ...effects,
       plans: {
         ...{ seal, keep: undefined, note: async () => {}, commands: { whyNot: () => "", run } },
         marks: {
