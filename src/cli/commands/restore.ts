@@ -147,12 +147,9 @@ async function run(named: string | undefined, options: Options): Promise<void> {
   if (options.inPlace && options.to === "latest")
     return complain("say to which earlier moment, such as --to 14:03", exit.usage);
   const to = options.to === "latest" ? null : options.to;
+  const restore = options.asFirst ? restoreAsFirst : options.inPlace ? planInPlace : restoreBeside;
   await bounded(options.within, `the restore of ${store.name}`, "HOLDFAST_RESTORE_FAILED", (signal) =>
-    options.asFirst
-      ? restoreAsFirst(topology, store, to, options, signal)
-      : options.inPlace
-        ? planInPlace(topology, store, to, options, signal)
-        : restoreBeside(topology, store, folder, to, options, signal),
+    restore({ topology, store, to, options, signal }, folder),
   );
   // From here on Ctrl-C ends the command, and nothing else.
   if (options.inPlace && !options.plan && !process.exitCode) await askInPlace(store, to, options);

@@ -5,23 +5,18 @@ import { beginWithRestored, prepareFolder, requireEmpty } from "../../adapters/a
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { WallMs } from "../../core/model/time.ts";
-import type { ArchivePlace, DataStore, Topology } from "../../core/model/topology.ts";
+import type { ArchivePlace, DataStore } from "../../core/model/topology.ts";
 import { complain, exit } from "../exit.ts";
 import { regionsHere } from "../regions-here.ts";
 import { askAndFollow } from "../request.ts";
 import { statusOf } from "../status-of.ts";
 import { carryOut, choose, isMounted, regionHere, say, tellPlan } from "./from-archive.ts";
-import type { Options } from "./options.ts";
+import type { Options, RestoreJob } from "./options.ts";
 
 /** Rejects if the archive does not have that moment. */
-export async function planInPlace(
-  topology: Topology,
-  store: DataStore,
-  to: WallMs | null,
-  options: Options,
-  signal: AbortSignal,
-): Promise<void> {
-  const chosen = await choose(topology, await asPrimaryHas(topology, store, options), to, options, signal);
+export async function planInPlace(job: RestoreJob): Promise<void> {
+  const store = await asPrimaryHas(job);
+  const chosen = await choose({ ...job, store });
   tellPlan(store, chosen, "the host of the primary");
   say(
     `${store.name} goes on meanwhile. Then writes pause for some seconds, and all regions go on from that moment; until a copy follows, commits wait for none. What was written after it is kept beside the data of the primary, until "holdfast restore ${store.name} --back --reason REASON" begins with it again or you remove it`,
@@ -29,7 +24,7 @@ export async function planInPlace(
 }
 
 /** With the places that the host of the primary reaches. Whether it has mounted a folder of another region can be seen only there. */
-async function asPrimaryHas(topology: Topology, store: DataStore, options: Options): Promise<DataStore> {
+async function asPrimaryHas({ topology, store, options }: RestoreJob): Promise<DataStore> {
   const status = await statusOf(topology, join(options.secretsDir, "token"));
   const primary = status?.dataStores.find(({ name }) => name === store.name)?.primary;
   const leader = primary ? hostOf(primary) : undefined;
@@ -67,13 +62,8 @@ export async function askInPlace({ name }: DataStore, to: WallMs | null, options
   );
 }
 
-export async function restoreAsFirst(
-  topology: Topology,
-  store: DataStore,
-  to: WallMs | null,
-  options: Options,
-  signal: AbortSignal,
-): Promise<void> {
+export async function restoreAsFirst(job: RestoreJob): Promise<void> {
+  const { topology, store, options, signal } = job;
   const here = await regionsHere(topology, options.secretsDir);
   const member = store.members.find((one) => here?.has(hostOf(one)) ?? true);
   if (!member)
@@ -82,7 +72,7 @@ export async function restoreAsFirst(
       `this host has no member of ${store.name}: run the command on the host of ${store.members.map(({ name }) => name).join(" or ")}`,
     );
   await requireEmpty(member);
-  const chosen = await choose(topology, store, to, options, signal);
+  const chosen = await choose(job);
   const until = tellPlan(store, chosen, member.dataDir);
   say(
     `${store.name} begins with it on ${member.name}, and the other members copy it. Missing will be what was written after that moment`,

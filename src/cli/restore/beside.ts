@@ -6,10 +6,8 @@ import { dumpFiles, endForGood } from "../../adapters/adapters.ts";
 import { defaultDatabase } from "../../core/model/database/postgres.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
-import type { WallMs } from "../../core/model/time.ts";
-import type { DataStore, Topology } from "../../core/model/topology.ts";
 import { carryOut, choose, say, tellPlan } from "./from-archive.ts";
-import { type Options, usualFolder } from "./options.ts";
+import { type RestoreJob, usualFolder } from "./options.ts";
 
 /** Beside the restored data, for the commands that come after. */
 interface Beside {
@@ -21,20 +19,14 @@ interface Beside {
 
 const besideFile = "beside.json";
 
-export async function restoreBeside(
-  topology: Topology,
-  store: DataStore,
-  folder: string,
-  to: WallMs | null,
-  options: Options,
-  signal: AbortSignal,
-): Promise<void> {
+export async function restoreBeside(job: RestoreJob, folder: string): Promise<void> {
+  const { store, options, signal } = job;
   if (existsSync(join(folder, besideFile)) && !options.plan)
     throw new HoldfastError(
       "HOLDFAST_RESTORE_IMPOSSIBLE",
       `${folder} has a copy already: look at it, or remove it with "${commandFor(folder)} --end"`,
     );
-  const chosen = await choose(topology, store, to, options, signal);
+  const chosen = await choose(job);
   const until = tellPlan(store, chosen, folder);
   say(`it will lack what was written after that moment. The live ${store.name} goes on unchanged`);
   if (options.plan) return;

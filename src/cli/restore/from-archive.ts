@@ -17,17 +17,11 @@ import { HoldfastError } from "../../core/model/error-code.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import { describeSize } from "../../core/model/primitives/describe.ts";
-import type { WallMs } from "../../core/model/time.ts";
-import {
-  type ArchivePlace,
-  type DataStore,
-  hasNamesakeIn,
-  type Topology,
-} from "../../core/model/topology.ts";
+import { type ArchivePlace, type DataStore, hasNamesakeIn } from "../../core/model/topology.ts";
 import { regionOf } from "../setup/host.ts";
 import { statusOf } from "../status-of.ts";
 import { fileFor } from "../topology/topology-file.ts";
-import type { ArchiveOptions, Options } from "./options.ts";
+import type { ArchiveOptions, Options, RestoreJob } from "./options.ts";
 
 interface Chosen {
   readonly place: ReturnType<typeof openPlace>;
@@ -37,21 +31,14 @@ interface Chosen {
 }
 
 /** The first place that can, unless one is named. */
-export async function choose(
-  topology: Topology,
-  store: DataStore,
-  to: WallMs | null,
-  options: Options,
-  signal: AbortSignal,
-) {
-  const { from, secretsDir } = options;
+export async function choose(job: RestoreJob) {
+  const { store, options, signal } = job;
   const { places = [] } = store.archive ?? {};
-  const wanted = places.filter(({ name }) => from === undefined || name === from);
+  const wanted = places.filter(({ name }) => name === (options.from ?? name));
   const failures: string[] = [];
   for (const one of wanted) {
     try {
-      const place = openHere(one, store, options);
-      return await provenPlan(topology, store, one.name, place, to, secretsDir, signal);
+      return await provenPlan(job, one);
     } catch (error) {
       signal.throwIfAborted();
       failures.push(error instanceof Error ? error.message : String(error));
@@ -92,19 +79,12 @@ export function openHere(one: ArchivePlace, store: DataStore, options: ArchiveOp
 const archivedWithinMs = 30_000;
 
 /** An archive that ends before the moment must not look like one in which nothing was written since. */
-async function provenPlan(
-  topology: Topology,
-  store: DataStore,
-  name: string,
-  place: ReturnType<typeof openPlace>,
-  to: WallMs | null,
-  secretsDir: string,
-  signal: AbortSignal,
-): Promise<Chosen> {
+async function provenPlan({ topology, store, to, options, signal }: RestoreJob, from: ArchivePlace) {
+  const place = openHere(from, store, options);
   const giveUpAt = performance.now() + archivedWithinMs;
   for (let isTold = false; ; isTold = true) {
-    const status = await statusOf(topology, join(secretsDir, "token"));
-    const sight = status?.archives?.find((one) => one.dataStore === store.name && one.place === name);
+    const status = await statusOf(topology, join(options.secretsDir, "token"));
+    const sight = status?.archives?.find((one) => one.dataStore === store.name && one.place === from.name);
     const completeAt = sight?.completeAt ?? null;
     const plan = await planRestore(place, to, signal);
     if (plan.isProven || plan.isLeft || to === null || (completeAt !== null && to <= completeAt))

@@ -1,5 +1,6 @@
 /** The options of `holdfast restore`. */
 import type { WallMs } from "../../core/model/time.ts";
+import type { DataStore, Topology } from "../../core/model/topology.ts";
 
 export interface Options {
   readonly topology: string;
@@ -25,6 +26,15 @@ export interface Options {
   readonly pgBin?: string;
   readonly pgUser?: string;
   readonly within: number;
+}
+
+export interface RestoreJob {
+  readonly topology: Topology;
+  readonly store: DataStore;
+  /** null: the end of the archive. */
+  readonly to: WallMs | null;
+  readonly options: Options;
+  readonly signal: AbortSignal;
 }
 
 /** What reading an archive needs. */
