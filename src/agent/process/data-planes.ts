@@ -1,28 +1,17 @@
 /** The data planes that the agent of a region tends: edges of Holdfast, and routers of others. */
 
-import {
-  EdgeRouter,
-  openForeignRouter,
-  prepareForeignRouter,
-  type SecretsFolder,
-  systemClock,
-} from "../../adapters/adapters.ts";
+import { EdgeRouter, openForeignRouter, prepareForeignRouter, systemClock } from "../../adapters/adapters.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { Edge, ForeignRouter, Topology } from "../../core/model/topology.ts";
 import type { Log } from "../../runtime/log.ts";
 import type { AgentParts } from "../parts.ts";
 import { createPlanes } from "../planes.ts";
 import { withToken } from "./live-secrets.ts";
-import type { AgentTrust } from "./trust.ts";
+import type { AgentSetup } from "./setup.ts";
 
-interface Options {
-  readonly topology: Topology;
-  readonly region: string;
+interface Options extends AgentSetup {
   readonly edges: readonly Edge[];
   readonly routers: readonly ForeignRouter[];
-  readonly secrets: SecretsFolder;
-  readonly trust: AgentTrust;
-  readonly log: Log;
 }
 
 export function openPlanes(options: Options): AgentParts["planes"] {

@@ -8,30 +8,16 @@ import {
   openPlace,
   type Programs,
   readRolePasswords,
-  type SecretsFolder,
   systemClock,
 } from "../../adapters/adapters.ts";
-import type { DataStore, Edge, Member, Topology } from "../../core/model/topology.ts";
-import type { Log } from "../../runtime/log.ts";
+import type { DataStore, Edge, Member } from "../../core/model/topology.ts";
 import type { MemberParts } from "../parts.ts";
 import { fencerSocket } from "../units.ts";
-import type { KeptMembers } from "./kept-members.ts";
 import { type LivePasswords, withToken } from "./live-secrets.ts";
-import type { AgentTrust } from "./trust.ts";
+import type { AgentSetup } from "./setup.ts";
 
-interface Options {
-  readonly topology: Topology;
-  readonly region: string;
-  readonly stateDir: string;
-  readonly secretsDir: string;
-  readonly pgBin: string | undefined;
-  readonly pgUser: string | undefined;
-  readonly pgSettings: Readonly<Record<string, string>>;
-  readonly log: Log;
-  readonly secrets: SecretsFolder;
+interface Options extends AgentSetup {
   readonly passwords: LivePasswords;
-  readonly trust: AgentTrust;
-  readonly kept: KeptMembers;
   /** The edge with the gates of this region. */
   readonly gateEdge: Edge | undefined;
   /** Ends what still uses a member that is to be opened again. */

@@ -3,14 +3,11 @@
 import { openWalCopy } from "../../adapters/adapters.ts";
 import type { AgentState } from "../../core/machine/state.ts";
 import { hostOf } from "../../core/model/hosts.ts";
-import type { MemberName, RegionName } from "../../core/model/id.ts";
-import type { Topology } from "../../core/model/topology.ts";
+import type { MemberName } from "../../core/model/id.ts";
 import type { Fencer } from "../../ports/fencer.ts";
-import type { Log } from "../../runtime/log.ts";
 import type { MemberParts } from "../parts.ts";
 import { walCopiesIn } from "../units.ts";
-import type { KeptMembers } from "./kept-members.ts";
-import type { AgentTrust } from "./trust.ts";
+import type { AgentSetup } from "./setup.ts";
 
 const noFencer: Fencer = {
   keepAlive: () => Promise.resolve(true),
@@ -20,12 +17,7 @@ const noFencer: Fencer = {
   close: () => Promise.resolve(),
 };
 
-interface Options {
-  readonly topology: Topology;
-  readonly region: RegionName;
-  readonly log: Log;
-  readonly trust: AgentTrust;
-  readonly kept: KeptMembers;
+interface Options extends AgentSetup {
   /** Of the agent that runs by then; null: the first one is still starting. */
   readonly state: () => AgentState | null;
   readonly passwords: { readonly replicator: string; readonly digest: string | undefined };

@@ -1,19 +1,11 @@
 /** Assembles what an agent knows of people and of the audit, from the files of its host. */
 
 import { join } from "node:path";
-import {
-  AgentClient,
-  FileAuditCopy,
-  type SecretsFolder,
-  sealOf,
-  systemClock,
-} from "../../adapters/adapters.ts";
+import { AgentClient, FileAuditCopy, sealOf, systemClock } from "../../adapters/adapters.ts";
 import type { AgentState } from "../../core/machine/state.ts";
 import type { PeopleRecord } from "../../core/model/access/users.ts";
 import { hostsOf } from "../../core/model/hosts.ts";
-import type { Topology } from "../../core/model/topology.ts";
 import { readFileIfAny, replaceFileLater } from "../../host/files/atomic-file.ts";
-import type { Connector } from "../../host/trust/connector.ts";
 import type { Log } from "../../runtime/log.ts";
 import { createRuntime } from "../../runtime/runtime.ts";
 import type { AgentOptions } from "../agent.ts";
@@ -25,6 +17,7 @@ import { automaticActs } from "../people/automatic.ts";
 import { createEvidence } from "../people/evidence.ts";
 import type { ToldOfAccess } from "../people/handlers.ts";
 import { People } from "../people/people.ts";
+import type { AgentSetup } from "./setup.ts";
 
 export interface RunningPeople {
   readonly record: () => PeopleRecord;
@@ -41,17 +34,9 @@ const lookEveryMs = 3000;
 /** Of a region that is asked for entries that this one missed. */
 const askMs = 2000;
 
-export async function runPeople(options: {
-  readonly topology: Topology;
-  readonly region: string;
-  readonly stateDir: string;
-  readonly secrets: SecretsFolder;
-  readonly store: AgentParts["store"];
-  readonly log: Log;
-  /** Opens connections to other agents. */
-  readonly connector: Connector;
-}): Promise<RunningPeople> {
-  const { topology, region, stateDir, secrets, store, log, connector } = options;
+export async function runPeople(setup: AgentSetup, store: AgentParts["store"]): Promise<RunningPeople> {
+  const { topology, region, stateDir, secrets, log } = setup;
+  const connector = setup.trust.toAgents;
   const clock = systemClock;
   const others = hostsOf(topology).filter(({ name }) => name !== region);
   const askOthers = async (after: number, signal: AbortSignal): Promise<readonly string[]> => {

@@ -13,7 +13,6 @@ import {
   openSingletons,
   openStore,
   PeersClient,
-  type SecretsFolder,
   sealOf,
   signerOf,
   systemClock,
@@ -22,7 +21,6 @@ import type { AgentState } from "../../core/machine/state.ts";
 import { timing } from "../../core/machine/timing.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { hostOf, hostsOf, regionOfHost } from "../../core/model/hosts.ts";
-import type { Topology } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
 import { edgesTendedIn } from "../../core/model/voters.ts";
 import { createAlarmLinks } from "../../features/alerts/links.ts";
@@ -31,7 +29,6 @@ import type { Rollout } from "../../features/rollout/controller.ts";
 import { logResource } from "../../host/telemetry/log-resource.ts";
 import { MetricsExporter } from "../../host/telemetry/metrics-exporter.ts";
 import { SpanExporter } from "../../host/telemetry/span-exporter.ts";
-import type { Log } from "../../runtime/log.ts";
 import { createRuntime } from "../../runtime/runtime.ts";
 import { type Agent, startAgent } from "../agent.ts";
 import { type Api, createApi } from "../api/api.ts";
@@ -45,31 +42,19 @@ import type { AgentParts } from "../parts.ts";
 import { awaitedByEdges, membersIn } from "../units.ts";
 import { archiveTasks } from "./archive-task.ts";
 import { openPlanes, prepareRouters } from "./data-planes.ts";
-import type { KeptMembers } from "./kept-members.ts";
 import { keepPlans, openRunMarks } from "./kept-plans.ts";
 import { livePasswords, withToken } from "./live-secrets.ts";
 import { openerOf } from "./member-unit.ts";
 import { openMembers } from "./open-members.ts";
 import { openWalCopies } from "./open-wal-copies.ts";
 import { runPeople } from "./people.ts";
-import type { AgentTrust } from "./trust.ts";
+import type { AgentSetup } from "./setup.ts";
 
-export interface RunAgentOptions {
-  readonly topology: Topology;
-  readonly region: string;
-  readonly stateDir: string;
-  readonly secretsDir: string;
+export interface RunAgentOptions extends AgentSetup {
   /** Commands that plans, hooks and singletons may run here. */
   readonly commandsFile: string;
-  readonly pgBin: string | undefined;
-  readonly pgUser: string | undefined;
-  readonly pgSettings: Readonly<Record<string, string>>;
   /** What the process keeps from one topology to the next. */
-  readonly log: Log;
-  readonly secrets: SecretsFolder;
-  readonly trust: AgentTrust;
   readonly journal: FileJournal;
-  readonly kept: KeptMembers;
   readonly rollout: Rollout;
   readonly seenOrders: OrderTimes;
   /** Of the agent that runs by then. */
@@ -113,7 +98,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
   const store = await openStore(topology, options.secretsDir, storeTimeoutMs, region);
   // Both write the same files.
   await former?.releasePeople();
-  const people = await runPeople({ ...options, secrets, store, log, connector: trust.toAgents });
+  const people = await runPeople(options, store);
   // Last, since the former agent may have to stop for it, and its lease runs on.
   const { members, openLate } = await openMembers(wanted, open, log).catch(async (error: unknown) => {
     await people.close();
@@ -144,7 +129,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
     clock: systemClock,
     store,
     members,
-    planes: openPlanes({ topology, region, edges, routers, secrets, trust, log }),
+    planes: openPlanes({ ...options, edges, routers }),
     peers: new PeersClient(
       withToken(secrets, {
         agents: Object.fromEntries(hostsOf(topology).map((one) => [one.name, one.agent])),
