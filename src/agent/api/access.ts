@@ -39,7 +39,6 @@ const refusedEveryMs = 60_000;
 const refusalsMax = 1000;
 
 const unlimited = { services: [], regions: [] };
-const nothing = { kind: "value", value: null } as const;
 
 const shared: Actor = { name: "shared token", how: "shared-token", grant: { role: "admin", ...unlimited } };
 
@@ -187,8 +186,8 @@ export function createDoor(
     async pass(c, name, answer) {
       const { needs, takes }: Route = routes[name];
       if (needs.length === 0) {
-        const read = takes === null ? nothing : await parseBody(c, takes);
-        return read.kind === "problem"
+        const read = await parseBody(c, takes);
+        return read.kind === "refused"
           ? problemResponse(read.problem)
           : await answer(askingOf(read.value, shared));
       }
@@ -199,8 +198,8 @@ export function createDoor(
           { "www-authenticate": `Bearer realm="holdfast"` },
         );
       const { actor } = found;
-      const read = takes === null ? nothing : await parseBody(c, takes);
-      if (read.kind === "problem") {
+      const read = await parseBody(c, takes);
+      if (read.kind === "refused") {
         // Only a sender who may do one of the acts learns what is wrong with the body.
         const each = needs.map((act) =>
           judge({ ...actor, grant: { ...actor.grant, ...unlimited } }, { act, on: {} }),

@@ -28,11 +28,9 @@ export function orderDrain(
   body: DrainBody,
   signal: AbortSignal,
 ): Promise<Update<DrainRecord>> {
-  return placeOrder<DrainRecord>(
-    parts,
-    recordKeys.drain(drainName({ region, service: body.service })),
-    (before, at) => ordered(before, state, region, body, at),
-    signal,
+  const key = recordKeys.drain(drainName({ region, service: body.service }));
+  return placeOrder<DrainRecord>(parts, key, signal, (before, at) =>
+    ordered(before, state, region, body, at),
   );
 }
 

@@ -5,30 +5,17 @@ import { withOrder } from "../../core/model/order.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { LevelBody } from "../../core/model/status.ts";
 import type { LevelOrder, LevelRecord } from "../../core/model/traffic/degradation.ts";
-import type { Update } from "../../runtime/writes.ts";
-import type { AgentParts } from "../parts.ts";
+import type { StorePorts } from "../../runtime/writes.ts";
 import { placeOrder } from "./orders.ts";
 
-export function orderLevel(
-  parts: Pick<AgentParts, "store" | "clock">,
-  service: ServiceName,
-  body: LevelBody,
-  signal: AbortSignal,
-): Promise<Update<LevelRecord>> {
-  return placeOrder<LevelRecord>(
-    parts,
-    recordKeys.level(service),
-    (before, at) => ordered(before, service, body, at),
-    signal,
-  );
-}
-
-function ordered(before: LevelRecord | null, service: ServiceName, body: LevelBody, at: number): LevelRecord {
-  const { level, by, why } = body;
-  const number = (before?.order.number ?? 0) + 1;
-  // Level 0 has no end.
-  const ended = level === 0 ? { at, because: `${by} ordered level 0` } : null;
-  const order: LevelOrder = { number, level, by, why, at, forMs: level === 0 ? 0 : body.forMs, ended };
-  if (before === null) return { schema: 1, service, order, before: [] };
-  return withOrder(before, order, `${by} ordered level ${level}`);
+export function orderLevel(ports: StorePorts, service: ServiceName, body: LevelBody, signal: AbortSignal) {
+  return placeOrder<LevelRecord>(ports, recordKeys.level(service), signal, (before, at) => {
+    const { level, by, why } = body;
+    const number = (before?.order.number ?? 0) + 1;
+    // Level 0 has no end.
+    const ended = level === 0 ? { at, because: `${by} ordered level 0` } : null;
+    const order: LevelOrder = { number, level, by, why, at, forMs: level === 0 ? 0 : body.forMs, ended };
+    if (before === null) return { schema: 1, service, order, before: [] };
+    return withOrder(before, order, `${by} ordered level ${level}`);
+  });
 }

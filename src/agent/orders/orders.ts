@@ -19,8 +19,8 @@ import { recordIn } from "../store/decode.ts";
 export function placeOrder<R extends OrderRecord<TimedOrder>>(
   ports: StorePorts,
   key: string,
-  next: (before: R | null, at: number) => R,
   signal: AbortSignal,
+  next: (before: R | null, at: number) => R,
 ): Promise<Update<R>> {
   // An unreadable record is replaced, so that it does not block the order of an operator.
   return updateRecord(ports, key, (found) => next(recordIn<R>(found), ports.clock.wall()), signal);
