@@ -28,8 +28,8 @@ let world: World;
 const followed = new Map<string, number>();
 const follower = createServer((request, response) => {
   void json(request).then((event) => {
-    const { subject, data } = event as { subject: string; data: { quantity: number } };
-    followed.set(subject, data.quantity);
+    const { subject, data } = event as { subject: string; data?: { quantity: number } };
+    if (data) followed.set(subject, data.quantity);
     response.writeHead(204).end();
   });
 });
@@ -141,8 +141,22 @@ test("a version that lost is brought back in the console, and counts in all regi
   await gift.connect();
   await gift.query("begin; update carts set note = 'gift' where product = 'tea'");
   await ask("eu-central", "update carts set note = 'fragile' where product = 'tea'");
-  // Only a region that has read a version before it was replaced sees it lose.
-  await gift.query("commit; begin; select from carts where product = 'tea' for update");
+  // A region sees a version lose only if it reads the other region's row before that region has merged the two.
+  // eu-west reads commits in order, so it has read the note once it has a later row.
+  const hasMarker = async () =>
+    (await ask("eu-west", "select from carts where product = 'marker'")).length > 0;
+  await add("eu-central", "marker");
+  await eventually("eu-west has read the other note", 30_000, hasMarker);
+  await ask("eu-central", "delete from carts where product = 'marker'");
+  // A table lock that is next in line keeps eu-west from merging until eu-central has read its row.
+  const locker = new Client({ connectionString: world.databaseUrl(ports.edgeTcp) });
+  await locker.connect();
+  const locked = locker.query("begin; lock table carts in share mode");
+  const queued =
+    "select from pg_locks where relation = 'carts'::regclass and mode = 'ShareLock' and cardinality(pg_blocking_pids(pid)) = 1";
+  await eventually("the lock is next", 30_000, async () => (await ask("eu-west", queued)).length > 0);
+  await gift.query("commit");
+  await locked;
   const lostInCentral = async () =>
     (JSON.parse(await askAgent("eu-central", "/v1/lost-versions")) as LostVersion[]).find(
       ({ values }) => values?.note === "gift",
@@ -152,8 +166,9 @@ test("a version that lost is brought back in the console, and counts in all regi
     30_000,
     async () => (await lostInCentral()) !== undefined,
   );
-  await gift.end();
-  const noteIn = async (region: string) => (await ask(region, "select note from carts"))[0]?.note;
+  await Promise.all([gift.end(), locker.end()]);
+  const noteIn = async (region: string) =>
+    (await ask(region, "select note from carts where product = 'tea'"))[0]?.note;
   await eventually("the later note counts", 30_000, async () => (await noteIn("eu-west")) === "fragile");
   const { token } = loadOrMakeSecrets(layout.secretsDir);
   const browser = await chromium.launch({
