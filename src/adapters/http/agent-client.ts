@@ -216,7 +216,11 @@ export class AgentClient {
     question: (client: AgentClient) => Promise<T>,
   ): Promise<T> {
     const client = new AgentClient(options);
-    return await question(client).finally(() => client.close());
+    try {
+      return await question(client);
+    } finally {
+      await client.close();
+    }
   }
 
   async close(): Promise<void> {
