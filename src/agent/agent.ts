@@ -122,6 +122,9 @@ const readersEveryMs = 500;
 
 const evidenceEveryMs = 5000;
 
+/** Covers one wake-up of the loops. */
+const sharedViewMs = 20;
+
 /**
  * Commands that were aborted end within milliseconds. One that hangs longer must not cost the lease: it is an order to a guard, which refuses
  * it when a later one has come, or a look at a service.
@@ -244,8 +247,15 @@ export function startAgent(options: AgentOptions): Agent {
     ...{ topology, region, boot: options.boot, parts, view, state: controller.state },
     whyNoEvacuation: (service, from) => whyNoEvacuation(controller.state(), service, from, parts.clock),
   });
-  const trail = startTrail(view, runtime, options.seenBefore);
-  const notifying: Notifying = startAlerts(runtime, { topology, region, parts, trail, view });
+  // These two loops wake together, and the status is most of their cost.
+  let shared: { state: AgentState; at: number; view: StatusView } | undefined;
+  const sharedView = () => {
+    const [state, at] = [controller.state(), parts.clock.now()];
+    if (shared?.state !== state || shared.at + sharedViewMs < at) shared = { state, at, view: view() };
+    return shared.view;
+  };
+  const trail = startTrail(sharedView, runtime, options.seenBefore);
+  const notifying: Notifying = startAlerts(runtime, { topology, region, parts, trail, view: sharedView });
   const watching = watchStore(parts.store, heard, parts.log, stopping.signal, (record) => {
     for (const listener of runtime.listeners) listener(record);
     options.onOther?.(record);

@@ -85,9 +85,10 @@ export function createRuntime(ports: Ports, signal: AbortSignal): Runtime {
   };
 }
 
-/** Shortens a pause by at most half, so that loops wake up together: waking costs an idle agent more than most rounds do. */
+/** Shortens a pause by at most two thirds, so that loops wake up together: waking costs an idle agent more than most rounds do. */
 function aligned(pauseMs: SpanMs, now: number): SpanMs {
+  const gridMs = pauseMs % 500 === 0 ? 500 : 250;
   // A timer may fire up to 2 ms early.
-  const earlyMs = (Math.floor(now + pauseMs + 2) % 250) - 2;
-  return pauseMs < 250 || pauseMs < 2 * earlyMs ? pauseMs : pauseMs - earlyMs;
+  const earlyMs = (Math.floor(now + pauseMs + 2) % gridMs) - 2;
+  return pauseMs < 250 || pauseMs < 1.5 * earlyMs ? pauseMs : pauseMs - earlyMs;
 }

@@ -1,12 +1,13 @@
 /** The port `gate`, implemented by the edge process beside a member. */
 import { once } from "node:events";
 import { connect } from "node:net";
+import { urlOf } from "../../core/model/address.ts";
 import type { MemberName } from "../../core/model/id.ts";
 import type { NextPrimary, SessionSight } from "../../core/model/session.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { Address } from "../../core/model/topology.ts";
 import type { Gate, GateOrder, ReadersOrder } from "../../ports/router.ts";
-import { AdminClient, type EdgeClientOptions, EdgeError } from "./admin-client.ts";
+import { type AdminAnswer, AdminClient, type EdgeClientOptions, EdgeError } from "./admin-client.ts";
 import { GateOrders, orderTimeoutMs } from "./gate-orders.ts";
 
 /** A drain is requested in short parts, so that the last count is known when the caller gives up. */
@@ -14,13 +15,18 @@ const drainPieceMs: SpanMs = 100;
 /** More than a gate takes (`gate-side.ts`). */
 const prepareTimeoutMs: SpanMs = 10_000;
 
+/** Requests in flight, by edge. A response lists the sessions of all members, so later callers share it, and its deadline. */
+const listings = new Map<string, Promise<AdminAnswer>>();
+
 export class EdgeGate implements Gate {
   readonly #client: AdminClient;
   readonly #orders: GateOrders;
+  readonly #edge: string;
   readonly #address: Address | null;
 
   /** `address`: where the gate listens. Without it, an edge that does not respond may always have readers. */
   constructor(options: EdgeClientOptions, address: Address | null = null) {
+    this.#edge = urlOf(options.admin);
     this.#address = address;
     this.#client = new AdminClient(options);
     this.#orders = new GateOrders(this.#client, options);
@@ -75,7 +81,12 @@ export class EdgeGate implements Gate {
   }
 
   async sessions(member: MemberName, signal: AbortSignal): Promise<readonly SessionSight[]> {
-    const { status, body } = await this.#client.call("GET", "/v1/sessions", undefined, signal);
+    const edge = this.#edge;
+    const listing =
+      listings.get(edge) ??
+      this.#client.call("GET", "/v1/sessions", undefined, signal).finally(() => listings.delete(edge));
+    listings.set(edge, listing);
+    const { status, body } = await listing;
     const sessions = (body as Readonly<Record<MemberName, readonly SessionSight[]>>)[member];
     if (status === 200 && sessions) return sessions;
     throw unexpected("question for its sessions", status, body);

@@ -41,7 +41,8 @@ export function withGateSight(
     if (seen.state !== "primary" && seen.state !== "standby") return seen;
     const isMissed = missedAfter <= unanswered;
     if (nextAt <= clock.now()) {
-      nextAt = clock.now() + everyMs;
+      // At the same instants for all members, so that they share one request.
+      nextAt = Math.round(clock.now() / everyMs + 1) * everyMs;
       void look();
     }
     if (isMissed) {

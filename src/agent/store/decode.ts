@@ -302,8 +302,9 @@ const drainRecord = z.looseObject({
 const incidentRecord = z.looseObject({ schema: z.literal(1), id: z.string(), status: z.string() });
 
 const rooms: Readonly<Record<string, z.ZodType>> = {
-  lease: leaseRecord,
-  agent: agentRecord,
+  // Compiled, because these arrive with every renewal and heartbeat.
+  lease: z.compile(leaseRecord),
+  agent: z.compile(agentRecord),
   request: requestRecord,
   routing: signedTable,
   incident: incidentRecord,

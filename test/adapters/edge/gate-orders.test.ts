@@ -47,3 +47,22 @@ for (const hasRoute of [true, false])
       [2, 5],
     );
   });
+
+test("simultaneous listings of sessions share one request, and a later one has its own", async (t) => {
+  using state = folder();
+  const gates = ["a", "b"].map((member) => ({ member, dataStore: null, listen: anyPort, target: anyPort }));
+  await using edge = await startHere(edgeConfig(state.path, { gates }));
+  let requests = 0;
+  const onRequest = () => void requests++;
+  subscribe("http.server.request.start", onRequest);
+  t.after(() => unsubscribe("http.server.request.start", onRequest));
+  const admin = { ...anyPort, port: Number(new URL(edge.admin).port) };
+  const list = (member: string) => {
+    const gate = new EdgeGate({ admin, token: adminToken });
+    t.after(() => gate.close());
+    return gate.sessions(member, t.signal).catch((error: { code: string }) => error.code);
+  };
+  assert.deepEqual(await Promise.all(["a", "b", "missing"].map(list)), [[], [], "HOLDFAST_EDGE_ANSWER"]);
+  await list("a");
+  assert.equal(requests, 2);
+});
