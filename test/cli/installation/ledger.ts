@@ -53,7 +53,11 @@ export async function underWrites(urls: readonly string[], work: () => Promise<u
   const survivor = pools[0] as pg.Pool;
   // In a session of its own, because one that has just run DDL does not survive a failover.
   const setup = poolFor(urls[0] ?? "");
-  await setup.query("create table if not exists ledger (id uuid primary key)").finally(() => setup.end());
+  try {
+    await setup.query("create table if not exists ledger (id uuid primary key)");
+  } finally {
+    await setup.end();
+  }
   const commits: Commit[] = [];
   const errors: string[] = [];
   const stop = new AbortController();

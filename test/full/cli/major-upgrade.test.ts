@@ -75,7 +75,11 @@ test("an adopted cluster keeps its logins, settings and rows through two upgrade
   const sql = async (text: string) => {
     const client = new pg.Client(`postgres://developer:secret@127.0.0.1:${region.port}/shop`);
     await client.connect();
-    return (await client.query({ text, rowMode: "array" }).finally(() => client.end())).rows;
+    try {
+      return (await client.query({ text, rowMode: "array" })).rows;
+    } finally {
+      await client.end();
+    }
   };
   await until(() => sql("select").catch(() => undefined), 200, AbortSignal.timeout(60_000));
   await sql(`create extension pg_stat_statements; create view slow as select * from pg_stat_statements;
