@@ -83,10 +83,12 @@ export class Client {
             const releasedAt = this.#kernel.now;
             gate.passOut(number, () => {
               this.#world.onAcknowledged(site, timeline, position, releasedAt);
+              // After a timeout, the reply belongs to a session that the client has closed.
+              if (turn !== this.#turn) return;
               if (this.#told && this.#told.site !== site)
                 this.#world.onMoved(this.#told, { timeline, position });
               this.#told = this.pooled ? { timeline, position, site } : null;
-              if (turn === this.#turn) this.#think();
+              this.#think();
             });
           }),
         );

@@ -110,6 +110,10 @@ test("a neighbour keeps its turn when its agent is late, or etcd elects a leader
     assert.equal(run(planFor(firstHostSeed + seed)).violation, null, `seed ${seed}`);
 });
 
+test("a late reply to a closed session does not count as a move of the client's next session", () => {
+  assert.equal(run(planFor(firstHostSeed + 18_607)).violation, null);
+});
+
 test("an RPO of five minutes is enforced", () => {
   const shape = {
     ...plainShape,
