@@ -102,7 +102,7 @@ function tellHunt(options: Options): void {
   print(reportText(report, tookS, options));
   const [failure] = report.failures;
   if (!failure?.violation) {
-    const missing = options.scan ? [] : neverHappened(report.sometimes, report.runs);
+    const missing = options.scan ? [] : neverHappened(report.sometimes, options.from, report.runs);
     if (missing.length > 0) {
       print(`these never happened, so that the run proves little: ${missing.join(", ")}`);
       exitWith(exit.failed);
