@@ -96,7 +96,7 @@ export async function startWireServer(
         // What a gate asks to find out whether a commit holds.
         if (
           bytes[0] === "F".charCodeAt(0) &&
-          /client_min_messages|holdfast$/.test(bytes.toString("latin1", 5, end - 6))
+          /client_min_messages|pg_logical_emit_message/.test(bytes.toString("latin1", 5, end))
         )
           socket.write(Buffer.concat([message("V", "\0\0\0\x06notice"), ready("I")]));
         if (bytes[0] === "Q".charCodeAt(0)) queries.push({ sql: bytes.toString("utf8", 5, end - 1), socket });

@@ -55,6 +55,8 @@ export class CommitProof {
   readonly #session: Proven;
   /** Its client may get no warnings. */
   #mayHide = false;
+  /** The setting is read at the first write, because the gate may not know the defaults of the server, database and role. */
+  #hasReadSetting = false;
   /** Texts since the last proof may have silenced them: it may have held for one transaction alone. */
   #isNamed = false;
   #canAsk = true;
@@ -136,7 +138,8 @@ export class CommitProof {
       return isInDoubt;
     }
     const isSlow = slowMs <= now - since;
-    if (!this.#mustProve && !isSlow && !(this.#mayHide && mayHaveWritten)) return false;
+    const isInDoubt = mayHaveWritten && (this.#mayHide || !this.#hasReadSetting);
+    if (!this.#mustProve && !isSlow && !isInDoubt) return false;
     void this.#prove(this.#mustProve, since <= this.#cancelledAt);
     return true;
   }
@@ -150,6 +153,7 @@ export class CommitProof {
     const late = isCancelled && setTimeout(() => this.#session.destroy(), provesWithinMs);
     const level = (await this.#call(functions.currentSetting, warningsSetting)) ?? "";
     this.#mayHide = level === "error";
+    this.#hasReadSetting = true;
     if (this.#mayHide) await this.#call(functions.setConfig, warningsSetting, "warning", "f");
     if (this.#mayHide || mustProve) await this.#call(functions.queryToXml, emitMessage, "f", "f", "");
     if (this.#mayHide) await this.#call(functions.setConfig, warningsSetting, level, "f");

@@ -92,16 +92,12 @@ for (const [way, [more, ...does]] of Object.entries(sessions))
     assert.notEqual((await world.observer.query("select from t where way = $1", [way])).rowCount, 0);
   });
 
-test("a default of the role hides warnings as well: its sessions are asked once one of them has rested", async () => {
-  await world.observer.query("alter role app set client_min_messages = error");
-  const before = await world.countAsked();
-  const first = await world.connect();
-  await first.query("select 1");
-  await until(async () => before < (await world.countAsked()), "it has told what it holds", 20_000);
-  const client = await world.connect();
+/** What a new session is told of its first write, when another session cancels the wait for standbys. */
+async function cancelFirstWrite(way: string): Promise<string> {
   await waitFor("nobody");
   try {
-    const answer = client.query(insert("by its role")).then(
+    const client = await world.connect();
+    const answer = client.query(insert(way)).then(
       () => "done",
       () => "unknown",
     );
@@ -109,13 +105,18 @@ test("a default of the role hides warnings as well: its sessions are asked once 
       await world.observer.query(`select pg_cancel_backend(pid) ${waiting}`);
       return (await Promise.race([answer, Promise.resolve("waits")])) !== "waits";
     }, "it is answered");
-    assert.equal(await answer, "unknown");
+    return await answer;
   } finally {
     await waitFor("");
-    await world.observer.query("alter role app reset client_min_messages");
   }
-  await first.end();
-});
+}
+
+for (const scope of ["system", "role app"])
+  test(`a default that hides warnings is noticed at a session's first write: alter ${scope}`, async (t) => {
+    await world.observer.query(`alter ${scope} set client_min_messages = error`);
+    t.after(() => world.observer.query(`alter ${scope} reset client_min_messages`));
+    assert.equal(await cancelFirstWrite(scope), "unknown");
+  });
 
 test("who hides warnings, or cancels what is just done, has all answers while standbys confirm commits", async () => {
   const client = await world.connect(hidden);
