@@ -139,15 +139,10 @@ export class Installation implements Disposable {
   #command(machine: string): readonly string[] {
     const program = join(this.versions.get(machine) ?? packageFolder, "bin/holdfast.mjs");
     // A private /dev/shm and IPC namespace, so that a killed PostgreSQL leaves no shared memory behind.
-    const ownMemory = [
-      "unshare",
-      "--ipc",
-      "--mount",
-      "sh",
-      "-c",
-      'mount -t tmpfs shm /dev/shm && exec "$@"',
-      "sh",
-    ];
+    // The runner's temporary directory may be in the shared one, and must stay visible.
+    const script = `exec 9<"$0" && mount -t tmpfs shm /dev/shm && mkdir -p "$0" &&
+      mount --no-canonicalize --rbind /proc/self/fd/9 "$0" && exec "$@" 9<&-`;
+    const ownMemory = ["unshare", "--ipc", "--mount", "sh", "-c", script, tmpdir()];
     return [...this.machines.prefix(machine), ...ownMemory, process.execPath, program];
   }
 
