@@ -169,12 +169,7 @@ test(
     for (const [when, isDue, kill, major] of [
       ["agent, during pg_upgrade", isConverting, killAgent, 15],
       ["region, during the switch", isSwitched("vacant"), killRegion, 15],
-      [
-        "region, as writes resume",
-        () => isSwitched("committed")() && (site.lease()?.renewal ?? 0) > 2,
-        killRegion,
-        18,
-      ],
+      ["region, as writes resume", isSwitched("committed"), killRegion, 18],
     ] as const) {
       const result = await site.underLoad(async () => {
         const command = site.upgrade(upgrade);
