@@ -6,6 +6,7 @@
 import assert from "node:assert/strict";
 import { startOldDeployment } from "../test/lab/major-upgrade.ts";
 import { benchFlags, numberFlag } from "./parts/flags.ts";
+import { writeResults } from "./parts/results.ts";
 
 const values = benchFlags(import.meta.url, {
   from: { type: "string", default: "15" },
@@ -13,6 +14,7 @@ const values = benchFlags(import.meta.url, {
   megabytes: { type: "string", default: "1024" },
   rehearse: { type: "boolean" },
   folder: { type: "string" },
+  json: { type: "string" },
 });
 const setting = {
   from: numberFlag("from", values.from),
@@ -43,7 +45,9 @@ const result = await site.underLoad(async () => {
     assert.equal(code, 0, output);
   }
 });
-console.log({ ...setting, size: before.ballast.size, ...result });
+const report = { ...setting, size: before.ballast.size, ...result };
+console.log(report);
+writeResults(values.json, report);
 assert.deepEqual(await measure(), before.ballast);
 for (const member of site.members) assert.deepEqual(await site.dump(member), before.dump);
 assert.deepEqual([result.lost, result.sqlErrors, result.failedRequests], [[], [], []]);
