@@ -38,7 +38,12 @@ export function startController<Facts, R, Effect, Report>(
   const start = (id: string, effect: Effect) => {
     const cancel = new AbortController();
     const task: Running<Effect, Report> = { effect, isRunning: true, cancel };
-    const report = (latest: Report) => void (task.isRunning && Object.assign(task, { report: latest }));
+    const report = (latest: Report) => {
+      if (!task.isRunning) return;
+      // The first report is decided on at once. Later ones wait for the next round, which limits the writes.
+      if (task.report === undefined) loop.wake();
+      Object.assign(task, { report: latest });
+    };
     tasks.set(id, task);
     void runtime.spawn(`${controller.name} (${id})`, async () => {
       try {

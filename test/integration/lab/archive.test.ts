@@ -404,7 +404,12 @@ thoroughTest(
       const ended = once(command, "close");
       command.stdout.on("data", (text) => (said += text));
       command.stderr.on("data", (text) => (said += text));
-      while (!said.includes("restoring from")) await sleep(10, undefined, { signal });
+      const isRestoring = () =>
+        [...demo.observer.seen.requests.values()].some(({ detail }) => detail.startsWith("restoring from"));
+      while (!isRestoring()) {
+        assert.equal(command.exitCode, null, said);
+        await sleep(10, undefined, { signal });
+      }
       const lost = await inject(world, "region-kill", "eu-west", 10_000);
       const [code] = await ended;
       assert.equal(code, 0, said);
