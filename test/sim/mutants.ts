@@ -183,7 +183,7 @@ export const mutants: readonly Mutant[] = [
     name: "an observer waits half a lease",
     trap: 0,
     file: "lease/lease.ts",
-    find: "return seen.seenAt + observedMs(seen.record, inForce(seen.record, profile));",
+    find: "return (seen.sentBy ?? seen.seenAt) + observedMs(seen.record, inForce(seen.record, profile));",
     replace: "return seen.seenAt + profile.leaseMs * 0.5;",
   },
   {
@@ -198,17 +198,17 @@ export const mutants: readonly Mutant[] = [
     name: "whoever has just started takes the lease for expired",
     trap: 0,
     file: "machine/machine.ts",
-    find: "draft.lease = record ? { record, revision, seenAt: turn.at } : null;",
+    find: "withSendTime({ record, revision, seenAt: turn.at },",
     replace:
-      "draft.lease = record ? { record, revision, seenAt: turn.state.storeLoaded ? turn.at : turn.at - 60_000 } : null;",
+      "withSendTime({ record, revision, seenAt: turn.state.storeLoaded ? turn.at : turn.at - 60_000 },",
   },
   {
     name: "an observer counts from when it first saw the epoch",
     trap: 0,
     file: "machine/machine.ts",
-    find: "draft.lease = record ? { record, revision, seenAt: turn.at } : null;",
+    find: "withSendTime({ record, revision, seenAt: turn.at },",
     replace:
-      "draft.lease = record ? { record, revision, seenAt: before?.epoch === record.epoch ? (draft.lease?.seenAt ?? turn.at) : turn.at } : null;",
+      "withSendTime({ record, revision, seenAt: before?.epoch === record.epoch ? (draft.lease?.seenAt ?? turn.at) : turn.at },",
   },
   {
     name: "the holder counts from the reply",
