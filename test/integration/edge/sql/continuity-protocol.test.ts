@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { connect, type Socket } from "node:net";
 import { after, before, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import fc from "fast-check";
 import type { Client } from "pg";
 import { Continuity } from "../../../../src/edge/sql/continuity/continuity.ts";
@@ -181,7 +182,9 @@ async function play(
   const result = await promise;
   server.destroy();
   through?.close();
-  await observer.query("begin; lock table t; commit");
+  // A backend without a client still executes the rest of its pipeline, which would write into the next play.
+  const backends = "select from pg_stat_activity where backend_type = 'client backend'";
+  while ((await observer.query(backends)).rowCount !== 1) await sleep(1);
   return { heard: result, rows: (await observer.query("select n from t order by n")).rows };
 }
 
