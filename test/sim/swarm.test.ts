@@ -15,10 +15,23 @@ const seeds = isThorough ? 1500 : 100;
 /** One of so many pairs. */
 const pairsEvery = isThorough ? 10 : 150;
 
+/** The first seeds. In the full tier, also the first seed with each fault that they lack. */
+function plansToRun(): readonly Plan[] {
+  const plans: Plan[] = [];
+  const missing = new Set(isThorough ? Object.keys(faultKinds) : []);
+  for (let seed = 1; seed <= seeds || (missing.size > 0 && seed <= 10 * seeds); seed++) {
+    const plan = planFor(seed);
+    const added = plan.faults.filter(({ kind }) => missing.delete(kind));
+    if (seed <= seeds || added.length > 0) plans.push(plan);
+  }
+  return plans;
+}
+
 test(`${seeds} seeds break no invariant, and reach what they must reach`, (context) => {
+  const plans = plansToRun();
   const report = hunt(
-    (index) => planFor(1 + index),
-    (runs) => runs < seeds,
+    (index) => plans[index] ?? assert.fail(),
+    (runs) => runs < plans.length,
   );
   const broken = report.failures.map(
     ({ seed, violation }) => `seed ${seed}: ${violation?.invariant}: ${violation?.text}`,
