@@ -22,6 +22,9 @@ for (const { name, binDir } of await installations())
       for (const { pid } of writers.rows) process.kill(pid, "SIGSTOP");
       await admin.end();
       const client = await lab.client("pg-a");
+      // The end of a transaction wakes the WAL writer, which then flushes all of it. So the second one stays open.
+      await client.query("select pg_logical_emit_message(false, 'whole', 'x')");
+      await client.query("begin");
       const { rows } = await client.query(
         "select pg_logical_emit_message(false, 'half', repeat('x', 20000)) - '0/0' as end",
       );
