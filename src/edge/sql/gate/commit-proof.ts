@@ -33,6 +33,7 @@ const cancelsWithinMs: SpanMs = 10_000;
 /** Who has cancelled a statement does not wait until the standbys are back. Shorter: on a busy host, what is done would be doubted. */
 const provesWithinMs: SpanMs = 3000;
 const queryCancelled = "57014";
+const insufficientPrivilege = "42501";
 /** A client that cancels just when its statement is done cancels a question of ours. */
 const cancelledMax = 3;
 
@@ -57,6 +58,8 @@ export class CommitProof {
   #mayHide = false;
   /** The setting is read at the first write, because the gate may not know the defaults of the server, database and role. */
   #hasReadSetting = false;
+  /** Only that first write is the reason to ask, so a role that may not read settings keeps its session. */
+  #isPrecaution = false;
   /** Texts since the last proof may have silenced them: it may have held for one transaction alone. */
   #isNamed = false;
   #canAsk = true;
@@ -140,6 +143,7 @@ export class CommitProof {
     const isSlow = slowMs <= now - since;
     const isInDoubt = mayHaveWritten && (this.#mayHide || !this.#hasReadSetting);
     if (!this.#mustProve && !isSlow && !isInDoubt) return false;
+    this.#isPrecaution = !this.isStrict && !isSlow;
     void this.#prove(this.#mustProve, since <= this.#cancelledAt);
     return true;
   }
@@ -154,6 +158,7 @@ export class CommitProof {
     const level = (await this.#call(functions.currentSetting, warningsSetting)) ?? "";
     this.#mayHide = level === "error";
     this.#hasReadSetting = true;
+    this.#isPrecaution = false;
     if (this.#mayHide) await this.#call(functions.setConfig, warningsSetting, "warning", "f");
     if (this.#mayHide || mustProve) await this.#call(functions.queryToXml, emitMessage, "f", "f", "");
     if (this.#mayHide) await this.#call(functions.setConfig, warningsSetting, level, "f");
@@ -178,7 +183,7 @@ export class CommitProof {
           // The request to cancel came late, and has found our own commit.
           else if (type === "N" && isUnconfirmed(body)) error = queryCancelled;
           else if (type !== "Z") this.#session.keep(message(type, body));
-          else if (error === "") resolve(value);
+          else if (error === "" || (error === insufficientPrivilege && this.#isPrecaution)) resolve(value);
           else if (error !== queryCancelled || cancelledMax <= cancelled++) this.#session.destroy();
           else {
             error = "";

@@ -92,6 +92,15 @@ for (const [way, [more, ...does]] of Object.entries(sessions))
     assert.notEqual((await world.observer.query("select from t where way = $1", [way])).rowCount, 0);
   });
 
+test("a role that may not read settings can write, unless its session is known to hide warnings", async (t) => {
+  await world.observer.query("revoke execute on function current_setting(text) from public");
+  t.after(() => world.observer.query("grant execute on function current_setting(text) to public"));
+  const client = await world.connect();
+  assert.equal((await client.query(insert("without current_setting"))).rowCount, 1);
+  await client.end();
+  await assert.rejects((await world.connect(hidden)).query(insert("hidden, without current_setting")));
+});
+
 /** What a new session is told of its first write, when another session cancels the wait for standbys. */
 async function cancelFirstWrite(way: string): Promise<string> {
   await waitFor("nobody");
