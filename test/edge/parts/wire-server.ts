@@ -1,6 +1,7 @@
 /** A server that speaks just enough of PostgreSQL's protocol, and answers when the test says so. */
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
+import { until } from "./edges.ts";
 
 export function message(type: string, body: Buffer | string = ""): Buffer {
   const bytes = Buffer.isBuffer(body) ? body : Buffer.from(body);
@@ -150,4 +151,12 @@ export function startWireClient(port: number, first: Buffer = startup()): WireCl
     },
     [Symbol.dispose]: () => socket.destroy(),
   };
+}
+
+/** A gate delays the response to a session's first write for a query of its own. Afterwards only its clock can hold one back. */
+export async function completeFirstWrite(client: WireClient, { queries }: WireServer): Promise<void> {
+  client.socket.write(query("insert"));
+  await until(() => queries.length === 1, "the first write has arrived");
+  queries.pop()?.socket.write(Buffer.concat([done("INSERT 0 1"), ready("I")]));
+  await until(() => client.received().includes("INSERT"), "it is acknowledged");
 }

@@ -12,6 +12,7 @@ import { cancelRequestOf, SqlWorld } from "../../../edge/parts/sql-world.ts";
 import { adminToken, service, signed, table, target } from "../../../edge/parts/tables.ts";
 import {
   cancelRequest,
+  completeFirstWrite,
   done,
   message,
   query,
@@ -110,6 +111,7 @@ for (const frozen of ["the main process", "all processes"])
     for (const pid of pids)
       for (const port of [gatePort(), edge.tcp["orders-db"]?.port])
         clients.push(await connectAvoiding(pid, port));
+    for (const client of clients) await completeFirstWrite(client, postgres);
     const servers: Socket[] = [];
     for (const client of clients) servers.push(await sendCommit(client));
     assert.partialDeepStrictEqual(await gateState(), { sessions: 4, busy: 4 });
@@ -243,10 +245,15 @@ test("a worker that starts later knows which databases hide warnings, and proves
   await until(async () => (await pids()).filter((pid) => pid !== replaced).length === 2, "it is replaced");
   const client = await whileFrozen([informed], () => world.connect({ query_timeout: 60_000 }));
   let outcome = "";
+  // With a request behind it, the check at a session's first write comes too late.
+  const { stream } = client.connection;
+  stream.cork();
   void client.query("insert into t values (1)").then(
     () => (outcome = "acknowledged"),
     () => (outcome = "unknown"),
   );
+  stream.write(query("select pg_sleep(0.2)"));
+  stream.uncork();
   await until(async () => {
     await world.observer.query(
       "select pg_cancel_backend(pid) from pg_stat_activity where wait_event = 'SyncRep'",

@@ -15,6 +15,7 @@ import {
 import { clientOf, startPostgres } from "../../../edge/parts/postgres.ts";
 import { adminToken, service, signed, table, target } from "../../../edge/parts/tables.ts";
 import {
+  completeFirstWrite,
   done,
   message,
   query,
@@ -94,6 +95,7 @@ test("stopped past its deadline and woken, a gate passes not one byte of an ackn
   await gate.order(order("open", 1));
   using client = startWireClient(portOf(edge));
   await until(() => client.received().endsWith("I"), "the session is ready");
+  await completeFirstWrite(client, postgres);
   const now = monotonicNow();
   assert.equal(await gate.order(order("open", 1, now + 800, now + 1000)), true);
   const before = client.received();
@@ -120,6 +122,7 @@ test("stopped past holdAt but not cutAt, it keeps the acknowledgement, and passe
   await gate.order(order("open", 1));
   using client = startWireClient(portOf(edge));
   await until(() => client.received().endsWith("I"), "the session is ready");
+  await completeFirstWrite(client, postgres);
   const now = monotonicNow();
   await gate.order(order("open", 1, now + 800, now + 60_000));
   const before = client.received();
@@ -232,6 +235,7 @@ test("a drain does not outrank the clock", async () => {
   await gate.order(order("open", 1));
   using client = startWireClient(portOf(edge));
   await until(() => client.received().endsWith("I"), "the session is ready");
+  await completeFirstWrite(client, postgres);
   client.socket.write(query("commit"));
   await until(() => postgres.queries.length === 1, "the commit arrived");
   await gate.order(order("hold", 1, monotonicNow(), NEVER));
