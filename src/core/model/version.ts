@@ -1,5 +1,5 @@
 /** Of the product: what `--version` prints, and what each process says of itself. The same as in package.json. */
-export const version = "0.4.0";
+export const version = "0.5.0";
 
 /** What a process says of itself: its version, and which forms it reads beyond those of 0.1.0 (`formats.ts`). */
 export interface Speaks {
