@@ -56,8 +56,8 @@ export class FailoverWorld implements AsyncDisposable {
   /** A superuser at the primary, whose commits do not wait for the standby. */
   observer!: Client;
 
-  /** `major`: the newest that is installed, if not given. */
-  async start(major?: number): Promise<void> {
+  /** `major`: the newest that is installed, if not given. `behind`: starts a relay between a gate and PostgreSQL, and returns its port. */
+  async start(major?: number, behind = async (postgresPort: number) => postgresPort): Promise<void> {
     const { initdb, postgres } = await findBinaries({ account, major });
     this.#postgres = postgres;
     this.#ports = await findFreePorts(2);
@@ -74,13 +74,17 @@ export class FailoverWorld implements AsyncDisposable {
     await this.observer.query("create role other login password 'secret' in role app");
     await this.observer.query("alter database template1 is_template false");
     await this.observer.query("drop database template1");
-    await this.#startEdge();
+    await this.#startEdge(await Promise.all(this.#ports.map(behind)));
     await this.#open();
     await this.addStandby();
   }
 
   get port(): number {
     return this.edge.tcp["orders-db"]?.port ?? 0;
+  }
+
+  get primaryPort(): number {
+    return this.#portOf(this.#epoch);
   }
 
   async connect(more: object = {}): Promise<Client> {
@@ -91,8 +95,9 @@ export class FailoverWorld implements AsyncDisposable {
   }
 
   /** Kills the primary and promotes its standby, whose commits then wait for `addStandby`. `losesData`: as an operator has accepted. */
-  async failOver({ losesData = false } = {}): Promise<void> {
+  async failOver({ losesData = false, onKilled = () => {} } = {}): Promise<void> {
     await this.#kill(this.#epoch);
+    onKilled();
     await this.#order("closed");
     for (const socket of this.#linked) socket.destroy();
     this.replication = "nothing";
@@ -110,6 +115,21 @@ export class FailoverWorld implements AsyncDisposable {
       "do $$ begin for n in 1..100 loop perform pg_current_xact_id(); commit; end loop; end $$",
     );
     await this.#open();
+  }
+
+  /** A planned change of the primary, in an agent's order. Commits then wait for `addStandby`. */
+  async switchOver(onDraining = () => {}): Promise<void> {
+    const within = AbortSignal.timeout(patienceMs);
+    await this.#gate.prepareMoves(memberOf(this.#epoch), this.#writerOf(this.#epoch + 1), within);
+    await this.publish(true, true);
+    const drain = () => this.#gate.drain(memberOf(this.#epoch), within).catch(() => null);
+    const first = drain();
+    onDraining();
+    if ((await first) !== 0)
+      await until(async () => (await drain()) === 0, "the gate is drained", patienceMs);
+    await this.#order("closed");
+    await this.untilReceived();
+    await this.failOver();
   }
 
   async addStandby(): Promise<void> {
@@ -142,13 +162,11 @@ export class FailoverWorld implements AsyncDisposable {
   }
 
   /** Publishes a table that switches session continuity on or off. */
-  async publish(hasContinuity = true): Promise<void> {
-    const member = memberOf(this.#epoch);
-    const writer = { member, region: "west", gate: this.edge.gates[member] ?? { host, port: 0 } };
+  async publish(hasContinuity = true, changing = false): Promise<void> {
     const route = {
       epoch: this.#epoch,
-      writer,
-      changing: false,
+      writer: this.#writerOf(this.#epoch),
+      changing,
       ...(hasContinuity && { history: this.#history }),
     };
     const services = { orders: service([target("west", 1)]) };
@@ -182,13 +200,13 @@ export class FailoverWorld implements AsyncDisposable {
     this.#state[Symbol.dispose]();
   }
 
-  async #startEdge(): Promise<void> {
+  async #startEdge(targetPorts: readonly number[]): Promise<void> {
     const anyPort = { host, port: 0 };
-    const gates = [0, 1].map((at) => ({
+    const gates = targetPorts.map((port, at) => ({
       member: memberOf(at),
       dataStore: "orders-db",
       listen: anyPort,
-      target: { host, port: this.#portOf(at) },
+      target: { host, port },
     }));
     this.edge = await startHere(
       edgeConfig(this.#state.path, { tcp: { "orders-db": anyPort }, gates, tcpHoldMaxMs: patienceMs }),
@@ -262,6 +280,11 @@ export class FailoverWorld implements AsyncDisposable {
     const dataDir = this.#dataOf(epoch);
     await endTree({ dataDir, pidFile: join(dataDir, "postmaster.pid") }, AbortSignal.timeout(patienceMs));
     await dropSharedMemory(dataDir);
+  }
+
+  #writerOf(epoch: number) {
+    const member = memberOf(epoch);
+    return { member, region: "west", gate: this.edge.gates[member] ?? { host, port: 0 } };
   }
 
   #dataOf(epoch: number): string {
