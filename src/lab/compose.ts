@@ -159,6 +159,7 @@ function dataStoreOf(composition: Composition): object {
     archive: archive && {
       places: archive.places.map(({ name, to }) => ({ name, to: unkind(to) })),
       backupHour: archive.backupHour,
+      backupEvery: span(archive.backupEveryMs),
       keep: span(archive.keepMs),
       proveEvery: span(archive.proveEveryMs),
       restoreWithin: span(archive.restoreWithinMs),

@@ -223,6 +223,8 @@ export interface BackupPolicy extends Placed {
 export interface ArchivePolicy {
   /** Of the day, UTC: 0 to 23. */
   readonly backupHour: number;
+  /** Interval between base backups. Absent: a day. */
+  readonly backupEveryMs?: SpanMs;
   readonly keepMs: SpanMs;
   readonly proveEveryMs: SpanMs;
   /** What a restore may take. Absent: any time. */

@@ -57,6 +57,7 @@ export function startArchiving(runtime: Runtime, { region, parts, state, wasHear
   const startedAt = clock.now();
   /** What WAL the local members keep for archives, in bytes. */
   const kept = new Map<string, number>();
+  const restoreTest = { isRunning: false };
 
   const recordOf = (store: string, place: ArchivePlace) =>
     seen.get(recordKeys.archive(store, place.name))?.record;
@@ -73,7 +74,7 @@ export function startArchiving(runtime: Runtime, { region, parts, state, wasHear
       });
     const destination = { region, dataStore, place, objects, state, update };
     const shipping = createShipping(runtime, destination);
-    const upkeep = runArchiveTask && createUpkeep(runtime, destination, own, runArchiveTask);
+    const upkeep = runArchiveTask && createUpkeep(runtime, destination, own, runArchiveTask, restoreTest);
     const loop = runtime.every(`archiving ${dataStore.name} in ${place.name}`, shipEveryMs, async () => {
       // Its backup has failed, or this agent was restarted.
       if (!upkeep?.isBusy())

@@ -19,7 +19,7 @@ import { createKeyCheck } from "./key-check.ts";
 const taskAgainMs: SpanMs = 300_000;
 /** After a first failure: a change of primary or a restart cuts short what is under way, and is over by then. */
 const taskSoonMs: SpanMs = 10_000;
-/** It lists the objects of up to a day: some requests to a bucket. */
+/** It lists the objects since the last base backup: some requests to a bucket. */
 const findLossEveryMs: SpanMs = 300_000;
 const markWithinMs: SpanMs = 5000;
 const shipWithinMs: SpanMs = 120_000;
@@ -94,12 +94,16 @@ export function createShipping({ clock, log, signal }: Runtime, destination: Des
   return { ship, fail, gaveMs: () => (gaveAt === null ? null : clock.now() - gaveAt) };
 }
 
-/** Runs one task at a time, beside the shipping of WAL. */
+/**
+ * Runs one task at a time, beside the shipping of WAL. All destinations of a host share `restoreTest`: each test checks the free space
+ * only when it starts, so two at a time could fill the disk.
+ */
 export function createUpkeep(
   { clock, log, signal }: Runtime,
   destination: Destination,
   own: Member,
   run: RunArchiveTask,
+  restoreTest: { isRunning: boolean },
 ) {
   const { region, dataStore: store, place, objects, state, update } = destination;
   const order = { region, store, place, keyFile: store.archive?.keyFile, topology: state().topology.name };
@@ -133,7 +137,12 @@ export function createUpkeep(
         return await update(({ marks }) => ({ marks: withMark(marks, mark) }));
       }
       case "prove": {
-        const { proof } = await run({ ...order, ...task, folder: `${own.dataDir}.holdfast/proof` }, signal);
+        if (restoreTest.isRunning) return;
+        restoreTest.isRunning = true;
+        const folder = `${own.dataDir}.holdfast/proof-${place.name}`;
+        const { proof } = await run({ ...order, ...task, folder }, signal).finally(() => {
+          restoreTest.isRunning = false;
+        });
         const text = `${objects.title} was restored on trial to ${new Date(task.to).toISOString()}`;
         log(proof?.problem ? "alarm" : "info", `${text}: ${proof?.problem || "everything was there"}`);
         hasFailed = false;

@@ -9,7 +9,7 @@ import type { ArchiveRecord, Shipped } from "../../../src/core/model/archive.ts"
 import { HoldfastError } from "../../../src/core/model/error-code.ts";
 import { speaks } from "../../../src/core/model/formats.ts";
 import { startArchiving } from "../../../src/features/archive/controller.ts";
-import type { BackUpOrder } from "../../../src/ports/archive-tasks.ts";
+import type { BackUpOrder, ProveOrder } from "../../../src/ports/archive-tasks.ts";
 import type { ShipRequest } from "../../../src/ports/member-wal.ts";
 import type { Ports } from "../../../src/runtime/runtime.ts";
 import { timedRuntime } from "../../runtime/runtimes.ts";
@@ -23,12 +23,17 @@ function agentAt(
   meanwhile: () => void = () => undefined,
   more: object = {},
   loss = "a segment is gone",
+  places = ["far"],
 ) {
   const records = new Map<string, { value: string; revision: number }>();
   const kept: (number | null)[] = [];
   const members = ["east", "west"].map((region) => ({ name: `pg-${region}`, region }));
   const to = { kind: "s3", endpoint: "https://s3.example", bucket: "acme", prefix: "shop" };
-  const dataStore = { name: "orders-db", members, archive: { places: [{ name: "far", to }], backupHour: 2 } };
+  const dataStore = {
+    name: "orders-db",
+    members,
+    archive: { places: places.map((name) => ({ name, to })), backupHour: 2, proveEveryMs: 1e9 },
+  };
   const regions = members.map(({ region: name }) => ({ name, agent: {} }));
   const sight = { state: "standby", streaming: true, epoch: 1, timeline: 1, position, sealedBasis: 0 };
   const leader = { ...sight, state: "primary", position: 900 };
@@ -255,4 +260,33 @@ test("no second base backup starts while another agent's is waiting for the buck
   agent.rewrite({ backups: undefined, backingUp: { by: "east", since: 9e7 } });
   await agent.round();
   assert.equal(agent.orders.length, 1);
+});
+
+test("restore tests of two destinations run one after the other, in separate directories", async (t) => {
+  t.mock.timers.enable({ apis: ["setTimeout"] });
+  let wall = 9e7;
+  const backup = { name: "20260101T000000Z", takenAt: wall, endedAt: wall, bytes: 3, end: 4 };
+  const directories: string[] = [];
+  let finish = () => {};
+  const runArchiveTask = async (order: BackUpOrder | ProveOrder) => {
+    if (order.kind === "back-up") return { backups: { first: backup, last: backup } };
+    directories.push(order.folder);
+    await new Promise<void>((resolve) => {
+      finish = resolve;
+    });
+    return { proof: { at: wall, to: order.to, problem: "", copyRate: 1, replayRate: 1, tables: 1, rows: 1 } };
+  };
+  const clock = { ...systemClock, now: () => startedAt, wall: () => wall };
+  const agent = agentAt(900, undefined, { runArchiveTask, clock }, "", ["far", "near"]);
+  for (const expected of [1, 2]) {
+    for (let round = 0; round < 15; round++) {
+      wall += 5100;
+      t.mock.timers.tick(5100);
+      await new Promise(setImmediate);
+    }
+    assert.deepEqual([directories.length, new Set(directories).size], [expected, expected]);
+    finish();
+  }
+  t.mock.timers.reset();
+  await agent.end();
 });

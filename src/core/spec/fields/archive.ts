@@ -91,6 +91,10 @@ export const archiveKind = object({
     "2",
     "Hour of the day, UTC, in which a base backup is taken. Where there is none yet, one is taken at once.",
   ),
+  backupEvery: optional(
+    duration("7d", 3_600_000),
+    "Interval between base backups, counted from `backupHour`: `6h` takes four a day, and `7d` one each Sunday. Absent: `1d`.",
+  ),
   keep: byDefault(
     duration("14d", 3_600_000),
     "14d",
@@ -114,6 +118,7 @@ export const archiveKind = object({
 export function assembleArchive(spec: ValueOf<typeof archiveKind>, baseDir: string): ArchivePolicy {
   return {
     backupHour: spec.backupHour,
+    ...(spec.backupEvery !== null && { backupEveryMs: spec.backupEvery }),
     keepMs: spec.keep,
     proveEveryMs: spec.proveEvery,
     ...(spec.restoreWithin !== null && { restoreWithinMs: spec.restoreWithin }),

@@ -8,10 +8,13 @@ import { keylessUntil } from "./keys.ts";
 
 const hourMs = 3_600_000;
 
-/** The last time that it was `hour` o'clock, UTC. */
-export function lastHour(now: WallMs, hour: number): WallMs {
-  const today = now - (now % (24 * hourMs)) + hour * hourMs;
-  return today <= now ? today : today - 24 * hourMs;
+/** 1970-01-04: weekly backups fall on Sundays. */
+const firstSunday: WallMs = 3 * 24 * hourMs;
+
+/** The last scheduled time: `hour` o'clock UTC, plus a multiple of `everyMs`. */
+export function lastHour(now: WallMs, hour: number, everyMs: SpanMs = 24 * hourMs): WallMs {
+  const origin = firstSunday + hour * hourMs;
+  return origin + Math.floor((now - origin) / everyMs) * everyMs;
 }
 
 /** A backup from before this time cannot be rolled forward to today: WAL is missing, or no listed key opens it. */
@@ -55,12 +58,12 @@ export function restoreMsOf(record: ArchiveRecord | null, wal?: number): SpanMs 
 export function backupDueAfter(
   record: ArchiveRecord | null,
   now: WallMs,
-  { backupHour, restoreWithinMs = Number.POSITIVE_INFINITY }: ArchivePolicy,
+  { backupHour, backupEveryMs, restoreWithinMs = Number.POSITIVE_INFINITY }: ArchivePolicy,
 ): WallMs {
   // Less WAL is all that a new one changes. Where the backup alone takes too long, one an hour would only fill the place.
   const isTooLong =
     restoreWithinMs < (restoreMsOf(record) ?? 0) && (restoreMsOf(record, 0) ?? 0) <= restoreWithinMs;
-  return Math.max(lastHour(now, backupHour), brokenAt(record), isTooLong ? now - hourMs : 0);
+  return Math.max(lastHour(now, backupHour, backupEveryMs), brokenAt(record), isTooLong ? now - hourMs : 0);
 }
 
 const marksMax = 48;
@@ -78,6 +81,8 @@ export function isMarkDue(record: ArchiveRecord, now: WallMs): boolean {
   return last === undefined || (marks.length < 2 ? markSoonMs : hourMs) <= now - last.begunAt;
 }
 
+const retryMinMs: SpanMs = 600_000;
+
 /** `chance`: 0 to 1. null: none is due, or there are no marks yet. */
 export function nextProof(
   record: ArchiveRecord,
@@ -87,12 +92,18 @@ export function nextProof(
 ): { readonly to: WallMs; readonly xids: { readonly before: string; readonly after: string } } | null {
   const { marks = [], proof, completeAt } = record;
   const from = restorableFrom(record);
-  if (from === null || completeAt === null || now < (proof?.at ?? Number.NEGATIVE_INFINITY) + proveEveryMs)
-    return null;
+  if (from === null || completeAt === null) return null;
   const pairs = marks.flatMap((before, at) => {
     const after = marks[at + 1];
     return after && from < before.doneAt && after.doneAt < completeAt ? [{ before, after }] : [];
   });
+  if (proof && now < proof.at + proveEveryMs) {
+    // A failed test is retried with the same target, since another one could miss the damage. The pause doubles with the target's age.
+    const { at, to, problem } = proof;
+    const same = pairs.find(({ before, after }) => before.doneAt <= to && to <= after.begunAt);
+    if (problem === "" || !same || now < at + Math.max(retryMinMs, at - to)) return null;
+    return { to, xids: { before: same.before.xid, after: same.after.xid } };
+  }
   const pair = pairs[Math.min(pairs.length - 1, Math.floor(chance * pairs.length))];
   if (!pair) return null;
   const { before, after } = pair;
