@@ -10,7 +10,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { Worker } from "node:worker_threads";
 import type { Client } from "pg";
-import type { SharingOrder } from "../src/adapters/postgres/eventual/sharing-thread.ts";
+import type { SharingOrder } from "../src/adapters/postgres/active-active/sharing-thread.ts";
 import { sharingRole } from "../src/core/model/database/postgres.ts";
 import { programFile } from "../src/host/program-file.ts";
 import { installations, Lab, secrets } from "../test/adapters/postgres/lab.ts";
@@ -127,7 +127,9 @@ const threads = [west, east].map((lab, at) => {
       },
     ],
   };
-  return new Worker(programFile("src/adapters/postgres/eventual/sharing-thread.ts"), { workerData: order });
+  return new Worker(programFile("src/adapters/postgres/active-active/sharing-thread.ts"), {
+    workerData: order,
+  });
 });
 await there.query("insert into shared_100 (text) values ('first')");
 while (((await here.query("select from shared_100").catch(() => null))?.rowCount ?? 0) === 0)

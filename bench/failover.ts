@@ -16,9 +16,9 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { loadavg, tmpdir } from "node:os";
 import { join } from "node:path";
-import { parseDuration } from "../src/core/spec/decoding/units.ts";
+import { parseDuration } from "../src/core/config/decoding/units.ts";
 import { faultTexts, isFault } from "../src/lab/faults.ts";
-import { describeMachine, type Machine } from "../src/lab/report.ts";
+import { describeMachine, type Machine } from "../src/lab/report/report.ts";
 import { type Footprint, measureFootprint } from "./failover-parts/footprint.ts";
 import { type Figures, runOnce } from "./failover-parts/run.ts";
 import { benchFlags, numberFlag, refuse } from "./parts/flags.ts";

@@ -11,15 +11,15 @@ import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { digest } from "../src/adapters/adapters.ts";
 import { AgentClient } from "../src/adapters/client.ts";
+import { compileTopology } from "../src/core/config/spec.ts";
 import type { Forecast } from "../src/core/model/review/readiness.ts";
 import { version } from "../src/core/model/version.ts";
-import { compileTopology } from "../src/core/spec/spec.ts";
 import { monotonicNow } from "../src/host/monotonic.ts";
 import { readToken } from "../src/host/token.ts";
 import { startDemo } from "../src/lab/demo.ts";
 import type { FaultName } from "../src/lab/faults.ts";
-import { type EventWindow, judgeRun } from "../src/lab/oracle.ts";
-import { readOrders } from "../src/lab/oracle-rows.ts";
+import { type EventWindow, judgeRun } from "../src/lab/oracle/oracle.ts";
+import { readOrders } from "../src/lab/oracle/rows.ts";
 import { benchFlags, refuse } from "./parts/flags.ts";
 import { writeResults } from "./parts/results.ts";
 

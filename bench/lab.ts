@@ -14,7 +14,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { loadavg, tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { describeMachine } from "../src/lab/report.ts";
+import { describeMachine } from "../src/lab/report/report.ts";
 import type { Played } from "../src/lab/scenarios/verdict-text.ts";
 import { benchFlags, numberFlag } from "./parts/flags.ts";
 import { median } from "./parts/median.ts";

@@ -15,8 +15,8 @@
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { parseDuration } from "../src/core/spec/decoding/units.ts";
-import { describeMachine } from "../src/lab/report.ts";
+import { parseDuration } from "../src/core/config/decoding/units.ts";
+import { describeMachine } from "../src/lab/report/report.ts";
 import { benchFlags, numberFlag, refuse } from "./parts/flags.ts";
 import { type FaultName, faultTexts, isFault } from "./peers-parts/faults.ts";
 import type { Figures } from "./peers-parts/figures.ts";

@@ -14,7 +14,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { digest } from "../src/adapters/adapters.ts";
-import { compileTopology } from "../src/core/spec/spec.ts";
+import { compileTopology } from "../src/core/config/spec.ts";
 import { layOut } from "../src/lab/layout.ts";
 import { prepareFolders } from "../src/lab/world.ts";
 import { benchFlags, numberFlag, refuse } from "./parts/flags.ts";

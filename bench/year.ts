@@ -15,7 +15,7 @@ import { pathToFileURL } from "node:url";
 import { chromium } from "playwright-core";
 import type { ReadinessView } from "../src/core/model/review/readiness.ts";
 import type { EvidenceItem } from "../src/core/review/evidence.ts";
-import { startLoad } from "../src/lab/load.ts";
+import { startLoad } from "../src/lab/load/load.ts";
 import { clockPrefix, dropClocksOfTheDead, findFaketime, setClock } from "../src/lab/net/wall-clock.ts";
 import { holdfast } from "../test/cli/run.ts";
 import { DemoProcess, eventually } from "../test/lab/demo-process.ts";

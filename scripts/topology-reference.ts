@@ -1,12 +1,12 @@
 /** Writes `docs/reference/topology.md` from the shapes, so that the reference has exactly the fields of the language. */
-import { findingCodes } from "../src/core/spec/analysis/finding.ts";
-import { describeShape, type Field, type Fields, type Shape } from "../src/core/spec/decoding/shape.ts";
-import { apiVersion, kindNames, kinds } from "../src/core/spec/language.ts";
+import { findingCodes } from "../src/core/config/analysis/finding.ts";
+import { describeShape, type Field, type Fields, type Shape } from "../src/core/config/decoding/shape.ts";
+import { apiVersion, kindNames, kinds } from "../src/core/config/language.ts";
 
 export function referencePage(): string {
   return `${[
     "# holdfast.yaml, field by field",
-    "<!-- Written by test/core/spec/reference.test.ts from src/core/spec/language.ts: run it with UPDATE=1 after a change there. -->",
+    "<!-- Written by test/core/config/reference.test.ts from src/core/config/language.ts: run it with UPDATE=1 after a change there. -->",
     introduction,
     ...kindNames.flatMap(kindSection),
     findings(),

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import type { DrillReport } from "../../src/lab/report.ts";
+import type { DrillReport } from "../../src/lab/report/report.ts";
 
 export const cli = fileURLToPath(new URL("../../src/cli/cli.ts", import.meta.url));
 

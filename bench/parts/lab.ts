@@ -1,7 +1,7 @@
 /** Three regions with networks of their own, for benches that ask what a way through them costs; Ctrl-C ends them. */
 
+import { compileTopology } from "../../src/core/config/spec.ts";
 import type { ProfileName } from "../../src/core/model/profile.ts";
-import { compileTopology } from "../../src/core/spec/spec.ts";
 import { digest } from "../../src/host/digest.ts";
 import type { RegionLayout } from "../../src/lab/layout.ts";
 import type { LabDisks } from "../../src/lab/net/disk.ts";

@@ -1,7 +1,7 @@
 /** What a bench writes for `--json FILE`: when, on what machine and how busy it was, and every figure. */
 import { writeFileSync } from "node:fs";
 import { loadavg } from "node:os";
-import { describeMachine } from "../../src/lab/report.ts";
+import { describeMachine } from "../../src/lab/report/report.ts";
 
 /** `file`: as given on the command line; undefined: nobody asked for it. `postgresql`: version, where one ran. */
 export function writeResults(file: string | undefined, figures: object, postgresql = ""): void {

@@ -7,7 +7,7 @@
  *   acknowledged already, and that the earlier one acknowledged all the same, to whomever.
  * - PEERS-3. An acknowledged write that the last leader does not have is lost.
  */
-import type { LoadHistory } from "../../src/lab/load-record.ts";
+import type { LoadHistory } from "../../src/lab/load/record.ts";
 import type { Stalls } from "../../src/lab/scenarios/machine-watch.ts";
 import type { FaultName } from "./faults.ts";
 import type { Acknowledgement, Term, WriterRecord } from "./writer-record.ts";

@@ -1,7 +1,7 @@
 /** Holdfast, as `holdfast lab` starts it: etcd, PostgreSQL, agent, fencer, edge and service in each of three regions. */
 import { randomUUID } from "node:crypto";
+import { compileTopology } from "../../src/core/config/spec.ts";
 import type { ProfileName } from "../../src/core/model/profile.ts";
-import { compileTopology } from "../../src/core/spec/spec.ts";
 import { digest } from "../../src/host/digest.ts";
 import { dataStoreName } from "../../src/lab/layout.ts";
 import { keepLogs } from "../../src/lab/scenarios/keep-logs.ts";

@@ -5,7 +5,7 @@ import { loadavg } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { monotonicNow } from "../../src/host/monotonic.ts";
-import { startLoad } from "../../src/lab/load.ts";
+import { startLoad } from "../../src/lab/load/load.ts";
 import { findLabs } from "../../src/lab/scenarios/labs.ts";
 import { MachineWatch } from "../../src/lab/scenarios/machine-watch.ts";
 import type { FaultName } from "./faults.ts";

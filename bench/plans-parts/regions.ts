@@ -5,7 +5,7 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { digest, loadOrMakeSecrets, openStore } from "../../src/adapters/adapters.ts";
-import { compileTopology } from "../../src/core/spec/spec.ts";
+import { compileTopology } from "../../src/core/config/spec.ts";
 import { composeTopology } from "../../src/lab/compose.ts";
 import { type LabLayout, layOutRegions } from "../../src/lab/layout.ts";
 import { Observer } from "../../src/lab/observer.ts";

@@ -10,7 +10,7 @@ import type { Topology } from "../../src/core/model/topology.ts";
 import { programFile } from "../../src/host/program-file.ts";
 import { etcdArguments } from "../../src/lab/etcd-arguments.ts";
 import { dataStoreName, type LabLayout, type RegionLayout } from "../../src/lab/layout.ts";
-import type { Place } from "../../src/lab/load-client.ts";
+import type { Place } from "../../src/lab/load/client.ts";
 import { type LabState, writeState } from "../../src/lab/net/state-file.ts";
 import { Observer } from "../../src/lab/observer.ts";
 import { LabProcess, type Role } from "../../src/lab/process.ts";

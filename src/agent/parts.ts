@@ -8,6 +8,7 @@ import type { CertificateView, LinkView, RevocationListView } from "../core/mode
 import type { Member } from "../core/model/topology.ts";
 import type { AlertParts } from "../features/alerts/controller.ts";
 import type { ArchiveParts } from "../features/archive/controller.ts";
+import type { ToldOfAccess } from "../features/auth/handlers.ts";
 import type { PlansOptions } from "../features/plans/catalog.ts";
 import type { EffectParts } from "../features/plans/effects.ts";
 import type { RecordParts } from "../features/plans/record.ts";
@@ -22,7 +23,6 @@ import type { Gate } from "../ports/router.ts";
 import type { Secrets } from "../ports/secrets.ts";
 import type { Singletons } from "../ports/singletons.ts";
 import type { Ports } from "../runtime/runtime.ts";
-import type { ToldOfAccess } from "./people/handlers.ts";
 import type { Planes } from "./planes.ts";
 
 export interface AgentParts extends Ports, ArchiveParts, AlertParts {

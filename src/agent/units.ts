@@ -3,6 +3,7 @@
 import { mkdirSync, rmSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { basename, join } from "node:path";
+import { reachedAt } from "../core/config/reached-at.ts";
 import { hostOf, hostsOf } from "../core/model/hosts.ts";
 import type { EdgeName, HostName } from "../core/model/id.ts";
 import { groupBy } from "../core/model/primitives/group-by.ts";
@@ -17,7 +18,6 @@ import {
   tendsZone,
 } from "../core/model/topology.ts";
 import { edgesTendedIn, votersOf } from "../core/model/voters.ts";
-import { reachedAt } from "../core/spec/reached-at.ts";
 import { digest } from "../host/digest.ts";
 import { readFileIfAny, replaceFile } from "../host/files/atomic-file.ts";
 import type { TrustTexts } from "../host/trust/credentials.ts";

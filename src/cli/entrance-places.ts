@@ -1,9 +1,9 @@
 /** Where people may reach what listens in a region, from wherever this runs: also from outside, where only public addresses lead in. */
 import type { knock } from "../adapters/adapters.ts";
+import { isLocal } from "../core/config/decoding/units.ts";
+import { type ListeningHost, reachedAt } from "../core/config/reached-at.ts";
 import type { Address, DnsZone, Topology } from "../core/model/topology.ts";
 import { inNetwork, type Network, parseNetwork } from "../core/model/traffic/network.ts";
-import { isLocal } from "../core/spec/decoding/units.ts";
-import { type ListeningHost, reachedAt } from "../core/spec/reached-at.ts";
 
 type Sample = Awaited<ReturnType<typeof knock>>;
 type Look = (at: Address) => Promise<Sample>;

@@ -1,14 +1,7 @@
 /** The plan of `holdfast apply`, for people and as JSON. */
 
 import { membersOnlyIn, ownMember } from "../agent/process/own-member.ts";
-import { hostOf } from "../core/model/hosts.ts";
-import { ledIn } from "../core/model/needed.ts";
-import type { HostLacks } from "../core/model/rollout.ts";
-import { hostScope } from "../core/model/scope.ts";
-import type { StatusView } from "../core/model/status.ts";
-import { hostViews } from "../core/model/status.ts";
-import type { Topology } from "../core/model/topology.ts";
-import { type Change, diffTopologies } from "../core/spec/diff.ts";
+import { type Change, diffTopologies } from "../core/config/diff.ts";
 import {
   hostChanges,
   type ProcessChange,
@@ -16,7 +9,14 @@ import {
   whatItCosts,
   whatLasts,
   whyNotApplicable,
-} from "../core/spec/plan.ts";
+} from "../core/config/plan.ts";
+import { hostOf } from "../core/model/hosts.ts";
+import { ledIn } from "../core/model/needed.ts";
+import type { HostLacks } from "../core/model/rollout.ts";
+import { hostScope } from "../core/model/scope.ts";
+import type { StatusView } from "../core/model/status.ts";
+import { hostViews } from "../core/model/status.ts";
+import type { Topology } from "../core/model/topology.ts";
 import { changeLines } from "./output/changes.ts";
 import type { Paint } from "./output/paint.ts";
 import { processesIn } from "./setup/processes.ts";

@@ -1,10 +1,10 @@
 /** Which hosts of a topology are this machine: a command can know only their folders and programs. */
 import { dirname } from "node:path";
 import { addressesOf, ownAddresses } from "../agent/process/addresses.ts";
+import { isLocal } from "../core/config/decoding/units.ts";
 import { hostOf, hostsOf } from "../core/model/hosts.ts";
 import type { RegionName } from "../core/model/id.ts";
 import type { Topology } from "../core/model/topology.ts";
-import { isLocal } from "../core/spec/decoding/units.ts";
 import { regionOf } from "./setup/host.ts";
 
 /** null: it cannot be told, as behind a translation of addresses. */

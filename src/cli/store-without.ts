@@ -1,13 +1,13 @@
 /** Whether the control store survives when a host, or all hosts of a region, are switched off. */
 import { dirname } from "node:path";
 import { askEtcd } from "../adapters/adapters.ts";
+import { parseOrigin } from "../core/config/decoding/units.ts";
 import { hostsOf } from "../core/model/hosts.ts";
 import { scopesInMaintenance } from "../core/model/needed.ts";
 import { isInAnyScope, type Scope } from "../core/model/scope.ts";
 import type { StatusView } from "../core/model/status.ts";
 import type { Topology } from "../core/model/topology.ts";
 import { majorityOf } from "../core/model/voters.ts";
-import { parseOrigin } from "../core/spec/decoding/units.ts";
 import type { Connection, ConnectOptions } from "./connect.ts";
 import { defaultFile } from "./topology/topology-file.ts";
 import { runningTopology } from "./topology/topology-in-force.ts";

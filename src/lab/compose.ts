@@ -1,5 +1,7 @@
 /** Writes a `holdfast.yaml` from regions, ports and folders, for the demo, the lab and tests. */
 import { stringify } from "yaml";
+import { formatAddress } from "../core/config/decoding/units.ts";
+import { apiVersion, type KindName } from "../core/config/language.ts";
 import { formatDuration } from "../core/model/primitives/describe.ts";
 import type { ProfileName } from "../core/model/profile.ts";
 import type {
@@ -12,8 +14,6 @@ import type {
   Region,
 } from "../core/model/topology.ts";
 import type { ServiceRules } from "../core/model/traffic/rules.ts";
-import { formatAddress } from "../core/spec/decoding/units.ts";
-import { apiVersion, type KindName } from "../core/spec/language.ts";
 
 export interface Composition {
   readonly name?: string;

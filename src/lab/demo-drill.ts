@@ -11,11 +11,11 @@ import type { Topology } from "../core/model/topology.ts";
 import { monotonicNow } from "../host/monotonic.ts";
 import { type FaultName, faultDurationMs, faultTexts, type Injection, pause } from "./faults.ts";
 import { dataStoreName } from "./layout.ts";
-import { type Load, startLoad } from "./load.ts";
-import type { LoadHistory } from "./load-record.ts";
+import { type Load, startLoad } from "./load/load.ts";
+import type { LoadHistory } from "./load/record.ts";
 import type { Observer } from "./observer.ts";
-import { type EventWindow, judgeRun } from "./oracle.ts";
-import { readOrders } from "./oracle-rows.ts";
+import { type EventWindow, judgeRun } from "./oracle/oracle.ts";
+import { readOrders } from "./oracle/rows.ts";
 import {
   leaseOf,
   placesOf,
@@ -34,7 +34,7 @@ import {
   failbackWindow,
   type Mark,
   markNames,
-} from "./report.ts";
+} from "./report/report.ts";
 import { openSession } from "./sql-session.ts";
 
 /** Time after each event, which shows that the state lasts. */

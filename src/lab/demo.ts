@@ -12,12 +12,12 @@ import { rehearse } from "./demo-drill.ts";
 import type { FaultName } from "./faults.ts";
 import { mountMemberDisks } from "./hung-disk.ts";
 import { compileLayout, layOut } from "./layout.ts";
-import { type Load, startLoad } from "./load.ts";
-import type { LiveStats } from "./load-stats.ts";
+import { type Load, startLoad } from "./load/load.ts";
+import type { LiveStats } from "./load/stats.ts";
 import { NameClient } from "./name-client.ts";
 import { Observer } from "./observer.ts";
 import { placesOf, untilRedundant } from "./rehearsal.ts";
-import type { DrillReport } from "./report.ts";
+import type { DrillReport } from "./report/report.ts";
 import { type DemoResolver, startResolver } from "./resolver.ts";
 import { giveDelays, prepareFolders, World } from "./world.ts";
 

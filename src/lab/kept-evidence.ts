@@ -2,7 +2,7 @@
 import { cpSync, mkdtempSync, readdirSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { DrillReport } from "./report.ts";
+import type { DrillReport } from "./report/report.ts";
 
 export const evidencePrefix = "holdfast-evidence-";
 

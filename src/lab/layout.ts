@@ -2,9 +2,9 @@
 
 import { join } from "node:path";
 import { findFreePorts } from "../adapters/adapters.ts";
+import { compileTopology } from "../core/config/spec.ts";
 import type { ProfileName } from "../core/model/profile.ts";
 import type { PolicyMode, Topology } from "../core/model/topology.ts";
-import { compileTopology } from "../core/spec/spec.ts";
 import { digest } from "../host/digest.ts";
 import { type Composition, composeTopology } from "./compose.ts";
 

@@ -1,7 +1,7 @@
 /** The live view of a lab in a terminal: the primary, the speed, and the latest events. */
 
 import { dataStoreName } from "./layout.ts";
-import type { LiveStats } from "./load-stats.ts";
+import type { LiveStats } from "./load/stats.ts";
 import type { Observer } from "./observer.ts";
 
 export interface LiveParts {

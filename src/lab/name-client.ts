@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { SpanMs } from "../core/model/time.ts";
 import { monotonicNow } from "../host/monotonic.ts";
-import { Client, type Place } from "./load-client.ts";
+import { Client, type Place } from "./load/client.ts";
 
 const everyMs = 50;
 const times = { attemptTimeoutMs: 500, deadlineMs: 30_000, avoidMs: 0 };

@@ -1,7 +1,6 @@
 /** The lab's view of the control store, for waiting and for reports. */
 
 import { openStore, systemClock } from "../adapters/adapters.ts";
-import { createRehearsals } from "../agent/history/drills.ts";
 import { decodeRecord } from "../agent/store/decode.ts";
 import { timing } from "../core/machine/timing.ts";
 import type { AgentRecord, LeaseRecord, RequestRecord } from "../core/model/record.ts";
@@ -10,6 +9,7 @@ import type { DrillBody } from "../core/model/review/drill.ts";
 import type { SignedTable } from "../core/model/routing.ts";
 import type { Topology } from "../core/model/topology.ts";
 import type { IncidentRecord } from "../core/review/incident.ts";
+import { createRehearsals } from "../features/drills/record.ts";
 import { monotonicNow } from "../host/monotonic.ts";
 import type { Store, StoredRecord } from "../ports/store.ts";
 

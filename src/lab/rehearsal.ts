@@ -9,9 +9,9 @@ import { dropAndRestore } from "./dropped-table.ts";
 import { type FaultName, type Injection, inject, pause } from "./faults.ts";
 import { isGrayFault, untilEvacuated } from "./gray-faults.ts";
 import { dataStoreName } from "./layout.ts";
-import type { Load } from "./load.ts";
-import type { Place } from "./load-client.ts";
-import type { LiveStats } from "./load-stats.ts";
+import type { Place } from "./load/client.ts";
+import type { Load } from "./load/load.ts";
+import type { LiveStats } from "./load/stats.ts";
 import type { Observer } from "./observer.ts";
 import type { World } from "./world.ts";
 

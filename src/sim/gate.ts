@@ -1,4 +1,4 @@
-/** The gate in front of a member: the rules of the core (`traffic/gate.ts`), with sessions and held replies. */
+/** The gate in front of a member: the rules of the core (`sql/gate.ts`), with sessions and held replies. */
 import {
   closedGate,
   type GateCommand,
@@ -8,7 +8,7 @@ import {
   seeEpoch,
   startDrain,
   verdictAt,
-} from "../core/traffic/gate.ts";
+} from "../core/sql/gate.ts";
 import type { Host } from "./host.ts";
 import { type Kernel, millis } from "./kernel.ts";
 import { Process } from "./process.ts";

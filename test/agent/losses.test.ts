@@ -7,8 +7,8 @@ import { createLosses } from "../../src/agent/history/losses.ts";
 import { recordKeys } from "../../src/core/model/record.ts";
 import type { StatusView } from "../../src/core/model/status.ts";
 import { folder } from "../edge/parts/edges.ts";
+import { openSharedStore } from "../features/auth/region.ts";
 import { manualRuntime } from "../runtime/runtimes.ts";
-import { openSharedStore } from "./people/region.ts";
 
 const clock = { ...systemClock, now: () => 0, wall: () => 5 };
 const view = (...ids: readonly string[]) =>

@@ -10,8 +10,8 @@ import { createRehearsing } from "../../src/agent/rehearsing.ts";
 import type { Topology } from "../../src/core/model/topology.ts";
 import { emptyChronicle, type IncidentRecord } from "../../src/core/review/incident.ts";
 import { storeName } from "../../src/sim/shapes.ts";
+import { openSharedStore } from "../features/auth/region.ts";
 import { type Seen, seen, topology } from "../features/plans/decisions/seen.ts";
-import { openSharedStore } from "./people/region.ts";
 
 const day = 86_400_000;
 const start = Date.parse("2026-12-23T03:05:00Z");

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { rolesRound } from "../../src/agent/checks/rounds.ts";
 import type { AgentParts } from "../../src/agent/parts.ts";
-import { edit, exampleText, topologyOf } from "../core/spec/text.ts";
+import { edit, exampleText, topologyOf } from "../core/config/text.ts";
 import { timedRuntime } from "../runtime/runtimes.ts";
 
 const three = exampleText("three-regions.yaml");

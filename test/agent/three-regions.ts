@@ -1,8 +1,8 @@
 /** A topology for tests of the agent: one data store in two regions, and a third that votes. */
 import { createHash } from "node:crypto";
+import { compileTopology } from "../../src/core/config/spec.ts";
 import type { ProfileName } from "../../src/core/model/profile.ts";
 import type { Topology } from "../../src/core/model/topology.ts";
-import { compileTopology } from "../../src/core/spec/spec.ts";
 import { composeTopology } from "../../src/lab/compose.ts";
 
 export function sha256(text: string): string {

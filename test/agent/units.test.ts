@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { awaitedByEdges, renewEdgeConfigs, writeEdgeConfig } from "../../src/agent/units.ts";
 import { readConfig } from "../../src/edge/config.ts";
-import { edit, exampleText, topologyOf } from "../core/spec/text.ts";
+import { edit, exampleText, topologyOf } from "../core/config/text.ts";
 
 const stateDir = "  stateDir: ./state/edge-west";
 const serving = [

@@ -8,8 +8,8 @@ import { systemClock } from "../../src/adapters/system/clock.ts";
 import { createApi } from "../../src/agent/api/api.ts";
 import type { StatusView } from "../../src/core/model/status.ts";
 import { fakeHandlers } from "../agent/api/fake-handlers.ts";
+import { exampleText } from "../core/config/text.ts";
 import { shop, whole } from "../core/review/worlds.ts";
-import { exampleText } from "../core/spec/text.ts";
 import { runHere } from "./run-here.ts";
 
 async function said(command: string, view: StatusView): Promise<string> {

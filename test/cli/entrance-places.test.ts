@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { isPrivate, placesOf, Surroundings, serverPlaces, tryPlaces } from "../../src/cli/entrance-places.ts";
 import type { Address } from "../../src/core/model/topology.ts";
-import { edit, exampleText, topologyOf } from "../core/spec/text.ts";
+import { edit, exampleText, topologyOf } from "../core/config/text.ts";
 
 const three = exampleText("three-regions.yaml");
 const zone = `---

@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { closedPorts, silentStore } from "../../src/cli/setup/reach.ts";
-import { formatAddress } from "../../src/core/spec/decoding/units.ts";
-import { compileTopology } from "../../src/core/spec/spec.ts";
-import { starterText } from "../../src/core/spec/starter.ts";
+import { formatAddress } from "../../src/core/config/decoding/units.ts";
+import { compileTopology } from "../../src/core/config/spec.ts";
+import { starterText } from "../../src/core/config/starter.ts";
 
 const text = starterText({
   ...{ name: "shop", mode: "auto", etcd: [], servicePort: null, stateDir: "/srv" },

@@ -6,8 +6,8 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { summarizeReport } from "../../src/cli/lab/report-summary.ts";
 import { keepEvidence } from "../../src/lab/kept-evidence.ts";
-import type { Findings } from "../../src/lab/oracle.ts";
-import { brokeSafety, composeReport } from "../../src/lab/report.ts";
+import type { Findings } from "../../src/lab/oracle/oracle.ts";
+import { brokeSafety, composeReport } from "../../src/lab/report/report.ts";
 import { sampleRequest } from "../lab/report-sample.ts";
 import { assertTranscript } from "../transcript.ts";
 

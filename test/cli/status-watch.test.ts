@@ -9,7 +9,7 @@ import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { findFreePorts } from "../../src/adapters/adapters.ts";
 import { statusView } from "../agent/api/fake-handlers.ts";
-import { exampleText } from "../core/spec/text.ts";
+import { exampleText } from "../core/config/text.ts";
 import { runHere } from "./run-here.ts";
 
 const cli = fileURLToPath(new URL("../../src/cli/cli.ts", import.meta.url));

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { test } from "node:test";
 import { tableDoubts } from "../../src/cli/topology/table-size.ts";
-import { compile, edit, exampleText, sha256 } from "../core/spec/text.ts";
+import { compile, edit, exampleText, sha256 } from "../core/config/text.ts";
 
 /** Text that does not get shorter when it is packed. */
 function noise(length: number): string {

@@ -11,7 +11,7 @@ import { Inflictor } from "../../src/sim/inflict.ts";
 import { seconds } from "../../src/sim/kernel.ts";
 import { planFor } from "../../src/sim/swarm.ts";
 import { textDigest, World } from "../../src/sim/world.ts";
-import { topologyArb } from "../core/spec/arbitrary.ts";
+import { topologyArb } from "../core/config/arbitrary.ts";
 import {
   noticeOfFirstVersion,
   questionOfFirstVersion,

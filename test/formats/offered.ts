@@ -29,7 +29,9 @@ export async function offeredBy(root: string, offered: Offered = new Map()): Pro
     (await load(file)).register?.(program);
   addCommand(add, "holdfast", program);
   addRoutes(add, (await load("agent/api/routes.ts")).openApi());
-  const { definitions } = (await load("core/spec/json-schema.ts")).topologySchema();
+  // Releases before 0.5.0 have this module in `core/spec`.
+  const config = existsSync(join(root, "src/core/config")) ? "config" : "spec";
+  const { definitions } = (await load(`core/${config}/json-schema.ts`)).topologySchema();
   for (const [kind, schema] of Object.entries(definitions)) addSchema(add, `kind ${kind}`, schema, {});
 
   const [sdk = ""] = textsOf("sdk/sdk.ts");

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { type ComposedRegion, composeTopology } from "../../src/lab/compose.ts";
-import { topologyOf } from "../core/spec/text.ts";
+import { topologyOf } from "../core/config/text.ts";
 
 function region(name: string, index: number): ComposedRegion {
   const port = 20_000 + index * 10;

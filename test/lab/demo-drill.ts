@@ -4,7 +4,7 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync 
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { evidencePrefix } from "../../src/lab/kept-evidence.ts";
-import { brokeSafety, type DrillReport } from "../../src/lab/report.ts";
+import { brokeSafety, type DrillReport } from "../../src/lab/report/report.ts";
 import { DemoProcess } from "./demo-process.ts";
 
 /** What is checked here are counts. How quick it is on a quiet machine, `npm run bench -- failover` tells. */

@@ -6,11 +6,11 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";
 import { until } from "../../src/adapters/postgres/until.ts";
-import { compileTopology } from "../../src/core/spec/spec.ts";
+import { compileTopology } from "../../src/core/config/spec.ts";
 import { digest } from "../../src/host/digest.ts";
 import { programFile } from "../../src/host/program-file.ts";
 import { type DemoOptions, startDemo } from "../../src/lab/demo.ts";
-import { startLoad } from "../../src/lab/load.ts";
+import { startLoad } from "../../src/lab/load/load.ts";
 import { placesOf, untilRedundant } from "../../src/lab/rehearsal.ts";
 import { createRealGlobals, dumpOf, loadRealSchema } from "../fixtures/real-schema.ts";
 

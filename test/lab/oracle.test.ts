@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import type { LoadHistory, RequestRecord } from "../../src/lab/load-record.ts";
-import { type EventWindow, type Findings, judgeRun } from "../../src/lab/oracle.ts";
-import type { OrderRow, StoredOrders } from "../../src/lab/oracle-evidence.ts";
+import type { LoadHistory, RequestRecord } from "../../src/lab/load/record.ts";
+import type { OrderRow, StoredOrders } from "../../src/lab/oracle/evidence.ts";
+import { type EventWindow, type Findings, judgeRun } from "../../src/lab/oracle/oracle.ts";
 
 const failoverAt = 1_000;
 const failover: EventWindow = { name: "region lost", at: failoverAt, until: 3_000 };

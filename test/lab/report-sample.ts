@@ -1,7 +1,7 @@
 /** A made-up failover to render: 300 requests a second for 30 s, a region lost at 8 s, writes back 1.94 s later. */
-import type { LoadHistory, RequestRecord } from "../../src/lab/load-record.ts";
-import { judgeRun } from "../../src/lab/oracle.ts";
-import { composeReport, type DrillReport, type ReportRequest } from "../../src/lab/report.ts";
+import type { LoadHistory, RequestRecord } from "../../src/lab/load/record.ts";
+import { judgeRun } from "../../src/lab/oracle/oracle.ts";
+import { composeReport, type DrillReport, type ReportRequest } from "../../src/lab/report/report.ts";
 
 const began = 500_000;
 const faultAt = began + 8_000;

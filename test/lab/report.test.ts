@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { html } from "../../src/host/html.ts";
-import { composeReport, type DrillReport, markNames } from "../../src/lab/report.ts";
-import { duration, niceStep } from "../../src/lab/report-format.ts";
-import { renderReportPage } from "../../src/lab/report-page.ts";
-import { seriesOf } from "../../src/lab/report-series.ts";
+import { duration, niceStep } from "../../src/lab/report/format.ts";
+import { renderReportPage } from "../../src/lab/report/page.ts";
+import { composeReport, type DrillReport, markNames } from "../../src/lab/report/report.ts";
+import { seriesOf } from "../../src/lab/report/series.ts";
 import { sampleReport, sampleRequest } from "./report-sample.ts";
 
 const request = sampleRequest();

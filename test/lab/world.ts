@@ -1,7 +1,7 @@
 /** The lab's three regions as tests start them by themselves: real agents, fencers, edges and PostgreSQL. */
 import { loadOrMakeSecrets } from "../../src/adapters/adapters.ts";
+import { compileTopology } from "../../src/core/config/spec.ts";
 import type { Topology } from "../../src/core/model/topology.ts";
-import { compileTopology } from "../../src/core/spec/spec.ts";
 import { digest } from "../../src/host/digest.ts";
 import type { LabLayout } from "../../src/lab/layout.ts";
 import { prepareFolders, World } from "../../src/lab/world.ts";

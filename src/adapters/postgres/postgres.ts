@@ -6,6 +6,8 @@ import type { RoleKeys } from "../../core/model/session.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { Database, Outcome, Question, Upstream } from "../../ports/database.ts";
 import type { MemberWal } from "../../ports/member-wal.ts";
+import { LostVersions } from "./active-active/kept-versions.ts";
+import { SharedTables } from "./active-active/shared-tables.ts";
 import { CopyOfOld } from "./adopt/copy-of-old.ts";
 import { OldPrimaryWatch } from "./adopt/old-watch.ts";
 import { takeOver } from "./adopt/take-over.ts";
@@ -25,8 +27,6 @@ import { leaveUpstream, sealStandby, startSealedMember } from "./changes/sealed.
 import { readyStop, stopInOrder } from "./changes/stop.ts";
 import { readSealed, takeWal } from "./changes/take-wal.ts";
 import { DatabaseError } from "./database-error.ts";
-import { LostVersions } from "./eventual/kept-versions.ts";
-import { SharedTables } from "./eventual/shared-tables.ts";
 import { Inspector } from "./inspect.ts";
 import { finishSwitch, switchData } from "./major-upgrade/directories.ts";
 import { PostgresUpgrade } from "./major-upgrade/major-upgrade.ts";

@@ -8,14 +8,14 @@
  */
 
 import type { Context } from "hono";
+import { type Guarded, isLifted, liftersOf, type PlannedAct } from "../../core/auth/guardrails.ts";
+import { type Act, type Judgement, judgeAct, rules, secondsFor } from "../../core/auth/rules.ts";
 import { type Actor, nobody, type PeopleRecord, type Role } from "../../core/model/access/users.ts";
-import { type Guarded, isLifted, liftersOf, type PlannedAct } from "../../core/people/guardrails.ts";
-import { type Act, type Judgement, judgeAct, rules, secondsFor } from "../../core/people/rules.ts";
+import type { Access } from "../../features/auth/handlers.ts";
+import type { Identified } from "../../features/auth/people.ts";
 import type { AuditNote } from "../../ports/audit.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { problem, problemResponse, refusal } from "../../runtime/problem.ts";
-import type { Access } from "../people/handlers.ts";
-import type { Identified } from "../people/people.ts";
 import { type Asked, actOf } from "./acts.ts";
 import { parseBody } from "./body.ts";
 import type { BodyOf, RouteName } from "./routes.ts";

@@ -1,5 +1,6 @@
 /** Which act a request is, and on what, from its route and body. */
 
+import { type Act, actOfChange } from "../../core/auth/rules.ts";
 import type { PeopleChange, PeopleRecord, Subject } from "../../core/model/access/users.ts";
 import type { UpgradeBody } from "../../core/model/database/major-upgrade.ts";
 import type { DrillBody } from "../../core/model/review/drill.ts";
@@ -9,7 +10,6 @@ import type { AnswerBody, RunBody } from "../../core/model/run.ts";
 import { isHostScope, regionOfScope, type Scope } from "../../core/model/scope.ts";
 import { type SecretsBody, stagedNames } from "../../core/model/secrets.ts";
 import type { DrainBody, RequestBody } from "../../core/model/status.ts";
-import { type Act, actOfChange } from "../../core/people/rules.ts";
 import { digest } from "../../host/digest.ts";
 import type { RouteName } from "./routes.ts";
 

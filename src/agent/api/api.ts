@@ -7,11 +7,12 @@ import { type Context, Hono } from "hono";
 import { bodyLimit } from "hono/body-limit";
 import { compress } from "hono/compress";
 import { streamSSE } from "hono/streaming";
+import { whyNotOther } from "../../core/auth/rules.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { RequestRecord } from "../../core/model/record.ts";
 import type { RequestBody } from "../../core/model/status.ts";
 import type { Address } from "../../core/model/topology.ts";
-import { whyNotOther } from "../../core/people/rules.ts";
+import type { Access, PeopleHandlers } from "../../features/auth/handlers.ts";
 import type { Rollout } from "../../features/rollout/controller.ts";
 import { topologyBytesMax } from "../../features/rollout/record.ts";
 import { localHost } from "../../host/network/nat.ts";
@@ -24,10 +25,9 @@ import {
   type RequestErrorCode,
   refusal,
 } from "../../runtime/problem.ts";
-import type { Access, PeopleHandlers } from "../people/handlers.ts";
 import { bearerOf, createDoor, type Guard, openAccess, type Serve } from "./access.ts";
+import { servePeople } from "./auth-handlers.ts";
 import type { ApiHandlers } from "./handlers.ts";
-import { servePeople } from "./people-answers.ts";
 import { guardProcesses, type ProcessTrust } from "./process-guard.ts";
 import { openApi, routes } from "./routes.ts";
 

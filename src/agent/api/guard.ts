@@ -1,10 +1,11 @@
 /** What a request does, as limits of people and guardrails see it: the act itself, or what the steps of a plan do. */
+
+import { judgeGuardrails, type PlannedAct } from "../../core/auth/guardrails.ts";
 import type { PlanStep, StepAct } from "../../core/model/plan.ts";
 import type { AnswerBody, Run, RunBody } from "../../core/model/run.ts";
 import { regionOfScope } from "../../core/model/scope.ts";
 import type { LevelBody, StatusView } from "../../core/model/status.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import { judgeGuardrails, type PlannedAct } from "../../core/people/guardrails.ts";
 import { answered } from "../../features/plans/decisions/answers.ts";
 import { type Expand, inCase } from "../../features/plans/decisions/expand.ts";
 import { caseOf } from "../../features/plans/decisions/view.ts";

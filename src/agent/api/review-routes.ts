@@ -1,8 +1,8 @@
 /** Routes for what was, and for what would be: the last hour and day, reviews, drills, months, and the loss of a region. */
 
 import { z } from "zod";
+import { drillRecord } from "../../features/drills/record.ts";
 import { acts, looks, millis, text, whole, word } from "../../runtime/routes.ts";
-import { drillRecord } from "../history/drills.ts";
 import { reviewRecord } from "../history/reviews.ts";
 import { drillBodySchema, reviewBodySchema, settleBodySchema, settleVersionBodySchema } from "./schema.ts";
 

@@ -1,8 +1,10 @@
 /** The routes of the API: the one table that the server serves and `/v1/openapi.json` describes. */
 
 import { z } from "zod";
-import type { Act } from "../../core/people/rules.ts";
+import type { Act } from "../../core/auth/rules.ts";
 import { alertRoutes } from "../../features/alerts/routes.ts";
+import { peopleRoutes } from "../../features/auth/routes.ts";
+import { faultRoutes } from "../../features/drills/routes.ts";
 import { majorUpgradeRoutes } from "../../features/major-upgrade/routes.ts";
 import { planRoutes } from "../../features/plans/routes.ts";
 import { rolloutRoutes } from "../../features/rollout/routes.ts";
@@ -22,8 +24,6 @@ import {
   sessionsAnswer,
   walAnswer,
 } from "./answers.ts";
-import { faultRoutes } from "./fault-routes.ts";
-import { peopleRoutes } from "./people-routes.ts";
 import { reviewRoutes } from "./review-routes.ts";
 import {
   drainBodySchema,
@@ -48,7 +48,7 @@ export interface Route {
   /** As Hono writes it: `/v1/requests/:id`. */
   readonly path: string;
   readonly summary: string;
-  /** Acts of `core/people/rules.ts` that a request may be (DOOR-1); empty: open to everybody, without a token. */
+  /** Acts of `core/auth/rules.ts` that a request may be (DOOR-1); empty: open to everybody, without a token. */
   readonly needs: readonly Act[];
   readonly takes: z.ZodType | null;
   readonly reads?: readonly Parameter[];

@@ -7,8 +7,8 @@
  */
 import type { Context } from "hono";
 import { deleteCookie, getCookie, setCookie } from "hono/cookie";
-import type { LoginSecrets } from "../people/browser-login.ts";
-import { sessionPrefix } from "../people/sessions.ts";
+import type { LoginSecrets } from "../../features/auth/browser-login.ts";
+import { sessionPrefix } from "../../features/auth/sessions.ts";
 
 /** A person finds the phone, and types a password and a second factor. */
 const loginForS = 600;

@@ -1,9 +1,9 @@
 /** What `/v1/status` answers: the whole system, as one agent sees it. */
 
 import { z } from "zod";
+import { accessAnswer } from "../../features/auth/routes.ts";
 import { millis, text, whole, word } from "../../runtime/routes.ts";
 import { drainOrder, levelOrder, requestAnswer } from "./answers.ts";
-import { accessAnswer } from "./people-routes.ts";
 
 const sights = z.record(text, word("up", "suspected", "down"));
 

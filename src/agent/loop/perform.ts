@@ -5,9 +5,9 @@ import type { AgentEventBody, MemberOutcome } from "../../core/machine/event.ts"
 import type { MemberName, StoreName } from "../../core/model/id.ts";
 import { nearestEntrance } from "../../core/model/journey.ts";
 import type { Topology } from "../../core/model/topology.ts";
+import type { Supervisor } from "../../features/singletons/supervisor.ts";
 import type { AgentParts, MemberParts } from "../parts.ts";
 import type { Readers } from "../readers.ts";
-import type { Supervisor } from "../singletons/supervisor.ts";
 import { graceMs, inTime, runOp } from "./member-op.ts";
 import { createStoreWrites } from "./store-writes.ts";
 

@@ -2,9 +2,9 @@
 
 import { lookup } from "node:dns/promises";
 import { networkInterfaces } from "node:os";
+import { isLocal } from "../../core/config/decoding/units.ts";
 import { hostsOf } from "../../core/model/hosts.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import { isLocal } from "../../core/spec/decoding/units.ts";
 import { localHost } from "../../host/network/nat.ts";
 
 /** IPv4 first; without loopback. */

@@ -26,6 +26,7 @@ import { edgesTendedIn } from "../../core/model/voters.ts";
 import { createAlarmLinks } from "../../features/alerts/links.ts";
 import { createAlarmPage } from "../../features/alerts/page.ts";
 import type { Rollout } from "../../features/rollout/controller.ts";
+import type { OrderTimes } from "../../features/traffic-orders/orders.ts";
 import { logResource } from "../../host/telemetry/log-resource.ts";
 import { MetricsExporter } from "../../host/telemetry/metrics-exporter.ts";
 import { SpanExporter } from "../../host/telemetry/span-exporter.ts";
@@ -37,17 +38,16 @@ import { Beacons } from "../checks/beacons.ts";
 import { createHandlers } from "../handlers.ts";
 import { delaysOf, keepDelays, readDelays } from "../history/kept-delays.ts";
 import { createRecorder } from "../loop/journal.ts";
-import type { OrderTimes } from "../orders/orders.ts";
 import type { AgentParts } from "../parts.ts";
 import { awaitedByEdges, membersIn } from "../units.ts";
 import { archiveTasks } from "./archive-task.ts";
+import { runPeople } from "./auth.ts";
 import { openPlanes, prepareRouters } from "./data-planes.ts";
 import { keepPlans, openRunMarks } from "./kept-plans.ts";
 import { livePasswords, withToken } from "./live-secrets.ts";
 import { openerOf } from "./member-unit.ts";
 import { openMembers } from "./open-members.ts";
 import { openWalCopies } from "./open-wal-copies.ts";
-import { runPeople } from "./people.ts";
 import type { AgentSetup } from "./setup.ts";
 
 export interface RunAgentOptions extends AgentSetup {

@@ -6,9 +6,9 @@ import {
   readEtcdSecrets,
   systemClock,
 } from "../../adapters/adapters.ts";
+import { hostChanges } from "../../core/config/plan.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import { hostChanges } from "../../core/spec/plan.ts";
 import { decodeRollout } from "../../features/rollout/record.ts";
 import type { Log } from "../../runtime/log.ts";
 import { sleep } from "../../runtime/waiting.ts";

@@ -1,5 +1,6 @@
 /** What would happen if a region died now: for each region, from the status and the topology. */
 
+import { assumptionsFor, type Fault, recoveryFrom } from "../../core/config/analysis/recovery.ts";
 import { hostIn } from "../../core/model/address.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import { lifeOf } from "../../core/model/life.ts";
@@ -21,7 +22,6 @@ import { shortage } from "../../core/model/traffic/capacity.ts";
 import { majorityOf, votingRegions } from "../../core/model/voters.ts";
 import { accountOf } from "../../core/review/account.ts";
 import type { Computed } from "../../core/review/assumptions.ts";
-import { assumptionsFor, type Fault, recoveryFrom } from "../../core/spec/analysis/recovery.ts";
 
 type Effect = { readonly severity: (typeof severities)[number] } & {
   readonly text: string;

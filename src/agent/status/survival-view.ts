@@ -1,5 +1,6 @@
 /** What the loss of a primary's host, zone or region would cost now. */
 
+import { assumptionsFor, recoveryFrom } from "../../core/config/analysis/recovery.ts";
 import { inForce } from "../../core/lease/lease.ts";
 import type { AgentState, DataStoreState } from "../../core/machine/state.ts";
 import { failureScopes } from "../../core/model/hosts.ts";
@@ -7,7 +8,6 @@ import type { HostName } from "../../core/model/id.ts";
 import type { DataStoreView, SurvivalView } from "../../core/model/status.ts";
 import { hasNeighbours } from "../../core/model/survival.ts";
 import type { InstantMs } from "../../core/model/time.ts";
-import { assumptionsFor, recoveryFrom } from "../../core/spec/analysis/recovery.ts";
 import { takeoverOf } from "./served-by.ts";
 import { withStoreLeft } from "./store-majority.ts";
 

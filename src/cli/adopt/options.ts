@@ -1,7 +1,7 @@
 /** What the parts of `holdfast adopt` share: options, the place in the topology, output. */
 
+import { formatAddress } from "../../core/config/decoding/units.ts";
 import type { DataStore, Member, Topology } from "../../core/model/topology.ts";
-import { formatAddress } from "../../core/spec/decoding/units.ts";
 
 export interface FromOptions {
   readonly from?: string;

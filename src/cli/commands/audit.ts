@@ -1,8 +1,8 @@
 /** `holdfast audit`: what people and agents did, and whether anybody changed the record of it. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
+import { type Copy, entryIn, flawsOf, lateIn } from "../../core/auth/chain.ts";
 import type { AuditEntry } from "../../core/model/access/audit.ts";
-import { type Copy, entryIn, flawsOf, lateIn } from "../../core/people/chain.ts";
 import { digest } from "../../host/digest.ts";
 import { agentCommand, type Connection, type ConnectOptions, connect } from "../connect.ts";
 import { exit, exitWith } from "../exit.ts";

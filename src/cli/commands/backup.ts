@@ -15,14 +15,14 @@ import {
   testBackup,
 } from "../../adapters/adapters.ts";
 import { backupTls } from "../../agent/process/backup-tls.ts";
+import type { Verdict } from "../../core/config/analysis/fit.ts";
+import { fitBackups } from "../../core/config/analysis/fit-backups.ts";
 import type { BackupTest, KeptBackup } from "../../core/model/database/backup.ts";
 import { severityOf } from "../../core/model/diagnostic-json.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import { describeSize, describeSpan } from "../../core/model/primitives/describe.ts";
 import type { ArchivePlace, BackupPolicy, DataStore, Topology } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
-import type { Verdict } from "../../core/spec/analysis/fit.ts";
-import { fitBackups } from "../../core/spec/analysis/fit-backups.ts";
 import { backupsOf, onlyBackupsOf, type PlaceOptions, splitPath } from "../backups-of.ts";
 import { bounded } from "../bounded.ts";
 import { complain, exit, exitWith } from "../exit.ts";

@@ -1,17 +1,17 @@
 /** `holdfast check`: compute which objectives a topology can meet, before anything runs. */
 
 import { type Command, InvalidArgumentError } from "commander";
-import { type Diagnostic, worstOf } from "../../core/model/diagnostic.ts";
-import { checkJson } from "../../core/model/diagnostic-json.ts";
-import { describeSpan } from "../../core/model/primitives/describe.ts";
-import { lint } from "../../core/spec/analysis/lint.ts";
+import { lint } from "../../core/config/analysis/lint.ts";
 import {
   type Assumptions,
   assumptionsFor,
   type Recovery,
   recoveryFrom,
-} from "../../core/spec/analysis/recovery.ts";
-import { parseDuration } from "../../core/spec/decoding/units.ts";
+} from "../../core/config/analysis/recovery.ts";
+import { parseDuration } from "../../core/config/decoding/units.ts";
+import { type Diagnostic, worstOf } from "../../core/model/diagnostic.ts";
+import { checkJson } from "../../core/model/diagnostic-json.ts";
+import { describeSpan } from "../../core/model/primitives/describe.ts";
 import { exit, exitWith } from "../exit.ts";
 import { countOf, sourceFrame } from "../output/diagnostics.ts";
 import { type Paint, paintFor } from "../output/paint.ts";

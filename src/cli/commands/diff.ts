@@ -1,7 +1,7 @@
 /** `holdfast diff`: show what a change to the topology does, with warnings about risky changes. */
 import type { Command } from "commander";
 import { compileFor } from "../../agent/process/kept-topology.ts";
-import { type Change, diffTopologies } from "../../core/spec/diff.ts";
+import { type Change, diffTopologies } from "../../core/config/diff.ts";
 import { agentCommand, type ConnectOptions, connectBy } from "../connect.ts";
 import { complain, exit, exitWith } from "../exit.ts";
 import { changeLines } from "../output/changes.ts";

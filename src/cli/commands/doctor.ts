@@ -3,11 +3,11 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { makeId } from "../../adapters/adapters.ts";
+import { parseAddress } from "../../core/config/decoding/units.ts";
 import { type Diagnostic, worstOf } from "../../core/model/diagnostic.ts";
 import { doctorJson, severityNames } from "../../core/model/diagnostic-json.ts";
 import { hostsOf } from "../../core/model/hosts.ts";
 import type { Address, Topology } from "../../core/model/topology.ts";
-import { parseAddress } from "../../core/spec/decoding/units.ts";
 import { backupLines } from "../doctor/backup-lines.ts";
 import { certificateLines, revocationLines } from "../doctor/certificate-lines.ts";
 import { dnsLines } from "../doctor/dns-lines.ts";

@@ -66,7 +66,7 @@ async function atProvider(connection: Connection, options: Options): Promise<str
     return (await connection.ask((client) => client.login(tokens))).token;
   } catch (error) {
     if ((error as { code?: string }).code?.startsWith("HOLDFAST_")) throw error;
-    const { whyLoginFailed } = await import("../../agent/people/browser-login.ts");
+    const { whyLoginFailed } = await import("../../features/auth/browser-login.ts");
     const why = whyLoginFailed(error);
     fail(
       `the login at ${provider.issuer} failed: ${why}. If it cannot be reached and an operator must act now: "holdfast break-glass --reason REASON" on an agent's host`,

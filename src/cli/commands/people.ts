@@ -1,5 +1,6 @@
 /** `holdfast people`: who may do what. */
 import { type Command, InvalidArgumentError, Option } from "commander";
+import { tokenForMaxMs } from "../../core/auth/directory.ts";
 import {
   type Grant,
   type PeopleChange,
@@ -7,7 +8,6 @@ import {
   type Role,
   roles,
 } from "../../core/model/access/users.ts";
-import { tokenForMaxMs } from "../../core/people/directory.ts";
 import { userName } from "../../host/accounts.ts";
 import { agentCommand, type Connection, type ConnectOptions, connect, orNotYet } from "../connect.ts";
 import { complain, exit } from "../exit.ts";

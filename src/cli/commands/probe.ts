@@ -2,12 +2,12 @@
 import { setTimeout as pause } from "node:timers/promises";
 import type { Command } from "commander";
 import { askNameServer, HttpProber, type Knock, knock } from "../../adapters/adapters.ts";
+import { isLocal } from "../../core/config/decoding/units.ts";
+import { type ListeningHost, reachedAt } from "../../core/config/reached-at.ts";
 import { urlOf } from "../../core/model/address.ts";
 import type { Address, Topology } from "../../core/model/topology.ts";
 import { parseNetwork } from "../../core/model/traffic/network.ts";
 import { observe, type Sight, unseen, type Window } from "../../core/observe/window.ts";
-import { isLocal } from "../../core/spec/decoding/units.ts";
-import { type ListeningHost, reachedAt } from "../../core/spec/reached-at.ts";
 import { measureDistances, nearRule } from "../distances.ts";
 import { firstGood, isPrivate, placesOf, Surroundings, serverPlaces, tryPlaces } from "../entrance-places.ts";
 import { complain, exit, exitWith } from "../exit.ts";

@@ -1,6 +1,6 @@
 /** `holdfast schema`: the JSON Schema of a topology file, for editors. */
 import type { Command } from "commander";
-import { topologySchema } from "../../core/spec/json-schema.ts";
+import { topologySchema } from "../../core/config/json-schema.ts";
 
 export function register(program: Command): void {
   program

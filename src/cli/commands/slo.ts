@@ -1,7 +1,7 @@
 /** `holdfast slo`: rules for Prometheus, or documents of OpenSLO, from the objectives of the topology, and objectives from OpenSLO. */
 import type { Command } from "commander";
-import { openSlo, prometheusRules } from "../../core/spec/slo.ts";
-import { importOpenSlo } from "../../core/spec/slo-import.ts";
+import { openSlo, prometheusRules } from "../../core/config/slo.ts";
+import { importOpenSlo } from "../../core/config/slo-import.ts";
 import { exit, fail } from "../exit.ts";
 import { defaultFile, requireText, requireTopology, tellDoubts } from "../topology/topology-file.ts";
 

@@ -1,10 +1,10 @@
 /** `holdfast validate`: check a topology file and report all its problems. */
 
 import type { Command } from "commander";
+import { formatAddress } from "../../core/config/decoding/units.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { hasAgent } from "../../core/model/voters.ts";
-import { formatAddress } from "../../core/spec/decoding/units.ts";
 import { orComplain } from "../failure.ts";
 import { type Paint, paintFor } from "../output/paint.ts";
 import { print, printJson } from "../output/print.ts";

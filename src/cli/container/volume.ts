@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { existsSync, mkdirSync, openSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { writeBaggage } from "../../agent/process/guests/baggage.ts";
+import { writeBaggage } from "../../agent/process/join/baggage.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { readTextFile } from "../../host/files/text-file.ts";
 

@@ -3,11 +3,11 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { listBackups } from "../../adapters/adapters.ts";
+import { fitBackups } from "../../core/config/analysis/fit-backups.ts";
 import type { Diagnostic } from "../../core/model/diagnostic.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import { fitBackups } from "../../core/spec/analysis/fit-backups.ts";
 import { measurement } from "../output/measurement.ts";
 import type { RegionsHere } from "../regions-here.ts";
 

@@ -1,11 +1,11 @@
 /** What the parent zone says of a domain: which servers, at which addresses, with which keys. */
 
 import { askNameServer, askZoneKeys, type NameRecord } from "../../adapters/adapters.ts";
+import { formatAddress } from "../../core/config/decoding/units.ts";
 import type { Diagnostic } from "../../core/model/diagnostic.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import type { Address, DnsZone } from "../../core/model/topology.ts";
 import { isSameIp } from "../../core/model/traffic/network.ts";
-import { formatAddress } from "../../core/spec/decoding/units.ts";
 import { measurement } from "../output/measurement.ts";
 import { signingLine } from "./signing-line.ts";
 

@@ -1,9 +1,9 @@
 /** What the doctor finds of domains: who answers and by which table, copies at others, the delegation, and what resolvers keep. */
 
 import { askNameServer, findParentServer, type Told } from "../../adapters/adapters.ts";
+import { formatAddress } from "../../core/config/decoding/units.ts";
 import type { Diagnostic } from "../../core/model/diagnostic.ts";
 import type { Address, DnsZone, Topology } from "../../core/model/topology.ts";
-import { formatAddress } from "../../core/spec/decoding/units.ts";
 import { serverPlaces } from "../entrance-places.ts";
 import { measurement, shown } from "../output/measurement.ts";
 import { zoneFileLines } from "../topology/zone-file-lines.ts";

@@ -12,10 +12,6 @@ import {
   timeFsync,
 } from "../../adapters/adapters.ts";
 import { hiddenNames, meetingHosts } from "../../agent/process/addresses.ts";
-import { urlOf } from "../../core/model/address.ts";
-import type { Diagnostic } from "../../core/model/diagnostic.ts";
-import { hostOf } from "../../core/model/hosts.ts";
-import type { Host, Placed, Topology } from "../../core/model/topology.ts";
 import {
   fitDrift,
   fitFsync,
@@ -23,7 +19,11 @@ import {
   fitOffset,
   fitPeer,
   type Verdict,
-} from "../../core/spec/analysis/fit.ts";
+} from "../../core/config/analysis/fit.ts";
+import { urlOf } from "../../core/model/address.ts";
+import type { Diagnostic } from "../../core/model/diagnostic.ts";
+import { hostOf } from "../../core/model/hosts.ts";
+import type { Host, Placed, Topology } from "../../core/model/topology.ts";
 import { measurement, round, shown, summarize } from "../output/measurement.ts";
 import type { RegionsHere } from "../regions-here.ts";
 

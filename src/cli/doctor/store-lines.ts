@@ -3,17 +3,17 @@
 import { existsSync } from "node:fs";
 import { setTimeout as pause } from "node:timers/promises";
 import { askEtcd, type EtcdStatus, openStore, timeCommits, timeReads } from "../../adapters/adapters.ts";
-import type { Diagnostic } from "../../core/model/diagnostic.ts";
-import { describeSize } from "../../core/model/primitives/describe.ts";
-import type { ControlStore, Topology } from "../../core/model/topology.ts";
-import { majorityOf } from "../../core/model/voters.ts";
 import {
   attemptMs,
   fitCommit,
   fitElection,
   fitElections,
   shortestFitting,
-} from "../../core/spec/analysis/fit.ts";
+} from "../../core/config/analysis/fit.ts";
+import type { Diagnostic } from "../../core/model/diagnostic.ts";
+import { describeSize } from "../../core/model/primitives/describe.ts";
+import type { ControlStore, Topology } from "../../core/model/topology.ts";
+import { majorityOf } from "../../core/model/voters.ts";
 import { measurement, round, shown, summarize } from "../output/measurement.ts";
 
 export interface StoreQuestion {

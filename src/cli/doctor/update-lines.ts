@@ -1,9 +1,9 @@
 /** Servers of others whose names edges change by dynamic updates: whether they have them, and what keeps edges from it. */
 
 import { askMark, askNameServer } from "../../adapters/adapters.ts";
+import { formatAddress } from "../../core/config/decoding/units.ts";
 import type { Diagnostic } from "../../core/model/diagnostic.ts";
 import type { DnsZone } from "../../core/model/topology.ts";
-import { formatAddress } from "../../core/spec/decoding/units.ts";
 import { measurement } from "../output/measurement.ts";
 
 type UpdatedServer = NonNullable<DnsZone["updates"]>[number];

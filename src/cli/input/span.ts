@@ -1,7 +1,7 @@
 /** Durations on the command line: `8s`, `500ms`, `2m`. */
 import { InvalidArgumentError, Option } from "commander";
+import { parseDuration } from "../../core/config/decoding/units.ts";
 import { formatDuration } from "../../core/model/primitives/describe.ts";
-import { parseDuration } from "../../core/spec/decoding/units.ts";
 
 /** Parses `--rpo`: 0 is allowed and means synchronous replication. */
 export function parseRpo(text: string): number {

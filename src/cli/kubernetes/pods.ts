@@ -1,9 +1,9 @@
 /** The pods that a topology needs in a region, as the chart's `hosts` describes them. */
 import { ownMember } from "../../agent/process/own-member.ts";
 import { membersIn, walCopiesIn } from "../../agent/units.ts";
+import { isAnyAddress, isLocal } from "../../core/config/decoding/units.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import { type Address, type Topology, tcpRoutesAt } from "../../core/model/topology.ts";
-import { isAnyAddress, isLocal } from "../../core/spec/decoding/units.ts";
 
 /** Where the chart mounts a pod's persistent volume. */
 export const volumePath = "/var/lib/holdfast";

@@ -1,6 +1,6 @@
 /** The two values files of a region: one for version control, and one with its secrets. */
 import { isMap, parseDocument, stringify } from "yaml";
-import { readBaggageFor } from "../../agent/process/guests/baggage.ts";
+import { readBaggageFor } from "../../agent/process/join/baggage.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { secretSeparator } from "../container/volume.ts";
 import type { Pod } from "./pods.ts";

@@ -1,6 +1,6 @@
 /** The verdict of `holdfast demo --once` as text: objectives, each broken promise by name, and the timeline. */
-import type { Violation } from "../../lab/oracle-evidence.ts";
-import { brokeSafety, type DrillReport, markNames, marks } from "../../lab/report.ts";
+import type { Violation } from "../../lab/oracle/evidence.ts";
+import { brokeSafety, type DrillReport, markNames, marks } from "../../lab/report/report.ts";
 import type { Paint } from "../output/paint.ts";
 
 const violationNames: Readonly<Record<Violation["kind"], string>> = {

@@ -2,8 +2,8 @@
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import * as oidc from "openid-client";
-import { findProvider, type LoginSecrets } from "../../agent/people/browser-login.ts";
 import type { LoginPlace } from "../../core/model/access/users.ts";
+import { findProvider, type LoginSecrets } from "../../features/auth/browser-login.ts";
 
 export interface ProviderLogin extends LoginPlace {
   /** `code`: for terminals without a browser. `browser`: it has to run on this machine. null: what the provider offers, in this order. */

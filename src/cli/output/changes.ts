@@ -1,7 +1,7 @@
 /** Differences between two topologies, as lines for people. */
 import { parseAllDocuments, stringify } from "yaml";
+import type { Change } from "../../core/config/diff.ts";
 import { formatDuration } from "../../core/model/primitives/describe.ts";
-import type { Change } from "../../core/spec/diff.ts";
 import type { Ink, Paint } from "./paint.ts";
 
 const marks: Readonly<Record<Change["kind"], readonly [mark: string, ink: Ink]>> = {

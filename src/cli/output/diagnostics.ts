@@ -1,7 +1,8 @@
 /** Renders diagnostics in a terminal. */
+
+import type { Place } from "../../core/config/decoding/problem.ts";
 import { bySeverity, type Diagnostic, type Severity } from "../../core/model/diagnostic.ts";
 import { severityNames } from "../../core/model/diagnostic-json.ts";
-import type { Place } from "../../core/spec/decoding/problem.ts";
 import { frame } from "./frame.ts";
 import type { Ink, Paint } from "./paint.ts";
 

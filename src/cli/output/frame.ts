@@ -1,5 +1,5 @@
 /** Shows a problem as compilers do: the line, and a caret below the word. */
-import type { Place, Problem } from "../../core/spec/decoding/problem.ts";
+import type { Place, Problem } from "../../core/config/decoding/problem.ts";
 import type { Ink, Paint } from "./paint.ts";
 
 export interface Framed {

@@ -15,9 +15,9 @@ import {
   stateSetting,
 } from "../../agent/process/etcd-settings.ts";
 import type { OwnMember } from "../../agent/process/own-member.ts";
+import { formatAddress } from "../../core/config/decoding/units.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import { formatAddress } from "../../core/spec/decoding/units.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { localHost, peerNetworks } from "../../host/network/nat.ts";
 import { etcdTlsSettings } from "./etcd-certificates.ts";

@@ -1,9 +1,9 @@
 /** Makes invitations for other hosts. */
 
 import { bindToData } from "../../agent/process/etcd-settings.ts";
-import { invitationsIn, invitedForMs, writeInvitation } from "../../agent/process/guests/invitations.ts";
-import { inviterCertificate } from "../../agent/process/guests/inviter-certificate.ts";
-import { timeOf } from "../../agent/process/guests/welcome.ts";
+import { invitationsIn, invitedForMs, writeInvitation } from "../../agent/process/join/invitations.ts";
+import { inviterCertificate } from "../../agent/process/join/inviter-certificate.ts";
+import { timeOf } from "../../agent/process/join/welcome.ts";
 import { ownMember } from "../../agent/process/own-member.ts";
 import { hostNamed } from "../../core/model/hosts.ts";
 import { hostViews } from "../../core/model/status.ts";

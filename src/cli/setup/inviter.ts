@@ -4,9 +4,9 @@ import type { IncomingMessage } from "node:http";
 import { request } from "node:https";
 import { text } from "node:stream/consumers";
 import type { TLSSocket } from "node:tls";
-import type { Answer, Question } from "../../agent/process/guests/question.ts";
+import type { Answer, Question } from "../../agent/process/join/question.ts";
+import { formatAddress } from "../../core/config/decoding/units.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
-import { formatAddress } from "../../core/spec/decoding/units.ts";
 import { pinOf, type Token } from "./token.ts";
 
 export function pinIn(pem: string): string {

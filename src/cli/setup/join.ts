@@ -2,8 +2,8 @@
 import { existsSync, rmSync } from "node:fs";
 import { join as pathOf } from "node:path";
 import { makeId } from "../../adapters/adapters.ts";
-import { writeBaggage } from "../../agent/process/guests/baggage.ts";
-import type { Answer } from "../../agent/process/guests/question.ts";
+import { writeBaggage } from "../../agent/process/join/baggage.ts";
+import type { Answer } from "../../agent/process/join/question.ts";
 import { hasOwnEtcd, ownMember } from "../../agent/process/own-member.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import type { Topology } from "../../core/model/topology.ts";

@@ -4,13 +4,13 @@
  */
 import { chownSync, existsSync, mkdirSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
-import { readBaggage, writeBaggage } from "../../agent/process/guests/baggage.ts";
+import { readBaggage, writeBaggage } from "../../agent/process/join/baggage.ts";
+import { compileTopology } from "../../core/config/spec.ts";
+import type { StarterRegion } from "../../core/config/starter.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { hostNamed } from "../../core/model/hosts.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
-import { compileTopology } from "../../core/spec/spec.ts";
-import type { StarterRegion } from "../../core/spec/starter.ts";
 import { digest } from "../../host/digest.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { readTextFile } from "../../host/files/text-file.ts";

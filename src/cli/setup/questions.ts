@@ -4,8 +4,8 @@ import { hostname } from "node:os";
 import { createInterface } from "node:readline/promises";
 import { InvalidArgumentError } from "commander";
 import { ownAddresses } from "../../agent/process/addresses.ts";
-import { isAnyAddress, isLocal } from "../../core/spec/decoding/units.ts";
-import type { StarterRegion } from "../../core/spec/starter.ts";
+import { isAnyAddress, isLocal } from "../../core/config/decoding/units.ts";
+import type { StarterRegion } from "../../core/config/starter.ts";
 
 export interface Answers {
   readonly name: string;

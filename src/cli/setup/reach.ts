@@ -2,10 +2,10 @@
 import { knock } from "../../adapters/adapters.ts";
 import { ownMember } from "../../agent/process/own-member.ts";
 import { membersIn, walCopiesIn } from "../../agent/units.ts";
+import { parseOrigin } from "../../core/config/decoding/units.ts";
 import { hostNamed, hostOf, hostsOf } from "../../core/model/hosts.ts";
 import { groupBy } from "../../core/model/primitives/group-by.ts";
 import type { Address, Topology } from "../../core/model/topology.ts";
-import { parseOrigin } from "../../core/spec/decoding/units.ts";
 
 const answersWithinMs = 3000;
 

@@ -1,6 +1,7 @@
 /** Checks the edges' certificate files that exist on this host, as an edge and its clients would. */
+
+import type { Place, Problem } from "../../core/config/decoding/problem.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import type { Place, Problem } from "../../core/spec/decoding/problem.ts";
 import { doubtsWithoutKey, pairOf } from "../../host/certificate-pair.ts";
 import { readBounded } from "../../host/files/bounded-file.ts";
 

@@ -1,8 +1,8 @@
 /** Size of a topology's routing table, compared with the largest value that the control store accepts. */
 import { encodeTable, tableBytesMax, whyNotPublishable } from "../../agent/store/table-text.ts";
+import type { Place, Problem } from "../../core/config/decoding/problem.ts";
 import { firstTable } from "../../core/machine/routing.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import type { Place, Problem } from "../../core/spec/decoding/problem.ts";
 
 /** Share of the limit from which on `validate` warns. */
 const nearlyFull = 0.8;

@@ -1,10 +1,10 @@
 /** Loads and compiles a topology file, or prints its problems. */
 import { existsSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
+import type { Place, Problem } from "../../core/config/decoding/problem.ts";
+import { textMax } from "../../core/config/decoding/read.ts";
+import { compileTopology } from "../../core/config/spec.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import type { Place, Problem } from "../../core/spec/decoding/problem.ts";
-import { textMax } from "../../core/spec/decoding/read.ts";
-import { compileTopology } from "../../core/spec/spec.ts";
 import { digest } from "../../host/digest.ts";
 import { readBounded } from "../../host/files/bounded-file.ts";
 import { decodeText } from "../../host/files/text-file.ts";

@@ -1,7 +1,7 @@
 /** Checks the zone files that exist on this host, as the edges that answer from them would. */
 import { surveyZoneFile } from "../../adapters/client.ts";
+import type { Place, Problem } from "../../core/config/decoding/problem.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import type { Place, Problem } from "../../core/spec/decoding/problem.ts";
 import { zoneFileLine } from "./zone-file-lines.ts";
 
 export function zoneFileDoubts(read: {

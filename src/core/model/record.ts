@@ -402,9 +402,9 @@ export const recordKeys = {
   topology: "topology",
   /** How the secrets of all regions were changed last: see `secrets.ts`. Read by `features/secrets/controller.ts` alone. */
   secrets: "secrets",
-  /** Who may do what: see `people.ts`. Read by `agent/people/` alone. */
+  /** Who may do what: see `people.ts`. Read by `features/auth/` alone. */
   people: "people",
-  /** An entry of the audit trail, by its number: see `audit.ts`. Read by `agent/people/` alone. */
+  /** An entry of the audit trail, by its number: see `audit.ts`. Read by `features/auth/` alone. */
   audit: (n: number) => `audit/${String(n).padStart(12, "0")}`,
   /** The trouble that people were told of last: see `notice.ts`. Read by `features/alerts/controller.ts` alone. */
   alarm: "alarm",
@@ -413,13 +413,13 @@ export const recordKeys = {
   review: (id: string) => `review/${id}`,
   /** Which losses of writes are settled: see `loss.ts`. Read by `agent/history/losses.ts` alone. */
   losses: "losses",
-  /** A drill that was filed: see `model/review/drill.ts`. Read by `agent/history/drills.ts` alone. */
+  /** A drill that was filed: see `model/review/drill.ts`. Read by `features/drills/record.ts` alone. */
   drill: (id: string) => `drill/${id}`,
-  /** The live drill, and those before it: see `fault.ts`. Read by `agent/live-drills.ts` alone. */
+  /** The live drill, and those before it: see `fault.ts`. Read by `features/drills/live-drills.ts` alone. */
   fault: "fault",
   /** What the edges of a region are asked for: see `demand.ts`. Read by `agent/history/demand.ts` alone. */
   demand: (region: RegionName) => `demand/${region}`,
-  /** What an agent's edges show of requests, and the evacuations of the last day. Read by `agent/traffic/` alone. */
+  /** What an agent's edges show of requests, and the evacuations of the last day. Read by `features/traffic-failover/` alone. */
   traffic: (region: RegionName) => `traffic/${region}`,
   evacuations: "evacuations",
   /** How a place of an archive stands: see `archive.ts`. Read by `agent/archive/` alone. */

@@ -12,7 +12,7 @@ import type { Epoch, RegionName } from "../../core/model/id.ts";
 import type { NextPrimary, SessionSight } from "../../core/model/session.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { Address } from "../../core/model/topology.ts";
-import { type GateCommand, isRenewal } from "../../core/traffic/gate.ts";
+import { type GateCommand, isRenewal } from "../../core/sql/gate.ts";
 import { deferred } from "../../host/deferred.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import { listen } from "../listen.ts";

@@ -7,7 +7,7 @@
  *   executed, and goes to the next session.
  */
 import type { NextPrimary } from "../../core/model/session.ts";
-import type { Remake } from "../../core/traffic/move.ts";
+import type { Remake } from "../../core/sql/move.ts";
 import { message } from "../../host/postgres-messages.ts";
 
 export const offerType = "~";

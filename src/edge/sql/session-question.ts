@@ -1,10 +1,10 @@
 /**
- * The question that a session is asked before a planned change: what it holds (`core/traffic/move.ts` judges the answer).
+ * The question that a session is asked before a planned change: what it holds (`core/sql/move.ts` judges the answer).
  *
  * It is asked in the session itself, by a function call of the protocol: that leaves the client's unnamed statement alone, and
  * `pg_stat_activity` goes on showing the client's last statement.
  */
-import type { Holding } from "../../core/traffic/move.ts";
+import type { Holding } from "../../core/sql/move.ts";
 import {
   calledFunction,
   errorIn,

@@ -5,7 +5,7 @@
  * where they are set, and a session that sets one in a way that hides its name is in doubt. The unnamed statement stands in no
  * view either: its text is kept as it came.
  */
-import type { Holding } from "../../core/traffic/move.ts";
+import type { Holding } from "../../core/sql/move.ts";
 import { MessageReader } from "../../host/postgres-messages.ts";
 import { reportRequest } from "./continuity/tracker.ts";
 import { afterSetting } from "./session-question.ts";

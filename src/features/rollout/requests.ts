@@ -1,5 +1,6 @@
 /** What people want of a rollout: the record that begins it, and the one that confirms it or takes it back. */
 
+import { whyNotApplicable } from "../../core/config/plan.ts";
 import type { AgentState } from "../../core/machine/state.ts";
 import { everyAgentReads, type Readers } from "../../core/model/formats.ts";
 import { hostsOf, listsHosts } from "../../core/model/hosts.ts";
@@ -8,7 +9,6 @@ import type { RolloutRecord, TopologyBody } from "../../core/model/rollout.ts";
 import type { Problem } from "../../core/model/status.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
-import { whyNotApplicable } from "../../core/spec/plan.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Seal } from "../../ports/secrets.ts";
 import { problem } from "../../runtime/problem.ts";

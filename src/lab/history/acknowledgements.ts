@@ -8,9 +8,9 @@
  * one. A read that the network delivers late is harmless, because its result was true at the time.
  */
 import { groupBy } from "../../core/model/primitives/group-by.ts";
-import type { RequestRecord } from "../load-record.ts";
-import type { Violation } from "../oracle-evidence.ts";
-import { checkWriters } from "../oracle-writers.ts";
+import type { RequestRecord } from "../load/record.ts";
+import type { Violation } from "../oracle/evidence.ts";
+import { checkWriters } from "../oracle/writers.ts";
 import { type Checked, type Finding, type FindingKind, finding, found } from "./finding.ts";
 import { type AcknowledgedBy, type History, mayWrite, type Operation } from "./operation.ts";
 

@@ -4,9 +4,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { Demo } from "../demo.ts";
-import { type Load, startLoad } from "../load.ts";
+import { type Load, startLoad } from "../load/load.ts";
 import { placesOf } from "../rehearsal.ts";
-import type { Objective } from "../report.ts";
+import type { Objective } from "../report/report.ts";
 import type { PracticeNames } from "./name-server.ts";
 import { callable, type Outage } from "./outages.ts";
 

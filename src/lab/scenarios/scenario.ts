@@ -1,7 +1,7 @@
 /** Reads a scenario file: what to build, what to break, and what to expect. Returns all errors of an invalid file. */
 import { parse } from "yaml";
 import { z } from "zod";
-import { parseDuration } from "../../core/spec/decoding/units.ts";
+import { parseDuration } from "../../core/config/decoding/units.ts";
 import { isDiskFault } from "../net/disk.ts";
 
 /** A duration such as `8s`, `500ms` or `2m`, converted to milliseconds. */

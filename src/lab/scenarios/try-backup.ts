@@ -12,9 +12,9 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
+import type { Verdict } from "../../core/config/analysis/fit.ts";
 import type { BackupTest, KeptBackup } from "../../core/model/database/backup.ts";
 import type { SpanMs } from "../../core/model/time.ts";
-import type { Verdict } from "../../core/spec/analysis/fit.ts";
 import type { LabLayout } from "../layout.ts";
 import { type Answer, cli } from "./ask.ts";
 import type { ScenarioFault } from "./scenario.ts";

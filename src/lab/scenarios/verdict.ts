@@ -13,12 +13,12 @@
 import type { MemberName, RegionName } from "../../core/model/id.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { HistoryVerdict } from "../history/history.ts";
-import type { LoadHistory, RequestRecord } from "../load-record.ts";
-import { type Findings, judgeRun } from "../oracle.ts";
-import type { StoredOrders } from "../oracle-evidence.ts";
-import { lostAge } from "../oracle-orders.ts";
-import { type CheckedWriters, checkWriters, type WriterTerm } from "../oracle-writers.ts";
-import type { Objective } from "../report.ts";
+import type { LoadHistory, RequestRecord } from "../load/record.ts";
+import type { StoredOrders } from "../oracle/evidence.ts";
+import { type Findings, judgeRun } from "../oracle/oracle.ts";
+import { lostAge } from "../oracle/orders.ts";
+import { type CheckedWriters, checkWriters, type WriterTerm } from "../oracle/writers.ts";
+import type { Objective } from "../report/report.ts";
 import { type Asked, nameOf } from "./ask.ts";
 import type { Stall, Stalls } from "./machine-watch.ts";
 import type { Scenario } from "./scenario.ts";

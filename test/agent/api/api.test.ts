@@ -8,8 +8,8 @@ import { type TestContext, test } from "node:test";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
 import { createApi } from "../../../src/agent/api/api.ts";
 import type { ApiHandlers } from "../../../src/agent/api/handlers.ts";
-import { peopleRoutes } from "../../../src/agent/api/people-routes.ts";
 import { openApi, routes } from "../../../src/agent/api/routes.ts";
+import { peopleRoutes } from "../../../src/features/auth/routes.ts";
 import { fakeHandlers, statusView } from "./fake-handlers.ts";
 
 const token = "secret-token";

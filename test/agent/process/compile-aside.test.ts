@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { monitorEventLoopDelay } from "node:perf_hooks";
 import { test } from "node:test";
 import { compileAside, compileFor } from "../../../src/agent/process/kept-topology.ts";
-import { exampleText } from "../../core/spec/text.ts";
+import { exampleText } from "../../core/config/text.ts";
 
 test("a topology of 80 services is compiled in a thread", async () => {
   const three = exampleText("three-regions.yaml");

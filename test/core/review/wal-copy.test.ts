@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { leastOf } from "../../../src/agent/process/open-wal-copies.ts";
+import { diffTopologies } from "../../../src/core/config/diff.ts";
+import { whatLasts, whyNotApplicable } from "../../../src/core/config/plan.ts";
 import { isUnmeasured } from "../../../src/core/review/changes.ts";
-import { diffTopologies } from "../../../src/core/spec/diff.ts";
-import { whatLasts, whyNotApplicable } from "../../../src/core/spec/plan.ts";
 import { watchedIn } from "../../../src/features/rollout/decisions/progress.ts";
 import { threeRegions } from "../../agent/three-regions.ts";
 import { about, led, lost, member } from "./worlds.ts";

@@ -5,7 +5,7 @@ import fc from "fast-check";
 import { compileTable } from "../../../src/core/traffic/compile.ts";
 import { sha256 } from "../../../src/edge/table/signature.ts";
 import { readRoute } from "../../../src/edge/table/table-shape.ts";
-import { topologyArb } from "../../core/spec/arbitrary.ts";
+import { topologyArb } from "../../core/config/arbitrary.ts";
 
 test("the table of any topology has the shape that edges ask for", () => {
   let withRules = 0;

@@ -6,13 +6,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { digest, SecretsFolder, sealOf } from "../../../src/adapters/adapters.ts";
-import { compileTopology } from "../../../src/core/spec/spec.ts";
+import { compileTopology } from "../../../src/core/config/spec.ts";
 import { expandPlan } from "../../../src/features/plans/decisions/expand.ts";
 import { watchRuns } from "../../../src/features/plans/record.ts";
 import { createRunRequests } from "../../../src/features/plans/requests.ts";
-import { openSharedStore } from "../../agent/people/region.ts";
 import { composed, sha256 } from "../../agent/three-regions.ts";
 import { manualRuntime } from "../../runtime/runtimes.ts";
+import { openSharedStore } from "../auth/region.ts";
 import { seen } from "./decisions/seen.ts";
 
 const request = { request: { url: "http://127.0.0.1:1/" } };

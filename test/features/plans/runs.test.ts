@@ -18,9 +18,9 @@ import { readRun, runText } from "../../../src/features/plans/record.ts";
 import type { CommandOutcome } from "../../../src/ports/host-commands.ts";
 import type { Store } from "../../../src/ports/store.ts";
 import { storeName } from "../../../src/sim/shapes.ts";
-import { openSharedStore } from "../../agent/people/region.ts";
 import { eventually } from "../../lab/demo-process.ts";
 import { timedRuntime } from "../../runtime/runtimes.ts";
+import { openSharedStore } from "../auth/region.ts";
 import { type Seen, seen } from "./decisions/seen.ts";
 
 const root = mkdtempSync(join(tmpdir(), "holdfast-runs-"));

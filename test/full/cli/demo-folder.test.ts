@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { holdfast } from "../../cli/run.ts";
-import { exampleText } from "../../core/spec/text.ts";
+import { exampleText } from "../../core/config/text.ts";
 
 test("a folder or a state file that is somebody's is refused, and left as it is", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-demo-"));

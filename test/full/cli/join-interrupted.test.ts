@@ -18,20 +18,16 @@ import {
   trustFolderOf,
 } from "../../../src/adapters/adapters.ts";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
-import {
-  invitationsIn,
-  invitedForMs,
-  writeInvitation,
-} from "../../../src/agent/process/guests/invitations.ts";
-import { inviterCertificate } from "../../../src/agent/process/guests/inviter-certificate.ts";
-import { welcomeGuests } from "../../../src/agent/process/guests/welcome.ts";
+import { invitationsIn, invitedForMs, writeInvitation } from "../../../src/agent/process/join/invitations.ts";
+import { inviterCertificate } from "../../../src/agent/process/join/inviter-certificate.ts";
+import { welcomeGuests } from "../../../src/agent/process/join/welcome.ts";
 import { endRunning, runInBackground, runningIn } from "../../../src/cli/setup/background.ts";
 import { makeEtcdAuthority } from "../../../src/cli/setup/etcd-certificates.ts";
 import { filesIn } from "../../../src/cli/setup/host.ts";
 import { pinIn } from "../../../src/cli/setup/inviter.ts";
 import { makeSecret, writeToken } from "../../../src/cli/setup/token.ts";
 import { requireValid } from "../../../src/cli/topology/topology-file.ts";
-import { starterText } from "../../../src/core/spec/starter.ts";
+import { starterText } from "../../../src/core/config/starter.ts";
 import { hasEtcd, leaveOut, startCluster } from "../../adapters/etcd/cluster.ts";
 import { until } from "../../edge/parts/edges.ts";
 import { timedRuntime } from "../../runtime/runtimes.ts";

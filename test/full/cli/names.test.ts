@@ -10,7 +10,7 @@ import { readConfig } from "../../../src/edge/config.ts";
 import { startEdge } from "../../../src/edge/edge.ts";
 import { composeTopology } from "../../../src/lab/compose.ts";
 import { holdfast } from "../../cli/run.ts";
-import { sha256, topologyOf } from "../../core/spec/text.ts";
+import { sha256, topologyOf } from "../../core/config/text.ts";
 import { missing, startKnot, startUnbound } from "../../edge/dns/parts/peers.ts";
 import { folder } from "../../edge/parts/edges.ts";
 

@@ -4,7 +4,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { holdfast } from "../../cli/run.ts";
-import { exampleText, topologyOf } from "../../core/spec/text.ts";
+import { exampleText, topologyOf } from "../../core/config/text.ts";
 import { route53Credentials, startRoute53 } from "../../edge/dns/parts/route53-server.ts";
 import { folder } from "../../edge/parts/edges.ts";
 

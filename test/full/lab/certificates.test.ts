@@ -13,14 +13,14 @@ import {
   trustFolderOf,
 } from "../../../src/adapters/adapters.ts";
 import { certificatePlaces } from "../../../src/cli/process-certificates.ts";
+import { compileTopology } from "../../../src/core/config/spec.ts";
 import type { StatusView } from "../../../src/core/model/status.ts";
-import { compileTopology } from "../../../src/core/spec/spec.ts";
 import { digest } from "../../../src/host/digest.ts";
 import { replaceFile } from "../../../src/host/files/atomic-file.ts";
 import { agentOf, type Identity } from "../../../src/host/trust/identity.ts";
-import { type Load, startLoad } from "../../../src/lab/load.ts";
-import { judgeRun } from "../../../src/lab/oracle.ts";
-import { readOrders } from "../../../src/lab/oracle-rows.ts";
+import { type Load, startLoad } from "../../../src/lab/load/load.ts";
+import { judgeRun } from "../../../src/lab/oracle/oracle.ts";
+import { readOrders } from "../../../src/lab/oracle/rows.ts";
 import { holdfast } from "../../cli/run.ts";
 import { DemoProcess, eventually } from "../../lab/demo-process.ts";
 import { askGate, askHttp, askPostgres, contextOf, nobody, type Shows } from "../../lab/refusals.ts";

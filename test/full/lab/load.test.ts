@@ -11,10 +11,10 @@ import { after, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { percentile } from "../../../src/core/model/primitives/percentile.ts";
 import { monotonicNow } from "../../../src/host/monotonic.ts";
-import { configFrom, type Load, type LoadRequest, startLoad } from "../../../src/lab/load.ts";
-import { Recorder, type RequestRecord, readHistory } from "../../../src/lab/load-record.ts";
+import { configFrom, type Load, type LoadRequest, startLoad } from "../../../src/lab/load/load.ts";
+import { Recorder, type RequestRecord, readHistory } from "../../../src/lab/load/record.ts";
 
-const loadMain = new URL("../../../src/lab/load-main.ts", import.meta.url).pathname;
+const loadMain = new URL("../../../src/lab/load/load-main.ts", import.meta.url).pathname;
 const folder = mkdtempSync(join(tmpdir(), "holdfast-load-"));
 after(() => rmSync(folder, { recursive: true, force: true }));
 

@@ -6,9 +6,9 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { monotonicNow } from "../../../src/host/monotonic.ts";
-import { startLoad } from "../../../src/lab/load.ts";
-import { judgeRun } from "../../../src/lab/oracle.ts";
-import { readOrders } from "../../../src/lab/oracle-rows.ts";
+import { startLoad } from "../../../src/lab/load/load.ts";
+import { judgeRun } from "../../../src/lab/oracle/oracle.ts";
+import { readOrders } from "../../../src/lab/oracle/rows.ts";
 import { startPostgres } from "../../examples/postgres.ts";
 import { startService } from "../../examples/service.ts";
 

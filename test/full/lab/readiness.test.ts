@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Forecast, ReadinessView } from "../../../src/core/model/review/readiness.ts";
-import { startLoad } from "../../../src/lab/load.ts";
+import { startLoad } from "../../../src/lab/load/load.ts";
 import { holdfast } from "../../cli/run.ts";
 import { DemoProcess, eventually } from "../../lab/demo-process.ts";
 

@@ -8,8 +8,8 @@ import { after, before, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import { foundation } from "../../../src/adapters/postgres/eventual/capture.ts";
-import { makeRole } from "../../../src/adapters/postgres/eventual/rights.ts";
+import { foundation } from "../../../src/adapters/postgres/active-active/capture.ts";
+import { makeRole } from "../../../src/adapters/postgres/active-active/rights.ts";
 import { startPostgres, type TestPostgres } from "../../examples/postgres.ts";
 
 const run = promisify(execFile);

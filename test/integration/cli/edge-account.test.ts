@@ -13,8 +13,8 @@ import { preparedConfigFile, whyNotShared } from "../../../src/agent/prepared-ed
 import { awaitedByEdges, renewEdgeConfigs } from "../../../src/agent/units.ts";
 import { giveTree, type Runner } from "../../../src/cli/setup/host.ts";
 import { edgeArguments, findClosedFolder } from "../../../src/cli/systemd-units.ts";
-import { compileTopology } from "../../../src/core/spec/spec.ts";
-import { starterText } from "../../../src/core/spec/starter.ts";
+import { compileTopology } from "../../../src/core/config/spec.ts";
+import { starterText } from "../../../src/core/config/starter.ts";
 import { digest } from "../../../src/host/digest.ts";
 import { folder } from "../../edge/parts/edges.ts";
 

@@ -8,16 +8,16 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { findFreePorts } from "../../../src/adapters/adapters.ts";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
-import { writeBaggage } from "../../../src/agent/process/guests/baggage.ts";
+import { writeBaggage } from "../../../src/agent/process/join/baggage.ts";
 import {
   idOf,
   invitationsIn,
   invitedForMs,
   writeInvitation,
-} from "../../../src/agent/process/guests/invitations.ts";
-import { inviterCertificate } from "../../../src/agent/process/guests/inviter-certificate.ts";
-import type { Answer } from "../../../src/agent/process/guests/question.ts";
-import { welcomeGuests } from "../../../src/agent/process/guests/welcome.ts";
+} from "../../../src/agent/process/join/invitations.ts";
+import { inviterCertificate } from "../../../src/agent/process/join/inviter-certificate.ts";
+import type { Answer } from "../../../src/agent/process/join/question.ts";
+import { welcomeGuests } from "../../../src/agent/process/join/welcome.ts";
 import { askInviter, pinIn } from "../../../src/cli/setup/inviter.ts";
 import { makeSecret, readToken, type Token, writeToken } from "../../../src/cli/setup/token.ts";
 import type { Topology } from "../../../src/core/model/topology.ts";

@@ -9,13 +9,13 @@ import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { findFreePorts, makeAuthority } from "../../../src/adapters/adapters.ts";
 import { exit } from "../../../src/cli/exit.ts";
-import { type Act, rules } from "../../../src/core/people/rules.ts";
-import { compareTable } from "../../agent/people/guide.ts";
+import { type Act, rules } from "../../../src/core/auth/rules.ts";
 import { browse, type RunningProvider, startProvider } from "../../cli/identity-provider.ts";
 import { writeOneRegion } from "../../cli/one-region.ts";
 import { holdfast, type Run } from "../../cli/run.ts";
 import { runHere } from "../../cli/run-here.ts";
 import { until } from "../../edge/parts/edges.ts";
+import { compareTable } from "../../features/auth/guide.ts";
 
 const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
 const home = mkdtempSync(join(tmpdir(), "holdfast-cli-people-"));

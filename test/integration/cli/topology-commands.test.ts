@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { exit } from "../../../src/cli/exit.ts";
 import { holdfast } from "../../cli/run.ts";
-import { edit, exampleNames, exampleText } from "../../core/spec/text.ts";
+import { edit, exampleNames, exampleText } from "../../core/config/text.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "holdfast-cli-"));
 after(() => rmSync(folder, { recursive: true, force: true }));

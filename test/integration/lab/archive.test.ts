@@ -19,7 +19,7 @@ import {
   verifyArchive,
 } from "../../../src/adapters/adapters.ts";
 import { statusOf } from "../../../src/cli/status-of.ts";
-import { compileTopology } from "../../../src/core/spec/spec.ts";
+import { compileTopology } from "../../../src/core/config/spec.ts";
 import { digest } from "../../../src/host/digest.ts";
 import { startDemo } from "../../../src/lab/demo.ts";
 import { inject } from "../../../src/lab/faults.ts";

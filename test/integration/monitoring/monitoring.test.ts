@@ -7,8 +7,8 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { agentMetrics } from "../../../src/agent/telemetry/metrics.ts";
+import { openSlo, prometheusRules } from "../../../src/core/config/slo.ts";
 import { initialState } from "../../../src/core/machine/state.ts";
-import { openSlo, prometheusRules } from "../../../src/core/spec/slo.ts";
 import { threeRegions } from "../../agent/three-regions.ts";
 
 const root = fileURLToPath(new URL("../../..", import.meta.url));

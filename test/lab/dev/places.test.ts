@@ -1,12 +1,12 @@
 /** The topology of `holdfast dev` is valid, and has the names of a `holdfast.yaml` beside the service. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { compileTopology } from "../../../src/core/config/spec.ts";
 import type { Topology } from "../../../src/core/model/topology.ts";
-import { compileTopology } from "../../../src/core/spec/spec.ts";
 import { digest } from "../../../src/host/digest.ts";
 import { environmentOf } from "../../../src/lab/dev/command.ts";
 import { type DevPlaces, findPlaces, frontRegion, furtherDatabases } from "../../../src/lab/dev/places.ts";
-import { exampleText } from "../../core/spec/text.ts";
+import { exampleText } from "../../core/config/text.ts";
 
 function compile(text: string): Topology {
   const compiled = compileTopology({ text, file: "holdfast.yaml", baseDir: "/srv" }, digest);

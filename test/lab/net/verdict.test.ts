@@ -1,7 +1,7 @@
 /** The verdict of a scenario rejects what it must: two writers, late acknowledgements, losses, open gaps, promotions that nobody wanted. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { LoadHistory, RequestRecord } from "../../../src/lab/load-record.ts";
+import type { LoadHistory, RequestRecord } from "../../../src/lab/load/record.ts";
 import type { Asked } from "../../../src/lab/scenarios/ask.ts";
 import { readScenario, type Scenario } from "../../../src/lab/scenarios/scenario.ts";
 import { type Evidence, judge } from "../../../src/lab/scenarios/verdict.ts";

@@ -3,7 +3,7 @@
  * `postgres`, and what takes the changes of tables that every region writes.
  */
 import { ownRoles } from "../../../core/model/database/postgres.ts";
-import { schema } from "../eventual/shared-table.ts";
+import { schema } from "../active-active/shared-table.ts";
 import { canarySchema } from "../server/canary.ts";
 import { freeFromTriggers, outsideOwnSchema } from "../server/initialize.ts";
 import type { OsUser } from "../server/os-user.ts";

@@ -1,7 +1,7 @@
 /** Rules that planned changes must pass, besides the role of the person who wants them. */
 import type { RegionName, ServiceName, StoreName } from "../id.ts";
 
-/** Acts of `core/people/rules.ts` that change what runs, and can wait. What ends an outage is not among them. */
+/** Acts of `core/auth/rules.ts` that change what runs, and can wait. What ends an outage is not among them. */
 export const guardedActs = [
   "switchover",
   "failback",

@@ -2,7 +2,7 @@
 import type { RegionName, ServiceName } from "../id.ts";
 import type { SpanMs, WallMs } from "../time.ts";
 
-/** What each may do: `core/people/rules.ts`. */
+/** What each may do: `core/auth/rules.ts`. */
 export const roles = ["viewer", "operator", "approver", "admin"] as const;
 export type Role = (typeof roles)[number];
 

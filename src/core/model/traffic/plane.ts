@@ -113,5 +113,5 @@ export interface RoutersView {
   readonly planes: readonly PlaneView[];
 }
 
-/** What a gate lets through to its member: all, log-ins only, nothing for now, or nobody any more (`core/traffic/gate.ts`). */
+/** What a gate lets through to its member: all, log-ins only, nothing for now, or nobody any more (`core/sql/gate.ts`). */
 export type GateMode = "open" | "login" | "hold" | "closed";

@@ -5,7 +5,7 @@
 
 import type { TimelineFork } from "../../../core/model/record.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
-import type { Remake } from "../../../core/traffic/move.ts";
+import type { Remake } from "../../../core/sql/move.ts";
 import { cancelled } from "../session-end.ts";
 import { Execution } from "./execution.ts";
 import { assess, type Interruption, type Obstacle } from "./interruption.ts";

@@ -7,7 +7,7 @@
  * - CONTINUITY-5. The verdict on a commit is read in a transaction that writes to the WAL. Its own commit waits for the standbys, so no later
  *   failover can reverse the verdict.
  */
-import type { Holding } from "../../../core/traffic/move.ts";
+import type { Holding } from "../../../core/sql/move.ts";
 import { asked, unknownExtension } from "../session-question.ts";
 import { anyWrite } from "./execution.ts";
 import type { Interruption } from "./interruption.ts";

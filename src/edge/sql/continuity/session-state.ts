@@ -3,7 +3,7 @@
  *
  * Changes are applied when PostgreSQL confirms them. Prepared statements are not transactional; settings are (`transaction.ts`).
  */
-import type { PreparedAgain, Remake } from "../../../core/traffic/move.ts";
+import type { PreparedAgain, Remake } from "../../../core/sql/move.ts";
 import { int32, message } from "../../../host/postgres-messages.ts";
 import { type ClientMessage, clientMessage } from "./request.ts";
 import { closeStatement, ownName, stringAt, sync, uint32At } from "./wire.ts";

@@ -3,7 +3,7 @@ import type { Epoch, RegionName } from "../../../core/model/id.ts";
 import type { NextPrimary, SessionSight } from "../../../core/model/session.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import type { Address } from "../../../core/model/topology.ts";
-import type { GateCommand, GateState, GateVerdict } from "../../../core/traffic/gate.ts";
+import type { GateCommand, GateState, GateVerdict } from "../../../core/sql/gate.ts";
 
 export interface GateConfig {
   readonly member: string;

@@ -16,8 +16,8 @@ import {
   seeEpoch,
   startDrain,
   verdictAt,
-} from "../../../core/traffic/gate.ts";
-import type { Holding, MoveDecision } from "../../../core/traffic/move.ts";
+} from "../../../core/sql/gate.ts";
+import type { Holding, MoveDecision } from "../../../core/sql/move.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import { Waiters } from "../../../host/waiters.ts";
 import { reset } from "../../clients/reset.ts";

@@ -12,7 +12,7 @@ import type { Epoch, RegionName } from "../../../core/model/id.ts";
 import type { NextPrimary, SessionSight } from "../../../core/model/session.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import type { Address } from "../../../core/model/topology.ts";
-import type { GateCommand, GateState } from "../../../core/traffic/gate.ts";
+import type { GateCommand, GateState } from "../../../core/sql/gate.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import { LiveTrust } from "../../../host/trust/live-trust.ts";
 import { listen } from "../../listen.ts";

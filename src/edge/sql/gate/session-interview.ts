@@ -9,7 +9,7 @@
  */
 import type { NextPrimary } from "../../../core/model/session.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
-import { decideMove, type Holding, type MoveDecision } from "../../../core/traffic/move.ts";
+import { decideMove, type Holding, type MoveDecision } from "../../../core/sql/move.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import { offerMessage } from "../move-offer.ts";
 import type { SessionStart } from "../protocol/startup-packet.ts";

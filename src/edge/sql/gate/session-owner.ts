@@ -2,7 +2,7 @@
 import type { Socket } from "node:net";
 import type { RegionName } from "../../../core/model/id.ts";
 import type { InstantMs } from "../../../core/model/time.ts";
-import type { GateVerdict } from "../../../core/traffic/gate.ts";
+import type { GateVerdict } from "../../../core/sql/gate.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
 import type { InterviewOwner } from "./session-interview.ts";
 

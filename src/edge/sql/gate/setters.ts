@@ -5,7 +5,7 @@
  */
 
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
-import type { Holding } from "../../../core/traffic/move.ts";
+import type { Holding } from "../../../core/sql/move.ts";
 import type { MayBeSet } from "../session-question.ts";
 import { warningsSetting } from "./commit-proof.ts";
 import type { GateNews } from "./gate-control.ts";

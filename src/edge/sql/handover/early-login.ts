@@ -8,7 +8,7 @@
  */
 import type { Socket } from "node:net";
 import type { NextPrimary } from "../../../core/model/session.ts";
-import type { Remake } from "../../../core/traffic/move.ts";
+import type { Remake } from "../../../core/sql/move.ts";
 import type { Login } from "./login.ts";
 import { Successor } from "./successor.ts";
 

@@ -1,7 +1,7 @@
 /** Between two sessions, while the client waits: the next one is logged in for it, and given what the last one held. */
 import type { Socket } from "node:net";
 import type { InstantMs } from "../../../core/model/time.ts";
-import type { Remake } from "../../../core/traffic/move.ts";
+import type { Remake } from "../../../core/sql/move.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import { message } from "../../../host/postgres-messages.ts";
 import type { EarlyLogin } from "./early-login.ts";

@@ -5,7 +5,7 @@
  * - A prepared statement that PostgreSQL refuses by now, since its table is gone or has changed, is left out: drivers keep many that nobody
  *   uses again.
  */
-import type { Remake } from "../../../core/traffic/move.ts";
+import type { Remake } from "../../../core/sql/move.ts";
 import {
   errorIn,
   int32,

@@ -3,7 +3,7 @@
  * and what it has said without an answer.
  */
 import { randomBytes } from "node:crypto";
-import type { Remake } from "../../../core/traffic/move.ts";
+import type { Remake } from "../../../core/sql/move.ts";
 import type { Piece } from "../../clients/slab.ts";
 import {
   acceptanceOf,

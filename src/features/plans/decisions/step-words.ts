@@ -1,10 +1,10 @@
 /** What a step is for people: in words, as a command, when it is done, and how it is taken back. */
 
+import { type Act, rules } from "../../../core/auth/rules.ts";
 import type { Role } from "../../../core/model/access/users.ts";
 import { withoutLogin } from "../../../core/model/address.ts";
 import type { Condition, OutsideAct, PlanStep, PlanStepView, StepAct } from "../../../core/model/plan.ts";
 import { describeSpan } from "../../../core/model/primitives/describe.ts";
-import { type Act, rules } from "../../../core/people/rules.ts";
 
 export type StepWords = Pick<PlanStepView, "text" | "command" | "until" | "undo" | "who">;
 

@@ -1,9 +1,9 @@
 /** Plans that people write: what they compile to, what is refused, and the order of their steps. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { compileTopology } from "../../../../src/core/config/spec.ts";
 import type { StepAct } from "../../../../src/core/model/plan.ts";
 import type { Topology } from "../../../../src/core/model/topology.ts";
-import { compileTopology } from "../../../../src/core/spec/spec.ts";
 import { expandPlan, inCase, planNames } from "../../../../src/features/plans/decisions/expand.ts";
 import { whyNot } from "../../../../src/features/plans/decisions/measure.ts";
 import { planText } from "../../../../src/features/plans/decisions/page.ts";

@@ -7,7 +7,7 @@ import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { Client } from "pg";
-import { compileTopology } from "../../../../src/core/spec/spec.ts";
+import { compileTopology } from "../../../../src/core/config/spec.ts";
 import { digest } from "../../../../src/host/digest.ts";
 import { machineAddress } from "../../../../src/lab/net/network.ts";
 import { tryTool } from "../../../../src/lab/net/tool.ts";

@@ -4,9 +4,9 @@
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
+import { nearest } from "../../../../core/config/decoding/similar-word.ts";
 import { type PostgresWishes, whyOwned, whyUnwritable } from "../../../../core/model/database/postgres.ts";
 import type { DataStore, Member } from "../../../../core/model/topology.ts";
-import { nearest } from "../../../../core/spec/decoding/similar-word.ts";
 import { DatabaseError } from "../../database-error.ts";
 import type { OsUser } from "../os-user.ts";
 import type { Binaries } from "../process/binaries.ts";

@@ -1,0 +1,383 @@
+/**
+ * Takes the changes of users in their own transactions.
+ *
+ * - Each row says itself which writes it has seen. There is no second table whose rows would have to be locked too.
+ * - The log names keys only: what is sent is the row as it is then. So a row that changes often is sent once.
+ * - A session that changes `session_replication_role` plans all its statements anew: users' sessions do so only where a removed row comes back.
+ * - The triggers also fire with `session_replication_role = replica`. Only writes of the sharing role, which come from other regions, are left out.
+ * - Sessions write dates and times as their users like. Keys and values are taken in one form (`textSettings`).
+ */
+import { rest } from "../../../core/active-active/rule.ts";
+import { perTick } from "../../../core/active-active/version.ts";
+import { sharingRole } from "../../../core/model/database/postgres.ts";
+import { requireOwnedBySuperuser } from "../server/own-schema.ts";
+import { quoteBody, quoteIdentifier, quoteText } from "../server/quote.ts";
+import { alterationFoundation } from "./alterations.ts";
+import { guardFoundation, guardOf } from "./ddl-guard.ts";
+import { beginNotes, noteFoundation, noteRemoved, noteWritten } from "./event-notes.ts";
+import { grantSchema, grantTable, grantTypes } from "./rights.ts";
+import {
+  bytesOf,
+  columnsOfKind,
+  functionFor,
+  hasKey,
+  isParted,
+  keyOf,
+  registersOf,
+  rowMaxBytes,
+  type SharedTable,
+  schema,
+  staleSetting,
+  stateColumn,
+  stateOf,
+  textSettings,
+  valuesOf,
+} from "./shared-table.ts";
+import { noteRelease, untrackedFoundation } from "./untracked.ts";
+
+/** Before every transaction. */
+export const nothingRead = "1:1:";
+
+/** A statement may change a million rows; who reads the log takes a few hundred at a time. */
+const keysPerEntry = 500;
+
+const plainKey = /^(smallint|integer|bigint|uuid|text|character varying|boolean)\b/;
+
+/** PostgreSQL runs triggers in the order of their names, and those of users change rows too. */
+const triggerFor = (does: string) => (does === "stamp" ? "~holdfast_stamp" : `holdfast_${does}`);
+
+/** What all tables of a database share. It may run again. */
+export const foundation = `
+  create schema if not exists ${schema};
+  ${requireOwnedBySuperuser(schema)}
+  create table if not exists ${schema}.log (
+    xid xid8 not null default pg_current_xact_id(),
+    number bigint generated always as identity,
+    tab text not null,
+    keys jsonb not null,
+    at timestamptz not null default clock_timestamp(),
+    primary key (xid, number)
+    -- Entries live for seconds, and users would wait while they are compressed.
+  ) with (toast_tuple_target = 8160);
+  create table if not exists ${schema}.gone (
+    tab text not null,
+    key text not null,
+    state jsonb not null,
+    row json not null,
+    xid xid8 not null default pg_current_xact_id(),
+    primary key (tab, key)
+  );
+  create index if not exists gone_xid on ${schema}.gone (xid);
+  create table if not exists ${schema}.lost (
+    tab text not null,
+    key text not null,
+    part text not null,
+    version bigint not null,
+    winner bigint not null,
+    row json,
+    instead json,
+    rule text not null,
+    settled text not null default '',
+    decided timestamptz,
+    at timestamptz not null default clock_timestamp(),
+    primary key (tab, key, part, version, winner)
+  );
+  create table if not exists ${schema}.heard (
+    region text primary key,
+    progress json not null,
+    at timestamptz not null default clock_timestamp()
+  );
+  create table if not exists ${schema}.sources (
+    region text primary key,
+    -- All that was committed there before is here.
+    whole timestamptz not null default '-infinity'
+  );
+  create table if not exists ${schema}.readers (
+    region text primary key,
+    number integer not null,
+    -- Numbers of its earlier databases, which rows still name.
+    former integer[] not null default '{}',
+    -- Up to where it has the log on its disk. '${nothingRead}': the log has gone on without it.
+    read pg_snapshot not null,
+    -- Up to where it has all removals.
+    removals pg_snapshot not null,
+    at timestamptz not null default clock_timestamp()
+  );
+  create table if not exists ${schema}.region (
+    number integer primary key
+  );
+  create table if not exists ${schema}.tables (
+    name text primary key,
+    capture text not null,
+    columns jsonb not null
+  );
+  ${noteFoundation}
+  ${untrackedFoundation}
+  ${grantSchema}
+  ${alterationFoundation}
+  create or replace function ${schema}.age_ms() returns double precision language sql volatile security definer set search_path = pg_catalog, pg_temp as
+    ${quoteBody(` select greatest(0, 1000 * (extract(epoch from clock_timestamp()) - min(extract(epoch from whole))))::double precision from ${schema}.sources `)};
+  alter function ${schema}.age_ms() owner to ${sharingRole};
+  create or replace function ${schema}.tick() returns bigint language sql volatile as
+    ${quoteBody(` select ((date_part('epoch', clock_timestamp()) - 1577836800) * 100000)::bigint `)};
+  create or replace function ${schema}.seen(seen jsonb, version bigint) returns jsonb language sql immutable as
+    ${quoteBody(` select jsonb_build_array(version) || coalesce((
+      select jsonb_agg(one order by place) from jsonb_array_elements(seen) with ordinality as each (one, place)
+      where one::bigint % ${perTick} <> version % ${perTick}), '[]') `)};
+  create or replace function ${schema}.reborn(own jsonb, gone jsonb, largers text[]) returns jsonb language sql immutable as
+    ${quoteBody(` select jsonb_strip_nulls(jsonb_build_object(
+      'seen', ${schema}.seen(gone->'seen', version),
+      'at', coalesce((select jsonb_object_agg(part, version) from jsonb_object_keys(own->'at') part), '{}')
+        || coalesce((select jsonb_object_agg(part, newest) from unnest(largers) part), '{}'),
+      'shares', gone->'shares',
+      'members', (select jsonb_object_agg(name, (
+        select coalesce(jsonb_object_agg(element, jsonb_build_array(version)), '{}') from jsonb_object_keys(elements) element
+      )) from jsonb_each(own->'members') as member (name, elements))))
+      from (select (gone->'seen'->>0)::bigint as newest, (own->'seen'->>0)::bigint as first) as both_ends,
+        lateral (select greatest(first / ${perTick}, newest / ${perTick} + 1) * ${perTick} + first % ${perTick} as version) as next
+    `)};
+  create or replace function ${schema}.await(known pg_snapshot, at_most interval) returns void language plpgsql volatile as
+    ${quoteBody(` declare until timestamptz := clock_timestamp() + at_most; begin
+      while clock_timestamp() < until
+        and not exists (select from ${schema}.log where xid >= pg_snapshot_xmax(known))
+        and not exists (select from ${schema}.log where xid = any (array(select pg_snapshot_xip(known))))
+      -- Less often the longer nothing comes: each look costs some processor time.
+      loop perform pg_sleep(least(0.03, 0.005 + date_part('epoch', clock_timestamp() - until + at_most) / 5)); end loop;
+    end `)};
+  ${guardFoundation}
+`;
+
+const list = (parts: readonly string[]) => parts.join(", ");
+const own = quoteIdentifier;
+
+/** `region`: the number of the region that this database is in. It may run again, also after the table got other columns. */
+export function captureOf(table: SharedTable, region: number, name: string): string {
+  const [stamp, again, changed, removed, emptied] = ["stamp", "again", "changed", "removed", "emptied"].map(
+    (does) => functionFor(table, does),
+  );
+  const largers = columnsOfKind(table, "larger").map(({ name }) => quoteText(name));
+  const isNewKey = `(${list(table.key.map(({ name }) => `NEW.${own(name)}`))}) is distinct from (${list(table.key.map(({ name }) => `OLD.${own(name)}`))})`;
+  const entries = (rows: string) => `
+        insert into ${schema}.log (tab, keys) select ${quoteText(table.name)}, jsonb_agg(key) from (
+          select ${keyOf(table, "r")} as key, (row_number() over () - 1) / ${keysPerEntry} as piece from ${rows} r) pieces group by piece;`;
+  const firstKeys = (rows: string) =>
+    `(select ${keyOf(table, "r")} as key from ${rows} r limit ${keysPerEntry + 1}) k`;
+  const areFew = `count(*) between 1 and ${keysPerEntry}`;
+  const logFew = `insert into ${schema}.log (tab, keys) select ${quoteText(table.name)}, jsonb_agg(k.key) from`;
+  // Most statements change some rows, and users wait for this: one statement does it.
+  const log = (rows: string) => `
+      ${logFew} ${firstKeys(rows)} having ${areFew};
+      if not found then${entries(rows)}
+      end if;`;
+  const isGone = `${schema}.gone g on g.tab = ${quoteText(table.name)} and g.key`;
+  // While a column was just dropped or renamed, and until this function is made again, only columns with a rule are kept.
+  const ruled = {
+    ...table,
+    columns: table.columns.filter(({ name }) => Object.hasOwn(table.rule.columns, name)),
+  };
+  const bury = (
+    rows: string,
+    state: string,
+    values: string,
+  ) => `insert into ${schema}.gone as g (tab, key, state, row)
+          select ${quoteText(table.name)}, ${keyOf(table, "r")}::text,
+            was.state || jsonb_build_object('seen', ${schema}.seen(was.state->'seen',
+              greatest(${schema}.tick(), coalesce((was.state->'seen'->>0)::bigint, 0) / ${perTick} + 1) * ${perTick} + ${region})),
+            ${values}
+          from ${rows} r cross join lateral (select ${state} as state) was
+          on conflict (tab, key) do update set state = excluded.state, row = excluded.row, xid = excluded.xid;`;
+  const remove = (rows: string) => `${goneGuard(table, name, rows)}
+      begin
+        ${bury(rows, stateOf(table, "r"), valuesOf(table, "r"))}
+      exception when undefined_column then
+        ${bury(rows, stateOf(table, "r"), valuesOf(ruled, "r"))}
+      end;${log(rows)}${noteRemoved(table, rows)}
+      return null;`;
+  const settings = Object.entries(textSettings).map(([setting, value]) => ` set ${setting} = '${value}'`);
+  // Each setting costs a write of a user some microseconds, and texts of most keys depend on none.
+  const hasPlainKey = table.key.every(({ type }) => plainKey.test(type));
+  const asJoiner = (isKeyOnly = false) =>
+    `language plpgsql security definer set search_path = pg_catalog, pg_temp${isKeyOnly && hasPlainKey ? "" : settings.join("")}`;
+  // Each expression costs a transaction some microseconds.
+  const firstStamp = `
+      if TG_OP = 'INSERT' then
+        NEW.${stateColumn} := jsonb_build_object('seen', jsonb_build_array(greatest(${schema}.tick(), 1) * ${perTick} + ${region}));
+        return NEW;
+      end if;`;
+  const hasDates = columnsOfKind(table, "set").some(({ element }) => element === "date");
+  const counters = columnsOfKind(table, "counter").map(({ name }) => quoteText(name));
+  const trigger = (does: string, when: string, rows: string, runs = "") => `
+    create or replace trigger ${own(triggerFor(does))} ${when} on ${table.sql} ${rows}
+      when (current_user <> '${sharingRole}') execute function ${runs};
+    alter table ${table.sql} enable always trigger ${own(triggerFor(does))};`;
+  // Who may run them could let them take rows of another table for rows of this one.
+  const closed = [stamp, changed, removed, emptied].map((one) => `${one}()`);
+  const joiners = [`${again}(jsonb, jsonb, jsonb)`, ...closed.slice(1)];
+  return `
+  -- ${table.shape} ${table.history}
+  alter table ${table.sql} add column if not exists ${stateColumn} jsonb;
+  create or replace function ${stamp}() returns trigger language plpgsql set search_path = pg_catalog, pg_temp${hasDates ? " set datestyle = 'ISO'" : ""} as ${quoteBody(`
+    declare was jsonb; newest bigint; version bigint;
+    begin${sizeGuard(table)}${isParted(table) || table.rule.home !== undefined ? "" : firstStamp}
+      newest := 0;
+      if TG_OP = 'UPDATE' then
+        if ${isNewKey} then
+          raise exception 'the key of a row of % cannot change: every region writes this table', ${quoteText(table.name)}
+            using errcode = 'feature_not_supported', hint = 'Remove the row, and insert it with its new key.';
+        end if;
+        was := ${plainState("OLD")};
+        newest := coalesce((was->'seen'->>0)::bigint, 0);
+      end if;${homeGuard(table, name)}
+      version := greatest(${schema}.tick(), newest / ${perTick} + 1) * ${perTick} + ${region};
+      if newest = 0 or newest % ${perTick} = ${region} and jsonb_array_length(was->'seen') = 1 then
+        NEW.${stateColumn} := jsonb_build_object('seen', jsonb_build_array(version));
+      else
+        NEW.${stateColumn} := jsonb_build_object('seen', ${schema}.seen(was->'seen', version));
+      end if;${isParted(table) ? partsOf(table) : ""}
+      return NEW;
+    end `)};
+  create or replace function ${again}(changed jsonb, own jsonb, gone jsonb) returns void ${asJoiner()} set session_replication_role = replica as ${quoteBody(`
+    #variable_conflict use_variable
+    begin
+      update ${table.sql} r set ${stateColumn} = ${schema}.reborn(own, gone, array[${list(largers)}]::text[])
+        where ${hasKey(table, "r", "changed")};
+    end `)};
+  revoke execute on function ${again}(jsonb, jsonb, jsonb) from public;
+  create or replace function ${changed}() returns trigger ${asJoiner(true)} as ${quoteBody(`
+    declare hit record;
+    begin
+      if TG_OP = 'INSERT' then
+        ${logFew} ${firstKeys("holdfast_rows")} left join ${isGone} = k.key::text having ${areFew} and count(g.key) = 0;
+        if not found then
+          for hit in select g.key::jsonb as key, g.state, r.${stateColumn} as own from holdfast_rows r join ${isGone} = ${keyOf(table, "r")}::text
+          loop
+            perform ${again}(hit.key, hit.own, hit.state);
+          end loop;${entries("holdfast_rows")}
+        end if;
+      else${log("holdfast_rows")}
+      end if;${noteWritten(table, "holdfast_rows")}
+      return null;
+    end `)};
+  create or replace function ${removed}() returns trigger ${asJoiner()} as ${quoteBody(`
+    begin${remove("holdfast_rows")} end `)};
+  create or replace function ${emptied}() returns trigger ${asJoiner()} as ${quoteBody(`
+    begin
+      -- An older snapshot would miss rows, which would then come back from the other regions.
+      if current_setting('transaction_isolation') <> 'read committed' then
+        perform ${schema}.refuse(${quoteText(table.name)}, 'TRUNCATE needs the isolation level READ COMMITTED', 'Use DELETE, or that isolation level.');
+      end if;${remove(table.sql)} end `)};
+  revoke execute on function ${list(closed)} from public;
+  ${joiners.map((one) => `alter function ${one} owner to ${sharingRole};`).join("\n  ")}
+  ${grantTable(table)}
+  ${beginNotes(table)}
+  ${trigger("stamp", "before insert or update", "for each row", `${stamp}(${list(counters)})`)}
+  ${trigger("inserted", "after insert", "referencing new table as holdfast_rows for each statement", `${changed}()`)}
+  ${trigger("updated", "after update", "referencing new table as holdfast_rows for each statement", `${changed}()`)}
+  ${trigger("removed", "after delete", "referencing old table as holdfast_rows for each statement", `${removed}()`)}
+  ${trigger("emptied", "before truncate", "for each statement", `${emptied}()`)}
+  ${guardOf(table, stamp as string)}
+  ${grantTypes(table)}
+  `;
+}
+
+const isStale = `current_setting('${staleSetting}', true) is not distinct from 'on'`;
+
+function sizeGuard(table: SharedTable): string {
+  const bytes = bytesOf(table, "NEW");
+  if (bytes === null) return "";
+  return `
+      if not (${isStale}) then
+        if ${bytes} > ${rowMaxBytes} then
+          raise exception 'table % is replicated to other regions: a row can have at most ${rowMaxBytes / 2 ** 20} MB', ${quoteText(table.name)}
+            using errcode = 'program_limit_exceeded', hint = 'Split the value into several rows, or store it elsewhere.';
+        end if;
+      end if;`;
+}
+
+const plainState = (row: string) => `coalesce(${row}.${stateColumn}, '{"seen": []}')`;
+const triggers = ["stamp", "inserted", "updated", "removed", "emptied"];
+
+/** Its changes are no longer taken. The column stays, with what rows have seen. */
+export const releaseOf = ({ name, sql }: SharedTable) =>
+  `delete from ${schema}.definitions where name = ${quoteText(name)}; ${noteRelease(name)};
+  ${triggers.map((does) => `drop trigger if exists ${own(triggerFor(does))} on ${sql}`).join("; ")}; revoke all on ${sql} from ${sharingRole}`;
+
+/**
+ * What single columns need besides the version of the row, as `core/active-active/write.ts` has it. While a column was just dropped or renamed,
+ * the whole row counts as written.
+ */
+function partsOf(table: SharedTable): string {
+  const state = `NEW.${stateColumn}`;
+  const at = [...registersOf(table)].map(([part, columns]) => {
+    const [now, before] = ["NEW", "OLD"].map(
+      (row) => `row(${list(columns.map(({ name }) => `${row}.${own(name)}`))})::record`,
+    );
+    const kept = `coalesce((was->'at'->>${quoteText(part)})::bigint, newest)`;
+    // The rest of the row may have a new column.
+    return [
+      quoteText(part),
+      `case when ${part === rest ? `${isStale} or ` : ""}${now} *<> ${before} then version else ${kept} end`,
+    ] as const;
+  });
+  const object = (pairs: readonly (readonly [string, string])[]) =>
+    pairs.length === 0
+      ? "'{}'::jsonb"
+      : pairs.map(([name, value]) => `jsonb_build_object(${name}, ${value})`).join(" || ");
+  const counters = columnsOfKind(table, "counter").map(
+    ({ name }) => `NEW.${own(name)} := coalesce(NEW.${own(name)}, 0);`,
+  );
+  const sets = columnsOfKind(table, "set").map(
+    ({ name }) =>
+      `NEW.${own(name)} := array(select e from (select distinct e from unnest(NEW.${own(name)}) e where e is not null) once order by e::text collate "C");`,
+  );
+  const largers = columnsOfKind(table, "larger").map(({ name }) => ({
+    name: quoteText(name),
+    grows: `NEW.${own(name)} := greatest(OLD.${own(name)}, NEW.${own(name)});`,
+  }));
+  const members = columnsOfKind(table, "set").map(({ name }) => {
+    const had = `was->'members'->${quoteText(name)}->(e::text)`;
+    const each = `(select coalesce(jsonb_object_agg(e::text, coalesce(${had}, jsonb_build_array(version))), '{}') from unnest(NEW.${own(name)}) e)`;
+    return [quoteText(name), each] as const;
+  });
+  const since = largers.map(({ name }) => [name, `was->'at'->${name}`] as const);
+  const updated = (parts: Parameters<typeof object>[0]) =>
+    `${state} := ${state} || jsonb_strip_nulls(jsonb_build_object('at', ${object(parts)}, 'shares', was->'shares'));`;
+  return `
+      if TG_OP = 'UPDATE' then
+        was := ${stateOf(table, "OLD")};
+      end if;
+      ${[...counters, ...sets].join("\n      ")}
+      if TG_OP = 'UPDATE' then
+        ${largers.map(({ grows }) => grows).join("\n        ")}
+        begin
+          ${updated([...at, ...since])}
+        exception when undefined_column then
+          ${updated(since)}
+        end;
+      else
+        ${state} := ${state} || jsonb_build_object('at', ${object(at.map(([part]) => [part, "version"]))});
+      end if;
+      ${members.length === 0 ? "" : `${state} := ${state} || jsonb_build_object('members', ${object(members)});`}`;
+}
+
+const refusal = (table: SharedTable, home: string) => `
+          raise exception 'a row of % belongs to region %, and is written there only', ${quoteText(table.name)}, ${home}
+            using errcode = 'read_only_sql_transaction', hint = 'Write it in its home region, or let that region hand it over by its column.';`;
+
+function homeGuard({ rule, ...rest }: SharedTable, region: string): string {
+  if (rule.home === undefined) return "";
+  const home = own(rule.home);
+  return `
+      if TG_OP = 'UPDATE' and OLD.${home} is distinct from ${quoteText(region)} then${refusal({ rule, ...rest }, `OLD.${home}`)}
+      elsif TG_OP = 'INSERT' and NEW.${home} is distinct from ${quoteText(region)} then${refusal({ rule, ...rest }, `NEW.${home}`)}
+      end if;`;
+}
+
+function goneGuard(table: SharedTable, region: string, rows: string): string {
+  const { home } = table.rule;
+  if (home === undefined) return "";
+  const others = `from ${rows} where ${own(home)} is distinct from ${quoteText(region)} limit 1`;
+  return `
+      if exists (select ${others}) then${refusal(table, `(select ${own(home)} ${others})`)}
+      end if;`;
+}

@@ -1,0 +1,202 @@
+/**
+ * Reads what users of a region have changed, in the order of their commits as far as it matters.
+ *
+ * A transaction that began early may commit late, behind others that were read. So a reader remembers a snapshot, not a number:
+ * what was not visible in it comes next.
+ */
+import { join, type Row } from "../../../core/active-active/row.ts";
+import { withOwnShares } from "../../../core/active-active/write.ts";
+import type { TableRule } from "../../../core/model/database/active-active.ts";
+import { quoteBody, quoteIdentifier, quoteText } from "../server/quote.ts";
+import {
+  bytesOf,
+  hasKey,
+  isAsKnown,
+  keyOf,
+  largeRowBytes,
+  type SharedTable,
+  schema,
+  stateOf,
+  valuesOf,
+} from "./shared-table.ts";
+
+/** How far somebody has read. */
+export interface Cursor {
+  /** All that is visible in this snapshot was read. */
+  readonly read: string;
+  /** Of what is visible in `reading`, all up to this entry too; null: nothing further is under way. */
+  readonly reading: string | null;
+  readonly xid: string;
+  readonly number: string;
+}
+
+/** A row as it left its region. */
+export interface SentRow {
+  /** Its key, as JSON. */
+  readonly key: string;
+  readonly row: Row;
+}
+
+export interface Found {
+  readonly is_gone: boolean;
+  readonly key: string;
+  readonly state: Partial<Row> & Pick<Row, "seen">;
+  readonly values: Row["values"];
+}
+
+/** `values` null: the row is large, and has to be read by itself (`rowsWithKeys`). */
+export type Listed = Omit<Found, "values"> & { readonly values: Found["values"] | null };
+
+/** `place`: of its table; -1: how far was read. */
+export type ChangedRow = Listed & { readonly place: number | null };
+
+const entriesMax = 1000;
+/** Keys; more come only where one statement changed them. */
+const rowsMax = 1000;
+
+export const cursorAt = (snapshot: string): Cursor => ({
+  read: snapshot,
+  reading: null,
+  xid: "0",
+  number: "0",
+});
+
+export function rowOf({ is_gone, state, values }: Pick<Found, "is_gone" | "state" | "values">): Row {
+  const { seen, at = {}, shares = {}, members = {} } = state;
+  return { seen, at, shares, members, isGone: is_gone, values };
+}
+
+/**
+ * A function of the reader's own session, which waits until there is something, and reads it. PostgreSQL plans it once: otherwise planning took
+ * more of a processor than users' writes.
+ */
+export function changesFunction(tables: readonly SharedTable[]): string {
+  const entries = (which: string) => `
+    (select * from ${schema}.log where ${which} and (xid, number) > (after_xid, after_number)
+      and pg_visible_in_snapshot(xid, (select snapshot from now_reading)) order by xid, number limit ${entriesMax})`;
+  return `create or replace function pg_temp.holdfast_changes(
+    known pg_snapshot, reading pg_snapshot, after_xid xid8, after_number bigint, at_most interval
+  ) returns table (place integer, is_gone boolean, key text, state jsonb, "values" json) language plpgsql volatile as ${quoteBody(`
+  #variable_conflict use_column
+  begin
+  perform ${schema}.await(known, at_most);
+  return query with now_reading as materialized (
+    select coalesce(reading, pg_current_snapshot()) as snapshot
+  ), entries as materialized (
+    select *, sum(jsonb_array_length(keys)) over (order by xid, number) - jsonb_array_length(keys) as before from (
+      ${entries("xid = any (array(select pg_snapshot_xip(known)))")} union all ${entries("xid >= pg_snapshot_xmax(known)")}
+    ) both_kinds order by xid, number limit ${entriesMax}
+  ), taken as materialized (
+    select * from entries where before < ${rowsMax}
+  ), wanted as materialized (
+    select distinct e.tab, k.key from taken e, jsonb_array_elements(e.keys) k (key)
+  ) ${rowsOfWanted(tables)}
+    union all select -1, (select count(*) from entries) < ${entriesMax} and not exists (select from entries where before >= ${rowsMax}),
+      null, null, json_build_object('reading', (select snapshot::text from now_reading),
+        'xid', (select xid::text from taken order by xid desc, number desc limit 1),
+        'number', (select number::text from taken order by xid desc, number desc limit 1),
+        'behind', (select extract(epoch from clock_timestamp() - max(at)) * 1000 from taken));
+  end `)}`;
+}
+
+/** For a client that has made `changesFunction`. */
+export const changesSince = ({ read, reading, xid, number }: Cursor, waitMs: number) => ({
+  name: "changes",
+  text: "select * from pg_temp.holdfast_changes($1::pg_snapshot, $2::pg_snapshot, $3::xid8, $4::bigint, $5::interval)",
+  values: [read, reading, xid, number, `${Math.round(waitMs)} ms`],
+});
+
+/** A thousand large rows would not fit into memory. */
+function smallValuesOf(table: SharedTable): string {
+  const bytes = bytesOf(table, "r");
+  return bytes
+    ? `case when ${bytes} <= ${largeRowBytes} then ${valuesOf(table, "r")} end`
+    : valuesOf(table, "r");
+}
+const smallRemoval = `case when pg_column_size(g.row) <= ${largeRowBytes / 100} or octet_length(g.row::text) <= ${largeRowBytes} then g.row end`;
+
+/** Rows and removals of the keys in `wanted (tab, key)`. */
+function rowsOfWanted(tables: readonly SharedTable[], withLarge = false): string {
+  const of = (table: SharedTable, at: number) => `
+    select ${at} as place, false as is_gone, w.key::text, r.state, r.values from wanted w cross join lateral (
+      select ${stateOf(table, "r")} as state, ${withLarge ? valuesOf(table, "r") : smallValuesOf(table)} as values from ${table.sql} r where ${hasKey(table, "r", "w.key")} limit 1
+    ) r where ${isAsKnown(table)} and w.tab = ${quoteText(table.name)} union all`;
+  return `${tables.map(of).join("")}
+    select ${tableNumbers(tables, "g.tab")}, true, g.key, g.state, ${withLarge ? "g.row" : smallRemoval} from wanted w join ${schema}.gone g on g.tab = w.tab and g.key = w.key::text`;
+}
+
+/** The rows with the keys of the JSON array $1. */
+export const rowsWithKeys = (table: SharedTable) =>
+  `with wanted as materialized (select ${quoteText(table.name)}::text as tab, key from jsonb_array_elements($1::jsonb) key) ${rowsOfWanted([table], true)}`;
+
+const pageRows = 500;
+
+/** Rows of a table in the order of their keys, from the one after $1 on, as JSON; null: from the first. */
+export function pageOf(table: SharedTable): string {
+  const columns = table.key.map(({ name }) => `r.${quoteIdentifier(name)}`).join(", ");
+  const after = table.key.map(({ type }, at) => `($1::jsonb->>${at})::${type}`).join(", ");
+  return `select 0 as place, false as is_gone, ${keyOf(table, "r")}::text as key, ${stateOf(table, "r")} as state, ${smallValuesOf(table)} as values
+    from ${table.sql} r where ${isAsKnown(table)} and ($1::jsonb is null or (${columns}) > (${after})) order by ${columns} limit ${pageRows}`;
+}
+
+/** The same for removals, in the order of the text of their keys. */
+export const removalsPage = `select 0 as place, true as is_gone, key, state, ${smallRemoval} as values
+  from ${schema}.gone g where tab = $1 and key > coalesce($2, '') order by key limit ${pageRows}`;
+
+const tableNumbers = (tables: readonly SharedTable[], tab: string) =>
+  `array_position(array[${tables.map(({ name }) => quoteText(name)).join(", ")}]::text[], ${tab}) - 1`;
+
+export interface Changes {
+  /** In the order of `tables`. */
+  readonly rows: readonly (readonly SentRow[])[];
+  /** The same for the keys of large rows. */
+  readonly large: readonly (readonly string[])[];
+  readonly next: Cursor;
+  readonly isEmpty: boolean;
+  /** How long ago the last of them was written; 0: nothing is left to read. */
+  readonly behindMs: number;
+}
+
+/** `region`: the number of the region that they are from. */
+export function sentRows(rule: TableRule, region: number, found: readonly Found[]): readonly SentRow[] {
+  const rows = new Map<string, SentRow>();
+  for (const one of found) {
+    const { key } = one;
+    const row = withOwnShares(rule, rowOf(one), region);
+    // There are two where the row was inserted again, and its removal is still known.
+    const other = rows.get(key)?.row;
+    rows.set(key, { key, row: other ? join(rule, other, row).row : row });
+  }
+  return [...rows.values()];
+}
+
+/** Splits them into rows that are whole, and keys of large ones. */
+export function bySize(listed: readonly Listed[]) {
+  const large = new Set(listed.filter(({ values }) => values === null).map(({ key }) => key));
+  return { small: listed.filter((one): one is Found => !large.has(one.key)), large: [...large] };
+}
+
+/** What `changesSince` answered. `region`: the number of the region that was asked. */
+export function readChanges(
+  tables: readonly SharedTable[],
+  region: number,
+  found: readonly ChangedRow[],
+  cursor: Cursor,
+): Changes {
+  const end = found.find(({ place }) => place === -1);
+  if (!end) throw new Error("the answer about changes has no end");
+  const { reading, xid, number, behind } = end.values as Record<
+    "reading" | "xid" | "number" | "behind",
+    string
+  >;
+  const sized = tables.map((_, at) => bySize(found.filter(({ place }) => place === at)));
+  const rows = tables.map(({ rule }, at) => sentRows(rule, region, sized[at]?.small ?? []));
+  const next = end.is_gone ? cursorAt(reading) : { read: cursor.read, reading, xid, number };
+  return {
+    rows,
+    large: sized.map(({ large }) => large),
+    next,
+    isEmpty: xid === null,
+    behindMs: end.is_gone ? 0 : Number(behind ?? 0),
+  };
+}

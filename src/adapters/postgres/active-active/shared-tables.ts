@@ -1,0 +1,126 @@
+/** The agent's side of the thread that shares the tables of a member: runs it while the member is the primary, and says how it goes. */
+import { once } from "node:events";
+import { Worker } from "node:worker_threads";
+import {
+  databaseOf,
+  membersOfPart,
+  type SharedReport,
+  writersOf,
+} from "../../../core/model/database/active-active.ts";
+import { sharingRole } from "../../../core/model/database/postgres.ts";
+import type { MemberInspection } from "../../../core/model/inspection.ts";
+import type { Remark } from "../../../core/model/remark.ts";
+import type { SpanMs } from "../../../core/model/time.ts";
+import type { Member } from "../../../core/model/topology.ts";
+import { programFile } from "../../../host/program-file.ts";
+import type { Server } from "../server/server.ts";
+import { remarksOfSharing } from "./remarks.ts";
+import { wayToShared } from "./rights.ts";
+import type { SharingView } from "./sharing.ts";
+import type { SharingOrder } from "./sharing-thread.ts";
+
+/** It ends its statements first, which take a moment. */
+const endWithinMs: SpanMs = 1000;
+const againAfterMs: SpanMs = 1000;
+
+export class SharedTables {
+  readonly #server: Server;
+  #thread: Worker | null = null;
+  /** As it was started. */
+  #order = "";
+  #startedAt = Number.NEGATIVE_INFINITY;
+  #view: SharingView | null = null;
+
+  constructor(server: Server) {
+    this.#server = server;
+  }
+
+  /** To be called with each look at the member. */
+  look({ state }: MemberInspection): void {
+    if (state !== "primary") return void this.rest();
+    const order = this.#orderNow();
+    const text = JSON.stringify(order);
+    if (this.#thread && text === this.#order) return;
+    if (performance.now() < this.#startedAt + againAfterMs) return;
+    void this.rest();
+    this.#startedAt = performance.now();
+    this.#order = text;
+    const thread = new Worker(programFile("src/adapters/postgres/active-active/sharing-thread.ts"), {
+      workerData: order,
+    });
+    thread.on("message", (view: SharingView) => {
+      if (this.#thread === thread) this.#view = view;
+    });
+    thread.on("error", (error) =>
+      this.#server.note(`the tables of ${this.#member.name} are not shared: ${error.message}`),
+    );
+    thread.on("exit", () => {
+      if (this.#thread === thread) this.#thread = null;
+    });
+    thread.unref();
+    this.#thread = thread;
+  }
+
+  /** What people should know, and figures. */
+  get told(): { readonly remarks: readonly Remark[]; readonly shared?: SharedReport } {
+    if (this.#view === null) return { remarks: [] };
+    const { tables, from } = this.#view;
+    return {
+      remarks: remarksOfSharing(this.#view),
+      shared: {
+        behindMs: Object.fromEntries(from.map(({ region, behindMs }) => [region, Math.round(behindMs)])),
+        lost: Object.fromEntries(
+          tables.filter(({ because }) => because === "").map(({ name, lost }) => [name, lost]),
+        ),
+      },
+    };
+  }
+
+  /** A server that stops would wait for its sessions. */
+  async rest(): Promise<void> {
+    const thread = this.#thread;
+    this.#thread = null;
+    this.#view = null;
+    if (thread === null) return;
+    const over = once(thread, "exit", { signal: AbortSignal.timeout(endWithinMs) }).catch(() =>
+      thread.terminate(),
+    );
+    thread.postMessage("stop");
+    await over;
+  }
+
+  get #member() {
+    return this.#server.place.conf.member;
+  }
+
+  #orderNow(): SharingOrder {
+    const { conf } = this.#server.place;
+    const { shared, members } = conf.store;
+    const all = shared?.members ?? members;
+    const writers = writersOf(all);
+    // A standby that has taken over writes for the region of its part.
+    const own = members[0] as Member;
+    const database = databaseOf(conf.store);
+    const { replicationTls, replicatorPassword: password } = this.#server.files;
+    return {
+      dataStore: shared?.of ?? conf.store.name,
+      region: own.region,
+      place: 1 + writers.findIndex(({ name }) => name === own.name),
+      tables: shared?.tables ?? {},
+      own: wayToShared(this.#server, database),
+      admin: this.#server.wayTo(database),
+      sources: writers
+        .filter(({ name }) => name !== own.name)
+        .map((writer) => ({
+          region: writer.region,
+          ways: membersOfPart(writer, all).map(({ address }) => ({
+            ...address,
+            user: sharingRole,
+            password,
+            database,
+          })),
+        })),
+      ...(replicationTls && { trust: replicationTls.texts }),
+    };
+  }
+}

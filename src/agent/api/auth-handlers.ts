@@ -1,0 +1,148 @@
+/** Answers the routes for people. Who may ask is judged at the door (`access.ts`). */
+
+import { type Act, judgeAct, rules, whyNotSecond } from "../../core/auth/rules.ts";
+import type { Actor } from "../../core/model/access/users.ts";
+import type { Access, PeopleHandlers } from "../../features/auth/handlers.ts";
+import type { LoggedIn } from "../../features/auth/people.ts";
+import { problemResponse, refusal } from "../../runtime/problem.ts";
+import { bearerOf, type Confirmed, type Serve } from "./access.ts";
+import { consoleOf, endSession, giveSession, keepLogin, sessionOf, takeLogin } from "./session-cookie.ts";
+
+const linesMax = 1000;
+
+/** `perform`: a request of the API to itself, in the name of `actor`. */
+export function servePeople(
+  serve: Serve,
+  access: Access & PeopleHandlers,
+  perform: (request: Request, actor: Confirmed["confirmed"]) => Response | Promise<Response>,
+): void {
+  const mayAlone = (actor: Actor) =>
+    (Object.keys(rules) as Act[]).filter((act) => {
+      const { sharedToken } = access.people;
+      const all = { ...actor, grant: { ...actor.grant, services: [], regions: [] } };
+      return judgeAct(all, act, {}, sharedToken, []).kind !== "refused";
+    });
+
+  serve("me", (c, { actor }) => {
+    const found = access.identify(bearerOf(c) ?? sessionOf(c) ?? "");
+    const until = found.kind === "known" ? found.until : null;
+    return c.json({ name: actor.name, how: actor.how, ...actor.grant, until, may: mayAlone(actor) });
+  });
+  serve("people", (c) => c.json(access.viewPeople()));
+  serve("changePeople", async (c, { body: { by, ...change } }) => {
+    const outcome = await access.changePeople(change, by);
+    return "code" in outcome ? problemResponse(outcome) : c.json(outcome);
+  });
+  serve("provider", (c) => {
+    const { provider } = access.people;
+    const { issuer, clientId } = provider ?? {};
+    const told = provider && { issuer, clientId, hasSecret: access.clientSecret !== null };
+    return c.json({ provider: told });
+  });
+  serve("login", async (c, { body }) => {
+    try {
+      if ("idToken" in body) return c.json(tellSession(await access.login(body)));
+      const { provider } = access.people;
+      if (provider === null) return noLogin(true);
+      const { endLogin } = await import("../../features/auth/browser-login.ts");
+      const client = { ...provider, secret: access.clientSecret };
+      return c.json(tellSession(await access.login(await endLogin(client, body.back, body.answer, body))));
+    } catch (error) {
+      return refusal("HOLDFAST_REQUEST_UNAUTHENTICATED", (error as Error).message);
+    }
+  });
+  serve("beginLogin", async (c) => {
+    const { provider } = access.people;
+    const back = consoleOf(c);
+    if (provider === null || back === null) return noLogin(provider === null);
+    const { beginLogin } = await import("../../features/auth/browser-login.ts");
+    try {
+      const { url, secrets } = await beginLogin({ ...provider, secret: access.clientSecret }, back);
+      keepLogin(c, secrets);
+      return c.json({ url });
+    } catch (error) {
+      return refusal("HOLDFAST_REQUEST_UNAVAILABLE", (error as Error).message);
+    }
+  });
+  serve("endLogin", async (c, { body }) => {
+    const { provider } = access.people;
+    const back = consoleOf(c);
+    if (provider === null || back === null) return noLogin(provider === null);
+    const secrets = takeLogin(c);
+    if (secrets === null)
+      return refusal(
+        "HOLDFAST_REQUEST_UNAUTHENTICATED",
+        "this browser has not begun a login in the last 10 minutes",
+      );
+    const { endLogin } = await import("../../features/auth/browser-login.ts");
+    try {
+      const client = { ...provider, secret: access.clientSecret };
+      const { token, session } = await access.login(await endLogin(client, back, body.answer, secrets));
+      giveSession(c, token, session.until - session.at);
+      const { name, grant, until } = session;
+      return c.json({ name, ...grant, until });
+    } catch (error) {
+      return refusal("HOLDFAST_REQUEST_UNAUTHENTICATED", (error as Error).message);
+    }
+  });
+  serve("logout", (c) => {
+    endSession(c);
+    return c.body(null, 204);
+  });
+  serve("confirm", async (c, { actor: second }) => {
+    const id = c.req.param("id") ?? "";
+    let because = "";
+    const taken = await access.takeProposal(id, (proposal) => {
+      because = whyNotSecond(second, proposal, access.people, access.services);
+      return because;
+    });
+    if ("code" in taken)
+      return because === ""
+        ? problemResponse(taken)
+        : refusal(
+            "HOLDFAST_REQUEST_FORBIDDEN",
+            `rule "confirm" (${rules.confirm.means}): ${because} (PEOPLE-2)`,
+          );
+    const { by, how, grant, request } = taken;
+    const { method, path, body } = request;
+    const headers = { "content-type": "application/json", "idempotency-key": `proposal-${id}` };
+    const again = new Request(new URL(path, c.req.url), { method, headers, body });
+    return await perform(again, {
+      name: by,
+      how,
+      grant,
+      confirmedBy: second.name,
+      confirmedAs: second.grant.role,
+    });
+  });
+  serve("breakGlass", async (c, { body: { why, forMs }, said }) => {
+    // The shared token does not tell who has it. Their word has to do, and is marked.
+    const opened = await access.breakGlass(`${said} (emergency access)`, why, forMs);
+    return c.json(opened === null ? {} : tellSession(opened));
+  });
+  serve("signEvidence", async (c, { body: { sums, n, hash } }) => {
+    const signed = await access.signEvidence(sums, { n, hash });
+    return "code" in signed ? problemResponse(signed) : c.json(signed);
+  });
+  serve("audit", async (c) => {
+    const whole = (name: string) => {
+      const given = c.req.query(name);
+      return given !== undefined && /^\d{1,15}$/.test(given) ? Number(given) : null;
+    };
+    const max = Math.max(1, Math.min(whole("max") ?? linesMax, linesMax));
+    return c.json(await access.audit(whole("after"), max));
+  });
+}
+
+function noLogin(isWithoutProvider: boolean): Response {
+  return isWithoutProvider
+    ? refusal("HOLDFAST_REQUEST_CONFLICT", "there is no identity provider")
+    : refusal(
+        "HOLDFAST_REQUEST_FORBIDDEN",
+        "only the console of this agent can ask for a login in a browser",
+      );
+}
+
+function tellSession({ token, session: { id, name, grant, until } }: LoggedIn) {
+  return { token, id, name, ...grant, until };
+}

@@ -1,0 +1,131 @@
+/** Assembles what an agent knows of people and of the audit, from the files of its host. */
+
+import { join } from "node:path";
+import { AgentClient, FileAuditCopy, sealOf, systemClock } from "../../adapters/adapters.ts";
+import type { AgentState } from "../../core/machine/state.ts";
+import type { PeopleRecord } from "../../core/model/access/users.ts";
+import { hostsOf } from "../../core/model/hosts.ts";
+import { createAccess, toldOfAccess } from "../../features/auth/access.ts";
+import { Audit, type AuditParts } from "../../features/auth/audit.ts";
+import { automaticActs } from "../../features/auth/automatic.ts";
+import { createEvidence } from "../../features/auth/evidence.ts";
+import type { ToldOfAccess } from "../../features/auth/handlers.ts";
+import { People } from "../../features/auth/people.ts";
+import { readFileIfAny, replaceFileLater } from "../../host/files/atomic-file.ts";
+import type { Log } from "../../runtime/log.ts";
+import { createRuntime } from "../../runtime/runtime.ts";
+import type { AgentOptions } from "../agent.ts";
+import type { ApiOptions } from "../api/api.ts";
+import type { AgentParts } from "../parts.ts";
+import type { AgentSetup } from "./setup.ts";
+
+export interface RunningPeople {
+  readonly record: () => PeopleRecord;
+  readonly access: NonNullable<ApiOptions["access"]>;
+  readonly told: () => ToldOfAccess;
+  /** A record of the control store has changed. */
+  readonly hear: NonNullable<AgentOptions["onOther"]>;
+  /** Called after each event of the agent. */
+  readonly follow: (state: AgentState) => void;
+  readonly close: () => Promise<void>;
+}
+
+const lookEveryMs = 3000;
+/** Of a region that is asked for entries that this one missed. */
+const askMs = 2000;
+
+export async function runPeople(setup: AgentSetup, store: AgentParts["store"]): Promise<RunningPeople> {
+  const { topology, region, stateDir, secrets, log } = setup;
+  const connector = setup.trust.toAgents;
+  const clock = systemClock;
+  const others = hostsOf(topology).filter(({ name }) => name !== region);
+  const askOthers = async (after: number, signal: AbortSignal): Promise<readonly string[]> => {
+    for (const { agent } of others) {
+      if (signal.aborted) break;
+      const client = new AgentClient({ address: agent, token: secrets.token, timeoutMs: askMs, connector });
+      const leave = () => void client.close();
+      signal.addEventListener("abort", leave, { once: true });
+      const found = await client.audit(after).catch(() => null);
+      signal.removeEventListener("abort", leave);
+      await client.close();
+      if (found && found.lines.length > 0) return found.lines;
+    }
+    return [];
+  };
+  const copy = openCopy(join(stateDir, "audit", "audit.jsonl"), log);
+  const audit = new Audit({ region, store, clock, copy, log, askOthers });
+  await audit.open();
+  const file = join(stateDir, "people.json");
+  const people = new People({
+    store,
+    clock,
+    log,
+    seal: sealOf(secrets),
+    disk: { load: () => loadCopy(file, log), save: (text) => replaceFileLater(file, text) },
+    glass: {
+      isEnded: (id) => audit.isGlassEnded(id),
+      saw: ({ id, name, why, until }) => {
+        if (audit.openGlass.some((one) => one.id === id)) return;
+        const evidence = { access: id, until };
+        const note = { who: name, how: "shared-token", on: region, outcome: "done", why, epoch: 0 } as const;
+        void audit.note({ ...note, id: `break-glass/${id}`, act: "break-glass", evidence });
+      },
+    },
+  });
+
+  let state: AgentState | null = null;
+  const keep = createEvidence({ topology, region, audit, isLoaded: () => state?.storeLoaded === true });
+  const stopping = new AbortController();
+  const runtime = createRuntime({ clock, store, log }, stopping.signal);
+  runtime.every("updating users and the audit log", lookEveryMs, async () => {
+    if (!state?.storeLoaded) return;
+    await people.look();
+    await audit.look();
+  });
+  return {
+    access: createAccess({
+      ...{ region, topology, people, audit, clock, state: () => state },
+      signingKey: () => secrets.signingKey,
+      clientSecret: () => readFileIfAny(join(secrets.folder, "login-client-secret"))?.trim() || null,
+    }),
+    record: () => people.record,
+    told: () => toldOfAccess({ people, audit, clock }),
+    hear(record) {
+      people.hear(record);
+      audit.hear(record);
+      keep(record);
+    },
+    follow(next) {
+      for (const act of automaticActs(state, next)) void audit.note(act);
+      if (next.storeLoaded && !state?.storeLoaded) audit.loaded();
+      state = next;
+    },
+    async close() {
+      stopping.abort();
+      await audit.close();
+      await runtime.idle();
+    },
+  };
+}
+
+/** null: the control store tells who may do what, as soon as it answers. */
+function loadCopy(file: string, log: Log): string | null {
+  try {
+    return readFileIfAny(file);
+  } catch (error) {
+    log("alarm", `this host's cache of users cannot be read: ${(error as Error).message}`);
+    return null;
+  }
+}
+
+/** An agent decides over its region also while its own disk is dead: the other regions have the audit. */
+function openCopy(path: string, log: Log): AuditParts["copy"] {
+  try {
+    return new FileAuditCopy(path);
+  } catch (error) {
+    const { message } = error as Error;
+    log("alarm", `this region has no copy of the audit until its agent is started again: ${message}`);
+    const fail = () => Promise.reject(new Error(`${path} cannot be opened: ${message}`));
+    return { last: null, append: fail, read: async () => [], waiting: () => [], keepWaiting: fail };
+  }
+}

@@ -1,0 +1,71 @@
+/** What a user's write makes of a row in his own region. The triggers of PostgreSQL do the same (`adapters/postgres/active-active`). */
+
+import type { TableRule } from "../model/database/active-active.ts";
+import { isLarger, negated, sumOf } from "./quantity.ts";
+import { elementsText, type Row, type Values } from "./row.ts";
+import { partOf, rest } from "./rule.ts";
+import { newestOf, type Version, writerOf } from "./version.ts";
+
+/** `before`: null where there is no trace of the row. `values`: null removes it. `version`: by `versionAfter`. */
+export function write(rule: TableRule, before: Row | null, values: Values | null, version: Version): Row {
+  const region = writerOf(version);
+  const seen = [version, ...(before?.seen ?? []).filter((one) => writerOf(one) !== region)];
+  if (values === null) return { ...(before ?? nothing), seen, isGone: true };
+  const old = before === null || before.isGone ? null : before;
+  const given: Record<string, string | null> = { ...old?.values, ...values };
+  const at: Record<string, Version> = {};
+  const shares: Record<string, Row["shares"][string]> = {};
+  const members: Record<string, Row["members"][string]> = {};
+  const isParted = Object.keys(given).some((column) => partOf(rule, column) !== rest);
+  for (const [column, value] of Object.entries(given)) {
+    const part = partOf(rule, column);
+    switch (part === rest ? undefined : rule.columns[column]) {
+      case "counter": {
+        given[column] = sumOf([value ?? "0"]);
+        const others = othersOf(before?.shares[column], region);
+        shares[column] = { ...others, [region]: restOf(given[column], others) };
+        break;
+      }
+      case "set": {
+        const elements = JSON.parse(value ?? "[]") as readonly string[];
+        const had = old?.members[column] ?? {};
+        members[column] = Object.fromEntries(elements.map((one) => [one, had[one] ?? [version]]));
+        given[column] = elementsText(Object.keys(members[column]));
+        break;
+      }
+      case "larger": {
+        const since = old ? old.at[column] : before?.seen[0];
+        if (since !== undefined) at[column] = since;
+        if (old && isLarger(old.values[column] ?? null, value)) given[column] = old.values[column] ?? null;
+        break;
+      }
+      case undefined: {
+        if (!isParted) break;
+        const isChanged = !old || at[part] === version || old.values[column] !== value;
+        at[part] = isChanged ? version : (old?.at[part] ?? old?.seen[0] ?? 0);
+      }
+    }
+  }
+  return { seen, isGone: false, values: given, at, shares, members };
+}
+
+const nothing: Row = { seen: [], isGone: true, values: {}, at: {}, shares: {}, members: {} };
+
+const othersOf = (shares: Row["shares"][string] | undefined, region: number) =>
+  Object.fromEntries(Object.entries(shares ?? {}).filter(([one]) => Number(one) !== region));
+
+const restOf = (value: string, others: Readonly<Record<string, string>>) =>
+  sumOf([value, ...Object.values(others).map(negated)]);
+
+/** PostgreSQL keeps the shares of the others only: what is left of the value is the region's own. */
+export function withOwnShares(rule: TableRule, row: Row, region: number): Row {
+  const counters = Object.keys(row.values).filter((column) => rule.columns[column] === "counter");
+  if (counters.length === 0) return row;
+  // What nobody has written yet is what all began with.
+  const own = newestOf(row.seen, region) > 0 ? region : 0;
+  const shares = counters.map((column) => {
+    const others = othersOf(row.shares[column], own);
+    return [column, { ...others, [own]: restOf(row.values[column] ?? "0", others) }];
+  });
+  return { ...row, shares: Object.fromEntries(shares) };
+}

@@ -1,0 +1,124 @@
+/** Joins people, audit and the agent's state to what the API asks at its door. */
+
+import { entryIn } from "../../core/auth/chain.ts";
+import { viewPeople } from "../../core/auth/directory.ts";
+import type { AgentState } from "../../core/machine/state.ts";
+import { everyAgentReads } from "../../core/model/formats.ts";
+import type { Topology } from "../../core/model/topology.ts";
+import type { Clock } from "../../ports/clock.ts";
+import { problem } from "../../runtime/problem.ts";
+import type { Audit } from "./audit.ts";
+import type { Access, PeopleHandlers, ToldOfAccess } from "./handlers.ts";
+import type { People } from "./people.ts";
+
+/** The command line waits for 3 s. */
+const writeMs = 2500;
+
+export interface AccessParts {
+  readonly region: string;
+  readonly topology: Topology;
+  readonly people: People;
+  readonly audit: Audit;
+  readonly clock: Clock;
+  readonly signingKey: () => { readonly publicKey: string; sign(text: string): string };
+  /** Absent: this host has none. */
+  readonly clientSecret?: () => string | null;
+  /** null: the agent is still starting. */
+  readonly state: () => AgentState | null;
+}
+
+const codes = {
+  refused: "HOLDFAST_REQUEST_CONFLICT",
+  failed: "HOLDFAST_REQUEST_UNAVAILABLE",
+  unknown: "HOLDFAST_REQUEST_OUTCOME_UNKNOWN",
+} as const;
+
+export function createAccess(parts: AccessParts): Access & PeopleHandlers {
+  const { region, topology, people, audit, clock, state } = parts;
+  return {
+    identify: (token) => people.identify(token),
+    get people() {
+      return people.record;
+    },
+    get clientSecret() {
+      return parts.clientSecret?.() ?? null;
+    },
+    services: topology.services,
+    epochOf: (dataStore) => state()?.dataStores[dataStore]?.lease?.record.epoch ?? 0,
+    note: (note) => audit.note(note),
+    propose: (proposal) => people.propose(proposal, clock.timeout(writeMs)),
+    viewPeople: () => viewPeople(people.record, clock.wall()),
+    async changePeople(change, by) {
+      const now = state();
+      // An older agent would still let people in with the shared token.
+      const isClosing = change.act === "shared-token" && change.for === "processes";
+      if (isClosing && (now === null || !everyAgentReads(now, "people")))
+        return problem(
+          "HOLDFAST_REQUEST_CONFLICT",
+          'an agent was never heard of, or is of a version that has no user accounts: "holdfast status" shows which',
+        );
+      const outcome = await people.change(change, by, clock.timeout(writeMs));
+      if (outcome.kind === "changed") return { number: outcome.record.number, token: outcome.token };
+      return problem(codes[outcome.kind], outcome.because);
+    },
+    login: async (tokens) => {
+      const opened = await people.login(tokens);
+      const { name, id, grant } = opened.session;
+      const evidence = { session: id, role: grant.role };
+      const rest = { on: "", outcome: "done", why: "", epoch: 0 } as const;
+      await audit.note({ who: name, how: "session", act: "log in", evidence, ...rest });
+      return opened;
+    },
+    async breakGlass(by, why, forMs) {
+      const note = { who: by, how: "shared-token", on: region, outcome: "done", why, epoch: 0 } as const;
+      if (forMs === 0) {
+        for (const { id } of audit.openGlass)
+          await audit.note({
+            ...note,
+            id: `close-glass/${id}`,
+            act: "close-glass",
+            evidence: { access: id },
+          });
+        return null;
+      }
+      const opened = people.breakGlass(by, why, forMs);
+      const { id, until } = opened.session;
+      await audit.note({
+        ...note,
+        id: `break-glass/${id}`,
+        act: "break-glass",
+        evidence: { access: id, until },
+      });
+      return opened;
+    },
+    async takeProposal(id, judge) {
+      const taken = await people.takeProposal(id, judge, clock.timeout(writeMs));
+      if (!("because" in taken)) return taken;
+      const { kind, because } = taken;
+      return problem(kind === "refused" ? "HOLDFAST_REQUEST_UNKNOWN" : codes[kind], because);
+    },
+    async signEvidence(sums, { n, hash }) {
+      const [line = ""] = await audit.read(n - 1, 1);
+      if (entryIn(line)?.hash !== hash)
+        return problem("HOLDFAST_REQUEST_CONFLICT", `entry ${n} of the audit of ${region} is another one`);
+      const { publicKey, sign } = parts.signingKey();
+      return { publicKey, signature: sign(sums) };
+    },
+    audit: async (after, max) => ({
+      region,
+      end: audit.end,
+      lines: await audit.read(after ?? Math.max(0, audit.end - max), max),
+    }),
+  };
+}
+
+/** For the status and the events. */
+export function toldOfAccess({
+  people,
+  audit,
+  clock,
+}: Pick<AccessParts, "people" | "audit" | "clock">): ToldOfAccess {
+  const { proposals } = viewPeople(people.record, clock.wall());
+  const breakGlass = audit.openGlass;
+  return { ...(breakGlass.length > 0 && { breakGlass }), ...(proposals.length > 0 && { proposals }) };
+}

@@ -1,0 +1,314 @@
+/**
+ * Writes the audit trail: brings acts into the chain, and keeps this region's copy of it.
+ *
+ * - TRAIL-1. An act is on this host's disk before its answer leaves, and comes into the chain when the control store takes it. So a store
+ *     that is away delays the chain and loses nothing.
+ * - TRAIL-2. Each act has an id and is in the chain once, even if several agents write it.
+ * - TRAIL-3. The store keeps the newest entries alone. A region that was away for longer gets the others from another region.
+ */
+
+import { randomBytes } from "node:crypto";
+import { entryIn, firstLink, isWhole, type Link, lineAfter } from "../../core/auth/chain.ts";
+import type { AuditDraft } from "../../core/model/access/audit.ts";
+import type { OpenGlass } from "../../core/model/access/users.ts";
+import { recordKeys, splitKey } from "../../core/model/record.ts";
+import { digest } from "../../host/digest.ts";
+import type { AuditCopy, AuditNote } from "../../ports/audit.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { Store, StoredRecord } from "../../ports/store.ts";
+import type { Log } from "../../runtime/log.ts";
+import { createRuntime, type Runtime } from "../../runtime/runtime.ts";
+import { writeUntilKnown } from "../../runtime/writes.ts";
+
+/** With the store away for days: of acts, not of bytes. Later ones are in the log alone. */
+const waitingMax = 1000;
+const writeMs = 2000;
+const pageLines = 500;
+/** An entry is on its way from the store for less than this many rounds. */
+const roundsUntilAsked = 2;
+
+export interface AuditParts {
+  readonly region: string;
+  readonly store: Store;
+  readonly clock: Clock;
+  readonly copy: AuditCopy;
+  readonly log: Log;
+  /** Lines after entry `after` from any other region; empty: no region has them, or none answers. */
+  readonly askOthers: (after: number, signal: AbortSignal) => Promise<readonly string[]>;
+  /** Entries that the control store keeps, for tests. Default 500: some 300 KB. */
+  readonly storedMax?: number;
+}
+
+export class Audit {
+  readonly #parts: AuditParts;
+  /** TRAIL-3 */
+  readonly #storedMax: number;
+  /** The newest entry that is known anywhere. */
+  #head: Link;
+  /** The newest entry on this host's disk. */
+  #kept: Link;
+  /** Heard, and not on disk yet. */
+  readonly #heard = new Map<number, string>();
+  /** Of the newest entries: number -> line, and ids (TRAIL-2). */
+  readonly #recent = new Map<number, string>();
+  readonly #ids = new Set<string>();
+  readonly #revisions = new Map<number, number>();
+  #waiting: readonly AuditDraft[];
+  #working: Promise<void> = Promise.resolve();
+  readonly #stopping = new AbortController();
+  /** The acts that wait are not on disk as they are now (TRAIL-1). */
+  #isUnsaved = false;
+  /** Why the trail waits; empty: it does not. */
+  readonly #runtime: Runtime;
+  #isLoaded = false;
+  #missedFor = 0;
+  #isDiffering = false;
+  readonly #glass = new Map<string, OpenGlass>();
+  readonly #endedGlass = new Set<string>();
+
+  constructor(parts: AuditParts) {
+    this.#parts = parts;
+    this.#runtime = createRuntime(parts, this.#stopping.signal);
+    this.#storedMax = parts.storedMax ?? 500;
+    const { last } = parts.copy;
+    this.#kept = last === null ? firstLink : linkOf(last.n, last.line);
+    this.#head = this.#kept;
+    this.#waiting = parts.copy.waiting();
+    for (const draft of this.#waiting) this.#foldGlass(draft);
+  }
+
+  /** Reads the newest entries of this host. Before the first `hear`. */
+  async open(): Promise<void> {
+    const lines = await this.#parts.copy.read(Math.max(0, this.#kept.n - this.#storedMax), this.#storedMax);
+    for (const line of lines) {
+      const entry = entryIn(line);
+      if (entry) this.#remember(entry.n, line);
+    }
+  }
+
+  /** A record of the control store has changed. */
+  hear({ key, value, revision }: StoredRecord): void {
+    if (splitKey(key)[0] !== "audit") return;
+    const n = Number(splitKey(key)[1]);
+    this.#revisions.set(n, revision);
+    const known = this.#recent.get(n);
+    if (known !== undefined && known !== value) this.#alarm(n);
+    if (n <= this.#kept.n || this.#heard.has(n)) return;
+    // Also a damaged entry has its place: the chain goes on after it, and "audit verify" finds it.
+    const line = value.replaceAll("\n", " ");
+    if (!isWhole(line, digest))
+      this.#parts.log("alarm", `audit entry ${n} was modified in the control store`);
+    this.#heard.set(n, line);
+    this.#remember(n, line);
+    if (this.#head.n < n) this.#head = linkOf(n, line);
+    this.#work(() => this.#write());
+  }
+
+  /** Every record of the control store has been heard once: from now on this agent writes. */
+  loaded(): void {
+    if (this.#isLoaded) return;
+    this.#isLoaded = true;
+    this.#work(() => this.#bring());
+  }
+
+  /** TRAIL-1. Resolves when the act is on this host's disk. Never rejects: an act is not refused for a full disk. */
+  async note({ unless, ...note }: AuditNote): Promise<void> {
+    const { region, clock, log } = this.#parts;
+    const draft: AuditDraft = { id: randomBytes(8).toString("hex"), at: clock.wall(), region, ...note };
+    const isKnown = (one: string) => this.#ids.has(one) || this.#waiting.some(({ id }) => id === one);
+    if (isKnown(draft.id) || (unless !== undefined && isKnown(unless))) return;
+    this.#foldGlass(draft);
+    const { who, act, on, outcome, why } = draft;
+    log("info", `audit: ${outcome}: ${who}: ${act}${on && ` (${on})`}`, { why });
+    if (waitingMax <= this.#waiting.length)
+      return log("alarm", `${waitingMax} acts wait for the control store: this one is in the log alone`);
+    this.#waiting = [...this.#waiting, draft];
+    await this.#keepWaiting().catch((error: Error) =>
+      log("alarm", `an act is not on disk yet: ${error.message}`),
+    );
+    this.#work(() => this.#bring());
+  }
+
+  /** Repeats what failed before, and fetches what this region missed. Called regularly. */
+  async look(): Promise<void> {
+    this.#work(async () => {
+      if (this.#isUnsaved) await this.#keepWaiting();
+      await this.#write();
+      await this.#catchUp();
+      await this.#bring();
+    });
+    await this.#working;
+  }
+
+  /** Number of the newest entry on this host. */
+  get end(): number {
+    return this.#kept.n;
+  }
+
+  read(after: number, max: number): Promise<readonly string[]> {
+    return this.#parts.copy.read(after, max);
+  }
+
+  get openGlass(): readonly OpenGlass[] {
+    const now = this.#parts.clock.wall();
+    return [...this.#glass.values()].filter(({ id, until }) => now < until && !this.#endedGlass.has(id));
+  }
+
+  isGlassEnded(id: string): boolean {
+    return this.#endedGlass.has(id);
+  }
+
+  /** What has no place in the chain yet waits on disk for the next process. */
+  async close(): Promise<void> {
+    this.#stopping.abort(new Error("the agent is being stopped"));
+    await this.#working;
+  }
+
+  #work(job: () => Promise<void>): void {
+    const { signal, spawn } = this.#runtime;
+    this.#working = this.#working.then(() =>
+      signal.aborted ? undefined : spawn("writing the audit log", job),
+    );
+  }
+
+  #soon(): AbortSignal {
+    return this.#parts.clock.timeout(writeMs, this.#stopping.signal);
+  }
+
+  async #keepWaiting(): Promise<void> {
+    const waiting = this.#waiting;
+    this.#isUnsaved = true;
+    await this.#parts.copy.keepWaiting(waiting);
+    // Others may have come meanwhile, whose own attempt fails.
+    if (waiting === this.#waiting) this.#isUnsaved = false;
+  }
+
+  /** Appends what follows on the copy without a gap. */
+  async #write(): Promise<void> {
+    const lines: string[] = [];
+    let last = this.#kept;
+    for (let line = this.#heard.get(last.n + 1); line !== undefined; line = this.#heard.get(last.n + 1)) {
+      lines.push(line);
+      last = linkOf(last.n + 1, line);
+    }
+    if (lines.length === 0) return;
+    await this.#parts.copy.append(lines);
+    this.#kept = last;
+    for (const n of this.#heard.keys()) if (n <= last.n) this.#heard.delete(n);
+  }
+
+  /** TRAIL-3 */
+  async #catchUp(): Promise<void> {
+    if (this.#heard.size === 0) {
+      this.#missedFor = 0;
+      return;
+    }
+    this.#missedFor++;
+    if (this.#missedFor < roundsUntilAsked) return;
+    for (;;) {
+      const lines = await this.#parts.askOthers(this.#kept.n, this.#stopping.signal);
+      if (this.#stopping.signal.aborted) return;
+      const before = this.#kept.n;
+      for (const line of lines) {
+        const entry = entryIn(line);
+        if (entry && isWhole(line, digest) && !this.#heard.has(entry.n)) this.#heard.set(entry.n, line);
+      }
+      await this.#write();
+      if (this.#heard.size === 0 || this.#kept.n === before) break;
+    }
+    if (this.#heard.size === 0) return;
+    // No region that answers has the missing entries. Later the chain goes on without them, and the gap stays visible.
+    const first = Math.min(...this.#heard.keys());
+    if (this.#missedFor === roundsUntilAsked)
+      this.#parts.log(
+        "alarm",
+        `audit entries ${this.#kept.n + 1} to ${first - 1} are in no region that answers`,
+      );
+    if (this.#missedFor < pageLines) return;
+    this.#kept = { n: first - 1, hash: "" };
+    await this.#write();
+  }
+
+  async #bring(): Promise<void> {
+    if (!this.#isLoaded) return;
+    for (let draft = this.#waiting[0]; draft !== undefined; draft = this.#waiting[0]) {
+      if (!this.#ids.has(draft.id)) {
+        await this.#hearMissed();
+        if (this.#ids.has(draft.id)) continue;
+        const line = lineAfter(this.#head, draft, digest);
+        const key = recordKeys.audit(this.#head.n + 1);
+        const outcome = await writeUntilKnown(this.#parts, key, 0, line, this.#soon());
+        if (outcome.kind === "unknown") return;
+        if (outcome.kind === "conflict") {
+          // AUDIT-2. Another agent was first: this act comes after its entry.
+          if (outcome.current === null) return;
+          this.hear(outcome.current);
+          continue;
+        }
+        this.hear({ key, value: line, revision: outcome.revision });
+      }
+      this.#waiting = this.#waiting.filter((one) => one !== draft);
+      await this.#keepWaiting();
+    }
+    await this.#prune();
+  }
+
+  /**
+   * The next number is free in the store also if its entry was there and is gone already (TRAIL-3). That is so where the newest entry that
+   * this agent knows is gone as well.
+   */
+  async #hearMissed(): Promise<void> {
+    const { store } = this.#parts;
+    const { n } = this.#head;
+    if (n === 0 || (await store.get(recordKeys.audit(n), this.#soon())) !== null) return;
+    const { records } = await store.list("audit/", this.#soon());
+    for (const record of records) this.hear(record);
+  }
+
+  /** Any agent may do it, so the outcome does not matter. */
+  async #prune(): Promise<void> {
+    for (const [n, revision] of [...this.#revisions]) {
+      if (this.#head.n - this.#storedMax < n) continue;
+      await writeUntilKnown(this.#parts, recordKeys.audit(n), revision, null, this.#soon());
+      this.#revisions.delete(n);
+    }
+  }
+
+  #remember(n: number, line: string): void {
+    this.#recent.set(n, line);
+    const entry = entryIn(line);
+    if (entry) {
+      this.#ids.add(entry.id);
+      this.#foldGlass(entry);
+    }
+    const old = this.#recent.get(n - this.#storedMax);
+    if (old === undefined) return;
+    this.#recent.delete(n - this.#storedMax);
+    this.#ids.delete(entryIn(old)?.id ?? "");
+  }
+
+  /** Each agent shows emergency accesses in its status and events, and logs them. */
+  #foldGlass({ act, who, why, outcome, evidence }: AuditDraft): void {
+    const { access, until } = evidence;
+    if (outcome !== "done" || typeof access !== "string") return;
+    if (act === "close-glass") this.#endedGlass.add(access);
+    if (act !== "break-glass" || typeof until !== "number" || this.#glass.has(access)) return;
+    this.#glass.set(access, { id: access, by: who, why, until });
+    if (until <= this.#parts.clock.wall()) return;
+    const end = new Date(until).toISOString();
+    this.#parts.log("alarm", `${who} may do everything until ${end}: ${why}`, { access });
+  }
+
+  #alarm(n: number): void {
+    if (this.#isDiffering) return;
+    this.#isDiffering = true;
+    this.#parts.log(
+      "alarm",
+      `this region's copy of the audit differs from the control store at entry ${n}: run "holdfast audit verify"`,
+    );
+  }
+}
+
+function linkOf(n: number, line: string): Link {
+  return { n, hash: entryIn(line)?.hash ?? "" };
+}

@@ -1,0 +1,275 @@
+/** Routes for people: who they are, what they may do, and what was done. */
+
+import { z } from "zod";
+import { evidenceBodySchema } from "../../agent/api/schema.ts";
+import { tokenForMaxMs } from "../../core/auth/directory.ts";
+import { roles } from "../../core/model/access/users.ts";
+import { acts, looks, text } from "../../runtime/routes.ts";
+
+const wall = z.number().describe("milliseconds since 1970");
+const role = z.enum(roles);
+const limits = {
+  services: z.array(text.max(63)).max(100).default([]).describe("acts on these alone; empty: all"),
+  regions: z
+    .array(text.max(63))
+    .max(100)
+    .default([])
+    .describe("acts that name one of these alone; empty: all"),
+};
+const accountName = text
+  .regex(/^[\p{L}\p{N}][\p{L}\p{N}._@+-]{0,99}$/u, "letters, digits and . _ @ + -, at most 100")
+  .describe("as it stands in records; with an identity provider, the value of its claim");
+const tokenSpan = z.number().min(60_000).max(tokenForMaxMs).describe("milliseconds, at most 366 days");
+const by = text.min(1).max(200).describe("who asks; counts only with the regions' shared token");
+
+export const peopleBodySchema = z.discriminatedUnion("act", [
+  z.strictObject({
+    act: z.literal("add"),
+    name: accountName,
+    kind: z.enum(["person", "service"]).default("person"),
+    role,
+    ...limits,
+    tokenForMs: z
+      .union([z.literal(0), tokenSpan])
+      .default(0)
+      .describe("0: makes no token"),
+    by,
+  }),
+  z.strictObject({ act: z.literal("remove"), name: text, by }),
+  z.strictObject({ act: z.literal("new-token"), name: text, forMs: tokenSpan, by }),
+  z.strictObject({ act: z.literal("revoke-token"), id: text, by }),
+  z.strictObject({
+    act: z.literal("provider"),
+    issuer: z.url({ protocol: /^https?$/ }).max(500),
+    clientId: text.min(1).max(200),
+    claim: text.min(1).max(100).default("email"),
+    groups: z.record(text, role).default({}).describe("group -> role, for users without an account"),
+    by,
+  }),
+  z.strictObject({ act: z.literal("no-provider"), by }),
+  z.strictObject({ act: z.literal("shared-token"), for: z.enum(["admin", "processes"]), by }),
+  z.strictObject({ act: z.literal("sign-out"), by }),
+]);
+
+/** Entra ID sends up to 200 groups, and directories name each by a path of some 120 characters: 33 KB, and roles beside them. */
+const tokenMax = 60_000;
+
+const tokensSchema = z.strictObject({
+  idToken: text
+    .max(tokenMax)
+    .describe("of the identity provider, for the client id that `GET /v1/login` names"),
+  accessToken: text.max(tokenMax).optional().describe("for claims that only its userinfo endpoint tells"),
+});
+
+const answer = text
+  .min(1)
+  .max(8_000)
+  .describe("the query with which the identity provider sent the browser back");
+
+export const loginBodySchema = z.union([
+  tokensSchema,
+  z
+    .strictObject({
+      answer,
+      back: z.url({ protocol: /^http$/, hostname: /^127\.0\.0\.1$/ }).describe("where it sent the browser"),
+      state: text.max(200),
+      nonce: text.max(200),
+      verifier: text.max(200),
+    })
+    .describe("for a provider with `hasSecret`, which only agents know"),
+]);
+
+export const endLoginBodySchema = z.strictObject({ answer });
+
+/** Two hours and a half of an incident have passed: somebody else should know by then. */
+const glassForMaxMs = 4 * 3_600_000;
+
+export const glassBodySchema = z.strictObject({
+  by,
+  why: text.min(1).max(1000),
+  forMs: z.number().min(0).max(glassForMaxMs).default(3_600_000).describe("0: ends those that are open"),
+});
+
+const grant = { role: text, services: z.array(text), regions: z.array(text) };
+const proposal = z.looseObject({
+  id: text,
+  act: text,
+  on: z.record(text, text),
+  by: text,
+  why: text,
+  at: wall,
+  until: wall,
+});
+
+export const accessAnswer = {
+  breakGlass: z
+    .array(z.looseObject({ id: text, by: text, why: text, until: wall }))
+    .optional()
+    .describe("emergency accesses that are open"),
+  proposals: z.array(proposal).optional().describe("acts that wait for a second user"),
+};
+
+const sessionAnswer = z.looseObject({ token: text, id: text, name: text, ...grant, until: wall });
+
+export const peopleRoutes = {
+  me: {
+    ...looks,
+    path: "/v1/me",
+    summary: "Who asks, as the agent sees it, and what they may do",
+    gives: z.looseObject({ name: text, how: text, ...grant, until: wall.nullable(), may: z.array(text) }),
+    answers: { 200: "the sender" },
+  },
+  people: {
+    ...looks,
+    path: "/v1/people",
+    summary: "Who may do what; no token is in it",
+    gives: z.looseObject({
+      number: z.int(),
+      accounts: z.array(
+        z.looseObject({
+          name: text,
+          kind: text,
+          ...grant,
+          by: text,
+          at: wall,
+          tokens: z.array(z.looseObject({ id: text, until: wall, by: text, at: wall })),
+        }),
+      ),
+      provider: z.looseObject({ issuer: text, clientId: text, claim: text }).nullable(),
+      sharedToken: text,
+      proposals: z.array(proposal),
+    }),
+    answers: { 200: "a PeopleView" },
+  },
+  changePeople: {
+    ...acts,
+    path: "/v1/people",
+    summary: "Add and remove users, tokens and the identity provider",
+    needs: ["manage-people", "change-trust"],
+    takes: peopleBodySchema,
+    gives: z.looseObject({ number: z.int(), token: text.nullable().describe("shown once") }),
+    answers: {
+      200: "done",
+      409: "no such account or token, or an agent of a version that has no user accounts",
+      422: "not a change",
+      503: "the acknowledgement could not be saved to the control store",
+      504: "the control store has not said whether it took it",
+    },
+  },
+  provider: {
+    ...looks,
+    path: "/v1/login",
+    summary: "Where users log in",
+    needs: [],
+    gives: z.looseObject({
+      provider: z.looseObject({ issuer: text, clientId: text, hasSecret: z.boolean() }).nullable(),
+    }),
+    answers: { 200: "the identity provider; null: there is none" },
+  },
+  login: {
+    ...acts,
+    path: "/v1/login",
+    summary: "Exchange an identity token for a session of twelve hours",
+    needs: [],
+    takes: loginBodySchema,
+    gives: sessionAnswer,
+    answers: { 200: "a session", 401: "the token is not accepted, or gives no role", 422: "not a login" },
+  },
+  beginLogin: {
+    ...acts,
+    path: "/v1/login/begin",
+    summary: "Begin a login in a browser, for the console of this agent",
+    needs: [],
+    takes: null,
+    gives: z.looseObject({ url: text.describe("of the identity provider: where the browser goes next") }),
+    answers: {
+      200: "where to go; a cookie knows this browser again",
+      403: "it does not come from the console",
+      409: "there is no identity provider",
+      503: "the identity provider does not answer",
+    },
+  },
+  endLogin: {
+    ...acts,
+    path: "/v1/login/end",
+    summary: "End a login in a browser: the session comes as a cookie that no script can read",
+    needs: [],
+    takes: endLoginBodySchema,
+    gives: z.looseObject({ name: text, ...grant, until: wall }),
+    answers: {
+      200: "who it is",
+      401: "the identity provider refuses, or gives no role",
+      403: "it does not come from the console",
+      409: "there is no identity provider",
+      422: "not an answer",
+    },
+  },
+  logout: {
+    ...acts,
+    path: "/v1/logout",
+    summary: "Let a browser forget its session",
+    needs: [],
+    takes: null,
+    gives: null,
+    answers: { 204: "forgotten" },
+  },
+  confirm: {
+    ...acts,
+    path: "/v1/proposals/:id",
+    summary: "Confirm another user's action, which then runs",
+    needs: ["confirm"],
+    takes: null,
+    gives: null,
+    answers: {
+      200: "the response of the action",
+      403: "another user has to",
+      404: "nothing with this id waits",
+    },
+  },
+  breakGlass: {
+    ...acts,
+    path: "/v1/break-glass",
+    summary: "Open an emergency access as an admin, with the shared token of a host; the status shows it",
+    needs: ["break-glass"],
+    takes: glassBodySchema,
+    gives: sessionAnswer.partial(),
+    answers: {
+      200: "a session, or nothing if those that were open ended",
+      422: "no reason, or for too long",
+    },
+  },
+  signEvidence: {
+    ...acts,
+    path: "/v1/evidence",
+    summary: "Sign the digests of the files for an auditor, if the audit among them is that of this region",
+    needs: ["review"],
+    takes: evidenceBodySchema,
+    gives: z.looseObject({ publicKey: text.describe("PEM"), signature: text.describe("Ed25519, base64") }),
+    answers: { 200: "the signature", 409: "another audit", 422: "no digests" },
+  },
+  audit: {
+    ...looks,
+    path: "/v1/audit",
+    summary: "This region's copy of the audit",
+    reads: [
+      {
+        in: "query",
+        name: "after",
+        description: "number of an entry; without: the newest",
+        schema: { type: "integer", minimum: 0 },
+      },
+      {
+        in: "query",
+        name: "max",
+        description: "how many",
+        schema: { type: "integer", minimum: 1, maximum: 1000, default: 1000 },
+      },
+    ],
+    gives: z.looseObject({
+      region: text,
+      end: z.int().describe("number of the newest entry that the agent has written to its file").optional(),
+      lines: z.array(text).describe("JSON, as they are in its file"),
+    }),
+    answers: { 200: "entries, the oldest first" },
+  },
+} as const;

@@ -1,0 +1,262 @@
+/** Live drills in an agent: takes orders, injects the fault in its own region, stops the drill, and files it (DRILL-1 to DRILL-6). */
+
+import { z } from "zod";
+import type { FaultOutcome } from "../../agent/api/handlers.ts";
+import type { AgentParts } from "../../agent/parts.ts";
+import { readIncidents } from "../../agent/store/incidents.ts";
+import type { Seen } from "../../core/model/decision.ts";
+import { everyAgentReads, type Readers } from "../../core/model/formats.ts";
+import { hostOf, placeOf } from "../../core/model/hosts.ts";
+import type { RegionName } from "../../core/model/id.ts";
+import { withOrder } from "../../core/model/order.ts";
+import { recordKeys } from "../../core/model/record.ts";
+import {
+  edgeFaultMs,
+  type FaultBody,
+  type FaultOrder,
+  type FaultRecord,
+  type FaultResult,
+  faultText,
+  liveFaults,
+} from "../../core/model/review/fault.ts";
+import type { StatusView } from "../../core/model/status.ts";
+import type { SpanMs } from "../../core/model/time.ts";
+import type { Topology } from "../../core/model/topology.ts";
+import { version } from "../../core/model/version.ts";
+import { affectedServices, refuseDrill } from "../../core/review/drill-admission.ts";
+import { drillOfOrder, nextDrillStep, stopped } from "../../core/review/drill-course.ts";
+import { readAs } from "../../host/files/read-as.ts";
+import { refuse } from "../../runtime/problem.ts";
+import { watchRecords } from "../../runtime/records.ts";
+import type { Runtime } from "../../runtime/runtime.ts";
+import { createRehearsals } from "./record.ts";
+
+export interface LiveDrills {
+  /** The newest first. */
+  all(): readonly FaultOrder[];
+  told(): Pick<StatusView, "drill">;
+  start(body: FaultBody, signal: AbortSignal): Promise<FaultOutcome>;
+  stop(by: string, signal: AbortSignal): Promise<FaultOutcome>;
+}
+
+interface Options {
+  readonly topology: Topology;
+  readonly region: RegionName;
+  readonly boot: string;
+  readonly parts: Pick<AgentParts, "store" | "clock" | "log" | "members" | "plans"> & {
+    readonly planes: Pick<AgentParts["planes"], "inject">;
+  };
+  readonly state: () => Readers & {
+    readonly agents: Readonly<Record<RegionName, { readonly record: { readonly boot: string } }>>;
+  };
+  readonly view: () => StatusView;
+  /** Why the other regions cannot take the traffic of a service; empty: they can. */
+  readonly whyNoEvacuation: (service: string, region: RegionName) => string;
+}
+
+const drillsEveryMs: SpanMs = 500;
+
+/** Fields of later versions are carried on. */
+const faultOrder = z.looseObject({
+  ...{
+    id: z.string(),
+    number: z.number(),
+    region: z.string(),
+    hostName: z.string().optional(),
+    boot: z.string(),
+    by: z.string(),
+  },
+  ...{ why: z.string(), at: z.number(), forMs: z.number(), injectedAt: z.number().nullable() },
+  fault: z.looseObject({ kind: z.string() }),
+  ended: z.looseObject({ at: z.number(), because: z.string() }).nullable(),
+  result: z.looseObject({ outcome: z.string(), because: z.string() }).nullable(),
+});
+const faultRecord = z.looseObject({ schema: z.literal(1), order: faultOrder, before: z.array(faultOrder) });
+
+/** The record is null if it cannot be read. ORDER-2 counts from `seenAt`. */
+type Known = Seen<FaultRecord | null> | undefined;
+
+export function createLiveDrills(runtime: Runtime, options: Options): LiveDrills {
+  const { topology, region, boot, parts, view } = options;
+  const { clock, log } = parts;
+  const edges = topology.edges.filter((edge) => hostOf(edge) === region).map(({ name }) => name);
+  const records = watchRecords(runtime, recordKeys.fault, (text) => readAs<FaultRecord>(faultRecord, text));
+  const known = () => records.seen.get(recordKeys.fault);
+  /** The order whose fault this agent has injected, until it has removed it. */
+  let injected: FaultOrder | null = null;
+  /** The verdict stays while the control store does not accept it, so that a stopped fault never resumes. */
+  let verdict: { readonly id: string; readonly result: FaultResult } | null = null;
+  const filed = new Set<string>();
+
+  const all = (record = known()?.record) => (record ? [record.order, ...record.before] : []);
+  const running = () => all().find(({ ended }, index) => index === 0 && ended === null);
+
+  /** ORDER-1 */
+  const write = async (over: Known, record: FaultRecord, signal?: AbortSignal) =>
+    (await records.write(recordKeys.fault, over?.revision ?? 0, record, signal)).kind;
+  const change = async (over: Known, fields: Partial<FaultOrder>, signal?: AbortSignal) =>
+    over?.record
+      ? write(over, { ...over.record, order: { ...over.record.order, ...fields } }, signal)
+      : "conflict";
+  const finish = (over: Known, result: FaultResult, signal?: AbortSignal) =>
+    change(over, { result, ended: { at: clock.wall(), because: result.because } }, signal);
+
+  const note = (act: string, order: FaultOrder, why: string) => {
+    log("warning", `drill: ${act}`, { fault: faultText(order), by: order.by, why });
+    // The audit must not delay the fault or its removal.
+    void parts.plans
+      ?.note({
+        ...{ who: `agent ${region}`, how: "rule", act, on: order.region, outcome: "done", why, epoch: 0 },
+        evidence: { drill: order.id, orderedBy: order.by },
+      })
+      .catch(() => undefined);
+  };
+
+  /** Resolves with what went wrong; empty: every edge has obeyed. */
+  const tellEdges = async ({ fault }: FaultOrder, forMs: SpanMs): Promise<string> => {
+    if (fault.kind === "primary-crash") return "";
+    const { kind, ...rest } = fault;
+    return await parts.planes.inject(edges, { ...rest, fails: kind === "region-errors", forMs });
+  };
+
+  /** The host of the primary, or that of the region's first edge for HTTP. */
+  const injectorOf = ({ fault, region: where }: FaultBody) => {
+    const place =
+      fault.kind === "primary-crash"
+        ? view().dataStores.find(({ name }) => name === fault.dataStore)?.primary
+        : topology.edges.find((edge) => edge.region === where && (edge.http || edge.tls));
+    const host = place?.hostName ?? where;
+    return {
+      ...placeOf({ region: where, hostName: host }),
+      boot: options.state().agents[host]?.record.boot ?? "",
+    };
+  };
+
+  const remove = async () => {
+    const order = injected;
+    injected = null;
+    // An edge that misses this removes the fault after `edgeFaultMs`.
+    if (order) await tellEdges(order, 0);
+  };
+
+  const inject = async (over: Known, order: FaultOrder) => {
+    // DRILL-4: recorded first, so that a crash of this agent cannot cause a second kill.
+    if ((await change(over, { injectedAt: clock.wall() })) !== "succeeded") return;
+    const { fault } = order;
+    // The write may have taken seconds.
+    const refusal = refuseDrill(order, { topology, view: view() });
+    if (refusal) {
+      verdict = { id: order.id, result: stopped("not-injected", "unproven", refusal.because) };
+      return;
+    }
+    injected = order;
+    note(`inject ${fault.kind}`, order, order.why);
+    if (fault.kind !== "primary-crash") return await renew(order);
+    const { primary } = view().dataStores.find(({ name }) => name === fault.dataStore) ?? {};
+    await parts.members.get(primary?.member ?? "")?.database.end(clock.timeout(5000));
+  };
+
+  const renew = async (order: FaultOrder) => {
+    const because = await tellEdges(order, edgeFaultMs);
+    if (because !== "") verdict = { id: order.id, result: stopped("interrupted", "unproven", because) };
+  };
+
+  const advance = async (over: Known, order: FaultOrder) => {
+    const elapsedMs = clock.now() - (over?.seenAt ?? 0);
+    const isCrashed = order.fault.kind === "primary-crash" && order.injectedAt !== null;
+    const incidents = isCrashed ? await readIncidents(parts) : [];
+    const isInjector = injected?.id === order.id;
+    const step =
+      verdict?.id === order.id
+        ? ({ kind: "stop", result: verdict.result } as const)
+        : nextDrillStep({ topology, view: view(), order, boot, isInjector, elapsedMs, incidents });
+    if (step.kind === "inject") return await inject(over, order);
+    if (step.kind !== "stop") return isInjector ? await renew(order) : undefined;
+    // An agent that has just started knows too little for its verdict to last.
+    if (isInjector) verdict = { id: order.id, result: step.result };
+    await remove();
+    if ((await finish(over, step.result)) === "succeeded") note("stop the drill", order, step.result.because);
+  };
+
+  /** Every agent files it: the same drill is stored once. */
+  const file = async (order: FaultOrder) => {
+    if (order.result === null || filed.has(order.id)) return;
+    const drill = drillOfOrder(order, order.result, version);
+    if ((await createRehearsals(parts).file(drill, order.by)) === "") filed.add(order.id);
+  };
+
+  const look = async () => {
+    const [over, order] = [known(), running()];
+    if (injected && injected.id !== order?.id) await remove();
+    // FORMAT-2
+    if (order && liveFaults.includes(order.fault.kind)) await advance(over, order);
+    // The next drill may have started since the last round.
+    if (!injected) for (const recent of all().slice(0, 2)) await file(recent);
+  };
+
+  const whyRefused = (body: FaultBody): FaultOutcome | null => {
+    const conflict = (because: string) => refuse("HOLDFAST_DRILL_REFUSED", `drill refused: ${because}`);
+    const other = running();
+    if (other) return conflict(`another drill is running, ordered by ${other.by}: ${faultText(other)}`);
+    const refusal = refuseDrill(body, { topology, view: view() });
+    if (refusal?.code === "unknown") return refuse("HOLDFAST_REQUEST_INVALID", refusal.because);
+    if (refusal) return conflict(refusal.because);
+    if (!everyAgentReads(options.state(), "faults"))
+      return conflict(
+        'an agent or an edge is older than 0.4.0, or has not responded: see "holdfast upgrade"',
+      );
+    const { fault } = body;
+    const stays = fault.kind === "primary-crash" ? "" : options.whyNoEvacuation(fault.service, body.region);
+    return stays === "" ? null : conflict(stays);
+  };
+
+  /** Runs `attempt` on the current record, and again if another agent changes the record meanwhile. */
+  const order = async (
+    signal: AbortSignal,
+    attempt: (over: Known) => Promise<FaultOutcome | Awaited<ReturnType<typeof write>>>,
+  ): Promise<FaultOutcome> => {
+    const error = await records.refresh(signal).catch((error: Error) => error);
+    for (let tries = 0; !error && tries < 3; tries++) {
+      const outcome = await attempt(known());
+      if (typeof outcome !== "string") return outcome;
+      if (outcome === "unknown")
+        return refuse("HOLDFAST_REQUEST_OUTCOME_UNKNOWN", "the control store may or may not have the order");
+      const [stored] = all();
+      if (outcome === "succeeded" && stored) return { kind: "ordered", order: stored };
+    }
+    return refuse("HOLDFAST_REQUEST_UNAVAILABLE", "could not save the order to the control store");
+  };
+
+  runtime.every("the live drill", drillsEveryMs, look);
+  return {
+    all: () => all(),
+    told() {
+      const drill = running();
+      if (!drill) return {};
+      const { id, fault, by, why, at } = drill;
+      return { drill: { id, fault, region: drill.region, by, why, at } };
+    },
+    start: (body, signal) =>
+      order(signal, async (over) => {
+        const same = all().find(({ id }) => id === body.id);
+        if (same) return { kind: "ordered", order: same };
+        const rtos = affectedServices(body.fault, topology).map(({ objectives }) => objectives.rtoMs);
+        const next: FaultOrder = {
+          ...{ ...body, number: (over?.record?.order.number ?? 0) + 1, at: clock.wall() },
+          ...injectorOf(body),
+          rtoMs: rtos.length === 0 ? null : Math.min(...rtos),
+          ...{ injectedAt: null, result: null, ended: null },
+        };
+        const record = over?.record
+          ? withOrder(over.record, next, "")
+          : { schema: 1, order: next, before: [] };
+        return whyRefused(body) ?? (await write(over, record as FaultRecord, signal));
+      }),
+    stop: (by, signal) =>
+      order(signal, async (over) =>
+        running()
+          ? await finish(over, stopped("operator", "unproven", `${by} stopped the drill`), signal)
+          : refuse("HOLDFAST_DRILL_REFUSED", "no drill is running"),
+      ),
+  };
+}

@@ -1,0 +1,76 @@
+/** Runs what follows the primary on this host: a supervisor of singletons for each member, and its role-change hooks. */
+
+import type { AgentParts } from "../../agent/parts.ts";
+import { hookRole, singletonOrder } from "../../core/machine/singletons/singletons.ts";
+import type { AgentState } from "../../core/machine/state.ts";
+import { hostOf, regionOfHost } from "../../core/model/hosts.ts";
+import type { MemberName, RegionName } from "../../core/model/id.ts";
+import type { Remark } from "../../core/model/remark.ts";
+import type { Topology } from "../../core/model/topology.ts";
+import type { Runtime } from "../../runtime/runtime.ts";
+import { createHook } from "./hooks.ts";
+import { createSupervisor, type Supervisor } from "./supervisor.ts";
+
+export interface HostSingletons {
+  readonly supervisors: ReadonlyMap<MemberName, Supervisor>;
+  /** The state of a member's singletons and hooks, for the status. */
+  remarksOn(member: MemberName): readonly Remark[];
+}
+
+/** A search of /proc takes some milliseconds. */
+const superviseEveryMs = 500;
+/** Clients of a TCP route may reach a server before its hook has run, so hooks are checked more often. */
+const hooksEveryMs = 100;
+
+export function startSingletons(
+  runtime: Runtime,
+  options: {
+    readonly topology: Topology;
+    readonly region: RegionName;
+    readonly parts: Pick<AgentParts, "members" | "singletons">;
+    readonly state: () => AgentState;
+  },
+): HostSingletons {
+  const { topology, region, parts } = options;
+  const { clock, log, signal } = runtime;
+  const host = parts.singletons;
+  const supervisors = new Map<MemberName, Supervisor>();
+  const reporters = new Map<MemberName, readonly Pick<Supervisor, "remarks">[]>();
+  for (const { name: dataStore, members, singletons = [], onRoleChange = [] } of topology.dataStores) {
+    const member = members.find((one) => hostOf(one) === region);
+    if (!member || !host) continue;
+    // Until the store is loaded, a restarted agent has the lease but no tenure, and would stop the singletons of its own primary.
+    const facts = () => (options.state().storeLoaded ? options.state().dataStores[dataStore] : undefined);
+    const common = {
+      variables: { data_store: dataStore, region: regionOfHost(topology, region) },
+      clock,
+      log,
+      signal,
+    };
+    const supervisor = createSupervisor({
+      ...common,
+      singletons,
+      processes: host.of(member),
+      order() {
+        const known = facts();
+        return known ? singletonOrder(known) : { kind: "keep" };
+      },
+      whyUnguarded: async (name, epoch) =>
+        (await parts.members.get(member.name)?.fencer.whyUnguarded({ name, epoch })) ??
+        `${member.name} is not open`,
+    });
+    const role = () => {
+      const known = facts();
+      return known ? hookRole(known) : null;
+    };
+    const hooks = onRoleChange.map((name) => createHook({ ...common, name, commands: host.commands, role }));
+    supervisors.set(member.name, supervisor);
+    reporters.set(member.name, [supervisor, ...hooks]);
+    runtime.every(`the check of the singletons of ${dataStore}`, superviseEveryMs, () => supervisor.look());
+    for (const hook of hooks) runtime.every(`a hook of ${dataStore}`, hooksEveryMs, () => hook.look());
+  }
+  return {
+    supervisors,
+    remarksOn: (member) => reporters.get(member)?.flatMap((one) => one.remarks()) ?? [],
+  };
+}

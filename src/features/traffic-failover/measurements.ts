@@ -1,0 +1,133 @@
+/** Reads what the edges of this agent have measured, and keeps what needs a history: usual rates, lasting errors, calm data stores. */
+
+import type { AgentParts } from "../../agent/parts.ts";
+import { hostOf, hostsOf, regionOfHost } from "../../core/model/hosts.ts";
+import type { HostName, RegionName, ServiceName, StoreName } from "../../core/model/id.ts";
+import type { StatusView } from "../../core/model/status.ts";
+import type { InstantMs, SpanMs } from "../../core/model/time.ts";
+import type { Service, Topology } from "../../core/model/topology.ts";
+import {
+  type ClientResults,
+  mergeTraffic,
+  rulesOf,
+  type ServiceTraffic,
+  totalsOverMs,
+} from "../../core/model/traffic/traffic-failover.ts";
+import { edgesTendedIn } from "../../core/model/voters.ts";
+import { ledInSilence } from "../../core/review/verdict.ts";
+import { settleMs } from "../../core/traffic/failover/evacuation.ts";
+import { afterRate, isSurge, type UsualRate, unknownRate } from "../../core/traffic/failover/surge.ts";
+
+/** Errors are reported when they have lasted this long, and are this many. A burst stays in the totals for `totalsOverMs`. */
+const failingAfterMs: SpanMs = totalsOverMs + 2000;
+const failedMin = 5;
+
+export class Measurements {
+  readonly #region: RegionName;
+  readonly #parts: Pick<AgentParts, "planes" | "clock">;
+  readonly #services: ReadonlyMap<ServiceName, Service>;
+  readonly #edges: Topology["edges"];
+  /** Region of the edges -> service -> traffic. */
+  #byEdges = new Map<RegionName, ReadonlyMap<ServiceName, ServiceTraffic>>();
+  #all = new Map<ServiceName, ServiceTraffic>();
+  #readAt: InstantMs;
+  readonly #rates = new Map<ServiceName, UsualRate>();
+  readonly #failingSince = new Map<ServiceName, InstantMs>();
+  readonly #stores = new Map<StoreName, { readonly epoch: number; readonly calmSince: InstantMs }>();
+
+  constructor(topology: Topology, host: HostName, parts: Pick<AgentParts, "planes" | "clock">) {
+    this.#region = regionOfHost(topology, host);
+    this.#parts = parts;
+    this.#services = new Map(topology.services.map((service) => [service.name, service]));
+    // Every agent tends the edges of regions without one; the first region judges them.
+    const isFirst = hostsOf(topology)[0]?.name === host;
+    this.#edges = edgesTendedIn(topology, host).filter((edge) => isFirst || hostOf(edge) === host);
+    this.#readAt = parts.clock.now();
+  }
+
+  async read(signal: AbortSignal): Promise<void> {
+    const names = this.#edges.map(({ name }) => name);
+    const reports = await this.#parts.planes.traffic(names, signal);
+    const merged = (edges: Topology["edges"]) =>
+      new Map(
+        mergeTraffic(edges.flatMap(({ name }) => reports.get(name) ?? [])).map((one) => [one.service, one]),
+      );
+    const regions = new Set(this.#edges.map(({ region }) => region));
+    this.#byEdges = new Map(
+      [...regions].map((name) => [name, merged(this.#edges.filter(({ region }) => region === name))]),
+    );
+    this.#all = merged(this.#edges);
+    const now = this.#parts.clock.now();
+    for (const [name, service] of this.#services) {
+      const { responses = 0, failed = 0 } = this.#all.get(name)?.clients ?? {};
+      if (failed < Math.max(failedMin, rulesOf(service).errorRate * responses))
+        this.#failingSince.delete(name);
+      else if (!this.#failingSince.has(name)) this.#failingSince.set(name, now);
+      // Without requests, as while DNS sends them elsewhere, the usual rate stays.
+      if (responses === 0) continue;
+      const usual = this.#rates.get(name) ?? unknownRate;
+      this.#rates.set(name, afterRate(usual, this.#rateOf(name), now - this.#readAt));
+    }
+    this.#readAt = now;
+  }
+
+  /** What shows best how a region serves: its own edges, or else all that this agent reads. */
+  of(service: ServiceName, region: RegionName): ServiceTraffic | null {
+    return this.#byEdges.get(region)?.get(service) ?? this.#all.get(service) ?? null;
+  }
+
+  /** Data stores whose primary does not respond to the edges of this region. */
+  get unreached(): ReadonlySet<StoreName> {
+    return new Set(
+      [...(this.#byEdges.get(this.#region)?.values() ?? [])].flatMap((one) => one.unreached ?? []),
+    );
+  }
+
+  isSurge(service: ServiceName): boolean {
+    return isSurge(this.#rates.get(service) ?? unknownRate, this.#rateOf(service));
+  }
+
+  #rateOf(service: ServiceName): number {
+    return ((this.#all.get(service)?.clients.responses ?? 0) * 1000) / totalsOverMs;
+  }
+
+  noteDataStores(view: StatusView): void {
+    const now = this.#parts.clock.now();
+    const silent = ledInSilence(view);
+    for (const store of view.dataStores) {
+      const { name, epoch, primary, frozen, stalled } = store;
+      const isCalm = primary !== null && !frozen && !stalled && !silent.includes(store);
+      if (!isCalm || this.#stores.get(name)?.epoch !== epoch)
+        this.#stores.set(name, { epoch, calmSince: now });
+    }
+  }
+
+  databaseCalmMs({ dataStores }: Service): SpanMs {
+    const since = dataStores.flatMap((name) => this.#stores.get(name)?.calmSince ?? []);
+    return this.#parts.clock.now() - Math.max(Number.NEGATIVE_INFINITY, ...since);
+  }
+
+  get clients(): readonly ClientResults[] {
+    return [...this.#all.values()].flatMap(({ service, clients: { responses, failed, sumMs } }) =>
+      responses === 0
+        ? []
+        : [{ service, region: this.#region, responses, failed, meanMs: Math.round(sumMs / responses) }],
+    );
+  }
+
+  /** Errors during a change of primary are reported as that. */
+  get failing(): readonly ClientResults[] {
+    const now = this.#parts.clock.now();
+    return this.clients.filter(({ service }) => {
+      const since = this.#failingSince.get(service) ?? now;
+      const known = this.#services.get(service);
+      return since + failingAfterMs <= now && known && totalsOverMs + settleMs <= this.databaseCalmMs(known);
+    });
+  }
+
+  get succeededMsAgo(): SpanMs | null {
+    const ages = [...this.#all.values()].flatMap(({ succeededMsAgo }) => succeededMsAgo ?? []);
+    const newest = Math.min(...ages);
+    return newest < 60_000 ? newest : null;
+  }
+}

@@ -1,0 +1,229 @@
+/** Traffic failover in an agent: once a second it reads the measurements, applies the rules of the core, and writes drains (ADR 0054). */
+
+import type { AgentParts } from "../../agent/parts.ts";
+import { hostOf, hostsIn, regionOfHost } from "../../core/model/hosts.ts";
+import type { HostName, RegionName, StoreName } from "../../core/model/id.ts";
+import { entranceOf } from "../../core/model/journey.ts";
+import { livingOf } from "../../core/model/life.ts";
+import type { DependencyView } from "../../core/model/review/checks.ts";
+import type { JourneyView, StatusView } from "../../core/model/status.ts";
+import { hostViews } from "../../core/model/status.ts";
+import type { InstantMs } from "../../core/model/time.ts";
+import type { Service, Topology } from "../../core/model/topology.ts";
+import { drainName, isStanding } from "../../core/model/traffic/drain.ts";
+import { type HeldEvacuation, rulesOf, type TrafficView } from "../../core/model/traffic/traffic-failover.ts";
+import { orderTargets } from "../../core/traffic/choose.ts";
+import {
+  conditionIn,
+  decideEvacuation,
+  decideReturn,
+  type RegionFacts,
+  settleMs,
+} from "../../core/traffic/failover/evacuation.ts";
+import type { Runtime } from "../../runtime/runtime.ts";
+import { brakeFactsOf, type DrainState, writeDrain } from "./automatic-drains.ts";
+import { createDependencyChecks } from "./dependency-checks.ts";
+import { Measurements } from "./measurements.ts";
+import { createTrafficRecords } from "./records.ts";
+import { type CheckResult, createSyntheticChecks, passing, together } from "./synthetic-checks.ts";
+
+interface Options {
+  readonly topology: Topology;
+  readonly region: RegionName;
+  readonly parts: Pick<AgentParts, "store" | "clock" | "planes" | "prober" | "log" | "plans">;
+  readonly state: () => DrainState;
+  readonly view: () => StatusView;
+}
+
+export interface TrafficFailover {
+  look(): Promise<void>;
+  /** `living`: the regions whose reports count. */
+  view(living: readonly RegionName[]): TrafficView;
+}
+
+export const trafficEveryMs = 1000;
+/** Of each kind in a report. */
+const reportedMax = 100;
+
+export function createTrafficFailover(runtime: Runtime, options: Options): TrafficFailover {
+  const { topology, region: host, parts, state } = options;
+  const self = regionOfHost(topology, host);
+  const { clock, signal } = runtime;
+  const records = createTrafficRecords(host, runtime);
+  const measurements = new Measurements(topology, host, parts);
+  const checkJourneys = createSyntheticChecks(self, parts);
+  const dependencies = createDependencyChecks(self, parts);
+  const hasEntrance = entranceOf(topology, host) !== null;
+  /** Drain -> its order, and when this process first saw it (ORDER-2). */
+  const seen = new Map<string, { readonly revision: number; readonly at: InstantMs }>();
+  const regionsUsing = regionsUsingStores(topology);
+  let held: readonly HeldEvacuation[] = [];
+
+  /** The report of the host of a region that was heard last. */
+  const reportFrom = (region: RegionName) => {
+    const heardAt = (name: HostName) => state().agents[name]?.seenAt ?? 0;
+    const hosts = topology.edges
+      .filter((edge) => edge.region === region && (edge.http || edge.tls))
+      .map(hostOf);
+    const [latest = hostsIn(topology, region)[0]?.name] = hosts.sort((a, b) => heardAt(b) - heardAt(a));
+    return records.reportOf(latest ?? region);
+  };
+
+  const automaticOrder = (service: Service, region: RegionName) => {
+    const found = state().drains?.[drainName({ region, service: service.name })];
+    const { automatic } = found?.record.order ?? {};
+    return found && automatic && isStanding(found.record.order) ? { ...found, automatic } : null;
+  };
+
+  /** In the order in which this region's edges try them. */
+  const targetsOf = ({ name, allow }: Service) => {
+    const table = state().routing.signed?.table;
+    const targets = table?.services[name]?.targets ?? [];
+    return table ? orderTargets({ table, targets, allow, ownRegion: self, isEjected: () => false }) : [];
+  };
+
+  const probe = (service: Service, probed: Probed): CheckResult => {
+    const primaries = service.dataStores.flatMap((store) => probed.primaries.get(store) ?? []);
+    if (service.journeys.length === 0 && !service.dependencies && primaries.length === 0) return passing;
+    if (!service.endpoints.some(({ region }) => region === self)) return passing;
+    const others = targetsOf(service).filter(({ region }) => region !== self);
+    const journeys = checkJourneys(service, {
+      rules: rulesOf(service),
+      other: others[0],
+      hasFailed: hasEntrance
+        ? probed.journeys.some((one) => one.service === service.name && one.failed > 0)
+        : null,
+      isEvacuated: automaticOrder(service, self)?.automatic.owner === host,
+      withinMs: measurements.databaseCalmMs(service) - settleMs,
+    });
+    const living = others.filter(({ region }) => probed.living.includes(region));
+    const reports = new Map(living.map(({ region }) => [region, reportFrom(region)]));
+    const needed = dependencies.check(service, probed.dependencies, reports);
+    // The link to the primary's region may be the only one that this region has left.
+    const hasWayOut = living.some(
+      ({ region }) => (probed.sees[`${service.name}/${region}`] ?? "up") === "up",
+    );
+    return together([journeys, needed, ...(hasWayOut ? primaries : [])]);
+  };
+
+  /** The data stores whose primary this region does not reach. */
+  const checkPrimaries = (living: readonly RegionName[]): Probed["primaries"] => {
+    const { unreached } = measurements;
+    const results = [...regionsUsing].map(([store, regions]) => {
+      const others = living.filter((name) => name !== self && regions.has(name));
+      const gate = state().routing.signed?.table.stores[store]?.writer?.gate ?? null;
+      const reports = new Map(others.map((name) => [name, reportFrom(name)]));
+      return [store, dependencies.checkPrimary(store, gate, unreached.has(store), reports)] as const;
+    });
+    return new Map(results.filter(([, result]) => result !== passing));
+  };
+
+  const considerLeaving = async (service: Service, facts: RegionFacts): Promise<HeldEvacuation | null> => {
+    const { region, rules, traffic } = facts;
+    const known = state();
+    const decision = decideEvacuation(facts, () => ({
+      ...brakeFactsOf(known, { service, region, holdDownMs: rules.holdDownMs }, records.moves(), clock),
+      isSurge: measurements.isSurge(service.name),
+    }));
+    if (decision.kind === "stay") return null;
+    const { cause, evidence } = decision.finding;
+    const about = { service: service.name, region };
+    if (decision.kind === "hold")
+      return { ...about, cause, evidence, brake: decision.brake, because: decision.because };
+    // EVACUATE-2: of two agents that decide at once, one adds its move.
+    if (!(await records.addMove({ ...about, at: clock.wall() }))) return null;
+    const automatic = { owner: host, cause, relapses: 0, ...conditionIn(traffic, region) };
+    await writeDrain(parts, known, { ...about, percent: 100, why: evidence, automatic });
+    return null;
+  };
+
+  const considerReturn = async (service: Service, facts: RegionFacts, doProbesPass: boolean) => {
+    const { region } = facts;
+    const order = automaticOrder(service, region);
+    if (order?.automatic.owner !== host) return;
+    const { revision, automatic } = order;
+    const name = drainName(order.record);
+    if (seen.get(name)?.revision !== revision) seen.set(name, { revision, at: clock.now() });
+    const stoodMs = clock.now() - (seen.get(name)?.at ?? 0);
+    const { percent } = order.record.order;
+    const decision = decideReturn({ ...facts, order: automatic, percent, stoodMs, doProbesPass });
+    if (decision.kind === "wait") return;
+    const step =
+      decision.kind === "step"
+        ? { percent: decision.percent, automatic }
+        : { percent: 100, automatic: { ...automatic, relapses: automatic.relapses + 1 } };
+    await writeDrain(parts, state(), { service: service.name, region, why: decision.because, ...step });
+  };
+
+  const consider = async (service: Service, probed: Probed): Promise<readonly HeldEvacuation[]> => {
+    const rules = rulesOf(service);
+    const checks = rules.enabled && topology.mode !== "observe" ? probe(service, probed) : passing;
+    const found: HeldEvacuation[] = [];
+    for (const { region } of service.endpoints) {
+      const { finding: probes, doPass } = region === self ? checks : passing;
+      const traffic = measurements.of(service.name, region);
+      const isEvacuated = automaticOrder(service, region) !== null;
+      if (signal.aborted || (!isEvacuated && probes === null && !traffic?.samples.length)) continue;
+      const databaseCalmMs = measurements.databaseCalmMs(service);
+      const facts = { region, rules, mode: topology.mode, traffic, probes, databaseCalmMs };
+      const isUp = (probed.sees[`${service.name}/${region}`] ?? "up") === "up";
+      if (isEvacuated) await considerReturn(service, facts, doPass && isUp);
+      // A region that fails its health check loses its traffic by that, and gets it back without a hold-down.
+      else if (isUp && targetsOf(service).some((target) => target.region === region))
+        found.push(...[await considerLeaving(service, facts)].filter((one) => one !== null));
+    }
+    return found;
+  };
+
+  const look = async () => {
+    await measurements.read(signal);
+    const view = options.view();
+    measurements.noteDataStores(view);
+    // Without the control store an agent does not know what the others have decided.
+    if (view.isStoreLost || view.storeSeenMsAgo === null) {
+      held = [];
+      return;
+    }
+    const { journeys = [], dependencies: last = [], regions } = view;
+    const sees = hostViews(view).find(({ name }) => name === host)?.sees ?? {};
+    const living = livingOf(regions);
+    const probed = { journeys, dependencies: last, living, sees, primaries: checkPrimaries(living) };
+    const found: HeldEvacuation[] = [];
+    for (const service of topology.services) found.push(...(await consider(service, probed)));
+    held = found.slice(0, reportedMax);
+    const failing = measurements.failing.slice(0, reportedMax);
+    if (!signal.aborted)
+      await records.publish({ schema: 1, held: [...held], failing, dependencies: dependencies.states() });
+  };
+
+  return {
+    look,
+    view(living) {
+      const others = living.filter((name) => name !== host).map(records.reportOf);
+      return {
+        clients: measurements.clients,
+        succeededMsAgo: measurements.succeededMsAgo,
+        failing: [...measurements.failing, ...others.flatMap((report) => report.failing)],
+        held: [...held, ...others.flatMap((report) => report.held)],
+      };
+    },
+  };
+}
+
+/** Data store -> the regions with an endpoint of a service that uses it. */
+function regionsUsingStores({ services }: Topology): ReadonlyMap<StoreName, ReadonlySet<RegionName>> {
+  const regions = new Map<StoreName, Set<RegionName>>();
+  for (const { dataStores, endpoints } of services)
+    for (const store of dataStores)
+      regions.set(store, new Set([...(regions.get(store) ?? []), ...endpoints.map(({ region }) => region)]));
+  return regions;
+}
+
+/** What the regular checks of this agent have shown. */
+interface Probed {
+  readonly journeys: readonly JourneyView[];
+  readonly dependencies: readonly DependencyView[];
+  readonly living: readonly RegionName[];
+  readonly sees: Readonly<Record<string, string>>;
+  readonly primaries: ReadonlyMap<StoreName, CheckResult>;
+}

@@ -1,0 +1,184 @@
+/** Orders to drain a region, or one service of it, and to end that (ORDER-1, ORDER-2). */
+
+import type { AgentParts } from "../../agent/parts.ts";
+import { decideDrain } from "../../core/machine/drains.ts";
+import type { AgentState } from "../../core/machine/state.ts";
+import { everyAgentReads } from "../../core/model/formats.ts";
+import type { RegionName } from "../../core/model/id.ts";
+import { withOrder } from "../../core/model/order.ts";
+import { recordKeys } from "../../core/model/record.ts";
+import { hostScope, isHostScope, isInScope, regionOfScope } from "../../core/model/scope.ts";
+import type { DrainBody, Problem } from "../../core/model/status.ts";
+import { copiesIn } from "../../core/model/topology.ts";
+import {
+  type DrainOrder,
+  type DrainRecord,
+  drainName,
+  isStanding,
+  type Maintenance,
+} from "../../core/model/traffic/drain.ts";
+import { problem } from "../../runtime/problem.ts";
+import type { Update } from "../../runtime/writes.ts";
+import { placeOrder } from "./orders.ts";
+
+export function orderDrain(
+  parts: Pick<AgentParts, "store" | "clock">,
+  state: AgentState,
+  region: RegionName,
+  body: DrainBody,
+  signal: AbortSignal,
+): Promise<Update<DrainRecord>> {
+  const key = recordKeys.drain(drainName({ region, service: body.service }));
+  return placeOrder<DrainRecord>(parts, key, signal, (before, at) =>
+    ordered(before, state, region, body, at),
+  );
+}
+
+const invalid = (detail: string) => problem("HOLDFAST_REQUEST_INVALID", detail);
+const refusal = (detail: string) => problem("HOLDFAST_DRAIN_REFUSED", detail);
+
+/** null: it may be ordered. */
+export function whyNoDrain(state: AgentState, region: RegionName, body: DrainBody): Problem | null {
+  const { topology, drains = {} } = state;
+  const { service, percent } = body;
+  const place = topology.regions.find(({ name }) => name === regionOfScope(region));
+  const serving = topology.regions.filter(({ role }) => role !== "witness").map(({ name }) => name);
+  // In maintenance it counts as absent, although it has no requests to lose.
+  if (place?.role === "witness" && !body.maintenance)
+    return invalid(`${region} only votes and serves no requests; regions that serve: ${serving.join(", ")}`);
+  // What was drained before a region or service left the topology can still be ended.
+  const known = drains[drainName({ region, service })]?.record;
+  const isKnown = known !== undefined && isStanding(known.order);
+  if (percent === 0 && isKnown) return whyNotEnded(region, body, known?.order);
+  if (!place)
+    return invalid(`no region ${region} in topology ${topology.name}; known regions: ${serving.join(", ")}`);
+  if (isHostScope(region)) {
+    const hosts = (place.hosts ?? []).map(({ name }) => hostScope(topology, name));
+    if (!hosts.includes(region))
+      return invalid(`no host ${region}; known hosts: ${hosts.join(", ") || place.name}`);
+    if (!body.maintenance)
+      return invalid(`requests are drained by region; for one host, use "holdfast maintenance ${region}"`);
+  }
+  if (service !== null) {
+    const there = topology.services.filter(({ endpoints }) =>
+      endpoints.some((each) => each.region === region),
+    );
+    if (!there.some(({ name }) => name === service))
+      return invalid(
+        `no service ${service} in ${region}; services there: ${there.map(({ name }) => name).join(", ") || "none"}`,
+      );
+  }
+  if (percent === 0)
+    return refusal(service === null ? `${region} is not drained` : `${service} is not drained in ${region}`);
+  if (!everyAgentReads(state, "drains"))
+    return refusal(
+      'an agent has never been heard of, or is of a version that would give the region its requests back: "holdfast upgrade" shows which',
+    );
+  if (known?.order.maintenance && isKnown && !body.maintenance)
+    return refusal(
+      `${region} is in maintenance, and gets no requests; "holdfast maintenance ${region} --end" ends that`,
+    );
+  if (body.version !== undefined) return whyNoTrial(state, region, body, isKnown ? known.order : undefined);
+  const strict = topology.dataStores.find(
+    (store) =>
+      store.strict &&
+      copiesIn(store).filter((copy) => !isInScope(region, copy)).length <= store.acknowledgements,
+  );
+  if (body.alone && strict)
+    return refusal(
+      `${strict.name} is strict: its writes would wait until ${region} is back; allow them without a copy (strict: false) before the hosts are switched off`,
+    );
+  const bound = topology.dataStores.find(
+    ({ replication, members }) =>
+      replication === "asynchronous" && members.length === 2 && members.some((one) => isInScope(region, one)),
+  );
+  if (body.alone && bound)
+    return refusal(
+      `${bound.name} keeps its RPO by holding writes that no standby has: they would wait until ${region} is back; give it a third member before the hosts are switched off`,
+    );
+  const decision = decideDrain(state, { region, service, percent, number: 0 });
+  if (decision.kind === "drain") return null;
+  const most = decision.percentMax > 0 ? `; ${decision.percentMax} percent would fit` : "";
+  return refusal(
+    `cannot drain ${service === null ? region : `${service} in ${region}`}: ${decision.because}${most}`,
+  );
+}
+
+/** `standing`: the order that it would replace. */
+function whyNoTrial(
+  state: AgentState,
+  region: RegionName,
+  { service, version }: DrainBody,
+  standing: DrainOrder | undefined,
+): Problem | null {
+  const { endpoints = [], versions = [] } =
+    state.topology.services.find(({ name }) => name === service) ?? {};
+  const there = [...endpoints, ...versions].filter((one) => one.region === region);
+  if (!there.some((one) => one.version === version))
+    return invalid(
+      `no version ${version} of ${service} in ${region}; versions there: ${there.flatMap((one) => one.version ?? []).join(", ") || "none has a name"}`,
+    );
+  if (standing?.version !== undefined && standing.version !== version && standing.percent === 100)
+    return refusal(
+      `all requests to ${service} in ${region} go to version ${standing.version}, and the others would go back to the one before it: first make ${standing.version} the first endpoint of ${region} in holdfast.yaml, apply that, and run "holdfast undrain ${region} --service ${service}"`,
+    );
+  const [router] = state.topology.routers ?? [];
+  if (router) return refusal(`${router.name} cannot share requests between two versions`);
+  return everyAgentReads(state, "versions")
+    ? null
+    : refusal(
+        'an agent or an edge is of a version that cannot tell two versions of a service apart: "holdfast upgrade" shows which',
+      );
+}
+
+function whyNotEnded(region: RegionName, body: DrainBody, order: DrainOrder | undefined): Problem | null {
+  if (!order?.maintenance || body.maintenance) return null;
+  return refusal(
+    `${region} is in maintenance since ${new Date(order.at).toISOString()} (${order.by}: ${order.why}); end that with "holdfast maintenance ${region} --end"`,
+  );
+}
+
+function ordered(
+  before: DrainRecord | null,
+  state: AgentState,
+  region: RegionName,
+  body: DrainBody,
+  at: number,
+): DrainRecord {
+  const { service, percent, by, why } = body;
+  const ended = percent === 0 ? { at, because: `${by} ended the drain` } : null;
+  const order: DrainOrder = {
+    number: (before?.order.number ?? 0) + 1,
+    percent,
+    by,
+    why,
+    at,
+    forMs: percent === 0 ? 0 : body.forMs,
+    ended,
+    ...(percent > 0 && body.version !== undefined && { version: body.version }),
+    ...(body.maintenance &&
+      percent > 0 && {
+        maintenance: {
+          ...maintenanceOf(before, state, region),
+          ...(body.alone && { alone: true }),
+        },
+      }),
+  };
+  if (before === null) return { schema: 1, region, service, order, before: [] };
+  return withOrder(
+    before,
+    order,
+    percent === 0 ? `${by} ended the drain` : `${by} ordered ${percent} percent`,
+  );
+}
+
+/** Begun again, it still knows what was led there at first. */
+function maintenanceOf(before: DrainRecord | null, state: AgentState, region: RegionName): Maintenance {
+  const known = before !== null && isStanding(before.order) ? (before.order.maintenance?.led ?? []) : [];
+  const now = Object.values(state.dataStores).flatMap(({ dataStore, lease }) => {
+    const { phase, holder = "" } = lease?.record ?? {};
+    const isHere = dataStore.members.some((one) => one.name === holder && isInScope(region, one));
+    return phase === "committed" && isHere ? [dataStore.name] : [];
+  });
+  return { led: [...new Set([...known, ...now])] };
+}

@@ -1,0 +1,51 @@
+/** The comparison of two regions asks for a few thousand rows at a time, however different they are. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Comparison } from "../../../../src/adapters/postgres/active-active/compare.ts";
+import type { Query, SharedTable } from "../../../../src/adapters/postgres/active-active/shared-table.ts";
+
+const key = [{ name: "id", type: "integer", element: null }];
+const rule = { row: "last-writer", columns: {} } as const;
+const table: SharedTable = { name: "carts", sql: "public.carts", key, columns: [], rule };
+
+/** Answers as a table with the numbers from 1 to `rows` would, and notes how many it had to look at. */
+function tableOf(rows: number, looked: number[]): Query {
+  return async <R extends object>(text: string, [after, until, most]: readonly unknown[]) => {
+    assert.match(text, /hashtextextended/);
+    const [from, to] = [after, until].map((one) =>
+      one === null ? null : Number(JSON.parse(one as string)[0]),
+    );
+    const begin = from ?? 0;
+    const end = Math.min(to ?? rows, rows, begin + Number(most ?? rows));
+    const count = Math.max(0, end - begin);
+    looked.push(count);
+    if (text.includes("as hash"))
+      return Array.from({ length: count }, (_, at) => ({ key: `["${begin + at + 1}"]`, hash: "0" }) as R);
+    return [
+      {
+        last: count === 0 ? null : JSON.stringify([String(end)]),
+        count: String(count),
+        sum: `${begin}-${end}`,
+      },
+    ] as readonly object[] as readonly R[];
+  };
+}
+
+for (const [own, other] of [
+  [12_000, 0],
+  [12_000, 300],
+  [0, 12_000],
+  [12_000, 12_000],
+] as const)
+  test(`${own} rows here and ${other} there are compared to the end in parts`, async () => {
+    const looked: number[] = [];
+    const [here, there] = [tableOf(own, looked), tableOf(other, looked)];
+    const comparison = new Comparison({
+      take: async () => undefined,
+      number: () => 1,
+      isCurrent: () => true,
+    });
+    for (let step = 0; step < 4; step++) await comparison.step(here, there, [table], 2);
+    assert.ok(Math.max(...looked) <= 5000, String(looked));
+    assert.equal(looked.filter((count) => count > 0).length > 2, true);
+  });

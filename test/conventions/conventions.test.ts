@@ -1,0 +1,386 @@
+/** The walls of the house and the manners in it: what a reader may rely on everywhere, as tests. */
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { existsSync, readFileSync } from "node:fs";
+import { basename, dirname, join } from "node:path";
+import { test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { roomOf, unusedIn, whyForbidden } from "./import-rules.ts";
+import { circlesIn, importsOf } from "./imports.ts";
+
+const root = fileURLToPath(new URL("../..", import.meta.url));
+
+interface Text {
+  readonly file: string;
+  readonly text: string;
+}
+
+/** Committed, or about to be: git leaves out what `.gitignore` names. */
+const all: readonly Text[] = execFileSync("git", ["ls-files", "-co", "--exclude-standard", "-z"], {
+  cwd: root,
+  encoding: "utf8",
+  maxBuffer: 16 * 1024 * 1024,
+})
+  .split("\0")
+  .filter((file) => file !== "" && existsSync(join(root, file)))
+  .map((file) => ({ file, text: readFileSync(join(root, file), "utf8") }));
+
+const isCode = ({ file }: Text) => /\.(ts|tsx|mjs)$/.test(file);
+const isWritten = ({ file }: Text) => !file.includes("/generated/");
+const code = all.filter(isCode).filter(isWritten);
+const house = code.filter(({ file }) => file.startsWith("src/"));
+
+/** Every place where `pattern` stands in code, not in comments. */
+function found(texts: readonly Text[], pattern: RegExp): string[] {
+  return texts.flatMap(({ file, text }) =>
+    withoutComments(text)
+      .split("\n")
+      .flatMap((line, index) => (pattern.test(line) ? [`${file}:${index + 1}: ${line.trim()}`] : [])),
+  );
+}
+
+/** Line numbers stay. A `//` inside a string ends the line here: what a URL is followed by is no rule's business. */
+function withoutComments(text: string): string {
+  return text
+    .replace(/\/\*[\s\S]*?\*\//g, (comment) => comment.replace(/[^\n]/g, ""))
+    .replace(/\/\/.*$/gm, "");
+}
+
+/** The clock, chance, timers, promises and the process: what makes two runs differ. */
+const world =
+  /\bDate\b|\bMath\.random\b|\bset(Timeout|Interval|Immediate)\b|\bqueueMicrotask\b|(?<![\w.])performance\.|(?<![\w.])process\.(?!ts\b)[a-z]|\bcrypto\b|\bPromise\b|\basync\b|\bawait\b/;
+
+test("every room imports only what its walls permit", () => {
+  const forbidden = house
+    .flatMap(({ file, text }) => importsOf(file, text))
+    .map(whyForbidden)
+    .filter((why) => why !== null);
+  assert.deepEqual(forbidden, []);
+});
+
+test("every door and every permission in the walls is used", () => {
+  assert.deepEqual(unusedIn(house.flatMap(({ file, text }) => importsOf(file, text))), []);
+});
+
+test("no file imports itself over others, types included", () => {
+  assert.deepEqual(circlesIn(code.flatMap(({ file, text }) => importsOf(file, text))), []);
+});
+
+test("the rooms of every folder read from the top down: none imports one above it", () => {
+  const imports = house.flatMap(({ file, text }) => importsOf(file, text)).filter(({ isOurs }) => isOurs);
+  const halls = new Set(house.flatMap(({ file }) => foldersOf(file)));
+  const circles = [...halls].flatMap((hall) => {
+    const roomIn = (file: string) => hall + (file.slice(hall.length).split("/")[0] ?? "");
+    const between = imports
+      .filter(({ from, to }) => from.startsWith(hall) && to.startsWith(hall))
+      .map((one) => ({ ...one, from: roomIn(one.from), to: roomIn(one.to) }))
+      .filter(({ from, to }) => from !== to);
+    return circlesIn(between);
+  });
+  assert.deepEqual(circles, []);
+});
+
+test("only who rehearses loads the lab; others name it where a demo is meant", () => {
+  const loads = new Map(
+    house.map(({ file, text }) => [
+      file,
+      importsOf(file, text.replace(/^import type [^;]*;/gm, "").replace(/\bimport\(/g, "later(")),
+    ]),
+  );
+  const rehearses = /^src\/(lab\/|cli\/(lab\/|commands\/(demo|dev|drill|lab|practice)\.ts))/;
+  const begins = /^src\/(cli\/commands\/\w|(edge|fencer|agent\/process)\/main\.ts)/;
+  const loaded = new Set([...loads.keys()].filter((file) => begins.test(file) && !rehearses.test(file)));
+  for (const file of loaded) for (const { to } of loads.get(file) ?? []) loaded.add(to);
+  assert.ok(loaded.has("src/cli/connect.ts"));
+  assert.deepEqual(
+    [...loaded].filter((file) => rehearses.test(file)),
+    [],
+  );
+});
+
+/** `src/edge/sql/gate/gate.ts`: `src/`, `src/edge/` and `src/edge/sql/`. */
+function foldersOf(file: string): readonly string[] {
+  const parts = file.split("/").slice(0, -1);
+  return parts.map((_, at) => `${parts.slice(0, at + 1).join("/")}/`);
+}
+
+test("no source directory has more than 40 files, except the one with a file for each command", () => {
+  const directories = Map.groupBy(house, ({ file }) => dirname(file));
+  directories.delete("src/cli/commands");
+  assert.deepEqual(
+    [...directories].filter(([, files]) => files.length > 40).map(([directory]) => directory),
+    [],
+  );
+});
+
+test("every import of ours names a file that is there", () => {
+  const missing = code
+    .flatMap(({ file, text }) => importsOf(file, text))
+    .filter(({ to, isOurs }) => isOurs && !existsSync(join(root, to)))
+    .map(({ from, to }) => `${from} imports ${to}`);
+  assert.deepEqual(missing, []);
+});
+
+test("the core and the decisions of features know no clock, no chance, no timer, no promise and no process", () => {
+  const core = house.filter(({ file }) => file.startsWith("src/core/") || roomOf(file) === "decisions");
+  assert.deepEqual(found(core, world), []);
+});
+
+test("features, the runtime and the lease loop take time from the Clock port, and write through the runtime", () => {
+  const simulated = house.filter(({ file }) =>
+    /^src\/(features\/|runtime\/|agent\/(agent\.ts|(loop|history|orders|traffic|singletons)\/))/.test(file),
+  );
+  const realTime =
+    /\bDate\.now\b|\bset(Timeout|Interval|Immediate)\b|\bperformance\.|\bAbortSignal\.timeout\b|node:timers/;
+  assert.deepEqual(found(simulated, realTime), []);
+  // The lease machine decides for itself what an unknown outcome means.
+  const writers = house.filter(({ file }) => /^src\/(features\/|agent\/(?!loop\/))/.test(file));
+  assert.deepEqual(found(writers, /\.compareAndSwap\(/), []);
+});
+
+test("no decision hangs on the words of a reason of ours", () => {
+  // Adapters and the lab read what other programs say.
+  const deciding = house.filter(({ file }) =>
+    /^src\/(core|features|runtime|agent|edge|fencer|cli|console)\//.test(file),
+  );
+  const byWords = [
+    /\b(because|why|holding|problem)\??\.(includes|startsWith|endsWith)\(\s*(["`]|$)/,
+    /[a-z]\/i?\.test\((\w+\.)*(because|why|holding|problem)\)/,
+    // A phrase of several words, looked for in a sentence or compared with one.
+    /\b(text|detail|message|measured|advice)\??\.(includes|startsWith|endsWith)\(["`][a-z]+ [a-z]/,
+    /\b(because|why|holding|problem|text|detail|measured|what) [!=]== ["`][a-z:]+ [a-z$]/,
+  ];
+  assert.deepEqual(
+    byWords.flatMap((pattern) => found(deciding, pattern)),
+    [],
+  );
+});
+
+test("the simulator has no clock, chance or timer but its world's", () => {
+  const simulator = house.filter(({ file }) => file.startsWith("src/sim/") && file !== "src/sim/run.ts");
+  assert.deepEqual(found(simulator, world), []);
+});
+
+test("every file opens with a sentence that says what it is for", () => {
+  const mute = code.filter(({ text }) => !/^(#!.*\n\/\/ |\/\*\*(\n \*)? )\S[^\n]{15,}/.test(text));
+  assert.deepEqual(
+    mute.map(({ file }) => file),
+    [],
+  );
+});
+
+test("nothing is exported by default, and no type leaves code behind when it is stripped", () => {
+  assert.deepEqual(
+    found(code, /^\s*export default\b|^\s*(export |declare )*(const )?enum \w|^\s*(export )?namespace \w/),
+    [],
+  );
+});
+
+test("no file hides what it is for behind a name such as utils", () => {
+  const vague = /(^|[-.])(utils?|helpers?|managers?|impl|misc|common|stuff)([-.]|$)/i;
+  assert.deepEqual(
+    code.map(({ file }) => file).filter((file) => vague.test(basename(file))),
+    [],
+  );
+});
+
+test("nobody passes on what others export but the lists of adapters and the package's own door", () => {
+  const barrels = code.filter(({ file, text }) => {
+    if (/^src\/(sdk\/sdk|adapters\/(adapters|client))\.ts$/.test(file)) return false;
+    return /^export \*|^export (type )?\{[^}]*\} from/m.test(text) || basename(file) === "index.ts";
+  });
+  assert.deepEqual(
+    barrels.map(({ file }) => file),
+    [],
+  );
+});
+
+const tests = code.filter(({ file }) => file.endsWith(".test.ts"));
+
+test("every test bears a fact that could be false as its name, and a file has each once", () => {
+  const bad = tests.flatMap(({ file, text }) => {
+    const names = [
+      ...text.matchAll(/^\s*(?:void |await )?(?:test|thoroughTest|inCluster)\(\s*"((?:[^"\\]|\\.)+)"/gm),
+    ].map(([, name]) => name ?? "");
+    const vague = names.filter((name) => /\bshould\b|\bworks$/.test(name) || name.split(/\s+/).length < 3);
+    const twice = names.filter((name, index) => names.indexOf(name) !== index);
+    return [...vague, ...twice].map((name) => `${file}: ${name}`);
+  });
+  assert.deepEqual(bad, []);
+});
+
+test("no test is switched off, and none stands alone", () => {
+  const others = tests.filter(({ file }) => file !== "test/conventions/conventions.test.ts");
+  assert.deepEqual(
+    found(others, /\b(test|it|describe|suite)\.(skip|only|todo)\(|\b(only|todo|skip): true\b/),
+    [],
+  );
+});
+
+test("nothing that is committed names the machine that it was written on, or a registry", () => {
+  // Put together here, so that this file does not name them either.
+  const forbidden = [
+    ["", "work"],
+    ["", "tmp", "brief"],
+  ].map((parts) => parts.join("/"));
+  const hosts = [
+    ["registry", "npmjs"],
+    ["registry", "yarnpkg"],
+    ["proxy", "golang"],
+  ].map((parts) => parts.join("."));
+  const places = [
+    ...forbidden.map((path) => `(?<![\\w.~-])${path}\\b`),
+    ...hosts.map((host) => host.replace(".", "\\.")),
+  ];
+  const pattern = new RegExp(places.join("|"));
+  const named = all.flatMap(({ file, text }) =>
+    text
+      .split("\n")
+      .flatMap((line, index) => (pattern.test(line) ? [`${file}:${index + 1}: ${line.trim()}`] : [])),
+  );
+  assert.deepEqual(named, []);
+});
+
+/** As GitHub makes them: lower case, spaces to hyphens, no other signs. */
+function anchorsOf(markdown: string): ReadonlySet<string> {
+  const headings = markdown.replace(/^```[\s\S]*?^```/gm, "").matchAll(/^#+ (.+)$/gm);
+  return new Set(
+    [...headings].map(([, heading = ""]) =>
+      heading
+        .toLowerCase()
+        .replace(/[^\p{L}\p{N} _-]/gu, "")
+        .replaceAll(" ", "-"),
+    ),
+  );
+}
+
+/** Links of `page` that lead nowhere. */
+function deadLinks({ file, text }: Text, textOf: (file: string) => string | null): string[] {
+  const links = [...text.replace(/^```[\s\S]*?^```/gm, "").matchAll(/\]\((?!https?:|mailto:)([^)\s]*)\)/g)];
+  return links.flatMap(([, link = ""]) => {
+    const [path = "", anchor] = link.split("#");
+    const target = path === "" ? text : textOf(join(dirname(file), path));
+    if (target === null) return [`${file}: ${link}`];
+    return anchor === undefined || anchorsOf(target).has(anchor) ? [] : [`${file}: ${link}`];
+  });
+}
+
+test("every link from a page of ours to another leads there", () => {
+  const textOf = (file: string) => {
+    const path = join(root, file);
+    if (!existsSync(path)) return null;
+    return file.endsWith(".md") ? readFileSync(path, "utf8") : "";
+  };
+  assert.deepEqual(
+    all.filter(({ file }) => file.endsWith(".md")).flatMap((page) => deadLinks(page, textOf)),
+    [],
+  );
+});
+
+test("every source file that a page or a comment names is there", () => {
+  const isThere = (name: string) => all.some(({ file }) => file === name || file.endsWith(`/${name}`));
+  const gone = all
+    .filter(({ file }) => /\.(md|ts)$/.test(file))
+    .flatMap(({ file, text }) =>
+      [...text.matchAll(/`((?:[\w-]+\/)*[a-z][\w-]*(?:\.test)?\.(?:ts|mjs))`/g)]
+        .filter(([, name = ""]) => !isThere(name))
+        .map(([, name]) => `${file}: ${name}`),
+    );
+  assert.deepEqual(gone, []);
+});
+
+test("the lock file says what to install, not where from", () => {
+  const lock = readFileSync(join(root, "package-lock.json"), "utf8");
+  // What lies in the repository itself is told by its folder.
+  const { packages } = JSON.parse(lock) as {
+    packages: Record<string, { resolved?: string; integrity?: string; optional?: boolean; os?: string[] }>;
+  };
+  const own = Object.keys(packages).filter((path) => !path.includes("node_modules"));
+  const fetched = Object.entries(packages).filter(
+    ([path, { resolved = "" }]) => !own.includes(path) && !own.includes(resolved),
+  );
+  assert.deepEqual(
+    fetched.filter(([, { resolved }]) => resolved !== undefined),
+    [],
+  );
+  // Optional packages of other platforms may stand there by name only: see scripts/complete-lock.mjs.
+  const unproven = fetched.filter(([, { integrity, optional, os }]) => !integrity && !(optional && os));
+  assert.deepEqual(unproven, []);
+});
+
+/** While `npm pack` runs, that script has another name (`scripts/build.mjs`), and may be committed with it. */
+test("what is installed from git prepares itself", () => {
+  const committed = execFileSync("git", ["show", "HEAD:package.json"], { cwd: root, encoding: "utf8" });
+  assert.match(committed, /"prepare": /);
+});
+
+test("each of these rules finds what it is for", () => {
+  const wall = (from: string, to: string) =>
+    whyForbidden({ from, to, isOurs: /^(src|test)\/|^package\.json$/.test(to) });
+  for (const [from, to] of [
+    ["src/core/judge/judge.ts", "src/core/decide/claim.ts"],
+    ["src/core/judge/judge.ts", "node:fs"],
+    ["src/core/judge/judge.ts", "yaml"],
+    ["src/core/decide/claim.ts", "src/core/machine/state.ts"],
+    ["src/adapters/etcd/etcd.ts", "src/adapters/sqlite/sqlite.ts"],
+    ["src/adapters/etcd/etcd.ts", "src/core/traffic/accept.ts"],
+    ["src/agent/agent.ts", "src/adapters/adapters.ts"],
+    ["src/features/plans/effects.ts", "src/agent/parts.ts"],
+    ["src/features/plans/effects.ts", "src/features/restore/decisions.ts"],
+    ["src/features/restore/decisions.ts", "src/features/restore/effects.ts"],
+    ["src/features/plans/decisions/run.ts", "src/runtime/runtime.ts"],
+    ["src/runtime/controller.ts", "src/features/plans/record.ts"],
+    ["src/cli/cli.ts", "src/adapters/sqlite/sqlite.ts"],
+    ["src/lab/world.ts", "src/adapters/postgres/server/process/process-tree.ts"],
+    ["src/lab/world.ts", "test/run.ts"],
+    ["src/fencer/main.ts", "zod"],
+    ["src/sdk/sdk.ts", "src/core/model/id.ts"],
+    ["src/sdk/hono.ts", "hono"],
+    ["src/sim/world.ts", "node:fs"],
+    ["src/nowhere/file.ts", "src/core/model/id.ts"],
+  ] as const)
+    assert.notEqual(wall(from, to), null, `${from} -> ${to}`);
+  for (const [from, to] of [
+    ["src/core/judge/judge.ts", "src/core/observe/window.ts"],
+    ["src/core/config/decoding/read.ts", "yaml"],
+    ["src/adapters/adapters.ts", "src/adapters/etcd/etcd.ts"],
+    ["src/fencer/main.ts", "src/adapters/postgres/server/process/process-tree.ts"],
+    ["src/cli/cli.ts", "package.json"],
+  ] as const)
+    assert.equal(wall(from, to), null, `${from} -> ${to}`);
+
+  const source =
+    'import type { A } from "./b.ts";\nimport {\n  c,\n} from "../d.ts";\nexport { e } from "zod";\nawait import(' +
+    '"./f.ts");\n';
+  const imports = importsOf("src/x/a.ts", source);
+  assert.deepEqual(
+    imports.map(({ to }) => to),
+    ["src/x/b.ts", "src/d.ts", "zod", "src/x/f.ts"],
+  );
+  const back = importsOf("src/x/b.ts", 'import type { Z } from "./a.ts";');
+  assert.deepEqual(circlesIn([...imports, ...back]), [["src/x/a.ts", "src/x/b.ts", "src/x/a.ts"]]);
+
+  for (const line of [
+    "Date.now()",
+    "new Date()",
+    "Math.random()",
+    "setTimeout(f, 1)",
+    "process.env.X",
+    "async () => 1",
+    "performance.now()",
+  ])
+    assert.deepEqual(found([{ file: "a", text: line }], world), [`a:1: ${line}`]);
+  assert.deepEqual(
+    found([{ file: "a", text: "/* Date */ // Math.random()\nthis.process.kill();" }], world),
+    [],
+  );
+
+  const page = {
+    file: "docs/a.md",
+    text: "# A `b`: c\n[x](#a-b-c) [y](#b) [z](b.md#d) [w](c.md) [v](https://x)",
+  };
+  assert.deepEqual(
+    deadLinks(page, (file) => (file === "docs/b.md" ? "## D\n" : null)),
+    ["docs/a.md: #b", "docs/a.md: c.md"],
+  );
+});

@@ -1,0 +1,112 @@
+/** The YAML that the docs show is read as it would be from a file: also a part of a document, wherever it may stand in one. */
+import assert from "node:assert/strict";
+import { globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { parseAllDocuments } from "yaml";
+import { openHostCommands } from "../../src/adapters/system/host-commands.ts";
+import { decode, type Misfit, nodesMax, type Scope } from "../../src/core/config/decoding/decode.ts";
+import { pairOf, type Range, readText, type TextDocument } from "../../src/core/config/decoding/read.ts";
+import { object, required, type Shape } from "../../src/core/config/decoding/shape.ts";
+import { documentShape, type KindName, kindNames, kinds } from "../../src/core/config/language.ts";
+import { readScenario } from "../../src/lab/scenarios/scenario.ts";
+
+const folder = mkdtempSync(join(tmpdir(), "holdfast-examples-"));
+after(() => rmSync(folder, { recursive: true, force: true }));
+const root = fileURLToPath(new URL("../../", import.meta.url));
+
+interface Example {
+  readonly place: string;
+  readonly text: string;
+}
+
+const examples: readonly Example[] = globSync("{README.md,docs/**/*.md}", { cwd: root }).flatMap((file) => {
+  const page = readFileSync(`${root}${file}`, "utf8");
+  return [...page.matchAll(/^( *)```ya?ml\n([\s\S]*?)^ *```/gm)].map(
+    ({ index, 1: indent, 2: text = "" }) => ({
+      place: `${file}:${page.slice(0, index).split("\n").length}`,
+      // `members: [...]` stands for what is shown elsewhere.
+      text: text.replace(new RegExp(`^${indent}`, "gm"), "").replace(/^.*\[\.\.\.\].*\n/gm, ""),
+    }),
+  );
+});
+
+/** Files of other programs say in their first line what they are. */
+const isForeign = ({ text }: Example) => /^# \w+\.(yml|conf)\b/.test(text);
+
+test("each YAML example of the docs is one that Holdfast, or the program it is for, reads", () => {
+  assert.ok(examples.length > 30);
+  const wrong = examples.flatMap((example) => {
+    const broken = parseAllDocuments(example.text).flatMap(({ errors }) => errors);
+    const [problem] =
+      broken.length > 0 ? [broken[0]?.message] : isForeign(example) ? [] : problemsIn(example);
+    return problem === undefined ? [] : [`${example.place}: ${problem}`];
+  });
+  assert.deepEqual(wrong, []);
+});
+
+test("a part with a word that no place knows is found", () => {
+  assert.equal(problemsIn({ place: "here", text: "affinity: { cokie: { name: session } }" }).length, 1);
+});
+
+function problemsIn({ text, place }: Example): readonly string[] {
+  if (/^faults:/m.test(text)) {
+    const read = readScenario(text, /^name: (.*)$/m.exec(text)?.[1] ?? "");
+    return read.kind === "valid" ? [] : read.problems;
+  }
+  if (/^ {2}run: \[/m.test(text)) {
+    const file = join(folder, "commands.yaml");
+    // The reader installs their own script there.
+    writeFileSync(file, text.replace(/\/usr\/local\/bin\/[\w.-]+/g, "/bin/sh"));
+    const commands = openHostCommands(file);
+    // The user that an example names is looked for last, and is not here.
+    return [...text.matchAll(/^([\w-]+):/gm)].flatMap(([, name = ""]) => {
+      const because = commands.whyNot(name);
+      return because === "" || /has no user/.test(because) ? [] : [because];
+    });
+  }
+  return readText(text, place).documents.flatMap((document) => {
+    const fitting = shapesFor(document).map((shape) => misfitsOf(document, shape));
+    // Of all places where it may stand, the one where it fits best.
+    const [best = []] = fitting.sort((a, b) => a.length - b.length);
+    return best.map(({ message }) => message);
+  });
+}
+
+type Decode = (scope: Scope, shape: Shape, node: TextDocument["content"], at: Range) => unknown;
+
+/** What is missing in an example is elsewhere in the file. */
+function misfitsOf(document: TextDocument, shape: Shape): readonly Misfit[] {
+  const misfits: Misfit[] = [];
+  const scope = { document, names: {}, misfits, doubtful: [], nodesLeft: nodesMax };
+  // Its own type would follow every shape there is.
+  (decode as Decode)(scope, shape, document.content, [0, 1]);
+  return misfits.filter(({ absent }) => !absent);
+}
+
+function shapesFor(document: TextDocument): readonly Shape[] {
+  const kind = pairOf(document, document.content, "kind")?.value;
+  const named = kindNames.find((name) => name === (kind as { value?: unknown } | null)?.value);
+  if (named !== undefined) return [documentShape(named)];
+  return kindNames.flatMap((name) => [specAlone(name), ...partsOf(kinds[name].spec)]);
+}
+
+function specAlone(name: KindName): Shape {
+  return object({ spec: required(kinds[name].spec, "") });
+}
+
+function partsOf(shape: Shape): readonly Shape[] {
+  switch (shape.kind) {
+    case "object":
+      return [shape, ...Object.values(shape.fields).flatMap((field) => partsOf(field.shape))];
+    case "variant":
+      return [shape, ...Object.values<Shape>(shape.cases).flatMap((one) => partsOf(one))];
+    case "list":
+    case "map":
+      return partsOf(shape.of);
+    default:
+      return [];
+  }
+}

@@ -1,0 +1,119 @@
+/** Each numbered rule is defined once, at the head of its file, and docs/concepts/invariants.md lists them all. */
+import assert from "node:assert/strict";
+import { globSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { fileURLToPath } from "node:url";
+
+const root = fileURLToPath(new URL("../..", import.meta.url));
+const page = join(root, "docs/concepts/invariants.md");
+
+interface Rule {
+  readonly id: string;
+  readonly file: string;
+  readonly text: string;
+}
+
+/** `LEASE-4. text` in a comment, up to the next rule or an empty line. */
+function rulesIn(file: string): readonly Rule[] {
+  const rules: Rule[] = [];
+  let text: string[] | null = null;
+  const close = () => {
+    const last = rules.at(-1);
+    if (last && text) rules[rules.length - 1] = { ...last, text: text.join(" ") };
+    text = null;
+  };
+  for (const line of readFileSync(join(root, file), "utf8").split("\n")) {
+    const begun = /^\s*\* (?:- )?([A-Z][A-Z0-9]{2,}(?:-[A-Z]+)?-\d+)\. (.*?)(\*\/)?$/.exec(line);
+    const goesOn = text && /^\s*\* {2,}(\S.*?)(\*\/)?$/.exec(line);
+    if (begun) {
+      close();
+      rules.push({ id: begun[1] as string, file, text: "" });
+      text = [(begun[2] as string).trim()];
+    } else if (goesOn) text?.push((goesOn[1] as string).trim());
+    else close();
+  }
+  close();
+  return rules;
+}
+
+const sources = globSync("src/**/*.ts", { cwd: root }).sort();
+const rules = sources.flatMap(rulesIn);
+const known = new Map(rules.map((rule) => [rule.id, rule]));
+const families = new Set(rules.map(({ id }) => id.replace(/-\d+$/, "")));
+
+test("each rule has one definition", () => {
+  const twice = rules.filter((rule) => known.get(rule.id) !== rule);
+  assert.deepEqual(
+    twice.map(({ id, file }) => `${id} in ${file}, and in ${known.get(id)?.file}`),
+    [],
+  );
+});
+
+test("each rule is said where it is defined, to its end", () => {
+  const cut = rules.filter(({ text }) => !/[.)]$/.test(text) || text.startsWith("See "));
+  assert.deepEqual(
+    cut.map(({ id, text }) => `${id}: ${text}`),
+    [],
+  );
+});
+
+const places = [...sources, ...globSync("{*.md,{test,docs,bench}/**/*.{ts,md}}", { cwd: root })].filter(
+  (file) => file !== "docs/concepts/invariants.md",
+);
+
+/** `LEASE-4`, and each of `LEASE-1 to LEASE-4`, where they are not defined. */
+const quotes = places.flatMap((file) => {
+  const text = readFileSync(join(root, file), "utf8").replace(/^\s*\* (?:- )?[A-Z][A-Z0-9-]+-\d+\. /gm, "");
+  return [...text.matchAll(/\b([A-Z][A-Z0-9]{2,}(?:-[A-Z]+)?)-(\d+)\b(?: to (?:\1-)?(\d+))?/g)].flatMap(
+    ([, family = "", first, last = first]) =>
+      Array.from({ length: Number(last) - Number(first) + 1 }, (_, at) => ({
+        ...{ family, id: `${family}-${Number(first) + at}`, file },
+      })),
+  );
+});
+
+test("each rule that code, tests and docs quote is defined", () => {
+  const unknown = quotes.filter(({ id, family }) => families.has(family) && !known.has(id));
+  assert.deepEqual(
+    unknown.map(({ id, file }) => `${id} in ${file}`),
+    [],
+  );
+});
+
+test("each rule with a number is quoted somewhere; others need none", () => {
+  const quoted = new Set(quotes.map(({ id }) => id));
+  assert.deepEqual(
+    rules.filter(({ id }) => !quoted.has(id)).map(({ id, file }) => `${id} in ${file}`),
+    [],
+  );
+});
+
+test("the page of invariants is what the heads of the files say", () => {
+  const byFile = Map.groupBy(rules, ({ file }) => file);
+  const sections = [...byFile].map(
+    ([file, own]) =>
+      `## \`${file}\`\n\n${own.map(({ id, text }) => `- **${id}** ${text.replaceAll("|", "\\|")}`).join("\n")}\n`,
+  );
+  const text = `# Invariants
+
+Rules that code and tests quote by their id, each defined at the head of the file that keeps it. This page is written from there by \`UPDATE=1 node --test test/conventions/invariants.test.ts\`. What the simulator checks from outside is under \`src/sim/oracle.ts\`.
+
+Words that many rules use:
+
+| word | means |
+|---|---|
+| lease, holder | the right of one member to be the primary of a data store for some seconds; the member that has it, or its agent |
+| epoch | number of a primary's term: each new primary has a higher one |
+| vote, promise | an agent's word that it saw a lease expire; or that it will not say so for a while |
+| claim, commit | to take the lease for the next epoch; to say in it that the new primary leads |
+| vacant | a lease that its holder gave up, after its PostgreSQL had ended |
+| seal | to let a standby receive nothing more from a lost primary, so that copies can be compared |
+| published | named in the lease record: the standbys that commits wait for, and a position that enough of them have |
+| proof | what shows that a copy has every acknowledged write |
+| fencer, gate | the process that kills a PostgreSQL without a lease; the one that lets no answer of it pass |
+
+${sections.join("\n")}`;
+  if (process.env.UPDATE) writeFileSync(page, text);
+  assert.equal(readFileSync(page, "utf8"), text, "UPDATE=1 node --test test/conventions/invariants.test.ts");
+});

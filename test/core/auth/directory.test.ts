@@ -1,0 +1,34 @@
+/** Changes of the record of people that are refused. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { changePeople } from "../../../src/core/auth/directory.ts";
+import {
+  nobody,
+  type PeopleChange,
+  type PeopleRecord,
+  type Role,
+} from "../../../src/core/model/access/users.ts";
+
+const add = (name: string, role: Role) =>
+  ({ act: "add", name, role, kind: "person", services: [], regions: [], tokenForMs: 0 }) as const;
+const change = (record: PeopleRecord, what: PeopleChange, by: string) =>
+  changePeople(record, what, { id: "1", hash: "h" }, by, 1);
+
+function withAdmins(...names: readonly string[]): PeopleRecord {
+  let record: PeopleRecord = { ...nobody, sharedToken: "processes" };
+  for (const name of names) {
+    const changed = change(record, add(name, "admin"), "root");
+    assert.ok(changed.kind === "changed");
+    record = changed.record;
+  }
+  return record;
+}
+
+test("the only admin cannot lock everybody out, but can be removed by somebody else", () => {
+  for (const what of [{ act: "remove", name: "ada" } as const, add("ada", "operator")]) {
+    assert.equal(change(withAdmins("ada"), what, "ada").kind, "refused");
+    assert.equal(change(withAdmins("ada"), what, "root").kind, "changed");
+    assert.equal(change(withAdmins("ada", "bo"), what, "ada").kind, "changed");
+    assert.equal(change({ ...withAdmins("ada"), sharedToken: "admin" }, what, "ada").kind, "changed");
+  }
+});

@@ -1,0 +1,148 @@
+/** Each guardrail with each act: what it refuses, with which words, and what it leaves alone. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { isLifted, judgeGuardrails } from "../../../src/core/auth/guardrails.ts";
+import { type Act, rules, whyNotOther } from "../../../src/core/auth/rules.ts";
+import { type Guardrail, guardedActs, type Refusal } from "../../../src/core/model/access/guardrail.ts";
+import type { Actor, Subject } from "../../../src/core/model/access/users.ts";
+import { storeName } from "../../../src/sim/shapes.ts";
+import { type Seen, seen, topology } from "../../features/plans/decisions/seen.ts";
+
+const everything = { acts: [], regions: [], services: [], dataStores: [] };
+
+function judge(refuse: Refusal, act: Act, on: Subject, more: Partial<Guardrail> = {}, now: Seen = {}) {
+  const guardrail: Guardrail = {
+    name: "calm",
+    about: "the shops are full",
+    liftedBy: "admin",
+    ...everything,
+    refuse,
+    ...more,
+  };
+  const view = seen(now);
+  return judgeGuardrails([{ act, on }], {
+    topology: { ...topology, guardrails: [guardrail] },
+    view,
+    now: "2026-12-23T03:55:50.000Z",
+  });
+}
+
+/** Refused: the end of the sentence. Empty: it passes. */
+const told = (...given: Parameters<typeof judge>) => judge(...given)?.because.replace(/^.*\): /, "") ?? "";
+
+const west = { region: "west", dataStore: storeName };
+const frozen: Refusal = { kind: "between", from: "2026-12-20", until: "2027-01-02T06:00Z" };
+
+test("a frozen time refuses every planned change, and nothing that ends an outage", () => {
+  for (const act of Object.keys(rules) as Act[]) {
+    const isPlanned = guardedActs.some((one) => one === act);
+    assert.equal(
+      told(frozen, act, west),
+      isPlanned ? "nothing is changed from 2026-12-20 until 2027-01-02T06:00Z" : "",
+      act,
+    );
+  }
+  for (const [from, until] of [
+    ["2026-12-23T03:56Z", "2027-01-01"],
+    ["2026-12-01", "2026-12-23"],
+    ["2026-12-01", "2026-12-23T03:55Z"],
+  ] as const)
+    assert.equal(told({ kind: "between", from, until }, "apply", {}), "", `${from} to ${until}`);
+});
+
+test("each guardrail refuses each act that it forbids by its name, and says why", () => {
+  const moves: readonly Act[] = ["switchover", "failback"];
+  const table: readonly (readonly [Refusal, readonly Act[], RegExp])[] = [
+    [{ kind: "always" }, guardedActs, /it takes a second user$/],
+    [frozen, guardedActs, /nothing is changed from 2026-12-20 until/],
+    [{ kind: "fewerRegions", than: 3 }, guardedActs, /could take .* over afterwards, at least 3 must$/],
+    [{ kind: "outside", jurisdictions: ["elsewhere"] }, moves, /west is in /],
+  ];
+  for (const [refuse, forbidden, why] of table)
+    for (const act of Object.keys(rules) as Act[]) {
+      const said = judge(refuse, act, west)?.because ?? "";
+      const isForbidden = forbidden.some((one) => one === act);
+      assert.equal(
+        said.startsWith('guardrail "calm" (the shops are full): '),
+        isForbidden,
+        `${refuse.kind} ${act}`,
+      );
+      if (isForbidden) assert.match(said, why, act);
+    }
+});
+
+test("limits of acts, regions, services and data stores leave the others alone, but not what is about everything", () => {
+  const always: Refusal = { kind: "always" };
+  const [service = ""] = topology.services.map(({ name }) => name);
+  const table: readonly (readonly [Partial<Guardrail>, Act, Subject, boolean])[] = [
+    [{ acts: ["apply"] }, "switchover", west, false],
+    [{ acts: ["apply"] }, "apply", {}, true],
+    [{ regions: ["east"] }, "drain", { region: "west" }, false],
+    [{ regions: ["west"] }, "drain", { region: "west" }, true],
+    [{ regions: ["west"] }, "switchover", { region: "central", dataStore: storeName }, true],
+    [{ regions: ["east"] }, "switchover", { region: "central", dataStore: storeName }, false],
+    [{ services: [service] }, "switchover", { dataStore: storeName }, true],
+    [{ services: ["other"] }, "switchover", { dataStore: storeName }, false],
+    [{ services: ["other"] }, "apply", {}, true],
+    [{ dataStores: ["other"] }, "restart", { dataStore: storeName }, false],
+  ];
+  for (const [more, act, on, isRefused] of table)
+    assert.equal(told(always, act, on, more) !== "", isRefused, `${JSON.stringify(more)} ${act}`);
+});
+
+test("a change that would leave too few regions to take over is refused, and says which are left", () => {
+  const two: Refusal = { kind: "fewerRegions", than: 2 };
+  assert.equal(told(two, "switchover", west), "", "the old primary stays as a standby");
+  assert.equal(told(two, "drain", { region: "west" }), "", "its primary stays, and two others may take over");
+  assert.equal(
+    told(two, "drain", { region: "east" }),
+    `central could take ${storeName} over afterwards, at least 2 must`,
+  );
+  assert.match(told(two, "reseed", { region: "east", dataStore: storeName }), /^central could take/);
+  assert.match(told(two, "apply", {}, {}, { dead: ["central", "east"] }), /^no region could take/);
+  assert.match(told(two, "switchover", west, {}, { drained: { central: 1 } }), /^east could take/);
+});
+
+test("a primary stays in its jurisdiction, also if the agents would choose", () => {
+  const only = (jurisdictions: readonly string[]): Refusal => ({ kind: "outside", jurisdictions });
+  const jurisdiction = topology.regions[0]?.jurisdiction ?? "";
+  assert.equal(told(only([jurisdiction]), "switchover", west), "");
+  assert.match(told(only(["elsewhere"]), "switchover", west), /^west is in /);
+  assert.match(
+    told(only(["elsewhere"]), "switchover", { dataStore: storeName }),
+    /could be chosen: name a region with --to/,
+  );
+  assert.equal(told(only(["elsewhere"]), "restart", west), "");
+});
+
+test("an admin lifts what an approver may not, an emergency lifts both, and what nobody lifts stays", () => {
+  const grant = { role: "operator", services: [], regions: [] } as const;
+  const actors: readonly Actor[] = [
+    { name: "alice", how: "token", grant },
+    { name: "alice", how: "token", grant, confirmedBy: "bob", confirmedAs: "approver" },
+    { name: "alice", how: "token", grant, confirmedBy: "carol", confirmedAs: "admin" },
+    { name: "alice", how: "break-glass", grant },
+  ];
+  const lifted = (liftedBy: Guardrail["liftedBy"]) =>
+    actors.map((actor) =>
+      isLifted(judge({ kind: "always" }, "apply", {}, { liftedBy }) ?? assert.fail(), actor),
+    );
+  assert.deepEqual(lifted("approver"), [false, true, true, true]);
+  assert.deepEqual(lifted("admin"), [false, false, true, true]);
+  assert.deepEqual(lifted("nobody"), [false, false, false, false]);
+});
+
+test("the approval of a plan takes another person than the one who has started it", () => {
+  const actor = (name: string, role: Actor["grant"]["role"], how: Actor["how"] = "token"): Actor => ({
+    ...{ name, how, grant: { role, services: [], regions: [] } },
+  });
+  const grant = { role: "approver", services: [], regions: [] } as const;
+  const accounts = [{ ...grant, name: "robot", kind: "service", by: "anna", at: 1, tokens: [] }] as const;
+  const why = (who: Actor, starter = "anna") => whyNotOther(who, starter, { accounts });
+  assert.equal(why(actor("ben", "approver")), "");
+  assert.match(why(actor("anna", "admin")), /^anna has started the plan/);
+  assert.match(why(actor("anna", "admin"), "anna, confirmed by ben"), /^anna has started the plan/);
+  assert.match(why(actor("olga", "operator")), /needs approver or admin, and olga is operator/);
+  assert.match(why(actor("robot", "approver")), /not a user/);
+  assert.equal(why(actor("anna", "admin", "break-glass")), "");
+});

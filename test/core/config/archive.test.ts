@@ -1,0 +1,57 @@
+/** The archive of a data store as people write it. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { compileTopology } from "../../../src/core/config/spec.ts";
+import { composeTopology } from "../../../src/lab/compose.ts";
+
+const members = ["west", "north"].map((name, index) => ({
+  ...{ name, jurisdiction: index === 0 ? "eu" : "us", agentPort: 7000 + index, servicePort: 8000 + index },
+  member: { name: `pg-${name}`, port: 5000 + index, gatePort: 6000 + index, dataDir: `/data/${name}` },
+}));
+const witness = { name: "far", jurisdiction: "ch", role: "witness", agentPort: 7009 } as const;
+
+function compile(to: object, jurisdictions: readonly string[] = []) {
+  const archive = { places: [{ name: "one", to }] } as never;
+  const store = { kind: "embedded", path: "/control/store.db" } as const;
+  const text = composeTopology({ store, jurisdictions, archive, regions: [...members, witness] });
+  const compiled = compileTopology({ text, file: "holdfast.yaml", baseDir: "/" }, (each) => each);
+  return compiled.kind === "valid" ? compiled.topology.dataStores[0]?.archive : compiled.problems;
+}
+
+const bucket = { kind: "s3", bucket: "acme-archive", jurisdiction: "eu", credentialsFile: "/secrets/s3" };
+
+test("a bucket has defaults for its region, prefix and endpoint", () => {
+  assert.deepEqual(compile(bucket), {
+    ...{ backupHour: 2, keepMs: 14 * 86_400_000, proveEveryMs: 7 * 86_400_000 },
+    places: [
+      {
+        name: "one",
+        to: { ...bucket, region: "us-east-1", prefix: "", endpoint: "https://s3.us-east-1.amazonaws.com" },
+      },
+    ],
+  });
+});
+
+test("a bucket without a credentials file compiles to one without it", () => {
+  const { credentialsFile: _, ...withRole } = bucket;
+  const compiled = compile(withRole);
+  assert.ok(compiled && "places" in compiled);
+  assert.deepEqual(
+    compiled.places.map(({ to }) => "credentialsFile" in to),
+    [false],
+  );
+});
+
+test("rows are archived only where they may be, and folders only on hosts of members", () => {
+  const messages = (found: ReturnType<typeof compile>) =>
+    Array.isArray(found) ? found.map(({ message }) => message).join() : "";
+  assert.match(
+    messages(compile({ ...bucket, jurisdiction: "us" }, ["eu"])),
+    /place "one" is in jurisdiction "us"/,
+  );
+  const folder = (region: string) => ({ kind: "folder", region, path: "/srv/archive" });
+  assert.match(messages(compile(folder("north"), ["eu"])), /place "one" is in jurisdiction "us"/);
+  assert.match(messages(compile(folder("far"))), /the data store has no member there/);
+  assert.match(messages(compile({ ...folder("west"), path: "/data/west" })), /used twice|contains the other/);
+  assert.equal(messages(compile(folder("west"))), "");
+});

@@ -1,0 +1,104 @@
+/** Singletons, role-change hooks and TCP routes in `holdfast.yaml`, and the rules that follow from them. */
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { compileTopology } from "../../../src/core/config/spec.ts";
+import { hookRole, singletonOrder } from "../../../src/core/machine/singletons/singletons.ts";
+import { tcpRoutesAt } from "../../../src/core/model/topology.ts";
+import { unprotectedIn } from "../../../src/core/review/unprotected.ts";
+import { topologyOf } from "./text.ts";
+
+const example = readFileSync(
+  new URL("../../../examples/topologies/three-regions.yaml", import.meta.url),
+  "utf8",
+);
+const anchor = "  engine: postgresql\n";
+const anchorLine = example.slice(0, example.indexOf(anchor)).split("\n").length;
+const textWith = (line: string) => example.replace(anchor, `${anchor}  ${line}\n`);
+const edge = topologyOf(example).edges[0]?.name ?? "";
+const two = "eu-west: 127.0.0.1:7001, eu-central: 127.0.0.1:7002";
+const route = (listen: string, targets = `${two}, eu-north: 127.0.0.1:7003`) =>
+  `tcpRoutes: [{ name: cache, listen: { ${listen} }, targets: { ${targets} } }]`;
+
+test("a singleton has a default timeout, and only the named edge listens for a route", () => {
+  const topology = topologyOf(textWith(`singletons: [{ run: cron }]\n  ${route(`${edge}: 127.0.0.1:7000`)}`));
+  assert.deepEqual(topology.dataStores[0]?.singletons, [{ name: "cron", stopTimeoutMs: 10_000 }]);
+  assert.deepEqual(
+    topology.edges.map(({ name }) => tcpRoutesAt(topology, name).length),
+    [1, 0, 0],
+  );
+  assert.deepEqual(
+    unprotectedIn(topology).map(({ key }) => key),
+    ["local-files", "in-memory-sessions", "duplicated-jobs", "tcp-route/orders-db/cache"],
+  );
+});
+
+test("each mistake is reported with its field, its line and a fix", () => {
+  for (const [line, path] of [
+    ["singletons: [{ run: /bin/cron }]", "singletons[0].run"],
+    ["singletons: [{ run: cron, stopTimeout: 1m }]", "singletons[0].stopTimeout"],
+    ["singletons: [{ run: cron }, { run: cron }]", "singletons[1].run"],
+    ["onRoleChange: [a, a]", "onRoleChange[1]"],
+    ["onRoleChange: [a, b, c, d, e, f, g, h, i]", "onRoleChange"],
+    [route(`${edge}: 127.0.0.1:7000`, two), "tcpRoutes[0].targets"],
+    [route(""), "tcpRoutes[0].listen"],
+    [route(`${edge}: 127.0.0.1:6411`), `tcpRoutes[0].listen.${edge}`],
+    [route(`${edge}: 127.0.0.1:7001`), "tcpRoutes[0].targets.eu-west"],
+  ] as const) {
+    const compiled = compileTopology(
+      { text: textWith(line), file: "holdfast.yaml", baseDir: "/" },
+      (text) => text,
+    );
+    const problems = compiled.kind === "invalid" ? compiled.problems : [];
+    assert.deepEqual(
+      problems.map((one) => [one.path, one.line, one.hint !== ""]),
+      [[`DataStore/orders-db spec.${path}`, anchorLine + 1, true]],
+      line,
+    );
+  }
+});
+
+test("singletons run and hooks say primary only beside a primary with a committed lease", () => {
+  const [dataStore] = topologyOf(example).dataStores;
+  const record = {
+    phase: "committed",
+    holder: "pg-west",
+    epoch: 3,
+    primary: { member: "pg-west", epoch: 3 },
+  };
+  const tenure = { epoch: 3, over: "", change: null, frozen: "" };
+  const leading = {
+    dataStore,
+    member: "pg-west",
+    lease: { record },
+    tenure,
+    local: { sight: { state: "primary" } },
+  };
+  const lease = (change: object) => ({ lease: { record: { ...record, ...change } } });
+  const standby = { member: "pg-north", tenure: null };
+  for (const [why, change, order, role] of [
+    ["leading", {}, "run", "primary"],
+    ["the store is not read yet", { lease: null, tenure: null }, "keep", undefined],
+    ["the member is not inspected yet", { local: { sight: null } }, "keep", undefined],
+    ["the renewal is late", { tenure: { ...tenure, frozen: "lease" } }, "keep", "primary"],
+    ["a switchover", { tenure: { ...tenure, change: {} } }, "stop", "primary"],
+    ["the lease is lost", { tenure: { ...tenure, over: "expired" } }, "stop", "demoted"],
+    [
+      "another member claims",
+      { ...lease({ phase: "claimed", holder: "pg-north" }), tenure: null },
+      "stop",
+      "demoted",
+    ],
+    [
+      "its own claim",
+      { ...lease({ phase: "claimed", holder: "pg-north" }), member: "pg-north" },
+      "stop",
+      undefined,
+    ],
+    ["a standby", standby, "stop", "standby"],
+    ["a standby in a failover", { ...standby, ...lease({ phase: "vacant" }) }, "stop", undefined],
+  ] as const) {
+    const facts = { ...leading, ...change } as unknown as Parameters<typeof hookRole>[0];
+    assert.deepEqual([singletonOrder(facts).kind, hookRole(facts)?.role], [order, role], why);
+  }
+});

@@ -1,0 +1,98 @@
+/** OpenSLO in: what a topology can take, and each thing that it cannot, with its place. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { openSlo } from "../../../src/core/config/slo.ts";
+import { importOpenSlo } from "../../../src/core/config/slo-import.ts";
+import { compileTopology } from "../../../src/core/config/spec.ts";
+import { composed, sha256, threeRegions } from "../../agent/three-regions.ts";
+
+const topology = { file: "holdfast.yaml", text: `# kept\n${composed()}` };
+const [service] = threeRegions().services;
+const name = service?.name ?? "";
+
+const slo = (more: string, kind = "SLO") =>
+  `apiVersion: openslo/v1
+kind: ${kind}
+metadata: { name: a }
+spec:
+  service: ${name}
+  budgetingMethod: Occurrences
+${more}`;
+
+function read(text: string) {
+  const { problems, ...rest } = importOpenSlo(topology, { file: "slo.yaml", text });
+  return { ...rest, problems: problems.map(({ line, message }) => `${line}: ${message}`) };
+}
+
+test("what Holdfast writes as OpenSLO it reads back, without a doubt, and the text stays as it was", () => {
+  const { taken, problems, text } = read(openSlo(threeRegions()));
+  assert.deepEqual(
+    taken.map(({ availability }) => availability),
+    [0.99],
+  );
+  assert.deepEqual(problems, []);
+  const compiled = compileTopology({ text, file: "x", baseDir: "/" }, sha256);
+  assert.equal(compiled.kind === "valid" && compiled.topology.digest, threeRegions().digest);
+});
+
+test("a target changes the availability alone, and comments stay", () => {
+  const { text, taken } = read(slo("  objectives: [{ targetPercent: 99.95 }]\n"));
+  assert.deepEqual(taken, [{ service: name, before: "0.99", availability: 0.9995 }]);
+  assert.equal(text, topology.text.replace("availability: 0.99", "availability: 99.95%"));
+  assert.match(text, /^# kept/);
+});
+
+test("a document is read as people save and copy it", () => {
+  const plain = slo("  objectives: [{ target: 0.95 }]\n");
+  for (const text of [
+    `\`\`\`yaml\n${plain}\`\`\`\n`,
+    plain.replaceAll("\n", "\r"),
+    plain.replaceAll(": ", ":\u00a0"),
+    plain.replace("0.95", '"0.95"'),
+  ])
+    assert.deepEqual(read(text).taken, [{ service: name, before: "0.99", availability: 0.95 }], text);
+});
+
+test("what a topology cannot say is named, each with its line", () => {
+  const { text, taken, problems } = read(
+    [
+      slo(`  indicator: { spec: { ratioMetric: { good: {}, total: {} } } }
+  timeWindow: [{ duration: 1M, isRolling: false }]
+  alertPolicies: [{ alertPolicyRef: x }]
+  objectives:
+    - target: 0.98
+    - target: 0.999
+    - { op: lte, value: 200, target: 0.9 }
+    - target: 12
+`),
+      slo("", "AlertPolicy"),
+      slo("  objectives: [{ target: 0.9 }]\n").replace(`service: ${name}`, "service: nowhere"),
+      slo("  objectives: [{ target: 0.9 }]\n").replace("Occurrences", "Timeslices"),
+      slo("").replace("openslo/v1", "openslo/v1alpha"),
+    ].join("---\n"),
+  );
+  assert.deepEqual(
+    taken.map(({ availability }) => availability),
+    [0.999],
+  );
+  assert.match(text, /availability: 99\.9%/);
+  assert.deepEqual(problems, [
+    "7: this indicator is not taken",
+    "8: this time window is not taken",
+    "9: alert policies are not taken",
+    `11: ${name} has a stricter objective`,
+    "13: an objective for a threshold is not taken",
+    "14: no usable target",
+    "17: AlertPolicy is not taken",
+    "27: the topology has no service nowhere",
+    "36: Timeslices is not taken",
+    "39: not read: openslo/v1alpha",
+  ]);
+});
+
+test("a file that is no YAML, or says nothing, changes nothing", () => {
+  for (const text of ["", "a: [", "just words", "- 1\n- 2\n", slo("  objectives: 7\n")]) {
+    const done = read(text);
+    assert.deepEqual([done.text, done.taken], [topology.text, []], text);
+  }
+});

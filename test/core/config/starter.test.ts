@@ -1,0 +1,33 @@
+/** The first topology file of an installation is valid, whatever its regions are called and wherever their hosts are. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { starterText } from "../../../src/core/config/starter.ts";
+import { topologyOf } from "./text.ts";
+
+test("regions may be called by numbers and by words that mean something to YAML", () => {
+  for (const names of [
+    ["1", "2", "3"],
+    ["007", "1e3", "0x1f"],
+    ["true", "null", "no"],
+    ["eu-west", "a", "2026-01-01"],
+  ])
+    for (const host of ["10.1.0.5", "2001:db8::5", "db1.example"]) {
+      const regions = names.map((name, at) => {
+        return { name, host: at === 0 ? host : `10.2.0.${at}`, votesOnly: at === 2 };
+      });
+      const text = starterText({
+        name: names[1] as string,
+        mode: "auto",
+        regions,
+        servicePort: 8080,
+        etcd: [],
+        stateDir: '/srv/my "data": #1',
+      });
+      const topology = topologyOf(text);
+      assert.deepEqual(
+        topology.regions.map(({ name }) => name),
+        names,
+      );
+      assert.equal(topology.edges[0]?.stateDir, `/srv/my "data": #1/edge-${names[0]}`);
+    }
+});

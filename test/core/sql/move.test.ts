@@ -1,0 +1,97 @@
+/** Which sessions may go on elsewhere: only those of which all can be made again. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import fc from "fast-check";
+import { decideMove, type Holding } from "../../../src/core/sql/move.ts";
+
+const holding = (what: string, name: string, value: string | null = null): Holding => ({
+  what,
+  name,
+  value,
+  types: [],
+});
+const who = holding("user", "app");
+
+const setting: fc.Arbitrary<Holding> = fc.record({
+  what: fc.constant("setting"),
+  name: fc.constantFrom("role", "search_path", "client_encoding", "timezone", "app.tenant", "app.Mandant"),
+  value: fc.option(fc.string()),
+  types: fc.constant([]),
+});
+const statement: fc.Arbitrary<Holding> = fc.record({
+  what: fc.constantFrom("prepared", "unnamed"),
+  name: fc.string(),
+  value: fc.string(),
+  types: fc.array(fc.nat()),
+});
+const known = fc.array(fc.oneof(setting, statement), { maxLength: 20 });
+
+test("a session of which something is not known never moves (MOVE-SQL-1)", () => {
+  const words = ["setting", "prepared", "unnamed", "sql-prepared", "user"];
+  const unknown = fc.string().filter((word) => !words.includes(word));
+  fc.assert(
+    fc.property(known, unknown, fc.nat(), (holdings, what, at) => {
+      const all = holdings.toSpliced(at % (holdings.length + 1), 0, holding(what, "it"), who);
+      assert.equal(decideMove(all, "app").kind, "stays");
+    }),
+  );
+});
+
+test("what moves is made again whole: each setting, each statement, role last and encoding first (MOVE-SQL-2)", () => {
+  fc.assert(
+    fc.property(known, (holdings) => {
+      const decision = decideMove([who, ...holdings], "app");
+      const hides = holdings.some(
+        ({ name, value }) => name === "search_path" && /,.*pg_catalog/s.test(value ?? ""),
+      );
+      if (hides) return;
+      assert.ok(decision.kind === "moves");
+      const { settings, statements, unnamed } = decision.remake;
+      const given = holdings.flatMap(({ what, name, value }) =>
+        what === "setting" && value !== null ? [`${name}=${value}`] : [],
+      );
+      assert.deepEqual(settings.map((pair) => pair.join("=")).sort(), given.sort());
+      const names = settings.map(([name]) => name);
+      assert.ok(
+        !names.slice(names.indexOf("role")).some((name) => names.includes("role") && name !== "role"),
+      );
+      const others = names.findIndex((name) => name !== "client_encoding");
+      assert.ok(others < 0 || !names.slice(others).includes("client_encoding"));
+      assert.equal(statements.length, holdings.filter(({ what }) => what === "prepared").length);
+      assert.equal(
+        unnamed !== null,
+        holdings.some(({ what }) => what === "unnamed"),
+      );
+    }),
+  );
+});
+
+const stays: Readonly<Record<string, readonly Holding[]>> = {
+  "that did not say as whom it acts": [],
+  "that acts for another": [holding("user", "other")],
+  "with a temporary table": [who, holding("temporary", "t")],
+  "that listens": [who, holding("channel", "news")],
+  "with a lock": [who, holding("lock", "7")],
+  "whose search_path hides pg_catalog": [who, holding("setting", "search_path", "mine, pg_catalog")],
+  "with a setting that has a strange name": [who, holding("setting", "app.te'nant", "7")],
+  "with a PREPARE among other statements": [
+    who,
+    holding("sql-prepared", "p", "prepare p as select 1; drop table t"),
+  ],
+  "with too many statements": [
+    who,
+    ...Array.from({ length: 1001 }, (_, n) => holding("prepared", `s${n}`, "x")),
+  ],
+  "with too much of them": [who, holding("prepared", "s", "x".repeat(1_100_000))],
+};
+for (const [what, holdings] of Object.entries(stays))
+  test(`a session ${what} stays`, () => {
+    assert.equal(decideMove(holdings, "app").kind, "stays");
+  });
+
+test("a PREPARE of its own is executed again", () => {
+  const prepare = "PREPARE p (int) AS select $1;";
+  const decision = decideMove([who, holding("sql-prepared", "p", prepare)], "app");
+  assert.ok(decision.kind === "moves");
+  assert.deepEqual(decision.remake.statements, [{ name: "", text: prepare, types: [] }]);
+});

@@ -1,0 +1,234 @@
+/** The audit of several regions on one control store: one chain, copies that prove each other, and nothing lost. */
+import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { entryIn, flawsOf, lateIn, lineAfter } from "../../../src/core/auth/chain.ts";
+import type { AuditNote } from "../../../src/ports/audit.ts";
+import { type OpenRegion, openRegion, openSharedStore } from "./region.ts";
+
+const digest = (text: string) => createHash("sha256").update(text).digest("hex");
+
+const act = (on: string, more: Partial<AuditNote> = {}): AuditNote => ({
+  who: "lead",
+  how: "token",
+  act: "switchover",
+  on,
+  outcome: "done",
+  why: "",
+  evidence: {},
+  epoch: 7,
+  ...more,
+});
+
+async function scene(t: TestContext) {
+  const root = mkdtempSync(join(tmpdir(), "holdfast-audit-"));
+  const store = await openSharedStore(root);
+  const open: OpenRegion[] = [];
+  t.after(async () => {
+    for (const region of open) await region.close();
+    await store.close();
+    rmSync(root, { recursive: true, force: true });
+  });
+  const start = async (name: string, at = store) => {
+    const region = await openRegion(root, name, at);
+    region.others.push(...open.map(({ audit }) => audit));
+    open.push(region);
+    return region;
+  };
+  const stop = async (region: OpenRegion) => {
+    open.splice(open.indexOf(region), 1);
+    await region.close();
+  };
+  return { root, store, start, stop };
+}
+
+async function copyOf(region: OpenRegion, name: string, entries: number) {
+  const end = Date.now() + 20_000;
+  for (;;) {
+    await region.audit.look();
+    const lines = await region.audit.read(0, 10_000);
+    if (entries <= lines.length || end < Date.now()) return { region: name, lines };
+    await new Promise((done) => setTimeout(done, 20));
+  }
+}
+
+test("agents that write at the same moment make one chain, with each act once", async (t) => {
+  const { start } = await scene(t);
+  const [west, central] = [await start("west"), await start("central")];
+  await Promise.all(
+    Array.from({ length: 20 }, (_, n) =>
+      Promise.all([
+        west.audit.note(act(`west-${n}`)),
+        central.audit.note(act(`central-${n}`)),
+        // Both saw it: TRAIL-2.
+        west.audit.note(act("both", { id: `seen-${n}` })),
+        central.audit.note(act("both", { id: `seen-${n}` })),
+      ]),
+    ),
+  );
+  const copies = [await copyOf(west, "west", 60), await copyOf(central, "central", 60)];
+  assert.deepEqual(copies[0]?.lines, copies[1]?.lines);
+  assert.equal(copies[0]?.lines.length, 60);
+  assert.deepEqual(flawsOf(copies, digest), []);
+});
+
+test("one changed byte in the copy of one region is found from another", async (t) => {
+  const { start, stop } = await scene(t);
+  const [west, central] = [await start("west"), await start("central")];
+  for (let n = 1; n <= 5; n++) await west.audit.note(act(`db-${n}`));
+  await copyOf(west, "west", 5);
+  const good = await copyOf(central, "central", 5);
+  await stop(west);
+  const file = join(west.folder, "audit.jsonl");
+  const text = readFileSync(file, "utf8");
+  const changed = async (next: string, entries = 5) => {
+    writeFileSync(file, next);
+    const again = await start("west");
+    const flaws = flawsOf([await copyOf(again, "west", entries), good], digest);
+    await stop(again);
+    return flaws.map(({ region, n, kind }) => [region, n, kind]);
+  };
+  assert.deepEqual(await changed(text.replace("db-3", "db-4")), [["west", 3, "edited"]]);
+  assert.deepEqual(await changed(text.replace('"hash":"', '"hash":"x')), [["west", 1, "edited"]]);
+  const lines = text.trimEnd().split("\n");
+  assert.deepEqual(await changed(`${lines.toSpliced(2, 1).join("\n")}\n`, 4), [["west", 3, "gap"]]);
+  assert.deepEqual(await changed(text), []);
+});
+
+test("acts wait on disk while the control store is away, and come into the chain later", async (t) => {
+  const { store, start, stop } = await scene(t);
+  const silent = { ...store, watch: async function* () {} } as unknown as typeof store;
+  const west = await start("west", silent);
+  await west.audit.note(act("orders-db", { id: "kept" }));
+  await west.audit.look();
+  assert.deepEqual(await west.audit.read(0, 10), []);
+  await stop(west);
+  const again = await start("west");
+  const { lines } = await copyOf(again, "west", 1);
+  assert.equal(entryIn(lines[0] ?? "")?.id, "kept");
+});
+
+test("a region that was away for longer than the store remembers gets the rest from another", async (t) => {
+  const { store, start } = await scene(t);
+  const west = await start("west");
+  for (let n = 1; n <= 62; n++) await west.audit.note(act(`db-${n}`));
+  await copyOf(west, "west", 62);
+  const { records } = await store.list("audit/", AbortSignal.timeout(5000));
+  assert.ok(records.length <= 21, `${records.length} entries are in the store`);
+  const central = await start("central");
+  const copies = [await copyOf(west, "west", 62), await copyOf(central, "central", 62)];
+  assert.equal(copies[1]?.lines.length, 62);
+  assert.deepEqual(flawsOf(copies, digest), []);
+});
+
+test("a gap that no region can fill is told once", async (t) => {
+  const { start } = await scene(t);
+  const west = await start("west");
+  for (let n = 1; n <= 30; n++) await west.audit.note(act(`db-${n}`));
+  await copyOf(west, "west", 30);
+  const central = await start("central");
+  central.others.length = 0;
+  const told = () => central.log.filter((line) => line.includes("in no region that answers")).length;
+  const end = Date.now() + 20_000;
+  for (let after = 0; after < 5 && Date.now() < end; after += told()) {
+    await central.audit.look();
+    await new Promise((done) => setTimeout(done, 10));
+  }
+  assert.equal(told(), 1);
+});
+
+test("a cut end is found, and so is a history that was written again with hashes that fit", () => {
+  const draft = { id: "x", at: 1, region: "west", ...act("orders-db") };
+  const chain = (why: string) => {
+    const lines: string[] = [];
+    for (let n = 1; n <= 4; n++) {
+      const last = entryIn(lines.at(-1) ?? "") ?? { n: 0, hash: "" };
+      lines.push(lineAfter(last, { ...draft, why: n === 2 ? why : "" }, digest));
+    }
+    return lines;
+  };
+  const lines = chain("true");
+  const copies = ["west", "central", "north"].map((region) => ({ region, lines }));
+  const kinds = (changed: readonly string[]) =>
+    flawsOf([{ region: "west", lines: changed }, ...copies.slice(1)], digest).map(({ region, n, kind }) => [
+      region,
+      n,
+      kind,
+    ]);
+  assert.deepEqual(kinds(lines), []);
+  assert.deepEqual(kinds(lines.slice(0, 3)), [["west", 3, "cut"]]);
+  assert.deepEqual(kinds([]), [["west", 0, "cut"]]);
+  assert.deepEqual(kinds(lines.slice(1)), [["west", 1, "gap"]]);
+  assert.deepEqual(kinds(chain("false")), [["west", 2, "differs"]]);
+});
+
+test("a region that is merely behind is not called cut, and one that lost entries is", () => {
+  const lines: string[] = [];
+  for (const region of ["west", "central", "north", "north"]) {
+    const last = entryIn(lines.at(-1) ?? "") ?? { n: 0, hash: "" };
+    lines.push(lineAfter(last, { id: "x", at: 1, region, ...act("orders-db") }, digest));
+  }
+  const judge = (region: string, count: number, end: number) => {
+    const copies = [
+      { region: "north", lines, end: 4 },
+      { region, lines: lines.slice(0, count), end },
+    ];
+    return [flawsOf(copies, digest).map(({ kind }) => kind), lateIn(copies).map(({ because }) => because)];
+  };
+  assert.deepEqual(judge("west", 2, 2), [[], ["lacks entries 3 to 4, which north has"]]);
+  // Its agent had them on its disk.
+  assert.deepEqual(judge("west", 2, 4), [["cut"], []]);
+  // It wrote entry 2 itself.
+  assert.deepEqual(judge("central", 1, 1), [["cut"], []]);
+});
+
+test("an act that found no room on the disk is kept there as soon as there is some", async (t) => {
+  const { store, start } = await scene(t);
+  const silent = { ...store, watch: async function* () {} } as unknown as typeof store;
+  const west = await start("west", silent);
+  const file = join(west.folder, "audit-waiting.json");
+  // No file can take its place.
+  mkdirSync(join(file, "full"), { recursive: true });
+  await west.audit.note(act("orders-db", { id: "kept" }));
+  assert.ok(west.log.some((line) => line.includes("not on disk")));
+  rmSync(file, { recursive: true });
+  await west.audit.look();
+  assert.match(readFileSync(file, "utf8"), /"id":"kept"/);
+});
+
+test("of two acts at once, one that found no room on the disk is kept there later", async (t) => {
+  const { store, start } = await scene(t);
+  const silent = { ...store, watch: async function* () {} } as unknown as typeof store;
+  const west = await start("west", silent);
+  const file = join(west.folder, "audit-waiting.json");
+  const first = west.audit.note(act("orders-db", { id: "first" }));
+  const second = west.audit.note(act("orders-db", { id: "second" }));
+  await first;
+  rmSync(file);
+  mkdirSync(join(file, "full"), { recursive: true });
+  await second;
+  assert.ok(west.log.some((line) => line.includes("not on disk")));
+  rmSync(file, { recursive: true });
+  await west.audit.look();
+  assert.match(readFileSync(file, "utf8"), /"id":"second"/);
+});
+
+test("an agent that missed more than the store remembers never gives a number twice", async (t) => {
+  const { store, start } = await scene(t);
+  const [west, central] = [await start("west"), await start("central")];
+  await west.audit.note(act("first"));
+  await copyOf(west, "west", 1);
+  await copyOf(central, "central", 1);
+  central.deafen();
+  for (let n = 1; n <= 40; n++) await west.audit.note(act(`db-${n}`));
+  await copyOf(west, "west", 41);
+  await central.audit.note(act("late"));
+  const copies = [await copyOf(west, "west", 42), await copyOf(central, "central", 42)];
+  assert.deepEqual(flawsOf(copies, digest), []);
+  assert.equal(copies[0]?.lines.filter((line) => line.includes('"on":"late"')).length, 1);
+  const { records } = await store.list("audit/", AbortSignal.timeout(5000));
+  assert.ok(records.every(({ key }) => 20 < Number(key.split("/")[1])));
+});

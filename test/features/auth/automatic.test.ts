@@ -1,0 +1,69 @@
+/** What the audit says of agents that act by themselves. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { type AgentState, type DataStoreState, initialState } from "../../../src/core/machine/state.ts";
+import type { LeaseRecord } from "../../../src/core/model/record.ts";
+import { automaticActs } from "../../../src/features/auth/automatic.ts";
+import { threeRegions } from "../../agent/three-regions.ts";
+
+const start = initialState({ self: "central", boot: "b", topology: threeRegions(), at: 0 });
+const [name = ""] = Object.keys(start.dataStores);
+
+function change(state: AgentState, more: Partial<DataStoreState>): AgentState {
+  const now = { ...(state.dataStores[name] as DataStoreState), ...more };
+  return { ...state, dataStores: { ...state.dataStores, [name]: now } };
+}
+
+function lease(phase: LeaseRecord["phase"], epoch: number, holder = "pg-central"): Partial<DataStoreState> {
+  const record = { phase, epoch, holder, because: `epoch ${epoch} is ${phase}` } as LeaseRecord;
+  return { lease: { record, revision: epoch, seenAt: 0 } };
+}
+
+const incident = {
+  record: {
+    id: "db-2",
+    kind: "failover",
+    epoch: 2,
+    from: "pg-west",
+    to: "pg-central",
+    because: "2 of 2 copies",
+  },
+  request: "",
+} as unknown as DataStoreState["incident"];
+
+test("the agent that leads a failover says so once, with its reason and incident", () => {
+  const claimed = change(change(start, lease("claimed", 2)), { incident });
+  const led = change(claimed, lease("committed", 2));
+  assert.deepEqual(automaticActs(start, claimed), []);
+  const [act, ...more] = automaticActs(claimed, led);
+  assert.deepEqual(more, []);
+  assert.deepEqual(act, {
+    id: `failover/${name}/2`,
+    who: "agent central",
+    how: "rule",
+    act: "failover",
+    on: name,
+    outcome: "done",
+    why: "2 of 2 copies",
+    epoch: 2,
+    evidence: { incident: "db-2", from: "pg-west", to: "pg-central" },
+  });
+  assert.deepEqual(automaticActs(led, change(led, { holding: "x" })), []);
+});
+
+test("the others are silent, and so is an agent that finds the lease as it was before its start", () => {
+  const elsewhere = change(start, lease("committed", 2, "pg-west"));
+  assert.deepEqual(automaticActs(start, elsewhere), []);
+  assert.deepEqual(automaticActs(null, change(start, lease("vacant", 2))), []);
+  assert.deepEqual(automaticActs(start, change(start, lease("vacant", 2))), []);
+});
+
+test("a fence, a freeze and a lease that was given up are in it", () => {
+  const led = change(start, lease("committed", 2));
+  const acts = (more: Partial<DataStoreState>) => automaticActs(led, change(led, more)).map(({ id }) => id);
+  const { local } = led.dataStores[name] as DataStoreState;
+  assert.deepEqual(acts({ local: { ...local, firedEpoch: 2 } }), [`fence/${name}/2`]);
+  const tenure = { epoch: 2, frozen: "lease" } as DataStoreState["tenure"];
+  assert.deepEqual(acts({ tenure }), [`freeze/${name}/2`]);
+  assert.deepEqual(acts(lease("vacant", 2)), [`give-up/${name}/2`]);
+});

@@ -1,0 +1,80 @@
+/** Identity providers as they may be: silent behind a firewall, without userinfo, with a signed one, with too many groups. */
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer as createHttpServer } from "node:http";
+import { type AddressInfo, createServer } from "node:net";
+import { test } from "node:test";
+import { exportJWK, generateKeyPair, type JWTPayload, SignJWT } from "jose";
+import { claimsOf } from "../../../src/features/auth/identity-provider.ts";
+
+test("a silent identity provider is named before the command line gives the agent up", async (t) => {
+  const server = createServer((socket) => void socket.resume().on("error", () => undefined));
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  t.after(() => server.close());
+  const waits: number[] = [];
+  const { timeout } = AbortSignal;
+  t.mock.method(AbortSignal, "timeout", (ms: number) => {
+    waits.push(ms);
+    return timeout.call(AbortSignal, 50);
+  });
+  const issuer = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const provider = { issuer, clientId: "holdfast", claim: "email", groups: {} };
+  await assert.rejects(claimsOf(provider, { idToken: "x" }), /the identity provider does not answer at http/);
+  assert.deepEqual([waits.length, (waits[0] ?? 3000) < 3000], [1, true]);
+});
+
+/** `userinfo`: its answer, signed if it is a function; null: status 403. */
+async function claimsFrom(told: JWTPayload, userinfo: JWTPayload | null, isSigned = false) {
+  const { publicKey, privateKey } = await generateKeyPair("ES256");
+  const keys = [{ ...(await exportJWK(publicKey)), alg: "ES256", use: "sig" }];
+  const server = createHttpServer();
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const issuer = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const sign = (claims: JWTPayload) =>
+    new SignJWT({ sub: "1", ...claims })
+      .setProtectedHeader({ alg: "ES256" })
+      .setIssuer(issuer)
+      .setAudience("holdfast")
+      .setIssuedAt()
+      .setExpirationTime("5m")
+      .sign(privateKey);
+  const answer = userinfo && (isSigned ? await sign(userinfo) : JSON.stringify({ sub: "1", ...userinfo }));
+  server.on("request", ({ url }, response) => {
+    const description = { issuer, jwks_uri: `${issuer}/keys`, userinfo_endpoint: `${issuer}/userinfo` };
+    if (url !== "/userinfo") response.end(JSON.stringify(url === "/keys" ? { keys } : description));
+    else if (answer === null) response.writeHead(403).end();
+    else response.end(answer);
+  });
+  try {
+    const provider = { issuer, clientId: "holdfast", claim: "email", groups: {} };
+    return await claimsOf(provider, { idToken: await sign(told), accessToken: "x" });
+  } finally {
+    server.close();
+    server.closeAllConnections();
+  }
+}
+
+const email = { email: "a@example.com", email_verified: true };
+
+test("who the identity token names needs no userinfo", async () => {
+  const { name, groups, unsure } = await claimsFrom(email, null);
+  assert.deepEqual([name, groups], ["a@example.com", []]);
+  assert.match(unsure, /userinfo: status 403/);
+  await assert.rejects(claimsFrom({}, null), /userinfo: status 403/);
+});
+
+test("userinfo may be signed, and may write truth and a single group as texts", async () => {
+  const told = await claimsFrom({}, { ...email, email_verified: "true", groups: "sre" }, true);
+  assert.deepEqual(told, { name: "a@example.com", groups: ["sre"], unsure: "" });
+});
+
+test("groups that are left out because there are too many are not taken for none", async () => {
+  const left = { _claim_names: { groups: "src1" }, _claim_sources: { src1: { endpoint: "https://graph" } } };
+  assert.match((await claimsFrom({ ...email, ...left }, {})).unsure, /too many/);
+});
+
+test("groups in a claim of another name are not taken for no groups", async () => {
+  const { groups, unsure } = await claimsFrom({ ...email, "cognito:groups": ["sre"] }, {});
+  assert.deepEqual(groups, []);
+  assert.match(unsure, /only from the claim "groups".*cognito:groups/);
+});

@@ -1,0 +1,124 @@
+/** Agents run a live drill over one control store, on a clock that the test moves. */
+
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { systemClock } from "../../../src/adapters/system/clock.ts";
+import type { AgentParts, MemberParts } from "../../../src/agent/parts.ts";
+import { edgeFaultMs, type FaultOrder } from "../../../src/core/model/review/fault.ts";
+import { createLiveDrills } from "../../../src/features/drills/live-drills.ts";
+import { createRehearsals } from "../../../src/features/drills/record.ts";
+import type { Store } from "../../../src/ports/store.ts";
+import { crash, errors, regions, topology, view } from "../../core/review/drill/world.ts";
+import { manualRuntime } from "../../runtime/runtimes.ts";
+import { openSharedStore } from "../auth/region.ts";
+
+const signal = () => AbortSignal.timeout(20_000);
+
+async function installation(t: TestContext, reads = ["faults"]) {
+  const root = mkdtempSync(join(tmpdir(), "holdfast-live-drills-"));
+  const store = await openSharedStore(root);
+  t.after(async () => {
+    await store.close();
+    rmSync(root, { recursive: true, force: true });
+  });
+  const world = { now: 0, kills: 0, faultUntil: 0, isStoreLost: false };
+  const clock = { ...systemClock, now: () => world.now, wall: () => world.now } as AgentParts["clock"];
+  const member = { database: { end: async () => void world.kills++ } } as unknown as MemberParts;
+  const agents = Object.fromEntries(regions.map((name) => [name, { record: { boot: "first", reads } }]));
+  const flaky = {
+    get: store.get.bind(store),
+    list: store.list.bind(store),
+    compareAndSwap: (...call: Parameters<Store["compareAndSwap"]>) =>
+      world.isStoreLost ? Promise.reject(new Error("lost")) : store.compareAndSwap(...call),
+  } as Store;
+  const agentOf = (region: string, boot = "first") => {
+    const planes = {
+      inject: async (_: unknown, { forMs }: { readonly forMs: number }) => {
+        world.faultUntil = world.now + forMs;
+        return "";
+      },
+    };
+    const runtime = manualRuntime({ store: flaky, clock });
+    const drills = createLiveDrills(runtime, {
+      ...{ topology, region, boot, state: () => ({ topology, agents }), whyNoEvacuation: () => "" },
+      view: () => ({ ...view, region, isStoreLost: world.isStoreLost }),
+      parts: { store: flaky, clock, log: () => undefined, planes, members: new Map([["pg-west", member]]) },
+    });
+    return {
+      ...drills,
+      order: ({ id, fault, region: where, forMs, by, why }: FaultOrder) =>
+        drills.start({ id, fault, region: where, forMs, by, why }, signal()),
+      /** Lets time pass, with a round every 500 ms. */
+      async run(forMs: number) {
+        for (const until = world.now + forMs; world.now < until; world.now += 500) {
+          const record = await store.get("fault", signal());
+          if (record) runtime.hear(record);
+          await runtime.spawn("the drill", runtime.look);
+        }
+      },
+    };
+  };
+  return { world, agentOf, filed: createRehearsals({ store, clock }).all };
+}
+
+test("a primary is killed once, also if the order is sent twice and its agent restarts", async (t) => {
+  const { world, agentOf } = await installation(t);
+  const [west, east] = [agentOf("west"), agentOf("east")];
+  assert.deepEqual([(await east.order(crash)).kind, (await west.order(crash)).kind], ["ordered", "ordered"]);
+  assert.equal((await east.order({ ...crash, id: "two" })).kind, "refused");
+  await east.run(1000);
+  assert.equal(world.kills, 0);
+  await west.run(2000);
+  await agentOf("west").run(2000);
+  await agentOf("west", "second").run(2000);
+  assert.deepEqual([world.kills, west.all().length], [1, 1]);
+});
+
+test("nothing is written while an agent does not read the record", async (t) => {
+  const west = (await installation(t, [])).agentOf("west");
+  const outcome = await west.order(crash);
+  assert.equal(outcome.kind === "refused" && outcome.problem.code, "HOLDFAST_DRILL_REFUSED");
+  assert.deepEqual(west.all(), []);
+});
+
+test("after the death of its agent the fault expires, and another agent files the drill", async (t) => {
+  const { world, agentOf, filed } = await installation(t);
+  const [west, east] = [agentOf("west"), agentOf("east")];
+  await east.order(errors);
+  await west.run(2000);
+  const diedAt = world.now;
+  assert.ok(diedAt < world.faultUntil);
+  await east.run(17_000);
+  assert.ok(world.faultUntil <= diedAt + edgeFaultMs);
+  assert.deepEqual(
+    (await filed()).map(({ outcome, isSimulated, by }) => [outcome, isSimulated, by]),
+    [["unproven", false, "ada"]],
+  );
+  assert.deepEqual(east.told(), {});
+});
+
+test("without the control store the fault is removed, and does not resume with it", async (t) => {
+  const { world, agentOf } = await installation(t);
+  const west = agentOf("west");
+  await west.order(errors);
+  await west.run(2000);
+  const lostAt = world.now;
+  world.isStoreLost = true;
+  await west.run(1000);
+  world.isStoreLost = false;
+  await west.run(1000);
+  assert.deepEqual([world.faultUntil, west.all()[0]?.result?.code], [lostAt, "redundancy"]);
+});
+
+test("a stop through another agent removes the fault in the next round", async (t) => {
+  const { world, agentOf } = await installation(t);
+  const west = agentOf("west");
+  await west.order(errors);
+  await west.run(1000);
+  assert.equal((await agentOf("east").stop("ben", signal())).kind, "ordered");
+  await west.run(500);
+  assert.ok(world.faultUntil < world.now);
+});

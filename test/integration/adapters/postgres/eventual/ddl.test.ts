@@ -1,5 +1,0 @@
-/** Schema changes of replicated tables, on the first PostgreSQL of this machine. */
-import { ddlSuite } from "../../../../adapters/postgres/eventual/ddl-suite.ts";
-import { installations } from "../../../../adapters/postgres/lab.ts";
-
-ddlSuite((await installations())[0]?.binDir ?? "", false);

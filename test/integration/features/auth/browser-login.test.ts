@@ -1,0 +1,172 @@
+/** A login through the console, as far as the agent has a part in it: who may begin and end one, and what its cookie is worth. */
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { logInAtProvider } from "../../../../src/cli/login/provider-login.ts";
+import type { LoginPlace } from "../../../../src/core/model/access/users.ts";
+import { beginLogin, findProvider, whyLoginFailed } from "../../../../src/features/auth/browser-login.ts";
+import { claimsOf } from "../../../../src/features/auth/identity-provider.ts";
+import { browse, startProvider } from "../../../cli/identity-provider.ts";
+import { openRegion, openSharedStore } from "../../../features/auth/region.ts";
+
+test("a login through the console gives a cookie that counts on its own pages alone", async (t) => {
+  const root = mkdtempSync(join(tmpdir(), "hf-"));
+  t.after(() => rmSync(root, { recursive: true, force: true }));
+  const store = await openSharedStore(root);
+  const west = await openRegion(root, "west", store);
+  const provider = await startProvider("holdfast");
+  // Where the browser comes back to. It shows its own address.
+  const page = createServer(({ url }, response) => response.end(url));
+  await once(page.listen(0, "127.0.0.1"), "listening");
+  t.after(async () => {
+    provider.close();
+    page.close();
+    page.closeAllConnections();
+    await west.close();
+    await store.close();
+  });
+  const { issuer } = provider;
+  const groups = { sre: "operator" } as const;
+  const set = { act: "provider", issuer, clientId: "holdfast", claim: "email", groups } as const;
+  assert.equal((await west.change(west.secrets.token, set)).status, 200);
+
+  const host = `127.0.0.1:${(page.address() as AddressInfo).port}`;
+  const origin = `http://${host}`;
+  const ask = (method: string, path: string, cookie: string, from: string, body: object | null = {}) =>
+    west.send(method, path, { host, origin: from, cookie, "content-type": "application/json" }, body);
+
+  assert.equal((await ask("POST", "/v1/login/begin", "", "http://127.0.0.1:1")).status, 403);
+  const begun = await ask("POST", "/v1/login/begin", "", origin);
+  const { url } = (await begun.json()) as { readonly url: string };
+  const login = cookieOf(begun);
+  assert.match(url, /code_challenge_method=S256/);
+  const back = await browse(url, "sre@example.com");
+  const answer = back.slice(back.indexOf("?"));
+
+  const end = (cookie: string) => ask("POST", "/v1/login/end", cookie, origin, { answer });
+  assert.equal((await end("")).status, 401, "another browser cannot end it");
+  const ended = await end(login);
+  const told = await ended.text();
+  assert.equal(ended.status, 200, told);
+  assert.equal(JSON.parse(told).name, "sre@example.com");
+  const session = cookieOf(ended, "holdfast-session");
+  assert.ok(!told.includes(session.split("=")[1] ?? ""), "no script sees the session");
+  assert.match(ended.headers.getSetCookie().join("\n"), /holdfast-session.*HttpOnly; SameSite=Strict/);
+  assert.equal((await end(login)).status, 401, "a code counts once");
+
+  const drain = { percent: 0, by: "x" };
+  const see = await ask("GET", "/v1/me", session, "", null);
+  assert.equal(((await see.json()) as { readonly name: string }).name, "sre@example.com");
+  assert.equal((await ask("PUT", "/v1/drains/west", session, origin, drain)).status, 200);
+  for (const other of ["http://127.0.0.1:1", "null", ""])
+    assert.equal((await ask("PUT", "/v1/drains/west", session, other, drain)).status, 401, other);
+  // COOKIE-1
+  const name = session.split("=")[0];
+  assert.equal((await ask("GET", "/v1/me", `${name}=${west.secrets.token}`, "", null)).status, 401);
+});
+
+test("a crowd that logs in does not make the agent ask the identity provider without end", async (t) => {
+  const silent = createServer();
+  await once(silent.listen(0, "127.0.0.1"), "listening");
+  t.after(() => silent.close());
+  const issuer = `http://127.0.0.1:${(silent.address() as AddressInfo).port}`;
+  const begin = () => beginLogin({ issuer, clientId: "holdfast" }, "https://agent/console/");
+  const first = Promise.allSettled(Array.from({ length: 8 }, begin));
+  await assert.rejects(begin(), /too many logins/);
+  await first;
+  await assert.rejects(begin(), /the login at .* failed/, "there is room again");
+  silent.closeAllConnections();
+});
+
+function cookieOf(response: Response, named = "holdfast-"): string {
+  const line = response.headers.getSetCookie().find((one) => one.startsWith(named)) ?? "";
+  return line.split(";")[0] ?? "";
+}
+
+test("a provider that wants a secret of every client gets it from the agent, and people never see it", async (t) => {
+  const root = mkdtempSync(join(tmpdir(), "hf-"));
+  t.after(() => rmSync(root, { recursive: true, force: true }));
+  const store = await openSharedStore(root);
+  const west = await openRegion(root, "west", store);
+  const secret = "a secret of tests";
+  const provider = await startProvider("holdfast", secret);
+  t.after(async () => {
+    provider.close();
+    await west.close();
+    await store.close();
+  });
+  const { issuer } = provider;
+  const set = {
+    act: "provider",
+    issuer,
+    clientId: "holdfast",
+    claim: "email",
+    groups: { sre: "operator" },
+  } as const;
+  assert.equal((await west.change(west.secrets.token, set)).status, 200);
+  const logIn = async () => {
+    const told = await west.send("GET", "/v1/login", {}, null);
+    const text = await told.text();
+    assert.ok(!text.includes(secret));
+    const { provider: place } = JSON.parse(text) as { readonly provider: LoginPlace };
+    let browsing: Promise<string> | undefined;
+    const say = (line: string) => {
+      browsing = browse(line.replace(/^Open /, ""), "sre@example.com");
+    };
+    const body = await logInAtProvider({ ...place, how: "browser", say });
+    await browsing;
+    return await west.send("POST", "/v1/login", { "content-type": "application/json" }, body);
+  };
+  await assert.rejects(logIn(), (error) =>
+    /authentication failed; .* login-client-secret/.test(whyLoginFailed(error)),
+  );
+  writeFileSync(join(root, "west", "secrets", "login-client-secret"), `${secret}\n`);
+  const answer = await logIn();
+  const told = await answer.text();
+  assert.equal(answer.status, 200, told);
+  assert.equal(JSON.parse(told).name, "sre@example.com");
+});
+
+test("a provider that calls itself otherwise is told with its own name", async (t) => {
+  const provider = await startProvider("holdfast");
+  t.after(() => provider.close());
+  const place = { issuer: provider.issuer.replace("127.0.0.1", "localhost"), clientId: "holdfast" };
+  const why = await findProvider(place).then(() => "", whyLoginFailed);
+  assert.equal(why, `it calls itself ${provider.issuer}: use exactly that as the issuer`);
+});
+
+test("a login may bring two large tokens", async (t) => {
+  const root = mkdtempSync(join(tmpdir(), "hf-"));
+  t.after(() => rmSync(root, { recursive: true, force: true }));
+  const store = await openSharedStore(root);
+  const west = await openRegion(root, "west", store);
+  t.after(async () => {
+    await west.close();
+    await store.close();
+  });
+  const token = "x".repeat(50_000);
+  const { status, json } = await west.ask("", "POST", "/v1/login", { idToken: token, accessToken: token });
+  assert.equal(status, 401, JSON.stringify(json));
+});
+
+test("a page that answers in the provider's place is told with its address and status", async (t) => {
+  const server = createServer((_request, response) =>
+    response.writeHead(403, { "content-type": "text/html" }).end("<h1>Forbidden</h1>"),
+  ).listen(0, "127.0.0.1");
+  t.after(() => server.close());
+  await once(server, "listening");
+  const issuer = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const why = await findProvider({ issuer, clientId: "holdfast" }).then(() => "", whyLoginFailed);
+  assert.match(why, /openid-configuration answered with status 403 and text\/html/);
+});
+
+test("a provider that signs with the client's secret is told to take a key", async () => {
+  const provider = { issuer: "http://127.0.0.1:9", clientId: "holdfast", claim: "email", groups: {} };
+  const idToken = `${Buffer.from('{"alg":"HS256"}').toString("base64url")}.e30.c2lnbmVk`;
+  await assert.rejects(claimsOf(provider, { idToken }), /give the client a signing key/);
+});
