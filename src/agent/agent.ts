@@ -47,6 +47,7 @@ import { createReaders } from "./readers.ts";
 import { wasHeard } from "./status/served-by.ts";
 import { withProblems } from "./status/service-view.ts";
 import { shownStatus } from "./status/view.ts";
+import { readIncidents } from "./store/incidents.ts";
 import { signTableAgain } from "./store/sign-table.ts";
 import { watchStore } from "./store/watching.ts";
 import { logOfEpochs } from "./telemetry/epoch-log.ts";
@@ -242,9 +243,21 @@ export function startAgent(options: AgentOptions): Agent {
       }),
     };
   };
-  const trafficFailover = createTrafficFailover(runtime, { ...options, view, state: controller.state });
+  const audited = { ...parts, audit: parts.plans?.note };
+  const trafficFailover = createTrafficFailover(runtime, {
+    ...options,
+    parts: audited,
+    view,
+    state: controller.state,
+  });
   const liveDrills: LiveDrills = createLiveDrills(runtime, {
-    ...{ topology, region, boot: options.boot, parts, view, state: controller.state },
+    topology,
+    region,
+    boot: options.boot,
+    parts: audited,
+    view,
+    state: controller.state,
+    incidents: () => readIncidents(parts),
     whyNoEvacuation: (service, from) => whyNoEvacuation(controller.state(), service, from, parts.clock),
   });
   // These two loops wake together, and the status is most of their cost.

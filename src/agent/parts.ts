@@ -5,27 +5,25 @@ import type { EdgeName, MemberName } from "../core/model/id.ts";
 import type { InForceView } from "../core/model/rollout.ts";
 import type { RoutingTable, SignedTable } from "../core/model/routing.ts";
 import type { CertificateView, LinkView, RevocationListView } from "../core/model/status.ts";
-import type { Member } from "../core/model/topology.ts";
 import type { AlertParts } from "../features/alerts/controller.ts";
 import type { ArchiveParts } from "../features/archive/controller.ts";
 import type { ToldOfAccess } from "../features/auth/handlers.ts";
 import type { PlansOptions } from "../features/plans/catalog.ts";
 import type { EffectParts } from "../features/plans/effects.ts";
 import type { RecordParts } from "../features/plans/record.ts";
+import type { SingletonParts } from "../features/singletons/singletons.ts";
 import type { Span } from "../host/telemetry/span-exporter.ts";
 import type { Database } from "../ports/database.ts";
 import type { Fencer } from "../ports/fencer.ts";
-import type { HostCommands } from "../ports/host-commands.ts";
 import type { Journal } from "../ports/journal.ts";
 import type { Peers } from "../ports/peers.ts";
 import type { Prober } from "../ports/prober.ts";
 import type { Gate } from "../ports/router.ts";
 import type { Secrets } from "../ports/secrets.ts";
-import type { Singletons } from "../ports/singletons.ts";
 import type { Ports } from "../runtime/runtime.ts";
 import type { Planes } from "./planes.ts";
 
-export interface AgentParts extends Ports, ArchiveParts, AlertParts {
+export interface AgentParts extends Ports, ArchiveParts, AlertParts, SingletonParts {
   /** The members in this region. */
   readonly members: ReadonlyMap<MemberName, MemberParts>;
   /** The data planes of this region, which all receive each table. */
@@ -46,12 +44,6 @@ export interface AgentParts extends Ports, ArchiveParts, AlertParts {
   readonly awaiting?: () => Promise<Readonly<Record<EdgeName, readonly string[]>>>;
   /** Absent: plans are neither kept nor carried out here. */
   readonly plans?: PlanParts;
-  /** Absent: this agent runs no singletons and no hooks. */
-  readonly singletons?: {
-    /** What this host allows. */
-    readonly commands: HostCommands;
-    readonly of: (member: Member) => Singletons;
-  };
   readonly journal: Journal;
   readonly secrets: Secrets;
   readonly digest: (text: string) => string;

@@ -22,6 +22,7 @@ const mayKnow: Readonly<Record<string, readonly string[]>> = {
   "core/review": ["core/model"],
   "core/lease": ["core/model"],
   "core/traffic": ["core/model"],
+  "core/sql": ["core/model"],
   "core/dns": ["core/model", "core/traffic"],
   "core/auth": ["core/model"],
   "core/active-active": ["core/model"],
@@ -38,6 +39,8 @@ const mayKnow: Readonly<Record<string, readonly string[]>> = {
   ],
   decisions: ["core/model", "core/review", "core/archive", "core/auth", "core/machine"],
   features: [
+    "core/auth",
+    "core/traffic",
     "core/model",
     "core/config",
     "core/review",
@@ -92,12 +95,12 @@ const mayKnow: Readonly<Record<string, readonly string[]>> = {
     "npm",
   ],
   fencer: ["core/model", "host", "node:"],
-  edge: ["core/model", "core/observe", "core/traffic", "core/dns", "host", "node:", "npm"],
+  edge: ["core/model", "core/observe", "core/traffic", "core/sql", "core/dns", "host", "node:", "npm"],
   // Runs in a browser, and shares with the agent what is pure.
   console: ["core/model", "core/review", "decisions", "preact", "preact/hooks", "htm"],
   // Compiled and installed in services: it stands alone.
   sdk: ["node:"],
-  sim: ["core/model", "core/observe", "core/traffic", "core/machine"],
+  sim: ["core/model", "core/observe", "core/traffic", "core/sql", "core/machine"],
   lab: [
     "core/model",
     "core/review",
@@ -105,6 +108,7 @@ const mayKnow: Readonly<Record<string, readonly string[]>> = {
     "core/machine",
     "ports",
     "agent",
+    "features",
     "host",
     "adapters/adapters.ts",
     "node:",

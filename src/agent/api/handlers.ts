@@ -18,6 +18,7 @@ import type { LevelRecord } from "../../core/model/traffic/degradation.ts";
 import type { DrainRecord } from "../../core/model/traffic/drain.ts";
 import type { RoutersView } from "../../core/model/traffic/plane.ts";
 import type { Notifying } from "../../features/alerts/controller.ts";
+import type { FaultOutcome } from "../../features/drills/live-drills.ts";
 import type { MajorUpgrades } from "../../features/major-upgrade/controller.ts";
 import type { RunRequests } from "../../features/plans/requests.ts";
 import type { SecretsOutcome } from "../../features/secrets/controller.ts";
@@ -114,8 +115,6 @@ export type SubmitOutcome =
   | Refused;
 
 export type DegradeOutcome = { readonly kind: "ordered"; readonly record: LevelRecord } | Refused;
-
-export type FaultOutcome = { readonly kind: "ordered"; readonly order: FaultOrder } | Refused;
 
 export type DrainOutcome = { readonly kind: "ordered"; readonly record: DrainRecord } | Refused;
 

@@ -138,18 +138,6 @@ export const settleBodySchema = z.strictObject({
   by,
 });
 
-export const evidenceBodySchema = z.strictObject({
-  // The same key signs tables, sessions and runs: nothing that begins like one of them is signed here.
-  sums: z
-    .string()
-    .max(2000)
-    .regex(/^([0-9a-f]{64} {2}[a-z0-9.]+\n)+$/)
-    .describe("as sha256sum writes them"),
-  n: z.int().min(1).describe("number of the last entry of the audit"),
-  hash: z.string().describe("of that entry"),
-  by,
-});
-
 export const reviewBodySchema = z.discriminatedUnion("add", [
   z.strictObject({ add: z.literal("note"), text: words(4000), by }),
   z.strictObject({

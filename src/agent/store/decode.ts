@@ -12,6 +12,7 @@ import { z } from "zod";
 import type { SharedRecord } from "../../core/machine/event.ts";
 import { recordKeys, splitKey } from "../../core/model/record.ts";
 import type { SignedTable } from "../../core/model/routing.ts";
+import { drainRecord, levelRecord } from "../../features/traffic-orders/record.ts";
 import type { StoredRecord } from "../../ports/store.ts";
 import { unpackTable } from "./table-text.ts";
 
@@ -253,50 +254,6 @@ const signedTable = z.looseObject({
   }),
   keyId: z.string(),
   signature: z.string(),
-});
-
-const timedOrder = {
-  by: z.string(),
-  why: z.string().default(""),
-  at: z.number(),
-  forMs: z.number().nonnegative(),
-  ended: z.looseObject({ at: z.number(), because: z.string() }).nullable(),
-};
-
-const levelOrder = z.looseObject({ number: whole, level: whole, ...timedOrder });
-
-const levelRecord = z.looseObject({
-  schema: z.literal(1),
-  service: z.string().min(1),
-  order: levelOrder,
-  before: z.array(levelOrder).max(100),
-});
-
-const drainOrder = z.looseObject({
-  number: whole,
-  percent: whole.max(100),
-  ...timedOrder,
-  version: z.string().optional(),
-  automatic: z
-    .looseObject({
-      owner: z.string(),
-      cause: z.string(),
-      relapses: whole,
-      failedShare: z.number(),
-      meanMs: z.number(),
-    })
-    .optional(),
-  maintenance: z
-    .looseObject({ led: z.array(z.string()).max(1000), alone: z.literal(true).optional() })
-    .optional(),
-});
-
-const drainRecord = z.looseObject({
-  schema: z.literal(1),
-  region: z.string().min(1),
-  service: z.string().min(1).nullable(),
-  order: drainOrder,
-  before: z.array(drainOrder).max(100),
 });
 
 const incidentRecord = z.looseObject({ schema: z.literal(1), id: z.string(), status: z.string() });

@@ -3,6 +3,9 @@ import { createRemoteJWKSet, customFetch, type JWTPayload, jwtVerify } from "jos
 import { z } from "zod";
 import type { IdentityProvider } from "../../core/model/access/users.ts";
 import { fetchOutside } from "../../host/network/external-fetch.ts";
+import type { Clock } from "../../ports/clock.ts";
+
+type Timeouts = Pick<Clock, "timeout">;
 
 export interface Claims {
   /** Value of the claim that names people. */
@@ -29,13 +32,17 @@ const answerMs = 2500;
 const clockToleranceS = 30;
 
 /** Rejects with a sentence for people. */
-export async function claimsOf(provider: IdentityProvider, given: IdentityTokens): Promise<Claims> {
+export async function claimsOf(
+  clock: Timeouts,
+  provider: IdentityProvider,
+  given: IdentityTokens,
+): Promise<Claims> {
   const { issuer, clientId, claim } = provider;
   if (isSignedWithSecret(given.idToken))
     throw new Error(
       `${issuer} signs identity tokens with the client's secret (HS256), which Holdfast cannot verify: give the client a signing key there (RS256 or ES256)`,
     );
-  const { jwks_uri, userinfo_endpoint } = await describe(issuer);
+  const { jwks_uri, userinfo_endpoint } = await describe(clock, issuer);
   const keys = createRemoteJWKSet(new URL(jwks_uri), {
     timeoutDuration: answerMs,
     [customFetch]: fetchOutside,
@@ -53,7 +60,7 @@ export async function claimsOf(provider: IdentityProvider, given: IdentityTokens
   let unsure = "";
   const more =
     !isWhole && given.accessToken !== undefined && userinfo_endpoint !== undefined
-      ? await userInfo(userinfo_endpoint, given.accessToken, payload, async (signed) => {
+      ? await userInfo(clock, userinfo_endpoint, given.accessToken, payload, async (signed) => {
           return (await jwtVerify(signed, keys, { issuer, audience: clientId })).payload;
         }).catch((error: Error) => {
           // It is optional, and may be the provider's own: who is named by the identity token needs it for groups alone.
@@ -87,9 +94,9 @@ function isLeftOut({ _claim_names: elsewhere }: JWTPayload): boolean {
 }
 
 /** The description that every provider has at the same path. */
-async function describe(issuer: string): Promise<z.infer<typeof description>> {
+async function describe(clock: Timeouts, issuer: string): Promise<z.infer<typeof description>> {
   const found = description.parse(
-    JSON.parse(await getText(`${issuer.replace(/\/$/, "")}/.well-known/openid-configuration`)),
+    JSON.parse(await getText(clock, `${issuer.replace(/\/$/, "")}/.well-known/openid-configuration`)),
   );
   if (found.issuer === issuer) return found;
   throw new Error(`${issuer} calls itself ${found.issuer}: use exactly that as the issuer`);
@@ -97,23 +104,28 @@ async function describe(issuer: string): Promise<z.infer<typeof description>> {
 
 /** `verify`: for providers that sign their answer. */
 async function userInfo(
+  clock: Timeouts,
   endpoint: string,
   accessToken: string,
   { sub }: JWTPayload,
   verify: (signed: string) => Promise<JWTPayload>,
 ): Promise<JWTPayload> {
-  const answer = await getText(endpoint, { authorization: `Bearer ${accessToken}` });
+  const answer = await getText(clock, endpoint, { authorization: `Bearer ${accessToken}` });
   const told = answer.startsWith("{") ? (JSON.parse(answer) as JWTPayload) : await verify(answer);
   if (told?.sub !== sub) throw new Error(`${endpoint} describes a different user than the identity token`);
   return told;
 }
 
-async function getText(url: string, headers: Readonly<Record<string, string>> = {}): Promise<string> {
+async function getText(
+  clock: Timeouts,
+  url: string,
+  headers: Readonly<Record<string, string>> = {},
+): Promise<string> {
   try {
     const answer = await fetchOutside(url, {
       headers,
       redirect: "error",
-      signal: AbortSignal.timeout(answerMs),
+      signal: clock.timeout(answerMs),
     });
     if (!answer.ok) throw new Error(`status ${answer.status}`);
     return (await answer.text()).trim();

@@ -188,7 +188,7 @@ export class People {
   async #login(provider: IdentityProvider, tokens: IdentityTokens): Promise<LoggedIn> {
     // An agent starts sooner without it, and most need it never.
     const { claimsOf } = await import("./identity-provider.ts");
-    const { name, groups, unsure } = await claimsOf(provider, tokens);
+    const { name, groups, unsure } = await claimsOf(this.#parts.clock, provider, tokens);
     const account =
       this.#accountOf(name) ?? (provider.claim === "email" ? this.#accountOfAddress(name) : undefined);
     const given = groups.flatMap((group) =>

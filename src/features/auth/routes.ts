@@ -1,7 +1,6 @@
 /** Routes for people: who they are, what they may do, and what was done. */
 
 import { z } from "zod";
-import { evidenceBodySchema } from "../../agent/api/schema.ts";
 import { tokenForMaxMs } from "../../core/auth/directory.ts";
 import { roles } from "../../core/model/access/users.ts";
 import { acts, looks, text } from "../../runtime/routes.ts";
@@ -21,6 +20,18 @@ const accountName = text
   .describe("as it stands in records; with an identity provider, the value of its claim");
 const tokenSpan = z.number().min(60_000).max(tokenForMaxMs).describe("milliseconds, at most 366 days");
 const by = text.min(1).max(200).describe("who asks; counts only with the regions' shared token");
+
+const evidenceBodySchema = z.strictObject({
+  // The same key signs tables, sessions and runs: nothing that begins like one of them is signed here.
+  sums: z
+    .string()
+    .max(2000)
+    .regex(/^([0-9a-f]{64} {2}[a-z0-9.]+\n)+$/)
+    .describe("as sha256sum writes them"),
+  n: z.int().min(1).describe("number of the last entry of the audit"),
+  hash: z.string().describe("of that entry"),
+  by,
+});
 
 export const peopleBodySchema = z.discriminatedUnion("act", [
   z.strictObject({

@@ -1,16 +1,14 @@
 /** Live drills in an agent: takes orders, injects the fault in its own region, stops the drill, and files it (DRILL-1 to DRILL-6). */
 
 import { z } from "zod";
-import type { FaultOutcome } from "../../agent/api/handlers.ts";
-import type { AgentParts } from "../../agent/parts.ts";
-import { readIncidents } from "../../agent/store/incidents.ts";
 import type { Seen } from "../../core/model/decision.ts";
 import { everyAgentReads, type Readers } from "../../core/model/formats.ts";
 import { hostOf, placeOf } from "../../core/model/hosts.ts";
-import type { RegionName } from "../../core/model/id.ts";
+import type { MemberName, RegionName } from "../../core/model/id.ts";
 import { withOrder } from "../../core/model/order.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import {
+  type EdgeFault,
   edgeFaultMs,
   type FaultBody,
   type FaultOrder,
@@ -25,10 +23,13 @@ import type { Topology } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
 import { affectedServices, refuseDrill } from "../../core/review/drill-admission.ts";
 import { drillOfOrder, nextDrillStep, stopped } from "../../core/review/drill-course.ts";
+import type { IncidentRecord } from "../../core/review/incident.ts";
 import { readAs } from "../../host/files/read-as.ts";
-import { refuse } from "../../runtime/problem.ts";
+import type { AuditNote } from "../../ports/audit.ts";
+import type { Database } from "../../ports/database.ts";
+import { type Refused, refuse } from "../../runtime/problem.ts";
 import { watchRecords } from "../../runtime/records.ts";
-import type { Runtime } from "../../runtime/runtime.ts";
+import type { Ports, Runtime } from "../../runtime/runtime.ts";
 import { createRehearsals } from "./record.ts";
 
 export interface LiveDrills {
@@ -39,13 +40,24 @@ export interface LiveDrills {
   stop(by: string, signal: AbortSignal): Promise<FaultOutcome>;
 }
 
+export type FaultOutcome = { readonly kind: "ordered"; readonly order: FaultOrder } | Refused;
+
+interface DrillParts extends Ports {
+  readonly members: ReadonlyMap<MemberName, { readonly database: Pick<Database, "end"> }>;
+  readonly planes: {
+    /** Resolves to the reason why an edge refused the fault, or to an empty string. */
+    inject(edges: readonly string[], fault: EdgeFault): Promise<string>;
+  };
+  /** Writes to the audit log. Absent if the agent has none. */
+  readonly audit?: ((note: AuditNote) => Promise<void>) | undefined;
+}
+
 interface Options {
   readonly topology: Topology;
   readonly region: RegionName;
   readonly boot: string;
-  readonly parts: Pick<AgentParts, "store" | "clock" | "log" | "members" | "plans"> & {
-    readonly planes: Pick<AgentParts["planes"], "inject">;
-  };
+  readonly parts: DrillParts;
+  readonly incidents: () => Promise<readonly IncidentRecord[]>;
   readonly state: () => Readers & {
     readonly agents: Readonly<Record<RegionName, { readonly record: { readonly boot: string } }>>;
   };
@@ -104,8 +116,8 @@ export function createLiveDrills(runtime: Runtime, options: Options): LiveDrills
   const note = (act: string, order: FaultOrder, why: string) => {
     log("warning", `drill: ${act}`, { fault: faultText(order), by: order.by, why });
     // The audit must not delay the fault or its removal.
-    void parts.plans
-      ?.note({
+    void parts
+      .audit?.({
         ...{ who: `agent ${region}`, how: "rule", act, on: order.region, outcome: "done", why, epoch: 0 },
         evidence: { drill: order.id, orderedBy: order.by },
       })
@@ -164,7 +176,7 @@ export function createLiveDrills(runtime: Runtime, options: Options): LiveDrills
   const advance = async (over: Known, order: FaultOrder) => {
     const elapsedMs = clock.now() - (over?.seenAt ?? 0);
     const isCrashed = order.fault.kind === "primary-crash" && order.injectedAt !== null;
-    const incidents = isCrashed ? await readIncidents(parts) : [];
+    const incidents = isCrashed ? await options.incidents() : [];
     const isInjector = injected?.id === order.id;
     const step =
       verdict?.id === order.id

@@ -1,15 +1,27 @@
 /** Runs what follows the primary on this host: a supervisor of singletons for each member, and its role-change hooks. */
 
-import type { AgentParts } from "../../agent/parts.ts";
 import { hookRole, singletonOrder } from "../../core/machine/singletons/singletons.ts";
 import type { AgentState } from "../../core/machine/state.ts";
 import { hostOf, regionOfHost } from "../../core/model/hosts.ts";
 import type { MemberName, RegionName } from "../../core/model/id.ts";
 import type { Remark } from "../../core/model/remark.ts";
-import type { Topology } from "../../core/model/topology.ts";
+import type { Member, Topology } from "../../core/model/topology.ts";
+import type { Fencer } from "../../ports/fencer.ts";
+import type { HostCommands } from "../../ports/host-commands.ts";
+import type { Singletons } from "../../ports/singletons.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { createHook } from "./hooks.ts";
 import { createSupervisor, type Supervisor } from "./supervisor.ts";
+
+export interface SingletonParts {
+  readonly members: ReadonlyMap<MemberName, { readonly fencer: Fencer }>;
+  /** Absent: this agent runs no singletons and no hooks. */
+  readonly singletons?: {
+    /** What this host allows. */
+    readonly commands: HostCommands;
+    readonly of: (member: Member) => Singletons;
+  };
+}
 
 export interface HostSingletons {
   readonly supervisors: ReadonlyMap<MemberName, Supervisor>;
@@ -27,7 +39,7 @@ export function startSingletons(
   options: {
     readonly topology: Topology;
     readonly region: RegionName;
-    readonly parts: Pick<AgentParts, "members" | "singletons">;
+    readonly parts: SingletonParts;
     readonly state: () => AgentState;
   },
 ): HostSingletons {

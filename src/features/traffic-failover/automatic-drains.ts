@@ -1,6 +1,5 @@
 /** Writes the drains by which an agent evacuates a region and brings its traffic back, and collects the facts for their brakes. */
 
-import type { AgentParts } from "../../agent/parts.ts";
 import { decideDrain, drainsOf } from "../../core/machine/drains.ts";
 import type { AgentState } from "../../core/machine/state.ts";
 import { everyAgentReads } from "../../core/model/formats.ts";
@@ -14,6 +13,7 @@ import type { AutomaticDrain } from "../../core/model/traffic/traffic-failover.t
 import { needs } from "../../core/traffic/drain.ts";
 import type { BrakeFacts } from "../../core/traffic/failover/evacuation.ts";
 import { writeUntilKnown } from "../../runtime/writes.ts";
+import type { TrafficParts } from "./parts.ts";
 import { dayMs, type TrafficRecords, writeWithinMs } from "./records.ts";
 
 export type DrainState = Pick<AgentState, "topology" | "routing" | "drains" | "agents">;
@@ -29,7 +29,7 @@ export interface DrainStep {
 
 /** EVACUATE-3: it writes only over the record that `state` has, so it never replaces an order that it has not seen. */
 export async function writeDrain(
-  { store, clock, log, plans }: Pick<AgentParts, "store" | "clock" | "log" | "plans">,
+  { store, clock, log, audit }: Pick<TrafficParts, "store" | "clock" | "log" | "audit">,
   state: DrainState,
   { service, region, percent, why, automatic }: DrainStep,
 ): Promise<void> {
@@ -54,7 +54,7 @@ export async function writeDrain(
   if (outcome.kind !== "succeeded") return;
   const message = `traffic failover: ${region} gets ${100 - percent} % of its requests for ${service}`;
   log(percent === 100 ? "warning" : "info", message, { because: why });
-  await plans?.note({
+  await audit?.({
     ...{ who: by, how: "rule", act: "drain", on: name, outcome: "done", why, epoch: 0 },
     evidence: { percent, cause: automatic.cause },
   });
@@ -65,7 +65,7 @@ export function whyNoEvacuation(
   state: DrainState,
   name: ServiceName,
   region: RegionName,
-  clock: AgentParts["clock"],
+  clock: TrafficParts["clock"],
 ): string {
   const service = state.topology.services.find((one) => one.name === name);
   if (!service) return "";
@@ -80,7 +80,7 @@ export function brakeFactsOf(
   state: DrainState,
   { service, region, holdDownMs }: { service: Service; region: RegionName; holdDownMs: SpanMs },
   { all: moves, heardAt }: ReturnType<TrafficRecords["moves"]>,
-  clock: AgentParts["clock"],
+  clock: TrafficParts["clock"],
 ): Omit<BrakeFacts, "isSurge"> {
   const wall = clock.wall();
   const records = Object.values(state.drains ?? {}).map(({ record }) => record);

@@ -6,12 +6,12 @@
  * sees a failure reports it, the others check at once, and only their fresh successes count.
  */
 
-import type { AgentParts } from "../../agent/parts.ts";
 import { formatAddress } from "../../core/config/decoding/units.ts";
 import type { RegionName, StoreName } from "../../core/model/id.ts";
 import type { DependencyView } from "../../core/model/review/checks.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { Address, Service } from "../../core/model/topology.ts";
+import type { TrafficParts } from "./parts.ts";
 import type { TrafficReport } from "./records.ts";
 import { type CheckResult, passing, together } from "./synthetic-checks.ts";
 
@@ -52,7 +52,7 @@ export interface DependencyChecks {
 
 export function createDependencyChecks(
   region: RegionName,
-  { prober, clock }: Pick<AgentParts, "prober" | "clock">,
+  { prober, clock }: Pick<TrafficParts, "prober" | "clock">,
 ): DependencyChecks {
   const watches = new Map<string, Watch>();
   /** A dependency that has never responded to this agent may be closed to the agent's host only. */

@@ -1,6 +1,5 @@
 /** Reads what the edges of this agent have measured, and keeps what needs a history: usual rates, lasting errors, calm data stores. */
 
-import type { AgentParts } from "../../agent/parts.ts";
 import { hostOf, hostsOf, regionOfHost } from "../../core/model/hosts.ts";
 import type { HostName, RegionName, ServiceName, StoreName } from "../../core/model/id.ts";
 import type { StatusView } from "../../core/model/status.ts";
@@ -17,6 +16,7 @@ import { edgesTendedIn } from "../../core/model/voters.ts";
 import { ledInSilence } from "../../core/review/verdict.ts";
 import { settleMs } from "../../core/traffic/failover/evacuation.ts";
 import { afterRate, isSurge, type UsualRate, unknownRate } from "../../core/traffic/failover/surge.ts";
+import type { TrafficParts } from "./parts.ts";
 
 /** Errors are reported when they have lasted this long, and are this many. A burst stays in the totals for `totalsOverMs`. */
 const failingAfterMs: SpanMs = totalsOverMs + 2000;
@@ -24,7 +24,7 @@ const failedMin = 5;
 
 export class Measurements {
   readonly #region: RegionName;
-  readonly #parts: Pick<AgentParts, "planes" | "clock">;
+  readonly #parts: Pick<TrafficParts, "planes" | "clock">;
   readonly #services: ReadonlyMap<ServiceName, Service>;
   readonly #edges: Topology["edges"];
   /** Region of the edges -> service -> traffic. */
@@ -35,7 +35,7 @@ export class Measurements {
   readonly #failingSince = new Map<ServiceName, InstantMs>();
   readonly #stores = new Map<StoreName, { readonly epoch: number; readonly calmSince: InstantMs }>();
 
-  constructor(topology: Topology, host: HostName, parts: Pick<AgentParts, "planes" | "clock">) {
+  constructor(topology: Topology, host: HostName, parts: Pick<TrafficParts, "planes" | "clock">) {
     this.#region = regionOfHost(topology, host);
     this.#parts = parts;
     this.#services = new Map(topology.services.map((service) => [service.name, service]));

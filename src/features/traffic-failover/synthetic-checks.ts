@@ -5,7 +5,6 @@
  * not pass an edge, and one without users at the moment.
  */
 
-import type { AgentParts } from "../../agent/parts.ts";
 import type { RegionName, ServiceName } from "../../core/model/id.ts";
 import { isHarmless } from "../../core/model/journey.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
@@ -13,6 +12,7 @@ import type { Endpoint, Journey, Service } from "../../core/model/topology.ts";
 import type { RequestSample, TrafficFailoverRules } from "../../core/model/traffic/traffic-failover.ts";
 import { compareRegion, toLeave } from "../../core/traffic/failover/compare.ts";
 import type { Finding } from "../../core/traffic/failover/evacuation.ts";
+import type { TrafficParts } from "./parts.ts";
 
 export interface CheckResult {
   /** null: nothing speaks against the region. */
@@ -62,7 +62,7 @@ interface Watch {
 /** The result is to be called once a second for each service. It starts runs, and returns what earlier ones have shown. */
 export function createSyntheticChecks(
   region: RegionName,
-  { prober, clock }: Pick<AgentParts, "prober" | "clock">,
+  { prober, clock }: Pick<TrafficParts, "prober" | "clock">,
 ): (service: Service, facts: SyntheticFacts) => CheckResult {
   const watches = new Map<ServiceName, Watch>();
   let underWay = 0;

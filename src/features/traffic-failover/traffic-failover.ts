@@ -1,6 +1,5 @@
 /** Traffic failover in an agent: once a second it reads the measurements, applies the rules of the core, and writes drains (ADR 0054). */
 
-import type { AgentParts } from "../../agent/parts.ts";
 import { hostOf, hostsIn, regionOfHost } from "../../core/model/hosts.ts";
 import type { HostName, RegionName, StoreName } from "../../core/model/id.ts";
 import { entranceOf } from "../../core/model/journey.ts";
@@ -24,13 +23,14 @@ import type { Runtime } from "../../runtime/runtime.ts";
 import { brakeFactsOf, type DrainState, writeDrain } from "./automatic-drains.ts";
 import { createDependencyChecks } from "./dependency-checks.ts";
 import { Measurements } from "./measurements.ts";
+import type { TrafficParts } from "./parts.ts";
 import { createTrafficRecords } from "./records.ts";
 import { type CheckResult, createSyntheticChecks, passing, together } from "./synthetic-checks.ts";
 
 interface Options {
   readonly topology: Topology;
   readonly region: RegionName;
-  readonly parts: Pick<AgentParts, "store" | "clock" | "planes" | "prober" | "log" | "plans">;
+  readonly parts: TrafficParts;
   readonly state: () => DrainState;
   readonly view: () => StatusView;
 }

@@ -1,6 +1,5 @@
 /** Orders to drain a region, or one service of it, and to end that (ORDER-1, ORDER-2). */
 
-import type { AgentParts } from "../../agent/parts.ts";
 import { decideDrain } from "../../core/machine/drains.ts";
 import type { AgentState } from "../../core/machine/state.ts";
 import { everyAgentReads } from "../../core/model/formats.ts";
@@ -18,18 +17,19 @@ import {
   type Maintenance,
 } from "../../core/model/traffic/drain.ts";
 import { problem } from "../../runtime/problem.ts";
-import type { Update } from "../../runtime/writes.ts";
+import type { StorePorts, Update } from "../../runtime/writes.ts";
 import { placeOrder } from "./orders.ts";
+import { drainRecord } from "./record.ts";
 
 export function orderDrain(
-  parts: Pick<AgentParts, "store" | "clock">,
+  ports: StorePorts,
   state: AgentState,
   region: RegionName,
   body: DrainBody,
   signal: AbortSignal,
 ): Promise<Update<DrainRecord>> {
   const key = recordKeys.drain(drainName({ region, service: body.service }));
-  return placeOrder<DrainRecord>(parts, key, signal, (before, at) =>
+  return placeOrder<DrainRecord>(ports, key, drainRecord, signal, (before, at) =>
     ordered(before, state, region, body, at),
   );
 }

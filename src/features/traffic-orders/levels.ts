@@ -7,9 +7,10 @@ import type { LevelBody } from "../../core/model/status.ts";
 import type { LevelOrder, LevelRecord } from "../../core/model/traffic/degradation.ts";
 import type { StorePorts } from "../../runtime/writes.ts";
 import { placeOrder } from "./orders.ts";
+import { levelRecord } from "./record.ts";
 
 export function orderLevel(ports: StorePorts, service: ServiceName, body: LevelBody, signal: AbortSignal) {
-  return placeOrder<LevelRecord>(ports, recordKeys.level(service), signal, (before, at) => {
+  return placeOrder<LevelRecord>(ports, recordKeys.level(service), levelRecord, signal, (before, at) => {
     const { level, by, why } = body;
     const number = (before?.order.number ?? 0) + 1;
     // Level 0 has no end.

@@ -7,11 +7,12 @@
  *   clock. An agent that restarts begins to count again, but the others end the order in time.
  */
 
-import { recordIn } from "../../agent/store/decode.ts";
+import type { z } from "zod";
 import type { AgentState } from "../../core/machine/state.ts";
 import type { OrderRecord, TimedOrder } from "../../core/model/order.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { InstantMs } from "../../core/model/time.ts";
+import { readAs } from "../../host/files/read-as.ts";
 import type { Ports } from "../../runtime/runtime.ts";
 import { type StorePorts, type Update, updateRecord, writeUntilKnown } from "../../runtime/writes.ts";
 
@@ -19,11 +20,17 @@ import { type StorePorts, type Update, updateRecord, writeUntilKnown } from "../
 export function placeOrder<R extends OrderRecord<TimedOrder>>(
   ports: StorePorts,
   key: string,
+  schema: z.ZodType,
   signal: AbortSignal,
   next: (before: R | null, at: number) => R,
 ): Promise<Update<R>> {
   // An unreadable record is replaced, so that it does not block the order of an operator.
-  return updateRecord(ports, key, (found) => next(recordIn<R>(found), ports.clock.wall()), signal);
+  return updateRecord(
+    ports,
+    key,
+    (found) => next(found && readAs<R>(schema, found.value), ports.clock.wall()),
+    signal,
+  );
 }
 
 /** By key of the control store. */

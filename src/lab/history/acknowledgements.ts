@@ -2,7 +2,7 @@
  * Checks the acknowledgements: never two members at the same time, and never a lower epoch than before, for one client or between
  * clients.
  *
- * For writes it does all checks of `oracle-writers.ts`, in the order in which clients got their responses. An edge
+ * For writes it does all checks of `oracle/writers.ts`, in the order in which clients got their responses. An edge
  * delivers the outcome of an in-doubt commit after the failover, which is no overlap if the final database holds the write. For reads, each client
  * must see epochs only rise, and an operation that is sent after any client has seen an epoch must not be answered in a lower
  * one. A read that the network delivers late is harmless, because its result was true at the time.

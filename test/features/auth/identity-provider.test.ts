@@ -5,6 +5,7 @@ import { createServer as createHttpServer } from "node:http";
 import { type AddressInfo, createServer } from "node:net";
 import { test } from "node:test";
 import { exportJWK, generateKeyPair, type JWTPayload, SignJWT } from "jose";
+import { systemClock } from "../../../src/adapters/system/clock.ts";
 import { claimsOf } from "../../../src/features/auth/identity-provider.ts";
 
 test("a silent identity provider is named before the command line gives the agent up", async (t) => {
@@ -19,7 +20,10 @@ test("a silent identity provider is named before the command line gives the agen
   });
   const issuer = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const provider = { issuer, clientId: "holdfast", claim: "email", groups: {} };
-  await assert.rejects(claimsOf(provider, { idToken: "x" }), /the identity provider does not answer at http/);
+  await assert.rejects(
+    claimsOf(systemClock, provider, { idToken: "x" }),
+    /the identity provider does not answer at http/,
+  );
   assert.deepEqual([waits.length, (waits[0] ?? 3000) < 3000], [1, true]);
 });
 
@@ -47,7 +51,7 @@ async function claimsFrom(told: JWTPayload, userinfo: JWTPayload | null, isSigne
   });
   try {
     const provider = { issuer, clientId: "holdfast", claim: "email", groups: {} };
-    return await claimsOf(provider, { idToken: await sign(told), accessToken: "x" });
+    return await claimsOf(systemClock, provider, { idToken: await sign(told), accessToken: "x" });
   } finally {
     server.close();
     server.closeAllConnections();

@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
 import type { AgentParts, MemberParts } from "../../../src/agent/parts.ts";
+import { readIncidents } from "../../../src/agent/store/incidents.ts";
 import { edgeFaultMs, type FaultOrder } from "../../../src/core/model/review/fault.ts";
 import { createLiveDrills } from "../../../src/features/drills/live-drills.ts";
 import { createRehearsals } from "../../../src/features/drills/record.ts";
@@ -44,6 +45,7 @@ async function installation(t: TestContext, reads = ["faults"]) {
     const runtime = manualRuntime({ store: flaky, clock });
     const drills = createLiveDrills(runtime, {
       ...{ topology, region, boot, state: () => ({ topology, agents }), whyNoEvacuation: () => "" },
+      incidents: () => readIncidents({ store: flaky, clock }),
       view: () => ({ ...view, region, isStoreLost: world.isStoreLost }),
       parts: { store: flaky, clock, log: () => undefined, planes, members: new Map([["pg-west", member]]) },
     });

@@ -8,6 +8,7 @@ import { type AddressInfo, connect } from "node:net";
 import { join } from "node:path";
 import { afterEach, test } from "node:test";
 import { openChannel } from "../../../src/adapters/notify/open.ts";
+import { systemClock } from "../../../src/adapters/system/clock.ts";
 import type { ProviderAnswer, Talk } from "../../../src/core/dns/provider-api.ts";
 import { findProvider } from "../../../src/features/auth/browser-login.ts";
 import { claimsOf } from "../../../src/features/auth/identity-provider.ts";
@@ -155,7 +156,7 @@ test("messages, names, people and spans leave by the proxy, and trust the author
   assert.equal(told.status, 200);
   await findProvider({ issuer: service.at, clientId: "holdfast" });
   const provider = { issuer: service.at, clientId: "holdfast", claim: "email", groups: {} };
-  await assert.rejects(claimsOf(provider, { idToken: "no token" }), /is not accepted/);
+  await assert.rejects(claimsOf(systemClock, provider, { idToken: "no token" }), /is not accepted/);
   const hosted = `${service.at.replace("//", "//123:key@")}/otlp/`;
   assert.equal(await postTo({ url: hosted, resource: {} }, "/v1/traces", "{}"), true);
   assert.equal(await postTo({ url: `${service.at}/v1/traces`, resource: {} }, "/v1/metrics", "{}"), true);

@@ -7,6 +7,7 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import { systemClock } from "../../../../src/adapters/system/clock.ts";
 import { logInAtProvider } from "../../../../src/cli/login/provider-login.ts";
 import type { LoginPlace } from "../../../../src/core/model/access/users.ts";
 import { beginLogin, findProvider, whyLoginFailed } from "../../../../src/features/auth/browser-login.ts";
@@ -168,5 +169,5 @@ test("a page that answers in the provider's place is told with its address and s
 test("a provider that signs with the client's secret is told to take a key", async () => {
   const provider = { issuer: "http://127.0.0.1:9", clientId: "holdfast", claim: "email", groups: {} };
   const idToken = `${Buffer.from('{"alg":"HS256"}').toString("base64url")}.e30.c2lnbmVk`;
-  await assert.rejects(claimsOf(provider, { idToken }), /give the client a signing key/);
+  await assert.rejects(claimsOf(systemClock, provider, { idToken }), /give the client a signing key/);
 });

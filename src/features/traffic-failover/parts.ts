@@ -1,0 +1,19 @@
+/** What traffic failover needs from the agent that runs it. */
+
+import type { ServiceTraffic } from "../../core/model/traffic/traffic-failover.ts";
+import type { AuditNote } from "../../ports/audit.ts";
+import type { Prober } from "../../ports/prober.ts";
+import type { Ports } from "../../runtime/runtime.ts";
+
+export interface TrafficParts extends Ports {
+  readonly prober: Prober;
+  readonly planes: {
+    /** Recent traffic by data plane, for those that measure it and respond. Never rejects. */
+    traffic(
+      names: readonly string[],
+      signal: AbortSignal,
+    ): Promise<ReadonlyMap<string, readonly ServiceTraffic[]>>;
+  };
+  /** Writes to the audit log. Absent if the agent has none. */
+  readonly audit?: ((note: AuditNote) => Promise<void>) | undefined;
+}
