@@ -1,12 +1,11 @@
-/** Each numbered rule is defined once, at the head of its file, and docs/concepts/invariants.md lists them all. */
+/** Each numbered rule is defined once, and every citation of a rule refers to a definition. */
 import assert from "node:assert/strict";
-import { globSync, readFileSync, writeFileSync } from "node:fs";
+import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
-const page = join(root, "docs/concepts/invariants.md");
 
 interface Rule {
   readonly id: string;
@@ -50,7 +49,7 @@ test("each rule has one definition", () => {
   );
 });
 
-test("each rule is said where it is defined, to its end", () => {
+test("each definition states its rule in complete sentences", () => {
   const cut = rules.filter(({ text }) => !/[.)]$/.test(text) || text.startsWith("See "));
   assert.deepEqual(
     cut.map(({ id, text }) => `${id}: ${text}`),
@@ -58,9 +57,7 @@ test("each rule is said where it is defined, to its end", () => {
   );
 });
 
-const places = [...sources, ...globSync("{*.md,{test,docs,bench}/**/*.{ts,md}}", { cwd: root })].filter(
-  (file) => file !== "docs/concepts/invariants.md",
-);
+const places = [...sources, ...globSync("{*.md,{test,docs,bench}/**/*.{ts,md}}", { cwd: root })];
 
 /** `LEASE-4`, and each of `LEASE-1 to LEASE-4`, where they are not defined. */
 const quotes = places.flatMap((file) => {
@@ -68,7 +65,9 @@ const quotes = places.flatMap((file) => {
   return [...text.matchAll(/\b([A-Z][A-Z0-9]{2,}(?:-[A-Z]+)?)-(\d+)\b(?: to (?:\1-)?(\d+))?/g)].flatMap(
     ([, family = "", first, last = first]) =>
       Array.from({ length: Number(last) - Number(first) + 1 }, (_, at) => ({
-        ...{ family, id: `${family}-${Number(first) + at}`, file },
+        family,
+        id: `${family}-${Number(first) + at}`,
+        file,
       })),
   );
 });
@@ -87,33 +86,4 @@ test("each rule with a number is quoted somewhere; others need none", () => {
     rules.filter(({ id }) => !quoted.has(id)).map(({ id, file }) => `${id} in ${file}`),
     [],
   );
-});
-
-test("the page of invariants is what the heads of the files say", () => {
-  const byFile = Map.groupBy(rules, ({ file }) => file);
-  const sections = [...byFile].map(
-    ([file, own]) =>
-      `## \`${file}\`\n\n${own.map(({ id, text }) => `- **${id}** ${text.replaceAll("|", "\\|")}`).join("\n")}\n`,
-  );
-  const text = `# Invariants
-
-Rules that code and tests quote by their id, each defined at the head of the file that keeps it. This page is written from there by \`UPDATE=1 node --test test/conventions/invariants.test.ts\`. What the simulator checks from outside is under \`src/sim/oracle.ts\`.
-
-Words that many rules use:
-
-| word | means |
-|---|---|
-| lease, holder | the right of one member to be the primary of a data store for some seconds; the member that has it, or its agent |
-| epoch | number of a primary's term: each new primary has a higher one |
-| vote, promise | an agent's word that it saw a lease expire; or that it will not say so for a while |
-| claim, commit | to take the lease for the next epoch; to say in it that the new primary leads |
-| vacant | a lease that its holder gave up, after its PostgreSQL had ended |
-| seal | to let a standby receive nothing more from a lost primary, so that copies can be compared |
-| published | named in the lease record: the standbys that commits wait for, and a position that enough of them have |
-| proof | what shows that a copy has every acknowledged write |
-| fencer, gate | the process that kills a PostgreSQL without a lease; the one that lets no answer of it pass |
-
-${sections.join("\n")}`;
-  if (process.env.UPDATE) writeFileSync(page, text);
-  assert.equal(readFileSync(page, "utf8"), text, "UPDATE=1 node --test test/conventions/invariants.test.ts");
 });
