@@ -20,6 +20,7 @@ import { alertStatus } from "../features/alerts/diagnostics.ts";
 import { startArchiving } from "../features/archive/controller.ts";
 import { createLiveDrills, type LiveDrills } from "../features/drills/live-drills.ts";
 import { createRehearsals, type Rehearsals } from "../features/drills/record.ts";
+import { startFeatureLevel } from "../features/feature-level/controller.ts";
 import { type MajorUpgrades, startMajorUpgrades } from "../features/major-upgrade/controller.ts";
 import { startRestoring } from "../features/restore/controller.ts";
 import { type SecretsKeeper, startSecrets } from "../features/secrets/controller.ts";
@@ -217,6 +218,7 @@ export function startAgent(options: AgentOptions): Agent {
   });
   const journeys = startJourneys(runtime, topology, region, parts.prober);
   const dependencies = startDependencies(runtime, topology, parts.prober);
+  startFeatureLevel(runtime, controller.state);
   const losses = createLosses(runtime);
   const archiving = startArchiving(runtime, { region, parts, state: controller.state, wasHeard });
   if (parts.runArchiveTask) startRestoring(runtime, controller.state, archiving.view, parts.runArchiveTask);

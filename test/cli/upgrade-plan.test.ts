@@ -1,8 +1,9 @@
 /** Which region is upgraded next, and when it has to wait. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { newest, planUpgrade } from "../../src/cli/upgrade/upgrade-plan.ts";
+import { planUpgrade } from "../../src/cli/upgrade/upgrade-plan.ts";
 import type { MemberView, RegionView, StatusView } from "../../src/core/model/status.ts";
+import { newest } from "../../src/core/model/version.ts";
 import { statusView } from "../agent/api/fake-handlers.ts";
 
 const names = ["west", "central", "north"] as const;

@@ -231,6 +231,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
     get topology() {
       return inForce.topology;
     },
+    featureLevel: () => life.agent.state().featureLevel?.record,
     get topologyText() {
       return inForce.text;
     },

@@ -13,7 +13,8 @@ import {
   type SecretsFolder,
   trustFolderOf,
 } from "../../adapters/adapters.ts";
-import { everyAgentReads, type Readers } from "../../core/model/formats.ts";
+import { isTlsRequired } from "../../core/model/feature-level.ts";
+import type { Readers } from "../../core/model/formats.ts";
 import { hostsOf } from "../../core/model/hosts.ts";
 import type { CertificateView, RevocationListView } from "../../core/model/status.ts";
 import type { WallMs } from "../../core/model/time.ts";
@@ -37,8 +38,6 @@ const lookEveryMs = 3000;
 const lookAtOthersEveryMs = 15_000;
 /** Lists are made for hours at least. */
 const askForListsEveryMs = 600_000;
-/** An agent that starts says only after some seconds that it speaks TLS. One that was replaced by an older version never does. */
-const staysForMs = 120_000;
 
 /** Some rounds in which edges are looked after. */
 const overlapMs = 15_000;
@@ -66,7 +65,6 @@ export class AgentTrust implements Certificates {
   readonly #overlap: ClientTrust;
   #topology: Topology;
   #edges: readonly TendedEdge[] = [];
-  #saidByAllAt = performance.now();
   /** Agents of other regions -> when their certificates end, as they show them. */
   readonly #others = new Map<string, WallMs>();
   /** The same, of those that were told to have ended. */
@@ -194,10 +192,7 @@ export class AgentTrust implements Certificates {
 
   async #look(state: () => Readers): Promise<void> {
     await this.#host.look();
-    const isEverybody = everyAgentReads(state(), "encrypted");
-    if (isEverybody) this.#saidByAllAt = performance.now();
-    const isStill = this.live.isRequired && performance.now() < this.#saidByAllAt + staysForMs;
-    this.#host.require(isEverybody || isStill);
+    this.#host.require(isTlsRequired(state(), this.live.isRequired));
     for (const member of this.#members.values()) {
       await member.look();
       member.require(this.live.isRequired);

@@ -256,6 +256,13 @@ const signedTable = z.looseObject({
   signature: z.string(),
 });
 
+const featureLevel = z.looseObject({
+  schema: z.literal(1),
+  formats: z.record(z.string(), z.string()),
+  hosts: z.array(z.string()),
+  withdrawn: z.array(z.string()),
+});
+
 const incidentRecord = z.looseObject({ schema: z.literal(1), id: z.string(), status: z.string() });
 
 const rooms: Readonly<Record<string, z.ZodType>> = {
@@ -267,6 +274,7 @@ const rooms: Readonly<Record<string, z.ZodType>> = {
   incident: incidentRecord,
   level: levelRecord,
   drain: drainRecord,
+  [recordKeys.featureLevel]: featureLevel,
 };
 
 export type Decoded =

@@ -2,12 +2,12 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Command, InvalidArgumentError } from "commander";
 import { hostViews } from "../../core/model/status.ts";
-import { firstVersion, version } from "../../core/model/version.ts";
+import { firstVersion, newest, version } from "../../core/model/version.ts";
 import { agentCommand, type Connection, type ConnectOptions, connect } from "../connect.ts";
 import { complain, exit } from "../exit.ts";
 import { progress } from "../output/print.ts";
 import { registerPostgres } from "../upgrade/postgres.ts";
-import { newest, planUpgrade, type UpgradePlan, type UpgradeRow } from "../upgrade/upgrade-plan.ts";
+import { planUpgrade, type UpgradePlan, type UpgradeRow } from "../upgrade/upgrade-plan.ts";
 
 interface Options extends ConnectOptions {
   readonly to?: string;

@@ -7,6 +7,7 @@ import type { TLSSocket } from "node:tls";
 import type { Answer, Question } from "../../agent/process/join/question.ts";
 import { formatAddress } from "../../core/config/decoding/units.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
+import { version } from "../../core/model/version.ts";
 import { pinOf, type Token } from "./token.ts";
 
 export function pinIn(pem: string): string {
@@ -36,7 +37,7 @@ function ask<T>(
   read: (response: IncomingMessage) => Promise<T>,
 ): Promise<T> {
   const where = formatAddress(address);
-  const body = JSON.stringify({ ...asked, secret } satisfies Question);
+  const body = JSON.stringify({ version, ...asked, secret } satisfies Question);
   return new Promise((resolve, reject) => {
     const fail = (error: Error) =>
       reject(

@@ -77,13 +77,3 @@ function versionsOf(region: string, answers: readonly EachAnswer<StatusView>[]):
   const agent = own ? (own.version ?? firstVersion) : (told[0]?.version ?? null);
   return { region, agent, beside: told[0]?.beside ?? {} };
 }
-
-/** The newest of them, by the numbers between the dots. */
-export function newest(versions: readonly string[]): string {
-  const numbers = (version: string) => version.split(/[.+-]/).map((part) => Number.parseInt(part, 10) || 0);
-  return versions.reduce((best, each) => {
-    const [a, b] = [numbers(best), numbers(each)];
-    const at = [0, 1, 2].find((index) => a[index] !== b[index]);
-    return at !== undefined && (a[at] ?? 0) < (b[at] ?? 0) ? each : best;
-  });
-}

@@ -2,7 +2,7 @@
 
 import type { CutoverOrder } from "../model/database/cutover.ts";
 import type { Lsn } from "../model/database/lsn.ts";
-import type { Neighbours } from "../model/formats.ts";
+import type { FeatureLevel, Neighbours } from "../model/formats.ts";
 import type { Epoch, MemberName, RegionName, Revision, ServiceName, StoreName } from "../model/id.ts";
 import type { MemberInspection } from "../model/inspection.ts";
 import type { AgentRecord, LeaseRecord, RequestRecord, TimelineFork, ToldReport } from "../model/record.ts";
@@ -99,7 +99,8 @@ export type SharedRecord =
   | SignedTable
   | IncidentRecord
   | LevelRecord
-  | DrainRecord;
+  | DrainRecord
+  | FeatureLevel;
 
 export type WriteOutcome =
   | { readonly kind: "succeeded"; readonly revision: Revision }

@@ -10,6 +10,7 @@
 
 import { trustedCopies } from "../decide/proof.ts";
 import { withSendTime } from "../lease/lease.ts";
+import type { FeatureLevel } from "../model/formats.ts";
 import { hostOfCopy } from "../model/hosts.ts";
 import type { AgentRecord, LeaseRecord, RequestRecord } from "../model/record.ts";
 import { recordKeys, splitKey } from "../model/record.ts";
@@ -203,6 +204,10 @@ function takeRecord(turn: Transition, key: string, revision: number, record: unk
     case "drain":
       takeDrain(turn, name, revision, record as DrainRecord | null);
       return forAll(turn, () => {});
+    case recordKeys.featureLevel:
+      if (revision <= (turn.state.featureLevel?.revision ?? 0)) return;
+      turn.state.featureLevel = record ? { record: record as FeatureLevel, revision } : undefined;
+      return;
     case recordKeys.routing:
       takeTable(turn, revision, record as SignedTable | null);
       return forAll(turn, () => {});

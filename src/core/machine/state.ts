@@ -10,7 +10,7 @@ import type { Ask } from "../model/ask.ts";
 import type { CutoverOrder } from "../model/database/cutover.ts";
 import type { Lsn } from "../model/database/lsn.ts";
 import type { StorageMove } from "../model/database/storage.ts";
-import type { Neighbours } from "../model/formats.ts";
+import type { Neighbours, Readers } from "../model/formats.ts";
 import { hostOf } from "../model/hosts.ts";
 import type {
   Epoch,
@@ -74,6 +74,8 @@ export interface AgentState {
   /** Why it refused the last write, if that lasts until somebody does something. */
   readonly storeRefusal?: string | undefined;
   readonly agents: Readonly<Record<HostName, SeenAgent>>;
+  /** Absent until an agent has stored it. */
+  readonly featureLevel?: Readers["featureLevel"];
   /** Direct reports of other agents about their sealed members (REPORT-1). */
   readonly told: Readonly<Record<MemberName, ToldReport>>;
   readonly requests: Readonly<Record<string, SeenRequest>>;

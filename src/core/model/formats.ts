@@ -1,42 +1,43 @@
 /**
- * How records and routing tables get new fields and words while processes of two versions run beside each other.
+ * How records and routing tables gain fields and values while processes of two versions run side by side.
  *
- * FORMAT-1. An agent that rewrites a record carries on the fields that it does not know. Those within `primary`, a copy or `handover`, and
- *     those within `durable` when another primary commits, go with what they are about.
- * FORMAT-2. A word that a reader does not know is read as `unknown`, and nobody acts on it.
- * FORMAT-3. A new form is written only while every agent says that it reads it (`everyAgentReads`): 0.1.0 discards records with
- *     unknown words. The agent that has written one goes back to the old form when an agent reads it no more (a downgrade).
+ * FORMAT-1. An agent that rewrites a record preserves the fields that it does not know. Fields inside `primary`, a standby or `handover`
+ *     are dropped with that object, and fields inside `durable` when another primary commits.
+ * FORMAT-2. A reader decodes a value that it does not know as `unknown`, and does not act on it.
+ * FORMAT-3. A new format is written only after every agent has reported that it reads it (`everyAgentReads`): 0.1.0 discards records
+ *     with unknown values. Agents return to the old format while a host reports a version that cannot read the new one.
+ * FORMAT-4. Missing information never disables a format of the stored feature level: not a host that has yet to join, nor an edge that
+ *     does not respond, nor an agent that is starting.
  */
 
-import type { RegionName } from "./id.ts";
+import type { HostName, Revision } from "./id.ts";
 import type { AgentRecord } from "./record.ts";
 import type { Region } from "./topology.ts";
-import { firstVersion, type Speaks, version } from "./version.ts";
+import { firstVersion, isOlder, type Speaks, version } from "./version.ts";
 import { votersOf } from "./voters.ts";
 
-/** Forms that this version reads and 0.1.0 does not. One line for each new form; a name is never used again. */
+/** Format -> the first version that reads it. `docs/reference/state-and-formats.md` describes each. A name is never reused. */
 export const formats = {
-  /** FORMAT-1 and FORMAT-2 hold. */
-  "open-records": "records and questions may have more fields and words than this version knows",
-  "open-tables": "a word that an edge does not know does not cost it the table",
-  "unlisted-sights": "agents name only the services that they do not see up",
-  people: "accounts are in a record of their own, and users have tokens and sessions",
-  topologies:
-    "the control store may bring a new topology, which the agent and its fencers take while they run",
-  encrypted: "this agent and its edges have certificates, and speak TLS",
-  restarts: "a request may ask for members to be started again, and say whose turn it is",
-  drains: "regions that operators have drained are left out of routing tables",
-  versions: "a region's requests may be routed to another version of a service, which routing tables mark",
-  "wal-copies": "a copy of the WAL alone may be among those that commits wait for",
-  "major-upgrades": "the lease may replace the data of all members, and edges hold clients longer meanwhile",
-  archives: "agents take turns at archiving, and tell one another how far they are",
-  instances: "an endpoint may have several instances, discovered or private ones, and speak HTTP/2",
-  faults: "agents and edges inject the fault of a live drill, and every agent stops it in time",
-  singletons: "a topology may have singletons, role-change hooks and TCP routes",
-  hosts: "a region may have several hosts, and a lease may list followers and an RPO position",
-} as const;
+  "open-records": "0.2.0",
+  "open-tables": "0.2.0",
+  "unlisted-sights": "0.2.0",
+  people: "0.2.0",
+  topologies: "0.2.0",
+  encrypted: "0.2.0",
+  restarts: "0.2.0",
+  drains: "0.2.0",
+  versions: "0.3.0",
+  "wal-copies": "0.3.0",
+  "major-upgrades": "0.4.0",
+  archives: "0.3.0",
+  instances: "0.4.0",
+  faults: "0.4.0",
+  singletons: "0.4.0",
+  hosts: "0.4.0",
+  "feature-level": "0.5.0",
+} as const satisfies Record<string, `${number}.${number}.${number}`>;
 
-/** Forms that edges read too: an agent says that it reads one when each edge does to which it hands tables. */
+/** Formats that edges read too. An agent lists one only if every edge to which it sends tables does. */
 const ofTables: ReadonlySet<string> = new Set<FormatName>([
   "open-tables",
   "major-upgrades",
@@ -47,41 +48,72 @@ const ofTables: ReadonlySet<string> = new Set<FormatName>([
   "singletons",
 ]);
 
-/** Forms that need fencers of a later version than 0.1.0, which refuse a longer lease than they were started with. */
+/** Formats that need fencers of a later version than 0.1.0, which refuse a longer lease than they were started with. */
 const ofFencers: ReadonlySet<string> = new Set<FormatName>(["topologies"]);
 
-/** Forms that every fencer of the host must list. */
+/** Formats that every fencer of the host must list. */
 export const fencerReads: readonly FormatName[] = ["singletons"];
 
-/** Said of a host, not of a version: only while its agent and its edges have certificates. */
+/** Formats that a host lists only while its agent and its edges have certificates. */
 const ofHosts: ReadonlySet<string> = new Set<FormatName>(["encrypted"]);
-/** As which an agent knows the certificates of its own host among its neighbours. */
+/** The key of the host's own certificates in `Neighbours`. */
 export const ownCertificates = "certificates";
 
 export type FormatName = keyof typeof formats;
 
-/** What a process of this version says of itself. */
+/** What a process of this version reports about itself. */
 export const speaks: Speaks = { version, reads: Object.keys(formats) };
 
-export interface Readers {
-  readonly topology: { readonly regions: readonly Pick<Region, "name" | "agent" | "hosts">[] };
-  readonly agents: Readonly<Record<RegionName, { readonly record: Pick<AgentRecord, "reads"> }>>;
+/** The formats that the cluster has enabled. `features/feature-level/` maintains this record. */
+export interface FeatureLevel {
+  readonly schema: 1;
+  /** Format -> the first version that reads it. May include formats of a later version. */
+  readonly formats: Readonly<Record<string, string>>;
+  /** Hosts that have run at this level. An older version on one of them is a downgrade. */
+  readonly hosts: readonly HostName[];
+  /** Formats that a downgrade has removed, until they are enabled again. */
+  readonly withdrawn: readonly string[];
 }
 
-/**
- * Whether every agent reads `format`, by its own last word; of tables its edges, too. One that was never heard
- * of may be of any version; one that is silent starts again with what it has on its host. `AgentState` is such a `Readers`.
- */
-export function everyAgentReads({ topology, agents }: Readers, format: FormatName): boolean {
-  return votersOf(topology).every((name) => agents[name]?.record.reads?.includes(format) === true);
+type VersionReport = Pick<AgentRecord, "reads" | "version" | "beside">;
+
+/** The part of `AgentState` that decides which formats may be written. */
+export interface Readers {
+  readonly topology: { readonly regions: readonly Pick<Region, "name" | "agent" | "hosts">[] };
+  readonly agents: Readonly<
+    Record<HostName, { readonly record: VersionReport; readonly revision: Revision }>
+  >;
+  readonly featureLevel?: { readonly record: FeatureLevel; readonly revision: Revision } | undefined;
+}
+
+/** FORMAT-3, FORMAT-4: whether `format` may be written. */
+export function everyAgentReads(readers: Readers, format: FormatName): boolean {
+  const since = readers.featureLevel?.record.formats[format];
+  return votersOf(readers.topology).every((host) =>
+    since === undefined ? listsFormat(readers, host, format) : !isTooOld(readers, host, format, since),
+  );
+}
+
+export function listsFormat({ agents }: Readers, host: HostName, format: string): boolean {
+  return agents[host]?.record.reads?.includes(format) === true;
+}
+
+/** Whether `host` is known to run a process from before the version `since`, and therefore cannot read `format`. */
+export function isTooOld(readers: Readers, host: HostName, format: string, since: string): boolean {
+  const seen = readers.agents[host];
+  // The control store keeps the last record of a removed host, whose name may be declared again.
+  if (!seen || seen.revision < (readers.featureLevel?.revision ?? 0)) return false;
+  if (listsFormat(readers, host, format)) return false;
+  const { version = firstVersion, beside = {} } = seen.record;
+  return [version, ...Object.values(beside)].some((running) => isOlder(running, since));
 }
 
 /** The processes beside an agent, by name: `edge edge-west`, `fencer pg-west`. */
 export type Neighbours = Readonly<Record<string, Speaks>>;
 
 /**
- * What an agent tells the others of versions: of itself, and of the processes beside it. `edges`: to which it hands tables; one
- * that has not answered yet may be of any version.
+ * The versions and formats that an agent reports for its host. `edges`: the edges to which it sends tables. An edge that has not
+ * responded yet may run any version.
  */
 export function toldOfVersions(
   own: Speaks,
@@ -114,7 +146,7 @@ export function awaitsOf(neighbours: Neighbours): Readonly<Record<string, readon
   );
 }
 
-/** Of the processes among them. */
+/** Process -> version. */
 export function versionsOf(neighbours: Neighbours): Readonly<Record<string, string>> {
   const processes = Object.entries(neighbours).filter(([name]) => name !== ownCertificates);
   return Object.fromEntries(processes.map(([name, { version }]) => [name, version]));

@@ -400,6 +400,7 @@ export const recordKeys = {
   /** What a person led requests out of: `REGION`, or `REGION/SERVICE`. See `drain.ts`. */
   drain: (name: string) => `drain/${name}`,
   topology: "topology",
+  featureLevel: "feature-level",
   /** How the secrets of all regions were changed last: see `secrets.ts`. Read by `features/secrets/controller.ts` alone. */
   secrets: "secrets",
   /** Who may do what: see `people.ts`. Read by `features/auth/` alone. */

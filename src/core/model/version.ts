@@ -13,3 +13,13 @@ export interface Speaks {
 
 /** Of a process, a record or a journal that names none. */
 export const firstVersion = "0.1.0";
+
+/** Compares major, minor and patch. A prerelease counts as its release. */
+export function isOlder(a: string, b: string): boolean {
+  const release = (text: string) => text.replace(/[+-].*/, "");
+  return release(a).localeCompare(release(b), "en", { numeric: true }) < 0;
+}
+
+export function newest(versions: readonly string[]): string {
+  return versions.reduce((best, each) => (isOlder(best, each) ? each : best), firstVersion);
+}

@@ -121,9 +121,9 @@ export function answerRollout(
  * Without regions that an earlier `holdfast apply` has added and whose hosts have not joined yet. They bring the topology in force with them,
  * and a mistake in it could never be corrected if everybody waited for them.
  */
-function withoutAwaited({ topology, agents, storeLoaded }: AgentState): Readers {
+function withoutAwaited({ topology, agents, storeLoaded, featureLevel }: AgentState): Readers {
   const regions = hostsOf(topology).filter(({ name }) => !storeLoaded || agents[name] !== undefined);
-  return { topology: { regions }, agents };
+  return { topology: { regions }, agents, featureLevel };
 }
 
 export function agentsOf({ agents }: AgentState, now: number): Readonly<Record<RegionName, HeardAgent>> {

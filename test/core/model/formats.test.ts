@@ -18,7 +18,7 @@ for (const [told, expected, why] of [
 ] as readonly (readonly [Readonly<Record<string, Reads>>, boolean, string])[])
   test(`a new form is ${expected ? "" : "not "}written: ${why}`, () => {
     const agents = Object.fromEntries(
-      Object.entries(told).map(([region, reads]) => [region, { record: { reads } }]),
+      Object.entries(told).map(([region, reads]) => [region, { record: { reads }, revision: 1 }]),
     );
     const agent = { host: "a", port: 1 };
     const regions = [{ name: "west", agent }, { name: "mute" }, { name: "east", agent }];
@@ -52,8 +52,8 @@ test("an agent lists singletons only if its edges and fencers do", () => {
 
 test("the reference lists each format capability, with its release", () => {
   const page = readFileSync(new URL("../../../docs/reference/state-and-formats.md", import.meta.url), "utf8");
-  const rows = [...page.matchAll(/^\| `([a-z0-9-]+)` \| \d+\.\d+\.\d+ \|/gm)].map((row) => row[1]);
-  assert.deepEqual(rows.sort(), Object.keys(formats).sort());
+  const rows = [...page.matchAll(/^\| `([a-z0-9-]+)` \| (\d+\.\d+\.\d+) \|/gm)].map((row) => row.slice(1));
+  assert.deepEqual(Object.fromEntries(rows), formats);
 });
 
 test("names of forms are short: each agent tells all of them with every beat", () => {

@@ -28,7 +28,9 @@ async function installation(t: TestContext, reads = ["faults"]) {
   const world = { now: 0, kills: 0, faultUntil: 0, isStoreLost: false };
   const clock = { ...systemClock, now: () => world.now, wall: () => world.now } as AgentParts["clock"];
   const member = { database: { end: async () => void world.kills++ } } as unknown as MemberParts;
-  const agents = Object.fromEntries(regions.map((name) => [name, { record: { boot: "first", reads } }]));
+  const agents = Object.fromEntries(
+    regions.map((name) => [name, { revision: 1, record: { boot: "first", reads } }]),
+  );
   const flaky = {
     get: store.get.bind(store),
     list: store.list.bind(store),

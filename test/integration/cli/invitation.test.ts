@@ -63,6 +63,7 @@ before(async () => {
       stateDir: home,
       secretsDir,
       log: (_level, text) => void logged.push(text),
+      featureLevel: () => ({ schema: 1, formats: { "feature-level": "0.5.0" }, hosts: [], withdrawn: [] }),
       needs: () => Promise.reject(new Error("the control store does not answer")),
     },
   );
@@ -104,6 +105,16 @@ test("an invitation works for one host, which may ask again, and for nobody afte
   );
 });
 
+test("a host below the feature level is refused, and may use its invitation after an upgrade", async () => {
+  const token = invite();
+  for (const version of [undefined, "0.4.0"])
+    assert.equal(
+      (await askInviter(token, { guest: "an-older-host", step: "take", version })).kind,
+      "refused",
+    );
+  assert.equal((await askInviter(token, { guest, step: "take" })).kind, "welcome");
+});
+
 test("of two hosts that use an invitation at the same moment one gets in", async () => {
   const token = invite();
   const guests = Array.from({ length: 8 }, (_, index) => `host-number-${index}`);
@@ -140,7 +151,7 @@ test("somebody in between reads nothing, and somebody else at the address is tol
 
 test("a host that goes away while its link is measured does not end the agent that invited it", async () => {
   const { secret } = invite();
-  const body = JSON.stringify({ secret, guest, step: "load" });
+  const body = JSON.stringify({ secret, guest, step: "load", version: "0.5.0" });
   const headers = { "content-type": "application/json", "content-length": body.length };
   const sent = request({ ...address, method: "POST", headers, rejectUnauthorized: false });
   // It stops reading first, so that the other side waits for it.

@@ -9,6 +9,8 @@ export const question = z.object({
   secret: z.string().max(100),
   guest: z.string().min(8).max(100),
   step: z.enum(["look", "load", "take"]),
+  /** The version of Holdfast on the joining host. Absent before 0.5.0. */
+  version: z.string().max(100).optional(),
 });
 export type Question = z.infer<typeof question>;
 

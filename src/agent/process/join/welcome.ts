@@ -12,6 +12,8 @@ import { dirname, join } from "node:path";
 import { text } from "node:stream/consumers";
 import { askEtcd } from "../../../adapters/adapters.ts";
 import { formatAddress } from "../../../core/config/decoding/units.ts";
+import { joinRefusal } from "../../../core/model/feature-level.ts";
+import type { FeatureLevel } from "../../../core/model/formats.ts";
 import type { RegionName } from "../../../core/model/id.ts";
 import type { Address, Topology } from "../../../core/model/topology.ts";
 import { version } from "../../../core/model/version.ts";
@@ -40,6 +42,7 @@ export interface Host {
   readonly stateDir: string;
   readonly secretsDir: string;
   readonly log: Log;
+  readonly featureLevel?: () => FeatureLevel | undefined;
   /** What a host of that region would need. Absent, or null: not known. */
   readonly needs?: (region: RegionName) => Promise<HostNeeds | null>;
 }
@@ -132,7 +135,7 @@ async function sendLoad(response: ServerResponse): Promise<void> {
   response.end();
 }
 
-function answer(host: Host, { secret, guest, step }: Question): Answer {
+function answer(host: Host, { secret, guest, step, version: installed }: Question): Answer {
   const { stateDir, secretsDir, region, log } = host;
   const folder = invitationsIn(stateDir);
   const refuse = (because: string): Answer => ({
@@ -146,6 +149,8 @@ function answer(host: Host, { secret, guest, step }: Question): Answer {
   if (before !== null && before.guest !== guest)
     return refuse(`this invitation was used at ${timeOf(before.at)}, and works once`);
   if (invitation.until < now) return refuse(`this invitation was valid until ${timeOf(invitation.until)}`);
+  const tooOld = joinRefusal(host.featureLevel?.(), installed);
+  if (tooOld !== null) return { kind: "refused", because: tooOld };
   if (step !== "take")
     return {
       ...{ kind: "seen", region: invitation.region, version, topology: host.topologyText },

@@ -1,0 +1,33 @@
+/** Keeps the cluster's feature level in the control store (FORMAT-4). Any agent may write it. */
+import type { AgentState } from "../../core/machine/state.ts";
+import { minimumVersion, nextFeatureLevel } from "../../core/model/feature-level.ts";
+import { recordKeys } from "../../core/model/record.ts";
+import type { Runtime } from "../../runtime/runtime.ts";
+import { writeUntilKnown } from "../../runtime/writes.ts";
+
+const everyMs = 1000;
+
+export function startFeatureLevel(runtime: Runtime, state: () => AgentState): void {
+  runtime.every("storing the feature level", everyMs, async () => {
+    const { storeLoaded, featureLevel: stored } = state();
+    const next = storeLoaded ? nextFeatureLevel(state()) : null;
+    if (next === null) return;
+    const signal = runtime.clock.timeout(everyMs, runtime.signal);
+    const outcome = await writeUntilKnown(
+      runtime,
+      recordKeys.featureLevel,
+      stored?.revision ?? 0,
+      JSON.stringify(next),
+      signal,
+    );
+    if (outcome.kind !== "succeeded") return;
+    const level = minimumVersion(next);
+    const disabled = next.withdrawn.filter((format) => stored?.record.formats[format] !== undefined);
+    if (disabled.length > 0)
+      runtime.log("warning", `a host was downgraded, which lowers the feature level to ${level}`, {
+        disabled: disabled.join(", "),
+      });
+    else if (level !== minimumVersion(stored?.record))
+      runtime.log("info", `the feature level is now ${level}`);
+  });
+}
