@@ -1,6 +1,8 @@
 /** Groups a client's messages into requests: the messages up to one after which the client may wait for a response. */
+import { TextCache } from "../text/cache.ts";
+import { nameMaxBytes } from "../text/tokens.ts";
 import { ResponseDigest } from "./response-digest.ts";
-import { classify, nameMaxBytes, opaque, type Statement } from "./statement.ts";
+import { classify, opaque, type Statement } from "./statement.ts";
 import { Framer, type Piece, stringAt, wholeMaxBytes } from "./wire.ts";
 
 export interface ClientMessage {
@@ -21,54 +23,17 @@ export interface Request {
   open: number;
 }
 
-interface Classified {
-  readonly statements: readonly Statement[];
-  readonly holdsForAnyNumbers: boolean;
-}
-
-const numbers = /(?<=[ (,=-])\d+/g;
-/** Such texts seldom repeat. */
-const hasStringOrComment = /'|\/\*/;
 const none: readonly Statement[] = [];
-/** Drivers parse the same few texts again and again. */
-const classified = new Map<string, Classified>();
-const classifiedMax = 2000;
-const classifiedMaxBytes = 4096;
+const classified = new TextCache(classify, (statements) =>
+  statements.every(({ name, sql }) => name + sql === ""),
+);
 
 export function clientMessage(text: string, isWhole = true): ClientMessage {
   const type = text[0] ?? "";
   if (type !== "Q" && type !== "P") return { type, text, statements: none };
   if (!isWhole) return { type, text, statements: [opaque] };
   const sql = stringAt(text, type === "Q" ? 5 : text.indexOf("\0", 5) + 1);
-  if (sql.length > classifiedMaxBytes) return { type, text, statements: classify(sql) };
-  return {
-    type,
-    text,
-    statements: type === "Q" && sql.length > 16 ? classifyQuery(sql) : classifyOnce(sql).statements,
-  };
-}
-
-/** Simple queries carry their parameters. Those that differ only in numbers share a classification. */
-function classifyQuery(sql: string): readonly Statement[] {
-  const shared = hasStringOrComment.test(sql) ? null : classifyOnce(sql.replace(numbers, "0"));
-  return shared?.holdsForAnyNumbers ? shared.statements : classify(sql);
-}
-
-function classifyOnce(sql: string): Classified {
-  let found = classified.get(sql);
-  if (found === undefined) {
-    if (classified.size >= classifiedMax) classified.clear();
-    // A slice would keep the whole chunk in memory, with the parameters in it.
-    const copy = Buffer.from(sql, "latin1").toString("latin1");
-    const statements = classify(copy);
-    // A setting keeps its text, and a quoted name may contain what looks like a number.
-    const holdsForAnyNumbers = statements.every(
-      ({ name, sql: kept, words }) => name + kept === "" && words.every((word) => word.search(numbers) < 0),
-    );
-    found = { statements, holdsForAnyNumbers };
-    classified.set(copy, found);
-  }
-  return found;
+  return { type, text, statements: type === "Q" ? classified.ofQuery(sql) : classified.ofStatement(sql) };
 }
 
 /** The name of a statement or portal at `at`, as PostgreSQL keeps it. */

@@ -5,9 +5,11 @@
  *   `nextval`. While they are, a query of the next session that only asks for one of them receives the recorded value.
  * - Recording costs PostgreSQL a DO block for each write, so it begins when a client of the same role and database has asked for a value.
  */
+import { tokenize } from "../text/tokens.ts";
+import { parseValueQuery } from "../text/value-query.ts";
 import { boundStatement, type ClientMessage, clientMessage, nameAt } from "./request.ts";
 import type { SequenceValues, SessionState } from "./session-state.ts";
-import { isValueQuery, type Statement, valueQuery } from "./statement.ts";
+import { isValueQuery, type Statement } from "./statement.ts";
 import { closeStatement, ownName, ownStatement, stringAt, wire } from "./wire.ts";
 
 /** What an edge has learned about the clients of one role and database. */
@@ -58,13 +60,15 @@ const hasNoDeferredTrigger =
 
 /** The same query with the same columns. Without a recorded value it fails like the original (SESSION-9). */
 function withValues(sql: string, { values }: SequenceValues): string {
-  const [, call = "", sequence, rest = ""] = valueQuery.exec(sql) ?? [];
-  const oid = sequence === undefined ? "0" : `(${sequence})::pg_catalog.regclass`;
+  const query = parseValueQuery(tokenize(sql)?.[0]?.tokens ?? []);
+  if (query === null) return sql;
+  const { call, sequence, rest } = query;
+  const oid = sequence === null ? "0" : `(${sequence})::pg_catalog.regclass`;
   const cases = [...values].map(
     ([key, value]) =>
       `when ${oid}::pg_catalog.oid operator(pg_catalog.=) '${key}' and ${hasNoDeferredTrigger} then '${value}' `,
   );
-  const name = sequence === undefined ? "lastval" : "currval";
+  const name = sequence === null ? "lastval" : "currval";
   return `select (select case ${cases.join("")}else ${call} end as ${name})${rest}`;
 }
 

@@ -89,7 +89,8 @@ export class SessionState {
 
   /** A transaction with this setting has committed. */
   set(key: string, command: string): void {
-    if (lexicalSettings.includes(key) && this.#hasSensitiveText) this.isKnown = false;
+    if (key.split(",").some((name) => lexicalSettings.includes(name)) && this.#hasSensitiveText)
+      this.isKnown = false;
     const before = this.#settings.get(key) ?? "";
     this.#settings.delete(key);
     this.#settings.set(key, command);

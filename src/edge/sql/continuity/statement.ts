@@ -4,7 +4,9 @@
  * The text shows only direct effects. What a statement does through functions, views and triggers is found from its `words` in the catalog
  * of the next primary (`recovery-check.ts`).
  */
-import { tokenize } from "./sql-tokens.ts";
+import { parseSet, type SetConfigCall, setConfigCalls } from "../text/assignment.ts";
+import { identifierOf, tokenize, wordOf } from "../text/tokens.ts";
+import { parseValueQuery } from "../text/value-query.ts";
 
 export type StatementKind =
   | "read"
@@ -20,7 +22,7 @@ export type StatementKind =
   | "rollback-to"
   /** Changes nothing that a new session is given: SET LOCAL, SAVEPOINT, LOCK, DISCARD TEMP. */
   | "local"
-  /** Sets `name` for the session, to a value that does not depend on data. */
+  /** Sets `name` for the session, to a value that does not depend on data. Commas separate several names. */
   | "setting"
   /** Removes the prepared statement `name`, or all if that is empty. */
   | "deallocate"
@@ -31,9 +33,9 @@ export type StatementKind =
 
 export interface Statement {
   readonly kind: StatementKind;
-  /** Of a `valueQuery`: its function. */
+  /** Of a `ValueQuery`: its function. */
   readonly name: string;
-  /** Of a setting or a `valueQuery`: its text. */
+  /** Of a setting or a `ValueQuery`: its text. */
   readonly sql: string;
   /** Keywords and identifiers. */
   readonly words: readonly string[];
@@ -42,8 +44,18 @@ export interface Statement {
 export const opaque: Statement = { kind: "opaque", name: "", sql: "", words: [] };
 
 /** Words that change the session in a way that the edge cannot repeat, or that run a text as SQL. */
-const opaqueWord =
-  /^(?:pg_(?:try_)?advisory_(?:un)?lock(?:_shared)?|setseed|pg_temp\w*|query_to_xml\w*|ts_stat|ts_rewrite)$/;
+const opaqueWords = new Set(
+  `pg_advisory_lock pg_advisory_lock_shared pg_try_advisory_lock pg_try_advisory_lock_shared pg_advisory_unlock pg_advisory_unlock_shared
+   setseed query_to_xml query_to_xmlschema query_to_xml_and_xmlschema ts_stat ts_rewrite`.split(/\s+/),
+);
+/** These end with the transaction, even without LOCAL. */
+const transactionSettings = new Set([
+  "transaction",
+  "transaction_isolation",
+  "transaction_read_only",
+  "transaction_deferrable",
+  "constraints",
+]);
 /** Common words before a parenthesis. A word that is missing here costs a round trip before COMMIT, and no correctness. */
 const notOwnFunctions = new Set(
   `select from where and or not in on as any all exists values join using over filter by when then else lateral array row cast
@@ -61,16 +73,6 @@ const kinds = new Map<string, StatementKind>([
   ...["savepoint", "release", "lock"].map((word) => [word, "local"] as const),
   ...["begin", "start"].map((word) => [word, "begin"] as const),
 ]);
-/** NAMEDATALEN - 1: PostgreSQL truncates longer names. */
-export const nameMaxBytes = 63;
-
-const argument = String.raw`\s*(?:'[^'\\]*'|\$\d)(?:::\w+)?\s*`;
-const sequence = String.raw`${argument}|\s*(?:pg_catalog\.)?pg_get_serial_sequence\s*\(${argument},${argument}\)\s*`;
-/** How drivers ask for the ID of the last insert. Groups: the call, the sequence, the rest. */
-export const valueQuery = new RegExp(
-  String.raw`^\s*select\s+((?:pg_catalog\.)?(?:lastval\s*\(\s*\)|currval\s*\((${sequence})\)))((?:::\w+)?(?:\s+as\s+(?:\w+|"\w+"))?[\s;]*)$`,
-  "i",
-);
 
 export function isValueQuery({ kind, name }: Statement): boolean {
   return kind === "call" && name !== "";
@@ -79,8 +81,8 @@ export function isValueQuery({ kind, name }: Statement): boolean {
 export function classify(sql: string): readonly Statement[] {
   const statements = tokenize(sql)?.map((one) => {
     const statement = classifyOne(one.tokens);
-    const asked = statement.kind === "call" ? valueQuery.exec(one.sql) : null;
-    if (asked) return { ...statement, name: asked[2] === undefined ? "lastval" : "currval", sql: one.sql };
+    const asked = statement.kind === "call" ? parseValueQuery(one.tokens) : null;
+    if (asked) return { ...statement, name: asked.sequence === null ? "lastval" : "currval", sql: one.sql };
     return statement.kind === "setting" ? { ...statement, sql: one.sql } : statement;
   }) ?? [opaque];
   // The body of a function may contain semicolons and END, so nothing in such a text is trusted.
@@ -100,8 +102,7 @@ function classifyOne(tokens: readonly string[]): Statement {
   if (first === "discard") return simple(next === "all" ? "discard-all" : "local");
   if (first === "unlisten") return simple("unlisten");
   if (first !== "deallocate" || rest.length !== 1) return opaque;
-  // Tokens are in lower case, unless they were quoted.
-  return simple("deallocate", next === "all" ? "" : next.replace(/^"/, "").slice(0, nameMaxBytes));
+  return simple("deallocate", next === "all" ? "" : (identifierOf(next) ?? next));
 }
 
 function simple(kind: StatementKind, name = ""): Statement {
@@ -109,18 +110,14 @@ function simple(kind: StatementKind, name = ""): Statement {
 }
 
 function classifySet(tokens: readonly string[]): Statement {
-  if (/^(?:set session authorization default|reset session authorization)$/.test(tokens.join(" ")))
+  const text = tokens.join(" ");
+  if (text === "set session authorization default" || text === "reset session authorization")
     return simple("setting", "session_authorization");
-  const isLocal = tokens[0] === "set" && tokens[1] === "local" && tokens[2] !== ".";
-  const hasScope = isLocal || (tokens[1] === "session" && tokens[2] !== ".");
-  const rest = tokens.slice(hasScope ? 2 : 1).map((word) => word.replace(/^"/, "").toLowerCase());
-  let end = 1;
-  while (rest[end] === ".") end += 2;
-  const name = rest.slice(0, end).join("");
-  if (isUnrepeatable(name) || rest.includes("authorization") || rest.includes("from")) return opaque;
-  if (isLocal || /^(?:transaction(?:_isolation|_read_only|_deferrable)?|constraints)$/.test(name))
-    return simple("local");
-  return simple("setting", settingKey(name, rest));
+  const { name, isLocal } = parseSet(tokens, 0);
+  if (name === null || isUnrepeatable(name) || name === "authorization" || name === "session") return opaque;
+  if (tokens.at(-2) === "from") return opaque;
+  if (isLocal || transactionSettings.has(name)) return simple("local");
+  return simple("setting", settingKey(name, tokens));
 }
 
 /** Commits without `synchronous_commit` may be lost, also if it was off for one transaction. */
@@ -138,43 +135,34 @@ function classifyQuery(initial: StatementKind, tokens: readonly string[]): State
   const words: string[] = [];
   for (let at = 0; at < tokens.length; at++) {
     const token = tokens[at] as string;
-    const code = token.charCodeAt(0);
-    // Only a quoted identifier, an underscore or a letter begins a word.
-    if (code !== 0x22 && code < 0x5f) continue;
-    const word = (code === 0x22 ? token.slice(1).toLowerCase() : token).slice(0, nameMaxBytes);
+    const word = wordOf(token);
+    if (word === null) continue;
     words.push(word);
     const before = tokens[at - 1] ?? "";
-    if (word.length > 6 && opaqueWord.test(word)) return opaque;
+    if (word.length > 6 && (opaqueWords.has(word) || word.startsWith("pg_temp"))) return opaque;
     if (token === "into" && before !== "insert" && before !== "merge") return opaque;
     if (token === "hold" && before === "with") return opaque;
-    if (word === "set_config" && !isLocalSetConfig(tokens, at)) return classifySetConfig(tokens);
     if (kind !== "read" && kind !== "call") continue;
     if (modifying.has(token) && (before === "(" || before === ")")) kind = "write";
     else if (tokens[at + 1] === "(" && !notOwnFunctions.has(word)) kind = "call";
   }
+  const calls = words.includes("set_config") ? setConfigCalls(tokens) : [];
+  if (calls.some(({ name }) => isUnrepeatable(name ?? ""))) return opaque;
+  if (calls.some(({ isLocal }) => !isLocal)) return classifySetConfig(tokens, calls);
   // An UPDATE of this view is a SET.
   if (kind === "write" && words.includes("pg_settings")) return opaque;
   return { kind, name: "", sql: "", words };
 }
 
-/** Whether the last argument of the call at `at` is `true`. */
-function isLocalSetConfig(tokens: readonly string[], at: number): boolean {
-  if (tokens[at + 1] !== "(" || isUnrepeatable(tokens[at + 2]?.slice(1).toLowerCase() ?? "")) return false;
-  let depth = 0;
-  for (let end = at + 1; end < tokens.length; end++) {
-    if (tokens[end] === "(") depth++;
-    else if (tokens[end] === ")" && --depth === 0)
-      return tokens[end - 1] === "true" && tokens[end - 2] === ",";
+/** A SELECT of nothing but calls such as `set_config('name', constant, false)` is the same as SET. */
+function classifySetConfig(tokens: readonly string[], calls: readonly SetConfigCall[]): Statement {
+  let at = 0;
+  for (const { name, end, isRepeatable } of calls) {
+    if (!isRepeatable || name === "datestyle" || transactionSettings.has(name ?? "")) return opaque;
+    if (tokens[at] !== (at === 0 ? "select" : ",")) return opaque;
+    at += tokens[at + 1] === "pg_catalog" && tokens[at + 2] === "." ? 3 : 1;
+    if (tokens[at] !== "set_config" || tokens[at + 1] !== "(") return opaque;
+    at = tokens[end + 1] === "as" ? end + 3 : end + 1;
   }
-  return false;
-}
-
-/** `select set_config('name', constant, false)` and nothing else is the same as SET. */
-function classifySetConfig(tokens: readonly string[]): Statement {
-  const shape = tokens.map((token) => (/^['$]/.test(token) ? "'" : token)).join(" ");
-  const isPlain = /^select (?:pg_catalog \. )?set_config \( ' ,(?: ')+(?: : : text)? , false \)$/.test(shape);
-  const name = tokens[tokens.indexOf("(") + 1]?.toLowerCase() ?? "";
-  if (!isPlain || !/^'[\w.]+$/.test(name) || isUnrepeatable(name.slice(1)) || name === "'datestyle")
-    return opaque;
-  return simple("setting", name.slice(1));
+  return at === tokens.length ? simple("setting", calls.map(({ name }) => name).join()) : opaque;
 }

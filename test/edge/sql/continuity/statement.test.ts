@@ -25,6 +25,10 @@ const kindsOf: Readonly<Record<string, string>> = {
   "deallocate prepare all; discard all": "deallocate discard-all",
   "SELECT pg_advisory_unlock_all(); CLOSE ALL; UNLISTEN *; RESET ALL;": "call call unlisten setting",
   "set session authorization default; reset session authorization": "setting setting",
+  "select 1 where a like $1 escape '\\' or b like $2 escape '\\'": "read",
+  "select 'it\\'s; commit'": "read",
+  "select E'a'\n'\\'; commit; --'": "read",
+  "select set_config('app.a', $1, false) as a, set_config('app.b', 'it''s', false)": "setting",
   "discard sequences; discard temp; discard plans": "local local local",
 };
 for (const [sql, kinds] of Object.entries(kindsOf))
@@ -50,6 +54,10 @@ for (const sql of [
   "select set_config($1, 'x', false)",
   "select set_config('app.a', a, false) from t",
   "select set_config('synchronous_commit', 'off', true)",
+  "select set_config('app.a', '1', false), set_config('role', 'other', true)",
+  "select set_config('app.a', '1', false), f()",
+  "select set_config('app.a', '1', false) where f()",
+  "select set_config('app.a', set_config('app.b', '1', false), false)",
   "set local synchronous_commit = off",
   "set session authorization other",
   'set session authorization "default"',
