@@ -1,0 +1,137 @@
+/**
+ * Judges a session that ran through the edge, by running it again directly at PostgreSQL.
+ *
+ * - Responses, reported parameters and the final rows must be equal.
+ * - Where the edge returned 40001, the direct run fails the same message, and the comparison goes on.
+ * - Where the edge closed the connection, the rows must equal those of a direct run that disconnects within the open requests.
+ *   After 57P03, it must disconnect before them.
+ */
+import { type ClientMessage, parse, query, type Request, run, sync } from "./script.ts";
+import type { Response, Session } from "./session.ts";
+import {
+  checkTransactions,
+  type Entry,
+  type Exchange,
+  isComplete,
+  lostError,
+  splitAtError,
+  type Violation,
+} from "./transcript.ts";
+
+export type Fault = "none" | "switchover" | "failover" | "two-failovers";
+
+/** A session in a new schema. */
+export interface Sandbox {
+  readonly name: string;
+  readonly session: Session;
+  migrate(change: string): Promise<void>;
+  /** Reads the schema's rows, and drops it. */
+  finish(): Promise<{ readonly rows: string; readonly ids: readonly number[] }>;
+}
+
+export async function judge(
+  played: Sandbox,
+  entries: readonly Entry[],
+  fault: Fault,
+  openDirect: () => Promise<Sandbox>,
+): Promise<Violation | null> {
+  const stored = await played.finish();
+  const exchanges = entries.filter((entry) => entry.kind === "exchange");
+  const open = exchanges.filter((exchange) => !isComplete(exchange));
+  if (played.session.hasTimedOut) return { code: "timeout", because: "a response did not arrive" };
+  const failed = exchanges.find((exchange) => !isComplete(exchange) || exchange.response.includes(lostError));
+  if (failed && (fault === "none" || failed.phase === "early" || failed.phase === "before"))
+    return { code: "error-without-fault", because: failed.response.join() || "the connection closed" };
+  const broken = checkTransactions(exchanges, fault === "failover" || fault === "two-failovers");
+  if (broken) return broken;
+  const lines = new Set(exchanges.flatMap(({ response }) => response));
+  if (open.length === 0 && stored.ids.some((id) => !lines.has(`D ~${id}`)))
+    return { code: "rows-differ", because: `the client did not receive all of the IDs ${stored.ids}` };
+
+  const allowed = new Set<string>();
+  const partial = open[0]?.response ?? [];
+  for (const last of possibleEndings(open)) {
+    const direct = await openDirect();
+    const differs = await compare(direct, entries, fault === "none");
+    const rest = await direct.session.close([...last, { kind: "flush" }]);
+    const { rows } = await direct.finish();
+    if (differs) return differs;
+    if (countCommits(rest) < countCommits(partial)) continue;
+    if (rows === stored.rows)
+      return open.length === 0 ? compareParameters(played.session, direct.session) : null;
+    allowed.add(rows);
+  }
+  return { code: "rows-differ", because: `${stored.rows}; directly: ${[...allowed].join(" or ")}` };
+}
+
+const countCommits = (response: Response) => response.filter((line) => line === "C COMMIT").length;
+
+/** The parts of the open requests that PostgreSQL may have executed. */
+function possibleEndings(open: readonly Exchange[]): ClientMessage[][] {
+  const partial = open[0]?.response ?? [];
+  if (partial.includes("E 57P03") && countCommits(partial) === 0) return [[]];
+  const messages = open.flatMap(({ request }) => request);
+  const mayCommit = ({ kind }: ClientMessage) => ["query", "execute", "sync"].includes(kind);
+  return [[], ...messages.flatMap((sent, at) => (mayCommit(sent) ? [messages.slice(0, at + 1)] : []))];
+}
+
+async function compare(
+  direct: Sandbox,
+  entries: readonly Entry[],
+  withNotices: boolean,
+): Promise<Violation | null> {
+  const comparable = (response: Response) =>
+    response
+      .filter((line) => withNotices || line[0] !== "N")
+      .map((line) => (line.startsWith("D ~") ? "D ~" : line));
+  for (const [at, entry] of entries.entries()) {
+    if (entry.kind === "migrate") await direct.migrate(entry.change);
+    else if (!isComplete(entry)) break;
+    else if (entry.response.includes(lostError)) await failLike(direct.session, entry);
+    else {
+      const expected = comparable((await direct.session.send(entry.request)).flat());
+      const received = comparable(entry.response);
+      if (received.join() !== expected.join())
+        return {
+          code: differenceOf(received, expected),
+          because: `entry ${at + 1} directly: ${expected.join(", ")}`,
+        };
+    }
+  }
+  return null;
+}
+
+function differenceOf(received: Response, expected: Response): Violation["code"] {
+  if (received.some((line) => line[0] === "E")) return "response-differs";
+  return expected.some((line) => line[0] === "E") ? "error-hidden" : "values-differ";
+}
+
+/** Runs what succeeded of the request, fails the rest, and reaches the transaction status that the edge reported. */
+async function failLike(session: Session, exchange: Exchange): Promise<void> {
+  const { done, failed } = splitAtError(exchange);
+  const [first] = done;
+  const fail = (name = "oracle"): Request => [parse(name, "nonsense"), sync];
+  // A simple query would drop the client's unnamed statement.
+  const own = (sql: string): Request => [
+    parse("oracle", sql),
+    ...run("oracle"),
+    { kind: "close", name: "oracle" },
+    sync,
+  ];
+  if (first?.kind === "query") await session.send(query(...first.statements, "select 1 / 0"));
+  else await session.send([...done, ...fail(failed?.kind === "parse" ? failed.name : undefined)]);
+  if (exchange.response.includes(`Z ${session.status}`)) return;
+  if (session.status === "I") await session.send(own("begin"), fail());
+  else await session.send(own("rollback"));
+}
+
+function compareParameters(played: Session, direct: Session): Violation | null {
+  const containSchema = ["application_name", "search_path"];
+  for (const [name, value] of direct.parameters)
+    if (!containSchema.includes(name) && played.parameters.get(name) !== value)
+      return {
+        code: "parameters-differ",
+        because: `${name} is ${played.parameters.get(name)}; directly: ${value}`,
+      };
+  return null;
+}
