@@ -7,7 +7,8 @@
  * with pdo_pgsql. Trac's directory holds `tracd` and `trac-admin`. Kills and freezes alternate. `--users` is per region. `--logs` keeps
  * the logs of edges and applications.
  *
- * Exits 1 if an acknowledged write is lost or duplicated, a GET fails, or a write fails in a surviving region although no replay differed.
+ * Exits 1 if an acknowledged write is lost or duplicated, a GET fails, or a write fails in a surviving region although no replay differed or
+ * was refused because of a lock.
  */
 import { cpSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -101,6 +102,7 @@ function summarize(
     failedReads: failed("failed-read"),
     inLostRegion: failed("lost-region"),
     replayDiffered: failed("replay-differed"),
+    replayRefused: failed("replay-refused"),
     otherFailedWrites: failed("other-write"),
     slowestMs: Math.round(Math.max(...sent.map(({ sentAt, doneAt }) => doneAt - sentAt))),
   };

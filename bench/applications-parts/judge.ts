@@ -18,7 +18,7 @@ export interface SessionEvent {
   readonly code?: string;
 }
 
-export type Cause = "failed-read" | "lost-region" | "replay-differed" | "other-write";
+export type Cause = "failed-read" | "lost-region" | "replay-differed" | "replay-refused" | "other-write";
 
 export interface Failure {
   readonly cause: Cause;
@@ -32,9 +32,11 @@ export function overlaps({ sentAt, doneAt }: Sent, from: number, until: number):
   return sentAt <= until && from <= doneAt;
 }
 
-/** One logged difference accounts for one failed write, in the same region and fault. */
+/** One logged difference or lock accounts for one failed write, in the same region and fault. */
 export function judge(sent: readonly Sent[], faults: readonly Fault[]): readonly Failure[] {
-  const unused = new Set(faults.flatMap(({ events }) => events.filter(({ code }) => code === "differs")));
+  const unused = new Set(
+    faults.flatMap(({ events }) => events.filter(({ code }) => code === "differs" || code === "lock")),
+  );
   return sent.flatMap((request): Failure[] => {
     if (request.failure === null) return [];
     const fault = faults.findIndex(({ at, until }) => overlaps(request, at, until));
@@ -42,10 +44,11 @@ export function judge(sent: readonly Sent[], faults: readonly Fault[]): readonly
     const found = { request, fault, evidence: events.map(({ event, because }) => `${event}: ${because}`) };
     if (request.method === "GET") return [{ ...found, cause: "failed-read" }];
     if (request.region === faults[fault]?.region) return [{ ...found, cause: "lost-region" }];
-    const difference = events.find((event) => unused.has(event));
-    if (difference === undefined) return [{ ...found, cause: "other-write" }];
-    unused.delete(difference);
-    return [{ ...found, cause: "replay-differed", evidence: [difference.because] }];
+    const rollback = events.find((event) => unused.has(event));
+    if (rollback === undefined) return [{ ...found, cause: "other-write" }];
+    unused.delete(rollback);
+    const cause = rollback.code === "lock" ? "replay-refused" : "replay-differed";
+    return [{ ...found, cause, evidence: [rollback.because] }];
   });
 }
 

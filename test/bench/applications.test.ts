@@ -9,10 +9,11 @@ const sent = (more: Partial<Sent>): Sent => ({
   ...{ sentAt: 9, doneAt: 15, failure: "500", word: null, ...more },
 });
 
-test("a failed write is excused only in the lost region, or by a difference that its own edge logged", () => {
+test("a failed write is excused only in the lost region, or by a difference or lock that its own edge logged", () => {
   const event = { event: "transaction-rolled-back", region: "north", because: "" };
   const events = [
     { ...event, code: "differs" },
+    { ...event, code: "lock" },
     { ...event, code: "not-recorded" },
   ];
   const fault: Fault = { kind: "region-kill", region: "west", at: 10, until: 20, events };
@@ -22,6 +23,7 @@ test("a failed write is excused only in the lost region, or by a difference that
     [{ region: "west", sentAt: 21, doneAt: 22 }, "other-write"],
     [{ region: "central" }, "other-write"],
     [{}, "replay-differed"],
+    [{}, "replay-refused"],
     [{}, "other-write"],
   ] as const;
   const requests = [sent({ failure: null }), ...cases.map(([more]) => sent(more))];

@@ -116,6 +116,7 @@ function dataStore(
     sovereignty,
     seeding,
     sessionContinuity,
+    replayAfterLocks,
     readLagMax,
     backups,
     archive,
@@ -146,6 +147,7 @@ function dataStore(
     jurisdictions: sovereignty.jurisdictions,
     ...(seeding.megabytesPerSecondMax > 0 && { seedMegabytesPerSecondMax: seeding.megabytesPerSecondMax }),
     ...(sessionContinuity === false && { sessionContinuity }),
+    ...(replayAfterLocks === true && { replayAfterLocks }),
     ...(readLagMax !== null && { readLagMaxMs: readLagMax }),
     ...(backups && {
       backups: {

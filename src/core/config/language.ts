@@ -259,6 +259,10 @@ const dataStoreKind = object({
     flag,
     "Whether busy SQL sessions continue after a failover of synchronous data: edges resolve commits in flight and replay open transactions. An autocommit write then takes one more round trip to the primary. `false`: only idle sessions continue. Absent: `true`.",
   ),
+  replayAfterLocks: optional(
+    flag,
+    "Whether session continuity also replays a transaction that has locked a table or an existing row, as `UPDATE` does. Risk: another session can take the lock in between, so an application that uses it as a mutex can lose updates. Absent: `false`, and such a transaction fails with SQLSTATE 40001.",
+  ),
   readLagMax: optional(
     duration("15s", 2000),
     "How old the data may be that clients read from a standby (`tcpReads` of an Edge). An older standby sends them to the next one, or to the primary. Absent: 15 seconds.",

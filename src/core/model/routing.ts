@@ -52,6 +52,8 @@ export interface StoreRoute {
   readonly holdMs?: number | undefined;
   /** Absent: SQL session continuity is off for this data store, or an agent before 0.4 has published the table. */
   readonly history?: StoreHistory | undefined;
+  /** See `DataStore`. Edges before 0.5 ignore it. */
+  readonly replayAfterLocks?: boolean | undefined;
 }
 
 /** How the writer's data descend from those of earlier epochs. Edges need it to recover SQL sessions (ADR 0055). */

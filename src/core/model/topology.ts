@@ -144,6 +144,8 @@ export interface DataStore extends PostgresWishes {
   readonly readLagMaxMs?: SpanMs;
   /** Absent: busy SQL sessions continue after a failover, if the data are synchronous (ADR 0055). */
   readonly sessionContinuity?: false;
+  /** Absent: a transaction is not replayed once its client has seen it lock a table or an existing row. */
+  readonly replayAfterLocks?: true;
   /** Absent: none are asked for. */
   readonly backups?: BackupPolicy;
   /** Absent: none. */

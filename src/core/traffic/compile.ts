@@ -197,6 +197,7 @@ function storeRoute(
     changing: known.changing,
     ...(fact?.holdMs && { holdMs: fact.holdMs }),
     ...(hasContinuity && known.history && { history: known.history }),
+    ...(hasContinuity && store.replayAfterLocks && { replayAfterLocks: true }),
   };
 }
 

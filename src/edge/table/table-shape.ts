@@ -14,6 +14,7 @@ const storeRoute = z.object({
   writer: z.object({ member: z.string(), region: z.string(), gate: address }).nullable(),
   changing: z.boolean(),
   holdMs: spanMs.optional(),
+  replayAfterLocks: z.boolean().optional(),
   history: z
     .object({ intactSince: whole, fork: z.object({ timeline: whole, parent: whole, at: whole }).optional() })
     .optional(),

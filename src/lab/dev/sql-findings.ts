@@ -40,6 +40,8 @@ const outlookTexts: Readonly<Record<Outlook, string>> = {
     "would get error 40001 in a failover if a generated value that the client has seen, such as an ID or now(), comes out differently; retry them",
   "not-replayed":
     "would get error 40001 in a failover, because they use COPY or an advisory lock; retry them",
+  locks:
+    "would get error 40001 in a failover, because they lock a table or an existing row, unless replayAfterLocks is set; retry them",
   function:
     "would continue after a failover if the functions that they call only read; otherwise their connection closes, so call those inside BEGIN and COMMIT",
   closes: "would lose their connection in a failover, possibly with an unknown outcome",

@@ -1,8 +1,16 @@
 /** Groups the statements that SQL clients send into kinds of transactions, and predicts what a failover does to each kind. */
+import { isLockFree } from "../../edge/sql/continuity/replay-rules.ts";
 import { classify, type Statement } from "../../edge/sql/continuity/statement.ts";
 
 /** For a transaction that is in flight when the primary fails (docs/guide/session-continuity.md). */
-export type Outlook = "continues" | "generated-values" | "not-replayed" | "function" | "closes" | "listens";
+export type Outlook =
+  | "continues"
+  | "generated-values"
+  | "not-replayed"
+  | "locks"
+  | "function"
+  | "closes"
+  | "listens";
 
 export interface TransactionKind {
   /** Its statements without their values, shortened. */
@@ -101,6 +109,8 @@ function outlookOf(sent: readonly Sent[]): Outlook {
     )
   )
     return "not-replayed";
+  if (statements.some((one) => one.kind !== "commit" && one.kind !== "rollback" && !isLockFree(one)))
+    return "locks";
   const showsGenerated = ({ kind, words }: Statement) =>
     kind === "write" ? words.includes("returning") : words.some((word) => generated.test(word));
   return statements.some(showsGenerated) ? "generated-values" : "continues";

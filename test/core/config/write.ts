@@ -102,6 +102,7 @@ function dataStore(store: DataStore): string {
       seeding: { megabytesPerSecondMax: store.seedMegabytesPerSecondMax },
     }),
     ...(store.sessionContinuity === false && { sessionContinuity: false }),
+    ...(store.replayAfterLocks && { replayAfterLocks: true }),
     ...(store.readLagMaxMs !== undefined && { readLagMax: formatDuration(store.readLagMaxMs) }),
     ...(store.backups && {
       backups: {

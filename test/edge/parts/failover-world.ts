@@ -52,6 +52,8 @@ export class FailoverWorld implements AsyncDisposable {
   #history: StoreHistory = { intactSince: 0 };
   /** What passes between the primary and its standby. */
   replication: "both" | "no-acknowledgements" | "nothing" = "both";
+  /** For the next routing table. */
+  replayAfterLocks = false;
   edge!: EdgeHere;
   /** A superuser at the primary, whose commits do not wait for the standby. */
   observer!: Client;
@@ -167,6 +169,7 @@ export class FailoverWorld implements AsyncDisposable {
       epoch: this.#epoch,
       writer: this.#writerOf(this.#epoch),
       changing,
+      replayAfterLocks: this.replayAfterLocks,
       ...(hasContinuity && { history: this.#history }),
     };
     const services = { orders: service([target("west", 1)]) };

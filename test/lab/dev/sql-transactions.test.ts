@@ -35,7 +35,8 @@ test("each kind of transaction gets its outlook, in both protocols", () => {
   const cases: readonly (readonly [Outlook, ...string[]])[] = [
     ["continues", "select * from notes"],
     ["continues", "insert into notes values (now()) returning id"],
-    ["continues", "begin", "update accounts set at = now()", "commit"],
+    ["continues", "begin", "insert into notes values (now())", "commit"],
+    ["locks", "begin", "update accounts set at = now()", "commit"],
     ["generated-values", "begin", "insert into notes values (1) returning id", "commit"],
     ["generated-values", "begin", "select now()", "commit"],
     ["not-replayed", "begin", "select pg_advisory_xact_lock(1)", "commit"],

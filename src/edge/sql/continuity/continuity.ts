@@ -23,6 +23,8 @@ export interface ContinuityOwner {
   readonly sequenceUse: SequenceUse;
   /** Whether the session could go on at another primary. If not, tickets would be of no use. */
   isProtected(): boolean;
+  /** CONTINUITY-11. Absent: false. */
+  replaysAfterLocks?(): boolean;
   now(): InstantMs;
 }
 
@@ -226,7 +228,8 @@ export class Continuity {
     if (this.#lost === null) return;
     for (const [name, value] of parameters)
       if ((this.#parameters.get(name) ?? value) !== value) this.#aside(wire("S", `${name}\0${value}\0`));
-    this.#recovery = new Recovery(this.#lost, this.#tracker, forks, (text) => {
+    const failover = { forks, replayAfterLocks: this.#owner.replaysAfterLocks?.() === true };
+    this.#recovery = new Recovery(this.#lost, this.#tracker, failover, (text) => {
       this.#toServer += text;
     });
     this.#advance(this.#recovery, "");

@@ -26,6 +26,8 @@ export interface Interruption {
   readonly pending: readonly Request[];
   /** The statements of these that have not completed. */
   readonly coming: readonly Statement[];
+  /** The statements of which the client has received a result, or a part of one; null: there were too many. */
+  readonly seen: readonly Statement[] | null;
   readonly commit: CommitInFlight;
   /** Of all statements of the transaction. */
   readonly words: readonly string[];
@@ -46,7 +48,7 @@ export function assess(tracker: Tracker): Interruption | Obstacle {
   const pending = [...tracker.pending];
   const steps = tracker.steps.all;
   // A block that is to fail has been through a failover, and fails again.
-  const mayFailAgain = tracker.doom === null || (transaction.isInBlock && transaction.isRetry);
+  const mayFailAgain = !tracker.isAborting || (transaction.isInBlock && transaction.isRetry);
   if (
     !tracker.isResumable ||
     transaction.hasEnded ||
@@ -75,7 +77,10 @@ export function assess(tracker: Tracker): Interruption | Obstacle {
     ...wordsOf(coming),
   ];
   const hasWork = pending.length > 0 || transaction.isInBlock || transaction.journal?.length !== 0;
-  return { state, transaction, pending, coming, commit, words, hasWork };
+  const isMidResponse = pending.some(({ delivered }) => delivered.bytes > 0);
+  const completed = transaction.statements?.slice(0, tracker.guarded?.statementsBefore);
+  const seen = completed?.concat(isMidResponse ? coming : []) ?? null;
+  return { state, transaction, pending, coming, seen, commit, words, hasWork };
 }
 
 function mayCommit(predicted: readonly (Statement | "sync")[], isInBlock: boolean): boolean {
@@ -103,7 +108,7 @@ function commitOf(tracker: Tracker, coming: readonly Statement[]): CommitInFligh
   return isCommit ? { kind: "ticket", ticket, response: null } : null;
 }
 
-function wordsOf(statements: readonly Statement[]): readonly string[] {
+export function wordsOf(statements: readonly Statement[]): readonly string[] {
   return statements.flatMap(({ kind, words }) =>
     kind === "write" || kind === "utility" ? [anyWrite, ...words] : words,
   );

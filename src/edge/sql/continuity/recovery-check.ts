@@ -10,7 +10,7 @@
 import type { Holding } from "../../../core/sql/move.ts";
 import { asked, unknownExtension } from "../session-question.ts";
 import { anyWrite } from "./execution.ts";
-import type { Interruption } from "./interruption.ts";
+import { type Interruption, wordsOf } from "./interruption.ts";
 import { timelineOf } from "./ticket.ts";
 
 /** Stands for the operators, casts, policies and constraints that any statement can use, and for names that are no plain words. */
@@ -25,10 +25,12 @@ const changesSession = [
   String.raw`\m(?:create|replace|global|local|into)\s+temp(?:orary)?\M|\mwith\s+hold\M|\mupdate\s+(?:pg_catalog\.)?pg_settings\M`,
 ].join("|");
 const writes = String.raw`\m(?:insert|update|delete|merge|truncate|copy|create|alter|drop|grant|revoke|comment|refresh|reindex|cluster|analyze|import|reassign|security|execute|call|do|notify)\M`;
+/** CONTINUITY-11. In a trigger, `'update'` and `'delete'` are values of TG_OP. */
+const locks = String.raw`\m(?:(?:update|delete|truncate)\M(?!')|(?:merge|lock|share|create(?! rule)|alter|drop|grant|revoke|refresh|reindex|cluster|analyze|execute)\M)`;
 /** Volatile functions of PostgreSQL and its common extensions that a second call does no harm to. */
 const harmless =
   "pg_sleep pg_sleep_for pg_sleep_until random random_normal clock_timestamp timeofday gen_random_uuid uuidv4 uuidv7 uuid_generate_v4 " +
-  "gen_random_bytes gen_salt nextval currval lastval set_config pg_is_in_recovery pg_current_wal_lsn pg_current_wal_insert_lsn " +
+  "uuid_generate_v1 uuid_generate_v1mc gen_random_bytes gen_salt nextval currval lastval set_config pg_is_in_recovery pg_current_wal_lsn pg_current_wal_insert_lsn " +
   "pg_relation_size pg_total_relation_size pg_database_size current_query pg_advisory_unlock_all";
 
 const source = `lower(case c.kind
@@ -37,6 +39,10 @@ const source = `lower(case c.kind
   when 'rule' then pg_get_ruledef(c.id)
   when 'policy' then (select concat(pg_get_expr(polqual, polrelid), ' ', pg_get_expr(polwithcheck, polrelid)) from pg_policy where oid = c.id)
   end) collate "C"`;
+
+/** Any write may run any trigger or rule. But the `seen` statements can only insert, so only those for an INSERT into their tables count. */
+const isNamed =
+  "c.name = r.word and case c.is_by_table when true then r.root = 'seen-write' when false then r.root !~ '^seen' else true end";
 
 /** Objects from 16384 on are not PostgreSQL's own. Languages 12 and 13 are `internal` and `c`. */
 const reach = (roots: string): string => `
@@ -52,26 +58,35 @@ with recursive named (name, kind, id) as (
   union select case when oid in (select inhrelid from pg_inherits) then '${anyWrite}' else relname::text end, 'external', oid
     from pg_class where oid >= 16384 and (relkind = 'f' or relkind = 'r' and relpersistence = 'u')),
 objects as materialized (
-  select case when name ~ '^[A-Za-z0-9_+]+$' then lower(name) else '${anyStatement}' end collate "C" as name, kind, id from named),
+  select case when name ~ '^[A-Za-z0-9_+]+$' then lower(name) else '${anyStatement}' end collate "C" as name, kind, id, is_by_table from (
+    select *, case when kind = 'rule' or kind = 'function' and id in (select tgfoid from pg_trigger) then false end as is_by_table from named
+    union select case when oid in (select inhrelid from pg_inherits) then '${anyWrite}' else relname::text end, kind, id, true
+      from pg_class join (select tgrelid, 'function', tgfoid from pg_trigger where tgfoid >= 16384 and tgtype & 4 <> 0
+        union select ev_class, 'rule', oid from pg_rewrite where ev_type = '3') on_insert (oid, kind, id) using (oid)) every_name),
 reached (root, word) as (
   select root, word collate "C" from (${roots}) roots (root, word)
-  union select r.root, found collate "C" from reached r join objects c on c.name = r.word, lateral (select ${source} as body offset 0) s,
+  union select case when r.root = 'seen' and body ~ $r$${writes}$r$ then 'seen-write' else r.root end, found collate "C"
+  from reached r join objects c on ${isNamed}, lateral (select ${source} as body offset 0) s,
     regexp_split_to_table(body || case when body ~ $r$${writes}$r$ then ' ${anyWrite}' else '' end, '[^a-z0-9_+]+|(?<! )[+]|[+](?!$)') found),
 used as materialized (
-  select r.root, c.name, c.kind, ${source} as body, p.provolatile, p.prorettype = 'trigger'::regtype as is_trigger,
+  select r.root, c.name, c.kind, ${source} as body, p.proname, p.provolatile, p.prorettype = 'trigger'::regtype as is_trigger,
     (select lanname from pg_language where oid = p.prolang) as language
-  from reached r join objects c on c.name = r.word left join pg_proc p on c.kind = 'function' and p.oid = c.id)
+  from reached r join objects c on ${isNamed} left join pg_proc p on c.kind = 'function' and p.oid = c.id)
 select 'state', name, null::text, null::text from used where root = 'session' and (body ~ $r$${changesSession}$r$
   or language not in ('sql', 'plpgsql', 'c', 'internal') or kind = 'function' and not is_trigger and body ~ $r$\\mexecute\\M$r$)
 union all select 'state', extname::text, null, null from pg_extension where ${unknownExtension}
 union all select 'state', 'synchronous_commit', null, null where current_setting('synchronous_commit') not in ('on', 'remote_apply')
 union all select 'external', name, null, null from used where root = 'transaction' and kind = 'external'
-union all select 'lock', word, null, null from reached where root = 'transaction' and word ~ '^pg_(try_)?advisory_xact_lock'
+union all select 'advisory-lock', word, null, null from reached where root = 'transaction' and word ~ '^pg_(try_)?advisory_xact_lock'
+union all select 'lock', coalesce(proname::text, name), null, null from used where root ~ '^seen'
+  and (body ~ $r$${locks}$r$ or provolatile = 'v' and language not in ('sql', 'plpgsql') and name <> '${anyStatement}'
+    and proname <> all('{${harmless.replaceAll(" ", ",")}}'))
 union all select 'notify', word, null, null from reached where root = 'transaction' and word in ('notify', 'pg_notify')
 union all select 'write', name, null, null from used where root = 'reads' and name <> all('{${harmless.replaceAll(" ", ",")}}')
   and (body ~ $r$${writes}$r$ or provolatile = 'v' and language not in ('sql', 'plpgsql'))
-union all select 'write', word, null, null from reached join pg_proc on proname = word::name
-  where root = 'reads' and oid < 16384 and provolatile = 'v' and word <> all('{${harmless.replaceAll(" ", ",")}}')
+union all select case root when 'reads' then 'write' else 'lock' end, word, null, null from reached join pg_proc on proname = word::name
+  where (root = 'reads' or root ~ '^seen' and word <> 'pg_notify')
+    and oid < 16384 and provolatile = 'v' and word <> all('{${harmless.replaceAll(" ", ",")}}')
     and 'internal'::regtype <> all(proargtypes)`;
 
 /** CONTINUITY-5. */
@@ -79,10 +94,12 @@ const verdict = (xid: string): string => `
 union all select 'ticket', case when '${xid}'::xid8 < pg_current_xact_id() then pg_xact_status('${xid}'::xid8) else 'future' end,
   pg_walfile_name(pg_logical_emit_message(true, 'holdfast', ''::text)), null`;
 
-export function recoveryCheck({ state, words, commit }: Interruption): Buffer {
+export function recoveryCheck({ state, words, seen, commit }: Interruption): Buffer {
   const roots = Object.entries({
     session: [...state.words],
     transaction: words,
+    seen: wordsOf(seen?.filter(({ kind }) => kind !== "write") ?? []),
+    "seen-write": wordsOf(seen?.filter(({ kind }) => kind === "write") ?? []),
     reads: commit.kind === "reads" ? commit.words : [],
   }).map(([root, all]) => {
     const plain = new Set(all.filter((word) => word === anyWrite || plainWord.test(word)));
@@ -99,6 +116,8 @@ export interface Findings {
   /** A foreign or unlogged table that the transaction used: the WAL does not decide what became of that. */
   readonly external: string | null;
   /** An advisory lock of the transaction: equal results do not show that no other session held it in between. */
+  readonly advisoryLock: string | null;
+  /** CONTINUITY-11. A function, view or trigger that may have taken a lock for a statement whose result the client has seen. */
   readonly lock: string | null;
   /** The commit of a transaction without a ticket can have had this effect. */
   readonly effect: string | null;
@@ -112,6 +131,7 @@ export function findingsIn(rows: readonly Holding[]): Findings {
   return {
     state: nameOf("state"),
     external: nameOf("external"),
+    advisoryLock: nameOf("advisory-lock"),
     lock: nameOf("lock"),
     effect: nameOf("write") ?? nameOf("notify"),
     ticket: ticket ? { status: ticket.name, timeline: timelineOf(ticket.value ?? "") } : null,

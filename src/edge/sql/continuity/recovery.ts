@@ -10,6 +10,7 @@ import { serializationFailure } from "../session-end.ts";
 import { SessionAnswer } from "../session-question.ts";
 import type { Interruption } from "./interruption.ts";
 import { type Findings, findingsIn, recoveryCheck } from "./recovery-check.ts";
+import { type RollbackCause, replayRefusal, summaryOf } from "./replay-rules.ts";
 import type { Request } from "./request.ts";
 import { ResponseDigest } from "./response-digest.ts";
 import { judgeTicket, type Verdict } from "./ticket.ts";
@@ -28,18 +29,17 @@ export type RecoveryEnd =
       readonly cause?: RollbackCause;
     };
 
-interface RollbackCause {
-  readonly code: "differs" | "second-failover" | "advisory-lock" | "not-recorded";
-  readonly because: string;
+/** What the edge knows of a failover from outside the session. */
+interface Failover {
+  /** See `TicketFacts`. */
+  readonly forks: readonly TimelineFork[] | null;
+  /** CONTINUITY-11. */
+  readonly replayAfterLocks: boolean;
 }
 
 /** Each `yield` waits for more from PostgreSQL. */
 type Waiting<T> = Generator<void, T, void>;
 
-const notRecorded: RollbackCause = {
-  code: "not-recorded",
-  because: "it is too large to replay, has used COPY, or had an error in a pipeline",
-};
 const idle = wire("Z", "I");
 const run = (sql: string): string => ownStatement(sql).join("") + sync;
 const textOf = (requests: readonly Request[]): string => requests.map(({ text }) => text).join("");
@@ -53,15 +53,10 @@ export class Recovery {
   #onResponse: (text: string) => void = () => undefined;
 
   /** `tracker`: of the new session; what it has for the client must be given to `responded`. `toServer`: past the tracker. */
-  constructor(
-    lost: Interruption,
-    tracker: Tracker,
-    forks: readonly TimelineFork[] | null,
-    toServer: (text: string) => void,
-  ) {
+  constructor(lost: Interruption, tracker: Tracker, failover: Failover, toServer: (text: string) => void) {
     this.#lost = lost;
     this.#tracker = tracker;
-    this.#steps = this.#recover(forks, toServer);
+    this.#steps = this.#recover(failover, toServer);
   }
 
   /** To be called at once with nothing, and then with what PostgreSQL sends. null: it goes on. */
@@ -75,8 +70,8 @@ export class Recovery {
     this.#onResponse(text);
   }
 
-  *#recover(forks: readonly TimelineFork[] | null, toServer: (text: string) => void): Waiting<RecoveryEnd> {
-    const { hasWork, state, commit, transaction, coming } = this.#lost;
+  *#recover(failover: Failover, toServer: (text: string) => void): Waiting<RecoveryEnd> {
+    const { hasWork, state, commit, transaction } = this.#lost;
     const resumed = { kind: "resumed", toClient: "", requests: "" } as const;
     if (!hasWork && state.words.size === 0) return resumed;
     const findings = yield* this.#check(toServer);
@@ -89,21 +84,13 @@ export class Recovery {
       return closed(`the transaction may have committed an effect of ${findings.effect}`);
     if (commit.kind === "ticket") {
       const verdict: Verdict = findings.ticket
-        ? judgeTicket(commit.ticket, { ...findings.ticket, forks })
+        ? judgeTicket(commit.ticket, { ...findings.ticket, forks: failover.forks })
         : "unknown";
       if (verdict === "unknown") return closed("the outcome of its commit cannot be proven");
       if (verdict === "committed") return yield* this.#confirm(commit.response);
     }
-    // A BEGIN alone has crashed no server, and may run any number of times.
-    const isOnlyBegin =
-      transaction.statements?.length === 0 && coming.map(({ kind }) => kind).join() === "begin";
-    if (transaction.isRetry && !isOnlyBegin)
-      return yield* this.#rollBack({ code: "second-failover", because: "it was already replayed once" });
-    if (findings.lock !== null)
-      return yield* this.#rollBack({ code: "advisory-lock", because: `it has called ${findings.lock}` });
-    return yield* transaction.journal === null
-      ? this.#rollBack(notRecorded)
-      : this.#replay(transaction.journal);
+    const refusal = replayRefusal(this.#lost, findings, failover.replayAfterLocks);
+    return yield* refusal === null ? this.#replay(transaction.journal ?? []) : this.#rollBack(refusal);
   }
 
   *#check(toServer: (text: string) => void): Waiting<Findings | null> {
@@ -151,11 +138,9 @@ export class Recovery {
     return { kind: "replayed", toClient, requests: textOf(others) };
   }
 
-  /** Names the statement by its first keywords and identifiers. Its values stay out of the log. */
   #differs({ messages }: Request): RollbackCause {
     const statement = this.#tracker.execution.predict(messages).find((one) => one !== "sync");
-    const words = statement?.words.slice(0, 3).join(" ") ?? "";
-    return { code: "differs", because: `the response to ${words ? `"${words}"` : "a request"} differs` };
+    return { code: "differs", because: `the response to ${summaryOf(statement)} differs` };
   }
 
   /** Returns what follows the part of the response that the client has; null: that part differs. */
@@ -186,7 +171,8 @@ export class Recovery {
     if (!this.#tracker.isIdle || (needsBlock && (yield* this.#ask(run("begin"))) === null))
       return closed("its replay could not be rolled back");
     execution.transaction.isRetry = true;
-    this.#tracker.doom = serializationFailure.toString("latin1");
+    const isMidResponse = pending.some(({ delivered }) => delivered.bytes > 0);
+    this.#tracker.abort(serializationFailure.toString("latin1"), isMidResponse);
     return { kind: "rolled-back", toClient: "", requests: textOf(pending), cause };
   }
 

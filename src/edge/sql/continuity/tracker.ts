@@ -10,6 +10,8 @@
  *   the write would commit.
  * - CONTINUITY-8. PostgreSQL ignores a Sync during a COPY, but responds to one that it reads after the COPY has failed. So after such a
  *   failure a message of the edge precedes the next request, and each surplus ReadyForQuery before its response is passed on.
+ * - CONTINUITY-10. A lost transaction block fails every statement until the client rolls it back as a whole, and its COMMIT fails: a driver
+ *   may ignore any other error. Meanwhile requests are sent one at a time, so that no COMMIT gets past in a pipeline.
  */
 import type { Execution } from "./execution.ts";
 import { type ClientMessage, clientMessage, type Request, RequestQueue } from "./request.ts";
@@ -43,6 +45,7 @@ export interface TrackerOutput {
 interface Guard {
   readonly request: Request;
   readonly isSimple: boolean;
+  readonly statementsBefore: number;
   held: string;
   /** The CommandComplete at the end of the response so far, which is always held. */
   tag: string;
@@ -94,8 +97,12 @@ export class Tracker {
   #awaitsBegin = false;
   /** Where the rest of a long message goes. */
   #tail: ((text: string) => void) | null = null;
-  /** The error for the next request, unless that is a ROLLBACK; null: none. */
-  doom: string | null = null;
+  /** CONTINUITY-10. The error for the statements of a lost transaction; null: the transaction is intact. */
+  #abortError: string | null = null;
+  /** The next request fails even if it is a ROLLBACK or executes nothing. */
+  #mustFailNext = false;
+  /** CONTINUITY-10. The next request waits for the response to the last one. */
+  #awaitsTurn = false;
   /** An error was passed on, and its ReadyForQuery was not. */
   #hasFailed = false;
   /** False: responses can no longer be matched with requests, and bytes are only passed on. */
@@ -118,7 +125,7 @@ export class Tracker {
 
   /** A request, or the Sync of one, waits for a response of PostgreSQL. */
   get isWaiting(): boolean {
-    if (this.#awaitsBegin && this.#isInStep && this.pending.size > 0) return true;
+    if ((this.#awaitsBegin || this.#awaitsTurn) && this.#isInStep && this.pending.size > 0) return true;
     if (this.#isPipelineFull && this.#isInStep && pendingMaxBytes < this.#pendingBytes) return true;
     return this.#isChecking || (this.#guard !== null && (this.#guard.isSimple || !this.#guard.isCommitSent));
   }
@@ -133,9 +140,19 @@ export class Tracker {
   }
 
   /** The part of an autocommit write's response that its client has not received; null: there is no such write. */
-  get guarded(): { readonly response: string; readonly isCommitSent: boolean } | null {
+  get guarded(): {
+    readonly response: string;
+    readonly isCommitSent: boolean;
+    readonly statementsBefore: number;
+  } | null {
     const guard = this.#guard;
-    return guard && { response: guard.held + guard.tag, isCommitSent: guard.isCommitSent };
+    return (
+      guard && {
+        response: guard.held + guard.tag,
+        isCommitSent: guard.isCommitSent,
+        statementsBefore: guard.statementsBefore,
+      }
+    );
   }
 
   /** No transaction is open, and no message is in flight. */
@@ -146,9 +163,20 @@ export class Tracker {
 
   /** CONTINUITY-9. It is idle, and nothing that has happened affects the next request. */
   get isAtRest(): boolean {
-    const isClean = this.doom === null && this.#surplus === "none" && !this.#hasFailed && !this.#dropsTail;
+    const isClean =
+      this.#abortError === null && this.#surplus === "none" && !this.#hasFailed && !this.#dropsTail;
     const isEmpty = this.queue.isEmpty && this.#framer.isBetweenMessages && !this.steps.isSkipping;
     return this.isIdle && isClean && isEmpty && !this.execution.transaction.isRetry;
+  }
+
+  get isAborting(): boolean {
+    return this.#abortError !== null;
+  }
+
+  /** CONTINUITY-10. `isMidResponse`: the client already has a part of the response to its next request. */
+  abort(error: string, isMidResponse = false): void {
+    this.#abortError = error;
+    this.#mustFailNext = isMidResponse || !this.execution.transaction.isInBlock;
   }
 
   fromClient(chunk: string): void {
@@ -193,17 +221,18 @@ export class Tracker {
       if (this.#awaitsBegin) return;
       this.#isPipelineFull =
         pendingMaxBytes < this.#pendingBytes && this.#isInStep && isStatementMessage(request);
+      this.#awaitsTurn = this.isAborting && this.pending.size > 0 && isStatementMessage(request);
       // PostgreSQL buffers its responses until a Sync or Flush.
-      if (this.#isPipelineFull) return this.#output.toServer(flush);
+      if (this.#isPipelineFull || this.#awaitsTurn) return this.#output.toServer(flush);
       if (this.#surplus === "possible" && isStatementMessage(request)) this.#sendBarrier();
       const isAlone = this.pending.size === 0 && this.#isInStep && !this.#hasFailed;
       const statements = isAlone ? this.#statementsOf(request) : [];
-      const takesTicket = statements.length > 0 && this.doom === null && this.#wantsTicket(request);
+      const takesTicket = statements.length > 0 && this.#abortError === null && this.#wantsTicket(request);
       if (this.#checkBeforeCommit(statements, takesTicket)) return;
       this.queue.take();
       if (this.#dropsTail && request.messages.length === 0) continue;
       this.#dropsTail = false;
-      if (this.doom !== null) this.#sendDoomed(request, statements);
+      if (this.#abortError !== null) this.#sendAborted(request, statements[0], this.#abortError);
       else if (!takesTicket || !this.#sendWithTicket(request, statements))
         this.#sendPlain(request, statements);
       if (request.open === 0) continue;
@@ -248,7 +277,7 @@ export class Tracker {
     const { isInBlock, isAborted, unchecked, ticket, sequences } = this.execution.transaction;
     if (!isInBlock || statements.length !== 1 || statements[0]?.kind !== "commit") return false;
     const needsTicket = takesTicket && unchecked !== "read";
-    const mayHaveWritten = needsTicket || (ticket !== null && !isAborted && this.doom === null);
+    const mayHaveWritten = needsTicket || (ticket !== null && !isAborted && this.#abortError === null);
     const needsValues = mayHaveWritten && sequences === null && this.#recording.length > 0;
     if (!needsTicket && !needsValues) return false;
     this.#isChecking = true;
@@ -277,7 +306,15 @@ export class Tracker {
     const isSimple = request.messages[0]?.type === "Q";
     if (isSimple && begins) return false;
     if (!isInBlock)
-      this.#guard = { request, isSimple, held: "", tag: "", isPassedOn: false, isCommitSent: false };
+      this.#guard = {
+        request,
+        isSimple,
+        statementsBefore: this.execution.transaction.statements?.length ?? 0,
+        held: "",
+        tag: "",
+        isPassedOn: false,
+        isCommitSent: false,
+      };
     if (isSimple) {
       this.#send(isInBlock ? ticketInBlock : beginWithTicket, "ticket", isInBlock ? null : request);
       this.#send(request.messages, "client", request);
@@ -314,13 +351,14 @@ export class Tracker {
     if (this.#isInStep) for (const message of request.messages) this.steps.add(message, "client", request);
   }
 
-  /** PostgreSQL itself fails the request, so that its state and the client's agree. */
-  #sendDoomed(request: Request, statements: readonly Statement[]): void {
-    const [first] = statements;
-    const error = this.doom ?? "";
-    if (request.messages[0]?.type === "X") return this.#sendAsItIs(request);
-    this.doom = null;
-    if (first?.kind === "rollback") return this.#sendAsItIs(request);
+  /** CONTINUITY-10. PostgreSQL itself fails the request, so that its state and the client's agree. `first`: what the request executes first. */
+  #sendAborted(request: Request, first: Statement | undefined, error: string): void {
+    // The block has no savepoints, so only a rollback of all of it can succeed.
+    const isRollback = first?.kind === "rollback" || ["rollback", "abort"].includes(first?.words[0] ?? "");
+    const mayPass = !this.#mustFailNext && (first === undefined || isRollback);
+    if (mayPass || request.messages[0]?.type === "X") return this.#sendAsItIs(request);
+    this.#mustFailNext = false;
+    if (first?.kind === "commit" || !this.execution.transaction.isInBlock) this.#abortError = null;
     // A COMMIT that fails ends the transaction.
     if (first?.kind === "commit") this.#send(rollbackMessages, "own", request);
     this.#send(own([failingParse]), { error }, request);
@@ -377,6 +415,7 @@ export class Tracker {
   #responded(step: Step, type: string, text: string): void {
     const { role, message } = step;
     const { execution } = this;
+    if (role === "client" && type === "C") this.#abortError = null;
     if (role === "client") this.#deliver(step, text, type === "C");
     else if (role === "ticket" && type === "D") execution.transaction.ticket = ticketIn(text);
     if (type === "G") execution.transaction.dropJournal();
@@ -412,9 +451,12 @@ export class Tracker {
       const guard = this.#guard;
       // A simple query whose commit fails has no CommandComplete.
       if (guard?.isSimple && guard.isCommitSent) guard.tag = "";
-      this.#deliver(step, typeof role === "object" ? role.error : (this.#ticketError ?? text));
+      this.#deliver(
+        step,
+        typeof role === "object" ? role.error : (this.#abortError ?? this.#ticketError ?? text),
+      );
       this.#ticketError = null;
-    } else if (this.#isChecking) this.doom = text;
+    } else if (this.#isChecking) this.abort(text);
     else if (role === "ticket") this.#ticketError = text;
     if (!"SQF".includes(message.type)) for (const skipped of this.steps.skipToSync()) this.#settle(skipped);
     this.sendSync();

@@ -57,6 +57,7 @@ export class ContinuityLink {
       budget: host.journals,
       sequenceUse: session.sequenceUse,
       isProtected: () => host.hasContinuity && host.outlivesPrimary && session.mayLogInAgain(),
+      replaysAfterLocks: () => host.route?.replayAfterLocks === true,
       now: monotonicNow,
     });
   }

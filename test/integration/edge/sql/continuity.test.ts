@@ -107,7 +107,23 @@ const sequenceCases: Readonly<Record<string, Case>> = {
   },
 };
 
+const lockCases = [
+  "lock table mutexes in row share mode",
+  "select from mutexes where id = 1 for no key update",
+  "select from mutexes where id = 2 for share",
+  "update mutexes set n = 1 where id = 3",
+  "with gone as (delete from mutexes where id = 4) select 1",
+  "insert into mutexes values (5) on conflict (id) do update set n = 1",
+  "select acquire(6)",
+  "table acquiring",
+  "insert into counted values (8)",
+].map((sql): [string, Case] => [
+  `CONTINUITY-11: a transaction is not replayed after ${sql}`,
+  { before: ["begin", sql], after: [["commit", "40001"], isUsable] },
+]);
+
 const cases: Readonly<Record<string, Case>> = {
+  ...Object.fromEntries(lockCases),
   ...sequenceCases,
   "a session continues right after a COPY in the extended protocol": {
     before: ["set app.a = 'copied'", { raw: copy + wire("d", "before\n") + wire("c") + sync }],
@@ -236,7 +252,43 @@ const cases: Readonly<Record<string, Case>> = {
   },
   "after 40001 a transaction stays failed until it is rolled back": {
     before: ["begin", "select now()::text"],
-    after: [[["select $1::int", [1]], "40001"], ["select 1", "25P02"], ["rollback", "ROLLBACK"], isUsable],
+    after: [[["select $1::int", [1]], "40001"], ["select 1", "40001"], ["rollback", "ROLLBACK"], isUsable],
+  },
+  "CONTINUITY-10: the COMMIT of a lost transaction fails, whichever errors the driver has ignored": {
+    before: ["begin", `${note("ignored")} returning id`, prepared, "savepoint a"],
+    after: [
+      ['deallocate "plus one"', "40001"],
+      ["rollback to a", "40001"],
+      ["commit and chain", "40001"],
+      ["prepare transaction 'a'", "40001"],
+      [`commit; ${note("ignored")}`, "40001"],
+      isUsable,
+    ],
+    rows: ["ignored", 0],
+  },
+  "CONTINUITY-10, in the extended protocol": {
+    before: ["begin", "select now()::text"],
+    after: [[prepared, "40001"], [["end", [], "end"], "40001"], isUsable],
+  },
+  "CONTINUITY-11: an insert is replayed if its triggers only insert": {
+    before: ["begin", "insert into audited values (1)"],
+    after: [["commit", "COMMIT"]],
+    rows: ["audit", 1],
+  },
+  "CONTINUITY-11: a read of a table whose trigger locks is replayed": {
+    before: ["begin", "table counted"],
+    after: [["commit", "COMMIT"]],
+  },
+  "CONTINUITY-11: a lock that the client still waits for is requested again": {
+    before: ["begin"],
+    inFlight: ["blocked", "delete from locked", "DELETE"],
+  },
+  "CONTINUITY-11: an autocommit update whose commit was lost runs again": {
+    inFlight: ["lost", "update mutexes set n = n + 1 where id = 10 returning n", "1"],
+  },
+  "CONTINUITY-11: a block with an update whose commit was lost gets 40001": {
+    before: ["begin", "update mutexes set n = 1 where id = 11"],
+    inFlight: ["lost", "commit", "40001"],
   },
   "a ROLLBACK of a transaction that cannot be replayed succeeds": {
     before: ["begin", "select now()::text"],
@@ -350,6 +402,16 @@ before(async () => {
     create table ruled (n int);
     create rule answer as on insert to ruled do instead select 7;
     create table locked (n int);
+    create table mutexes (id int primary key, n int default 0);
+    insert into mutexes select generate_series(1, 20);
+    create function acquire(int) returns int language sql as $$ select id from mutexes where id = $1 for update $$;
+    create view acquiring as select id from mutexes where id = 7 for update;
+    create table counted (id int);
+    create function count_row() returns trigger language plpgsql as $$ begin perform acquire(new.id); return new; end $$;
+    create trigger count_row before insert on counted for each row execute function count_row();
+    create table audited (id int);
+    create function audit_row() returns trigger language plpgsql as $$ begin if tg_op <> 'UPDATE' then ${note("audit")}; end if; return new; end $$;
+    create trigger audit_row before insert on audited for each row execute function audit_row();
     create unlogged table scratch (n int);
     create table late (n int unique deferrable initially deferred);
     create function enter(int) returns text language plpgsql as $$ begin return set_config('app.tenant', $1::text, false); end $$;
@@ -525,7 +587,9 @@ test("a second failover during the recovery changes no outcome", async () => {
   const [kept, lost, open] = await Promise.all([world.connect(), world.connect(), world.connect()]);
   const waiting = (count: number) =>
     world.untilTrue(`select count(*) = ${count} from pg_stat_activity where wait_event = 'SyncRep'`);
-  for (const sql of ["begin", note("twice")]) await send(open, sql);
+  // With this setting the first failover replays the transaction despite its lock.
+  world.replayAfterLocks = true;
+  for (const sql of ["begin", "select acquire(1)", note("twice")]) await send(open, sql);
   world.replication = "no-acknowledgements";
   const outcomes = [send(kept, note("twice"))];
   await waiting(1);
@@ -537,7 +601,7 @@ test("a second failover during the recovery changes no outcome", async () => {
   await world.freezeCommits();
   await waiting(2);
   await world.untilTrue(
-    "select count(*) = 1 from pg_stat_activity where state = 'idle in transaction' and query like 'insert%'",
+    "select count(*) = 1 from pg_stat_activity where state = 'idle in transaction' and backend_xid is not null",
   );
   await world.addStandby();
   await world.failOver();

@@ -1,0 +1,60 @@
+/**
+ * Decides whether an interrupted transaction, which has not committed, may run again at the next primary.
+ *
+ * - CONTINUITY-11. A failover releases all locks, and equal results do not show that no other session held one in between. So a transaction
+ *   is replayed only if its client has seen nothing but reads, plain inserts, settings and savepoints, unless `replayAfterLocks` is set.
+ */
+import type { Interruption } from "./interruption.ts";
+import type { Findings } from "./recovery-check.ts";
+import type { Statement, StatementKind } from "./statement.ts";
+
+export interface RollbackCause {
+  readonly code: "differs" | "second-failover" | "advisory-lock" | "lock" | "not-recorded";
+  readonly because: string;
+}
+
+const lockFreeKinds: readonly StatementKind[] = ["begin", "setting", "rollback-to", "deallocate", "unlisten"];
+const queryKinds: readonly StatementKind[] = ["read", "call", "write"];
+
+/** null: the transaction may be replayed. */
+export function replayRefusal(
+  { transaction, coming, seen }: Interruption,
+  findings: Findings,
+  replayAfterLocks: boolean,
+): RollbackCause | null {
+  // A BEGIN alone has crashed no server, and may run any number of times.
+  const isOnlyBegin =
+    transaction.statements?.length === 0 && coming.map(({ kind }) => kind).join() === "begin";
+  if (transaction.isRetry && !isOnlyBegin)
+    return { code: "second-failover", because: "it was already replayed once" };
+  if (transaction.journal === null || seen === null)
+    return {
+      code: "not-recorded",
+      because: "it is too large to replay, has used COPY, or had an error in a pipeline",
+    };
+  if (findings.advisoryLock !== null)
+    return { code: "advisory-lock", because: `it has called ${findings.advisoryLock}` };
+  const locking = seen.find((statement) => !isLockFree(statement));
+  const source = locking ? summaryOf(locking) : findings.lock;
+  if (source === null || replayAfterLocks) return null;
+  return { code: "lock", because: `its client may rely on a lock taken by ${source}` };
+}
+
+/** Whether the text locks neither a table nor an existing row. `recovery-check.ts` inspects the functions, views and triggers behind it. */
+export function isLockFree({ kind, words }: Statement): boolean {
+  if (kind === "local") return words[0] !== "lock";
+  if (kind === "utility") return words[0] === "notify";
+  if (!queryKinds.includes(kind)) return lockFreeKinds.includes(kind);
+  // UPDATE also covers FOR UPDATE and ON CONFLICT DO UPDATE.
+  return !words.some((word, at) =>
+    word === "share"
+      ? words[at - 1] === "for" || words[at - 1] === "key"
+      : word === "update" || word === "delete" || word === "merge",
+  );
+}
+
+/** The first keywords and identifiers of a statement. Its values stay out of the log. */
+export function summaryOf(statement: Statement | undefined): string {
+  const words = statement?.words.slice(0, 3).join(" ");
+  return words ? `"${words}"` : "a request";
+}
