@@ -104,14 +104,14 @@ test("a link that was changed, of another alarm, or of one that is over does not
 
 test("a region that has not heard of an alarm does not say that it is over", async () => {
   const [link] = createAlarmLinks("shop", () => ["the shared token"]).of(linked, view);
-  const textAt = async (alarm: AlarmRecord | null) =>
-    (await (await agentOf(["the shared token"], alarm).ask(new Request(link?.url ?? "")))?.text()) ?? "";
-  for (const known of [null, { ...open, id: "alarm-1797910000", closedAt: 3 }]) {
-    const text = await textAt(known);
-    assert.match(text, /open the link of another region/);
-    assert.doesNotMatch(text, /Nobody needs to/);
-  }
-  assert.match(await textAt({ ...open, closedAt: 3 }), /nothing left to acknowledge/);
+  const headingFor = async (alarm: AlarmRecord | null) => {
+    const response = await agentOf(["the shared token"], alarm).ask(new Request(link?.url ?? ""));
+    assert.equal(response?.status, 410);
+    return /<h1>(.*)<\/h1>/.exec((await response?.text()) ?? "")?.[1];
+  };
+  for (const known of [null, { ...open, id: "alarm-1797910000", closedAt: 3 }])
+    assert.equal(await headingFor(known), "No such alert is open here");
+  assert.equal(await headingFor({ ...open, closedAt: 3 }), "This alert is closed");
 });
 
 /** As PagerDuty documents its webhooks (v3): signed with each secret that a subscription has at the moment. */
