@@ -39,6 +39,18 @@ export const requestAnswer = z.looseObject({
   at: millis.describe("when it was asked, since 1970"),
   status: word("pending", "running", "succeeded", "refused", "failed", "unknown"),
   detail: text.describe("why it was refused or failed, or what came of it"),
+  restart: z
+    .looseObject({
+      members: z.array(text),
+      done: z.array(text),
+      turn: z.looseObject({ member: text, how: word("start", "hand-over", "in-place") }).nullable(),
+    })
+    .optional()
+    .describe("progress of a rolling restart"),
+  restore: z
+    .looseObject({ to: millis.nullable(), from: text.nullable() })
+    .optional()
+    .describe("recovery target time and archive destination of a restore"),
 });
 
 export const levelOrder = z.looseObject({
@@ -140,7 +152,13 @@ export const routersAnswer = z.looseObject({
           versions: z
             .array(
               z.looseObject({
-                ...{ service: text, region: text, version: text, answered: whole, failed: whole },
+                service: text,
+                region: text,
+                version: text,
+                answered: whole,
+                failed: whole,
+                rejected: whole.optional().describe("responses with a 4xx status"),
+                redirected: whole.optional().describe("responses with a 3xx status other than 304"),
                 within: z
                   .array(z.array(z.number()))
                   .describe("seconds, and how many tries took at most so long"),

@@ -2,6 +2,7 @@
 
 import { z } from "zod";
 import { accessAnswer } from "../../features/auth/routes.ts";
+import { faultAnswer } from "../../features/drills/routes.ts";
 import { millis, text, whole, word } from "../../runtime/routes.ts";
 import { drainOrder, levelOrder, requestAnswer } from "./answers.ts";
 
@@ -45,10 +46,21 @@ const member = z.looseObject({
         code: text.optional(),
         urgency: word("page", "look", "note").nullable(),
         text,
+        isLostByChange: z
+          .boolean()
+          .optional()
+          .describe("a switchover would lose what this diagnostic is about"),
       }),
     )
     .optional()
     .describe("all remarks about it, the most important first; some have a field of their own too"),
+  shared: z
+    .looseObject({
+      behindMs: z.record(text, millis).describe("replication lag by source region"),
+      lost: z.record(text, whole).describe("stored row versions that lost a conflict, by table"),
+    })
+    .optional()
+    .describe("active-active replication"),
   slots: text.optional().describe("logical replication slots that no other member has, and what that means"),
   replayLagBytes: whole.optional().describe("received and not replayed yet; absent: nothing"),
   replayLagMs: millis.optional().describe("how long its replay has been behind what it received"),
@@ -74,6 +86,7 @@ const member = z.looseObject({
 
 const dataStore = z.looseObject({
   name: text,
+  partOf: text.optional().describe("the active-active data store of which this is one region's part"),
   epoch: whole,
   phase: word("none", "claimed", "committed", "vacant", "released"),
   primary: z.looseObject({ member: text, region: text, hostName }).nullable(),
@@ -121,6 +134,7 @@ const dataStore = z.looseObject({
         tables: z.array(text).optional().describe("ten at most"),
         folder: text.optional().describe("where they are kept, on the host of the member"),
         rows: z.array(text).optional().describe("SQL files in it that enter the rows again, one a database"),
+        early: z.boolean().optional().describe("some commits were configured to wait for no standby"),
         text: text.describe("all of it in a sentence"),
       }),
     )
@@ -144,6 +158,7 @@ const region = z.looseObject({
   name: text,
   agent: text.optional().describe("URL of its agent; absent: it has none"),
   state: word("active", "standby", "draining", "drained", "forbidden", "fenced", "unknown"),
+  hasAgent: z.boolean().optional().describe("false: the region serves without an agent, and has no vote"),
   agentAlive: z.boolean(),
   isWitness: z.boolean().optional().describe("it serves nothing, and only votes"),
   isHidden: z.boolean().optional().describe("it was heard until the control store fell silent"),
@@ -173,6 +188,7 @@ const region = z.looseObject({
     .array(
       drainOrder.extend({
         service: text.nullable().describe("null: all services of the region"),
+        isOfHost: z.boolean().optional().describe("the maintenance of a single host"),
         staying: z.array(text).describe("services that are served there all the same: no other region can"),
         isPaused: z
           .boolean()
@@ -391,11 +407,8 @@ export const statusAnswer = z.looseObject({
     .array(z.looseObject({ id: text, plan: text, by: text, at: z.number(), now: text, asks: z.array(text) }))
     .optional()
     .describe("plans that are being carried out, and what they ask"),
-  drill: z
-    .looseObject({
-      ...{ id: z.string(), fault: z.looseObject({ kind: z.string() }), region: z.string() },
-      ...{ by: z.string(), why: z.string(), at: z.number() },
-    })
+  drill: faultAnswer
+    .pick({ id: true, fault: true, region: true, by: true, why: true, at: true })
     .optional()
     .describe("the live drill that is running"),
   planTroubles: z

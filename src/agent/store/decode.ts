@@ -10,8 +10,17 @@
 
 import { z } from "zod";
 import type { SharedRecord } from "../../core/machine/event.ts";
-import { recordKeys, splitKey } from "../../core/model/record.ts";
+import {
+  type AgentRecord,
+  type LeaseRecord,
+  type RequestRecord,
+  recordKeys,
+  splitKey,
+} from "../../core/model/record.ts";
 import type { SignedTable } from "../../core/model/routing.ts";
+import type { AssertNone, FieldMismatch } from "../../core/model/schema-fields.ts";
+import type { LevelRecord } from "../../core/model/traffic/degradation.ts";
+import type { DrainRecord } from "../../core/model/traffic/drain.ts";
 import { drainRecord, levelRecord } from "../../features/traffic-orders/record.ts";
 import type { StoredRecord } from "../../ports/store.ts";
 import { unpackTable } from "./table-text.ts";
@@ -265,7 +274,17 @@ const featureLevel = z.looseObject({
 
 const incidentRecord = z.looseObject({ schema: z.literal(1), id: z.string(), status: z.string() });
 
-const rooms: Readonly<Record<string, z.ZodType>> = {
+/** A field that a schema lacks would be dropped, or pass unchecked. */
+export type RecordSchemasAreComplete = [
+  AssertNone<FieldMismatch<LeaseRecord, z.output<typeof leaseRecord>>>,
+  AssertNone<FieldMismatch<AgentRecord, z.output<typeof agentRecord>>>,
+  AssertNone<FieldMismatch<RequestRecord, z.output<typeof requestRecord>>>,
+  AssertNone<FieldMismatch<LevelRecord, z.output<typeof levelRecord>>>,
+  AssertNone<FieldMismatch<DrainRecord, z.output<typeof drainRecord>>>,
+];
+
+/** By the first segment of the key. */
+const schemas: Readonly<Record<string, z.ZodType>> = {
   // Compiled, because these arrive with every renewal and heartbeat.
   lease: z.compile(leaseRecord),
   agent: z.compile(agentRecord),
@@ -284,7 +303,7 @@ export type Decoded =
   | { readonly kind: "poisoned"; readonly because: string };
 
 export function decodeRecord(key: string, text: string): Decoded {
-  const schema = rooms[splitKey(key)[0]];
+  const schema = schemas[splitKey(key)[0]];
   if (!schema) return { kind: "foreign" };
   let value: unknown;
   try {

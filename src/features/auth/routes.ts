@@ -106,6 +106,7 @@ const proposal = z.looseObject({
   id: text,
   act: text,
   on: z.record(text, text),
+  needs: z.array(text).optional().describe("roles that may confirm it; absent: any role that may confirm"),
   by: text,
   why: text,
   at: wall,

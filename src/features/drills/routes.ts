@@ -26,21 +26,33 @@ const faultBodySchema = z.strictObject({
   why: z.string().min(1).max(250),
 });
 
-const faultAnswer = z.looseObject({
+export const faultAnswer = z.looseObject({
   id: z.string(),
   number: z.int(),
-  fault: z.looseObject({ kind: z.string() }),
+  fault: z.looseObject({
+    kind: z.string(),
+    dataStore: z.string().optional(),
+    epoch: z.int().optional(),
+    service: z.string().optional(),
+    percent: z.int().optional(),
+    delayMs: z.number().optional(),
+  }),
   region: z.string(),
+  hostName: z.string().optional().describe("the host that injects the fault"),
+  boot: z.string().describe("identifies the agent process that may inject the fault"),
+  rtoMs: z.number().nullable().describe("the strictest RTO of the affected services"),
   forMs: z.number(),
   by: z.string(),
   why: z.string(),
   at: z.number().describe("when it was ordered, since 1970"),
   injectedAt: z.number().nullable(),
+  ended: z.looseObject({ at: z.number(), because: z.string() }).nullable(),
   result: z
     .looseObject({
       code: z.string().describe("why the drill stopped, such as recovered, evacuated or objective"),
       outcome: z.string().describe("as in a DrillRecord"),
       because: z.string(),
+      detectedMs: z.number().nullable(),
       recoveredMs: z.number().nullable(),
     })
     .nullable()
