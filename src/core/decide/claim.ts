@@ -1,17 +1,17 @@
 /**
- * Decides whether the member beside this agent may take over a data store now.
+ * Decides whether the local member may take over a data store now.
  *
- * A claim needs all of these: a lease that has ended (vacant, or expired for a majority of regions at exactly this revision), a
- * sealed copy of its own, the proof that this copy has every acknowledged write (see `proof.ts`), permission (jurisdiction,
- * policy mode, promotable), and no better candidate that is about to claim.
+ * A claim needs all of these: a lease that is vacant, or has expired for a majority of regions at exactly this revision; a
+ * sealed local member; proof that it has every acknowledged write (`proof.ts`); permission (jurisdiction, policy mode,
+ * `promotable`); and no better candidate that is about to claim.
  *
- * CLAIM-1. A damaged copy counts for the proof of others, but does not take over, unless a person accepts the loss of writes and
- *     no undamaged copy is sealed. The last primary is an exception, because it led with its damage before: it is the last
- *     candidate, and takes over if no other copy has the proof.
- * CLAIM-2. A copy takes over only after it has replayed its WAL: with much left, the promotion would take too long. Of two copies
- *     with the same proof, the one with less to replay goes first.
- * CLAIM-3. Of the copies with every write, those in the region of the last primary go first. Other regions wait a moment, in which
- *     such a neighbour is sealed and fetches the last commits that it has missed (PROOF-8).
+ * CLAIM-1. A member with corrupt pages counts in the proofs of others. It takes over itself only if an operator accepts data
+ *   loss and no intact member is sealed. The last primary is an exception, because it already served with that corruption: it
+ *   ranks last, and takes over if no other member has a proof.
+ * CLAIM-2. A standby with a large replay backlog does not take over, because its promotion would take too long. Of two
+ *   standbys with the same proof, the one with less to replay goes first.
+ * CLAIM-3. Of the standbys with every write, those in the last primary's region go first. Other regions wait briefly, so that
+ *   such a standby can be sealed and fetch the last commits that it missed (PROOF-8).
  */
 
 import type { Ask } from "../model/ask.ts";
@@ -31,44 +31,44 @@ import { proofFor } from "./within-rpo.ts";
 export interface ClaimFacts extends RpoFacts {
   readonly revision: Revision;
   readonly mode: PolicyMode;
-  /** The member beside this agent. */
+  /** The local member. */
   readonly member: MemberName;
-  /** PROOF-8. null: our member has taken over none. */
+  /** WAL that the local member fetched after its seal (PROOF-8), or null. */
   readonly taken: TakenWal | null;
-  /** How long the store takes for a write from a host; not there: not known. */
+  /** Control store write latency by host, where known. */
   readonly storeMs: ReadonlyMap<HostName, SpanMs>;
   /** Hosts that vote on this lease (VOTER-2). */
   readonly voters: Electorate;
-  /** Those of them whose agents saw the lease expire at `revision`. */
+  /** Voters that saw the lease expire at `revision`. */
   readonly votes: ReadonlySet<HostName>;
-  /** Hosts whose agents are silent: their copies cannot take over. */
+  /** Hosts without a recent heartbeat. Their members cannot take over. */
   readonly silent: ReadonlySet<HostName>;
-  /** Regions that people have drained: of copies of the same worth, theirs take over last. */
+  /** Drained regions. Among otherwise equal candidates, their members rank last. */
   readonly drained: ReadonlySet<RegionName>;
-  /** CLAIM-4. */
+  /** Regions that are unsuited to host the primary (CLAIM-4). */
   readonly unsuited: ReadonlySet<RegionName>;
-  /** Since when the lease has been over for us. */
+  /** When this agent first saw the lease expired or vacant. */
   readonly overSince: InstantMs;
-  /** When the last vote or seal arrived. Only then could a better placed copy begin to take over (CLAIM-3). */
+  /** When the last vote or seal arrived. A preferred candidate could not start its takeover earlier (CLAIM-3). */
   readonly evidenceAt: InstantMs;
-  /** From when a takeover may lose writes within the RPO (SURVIVE-4). */
+  /** The earliest time for a takeover that loses writes within the RPO (SURVIVE-4). */
   readonly rpoFrom: InstantMs;
   readonly now: InstantMs;
-  /** How long the second best waits for the best, and so on. */
+  /** How long each candidate waits for the one ranked before it. */
   readonly patienceMs: SpanMs;
-  /** A person has approved this claim, or accepted loss (break-glass); null: nobody has. */
+  /** An operator's approval of the failover or acceptance of data loss, or null. */
   readonly approval: { readonly request: string; readonly allowDataLoss: boolean } | null;
 }
 
 export type ClaimDecision =
-  /** `loses`: writes that the epoch may begin without; null: none. `maxMs`: how old they are at most; absent: nobody knows. */
+  /** `loses` is null if no write is lost. Its `maxMs` bounds the age of the lost writes, and is absent if there is no known bound. */
   | {
       readonly kind: "claim";
       readonly epoch: Epoch;
       readonly loses: { readonly maxMs?: SpanMs } | null;
       readonly because: string;
     }
-  /** `asks`: what a person could decide now. */
+  /** `asks` is the operator action that would unblock the failover. */
   | {
       readonly kind: "hold";
       readonly because: string;
@@ -108,10 +108,11 @@ export function decideClaim(facts: ClaimFacts): ClaimDecision {
   const trusted = facts.taken ? withTaken(alone, member, facts.taken) : alone;
   const highest = highestFloor(facts);
   const outdated = whyOutdated(facts, highest);
-  // If no eligible copy is trusted, a person may accept any sealed copy.
+  // If no eligible member is trusted, an operator may accept any sealed member.
   const isEnough = !acceptsLoss || (outdated === "" && trusted.some((copy) => couldLead(facts, copy.member)));
   const copies = isEnough ? trusted : sealedCopies(facts.basis, facts.reports);
-  // What a person takes beyond the trusted ones proves nothing, the last primary's least of all: it may have been put back.
+  // Only trusted members count in the proof, even if data loss is accepted. The last primary's disk may have been rolled
+  // back.
   const proof = proofFor(facts, trusted, member);
   const forced = acceptsLoss && copies.some((copy) => copy.member === member);
   if (proof.kind === "unproven" && !forced) {
@@ -129,7 +130,7 @@ export function decideClaim(facts: ClaimFacts): ClaimDecision {
   const unasked = whyUnasked(facts, member, proof.because);
   if (unasked) return ask(unasked, { kind: "approval", awaits: [] });
 
-  // Whom a handover names has everything, or is about to: it gets its turn before its copy is even seen to be sealed.
+  // The target of a switchover has all WAL, or soon will. It goes first, even before its seal is reported.
   const named = lease.handover?.to;
   const namedUntil = facts.overSince + 2 * facts.patienceMs;
   if (named !== undefined && named !== member && now < namedUntil && whyNotEligible(facts, named) === "")
@@ -167,7 +168,7 @@ export function decideClaim(facts: ClaimFacts): ClaimDecision {
   };
 }
 
-/** CLAIM-3, CLAIM-4: a responding copy in a better place, which may still get the proof. */
+/** Finds a responding standby in a preferred region that may still obtain a proof (CLAIM-3, CLAIM-4). */
 function betterPlaced(facts: ClaimFacts, trusted: readonly SealedCopy[]): MemberName | undefined {
   const { dataStore, lease, unsuited } = facts;
   const rankOf = (member: MemberName) => placeRank(dataStore, lease, unsuited, member);
@@ -175,7 +176,7 @@ function betterPlaced(facts: ClaimFacts, trusted: readonly SealedCopy[]): Member
     if (rankOf(facts.member) <= rankOf(member) || isAvoided(facts, member, facts.reports.get(member)))
       return false;
     if (whyNotEligible(facts, member) !== "") return false;
-    // A seal arrives before the heartbeat of an agent that was late. Among asynchronous copies only its position matters then.
+    // A late agent's seal can arrive before its heartbeat. Sealed asynchronous standbys are ranked by position instead.
     if (trusted.some((copy) => copy.member === member)) return lease.durable.acknowledgements > 0;
     return (
       facts.reports.get(member)?.state === "standby" &&
@@ -184,7 +185,7 @@ function betterPlaced(facts: ClaimFacts, trusted: readonly SealedCopy[]): Member
   })?.member;
 }
 
-/** What a proven copy may lack all the same: writes that its last primary acknowledged without waiting for it. */
+/** Writes that may be lost despite a proof, because the last primary acknowledged them without waiting for a standby. */
 function lossBy({ lease, member, dataStore, reports }: ClaimFacts): { readonly maxMs?: SpanMs } | null {
   if (lease.durable.final || !lease.primary || lease.primary.member === member) return null;
   if (dataStore.replication === "asynchronous") return { maxMs: dataStore.rpoMs };
@@ -192,8 +193,8 @@ function lossBy({ lease, member, dataStore, reports }: ClaimFacts): { readonly m
 }
 
 /**
- * What the mode keeps from happening unasked: that another member leads. Who led last goes on where it can, or each crash would
- * be an outage; and whom a person named, or approves of, may begin in every mode.
+ * Returns why the policy mode requires an operator's approval, or an empty string. The last primary needs none, or every
+ * crash would become an outage. Neither does the target of a switchover.
  */
 function whyUnasked(facts: ClaimFacts, member: MemberName, proof: string): string {
   const { mode, lease, approval, dataStore } = facts;
@@ -206,7 +207,7 @@ function whyUnasked(facts: ClaimFacts, member: MemberName, proof: string): strin
     case "advise":
       return `mode advise: ${member} can take over (${proof}); to promote it, run: ${order}`;
     case "approve":
-      // Each agent would name its own member.
+      // The message names no member, because each agent would name its own.
       return `waiting for approval to promote the standby with the most writes; run: ${order}`;
     default:
       return mode satisfies never;
@@ -214,8 +215,8 @@ function whyUnasked(facts: ClaimFacts, member: MemberName, proof: string): strin
 }
 
 /**
- * Where nothing can be proven for `member`: whether other copies may yet do it, or only a person can decide. Nobody is advised to
- * accept a loss while those who are awaited may show that there is none.
+ * Advises the operator when the local member has no proof. Data loss is not suggested while running standbys may still prove
+ * that nothing is lost.
  */
 function whatHelps(
   facts: ClaimFacts,
@@ -228,7 +229,7 @@ function whatHelps(
     const report = reports.get(member);
     const host = hostOfCopy(dataStore, member) ?? "";
     const isThere = report?.incarnation === incarnation && !facts.silent.has(host);
-    // A copy that is sealed and not trusted has nothing more to tell.
+    // A member that is sealed but not trusted will provide no further evidence.
     const hasTold = report?.seal?.basis === facts.basis || trusted.some((copy) => copy.member === member);
     const isAwaited = isThere && !hasTold;
     return isAwaited ? [{ member, position: report.position, state: report.state }] : [];
@@ -253,7 +254,7 @@ function whatHelps(
   return { text: order, mayAccept: true };
 }
 
-/** Hosts whose copy for which commits waited, or whose former primary, cannot be sealed now. */
+/** Hosts of the last primary and the published standbys whose seals are missing, or whose agents are silent. */
 function awaitedBy({ lease, dataStore, basis, reports, silent }: ClaimFacts): readonly HostName[] {
   const known = [...(lease.primary ? [lease.primary] : []), ...lease.durable.standbys];
   const hosts = known.flatMap(({ member }) => {
@@ -274,7 +275,7 @@ function isProvable(facts: ClaimFacts, copies: readonly SealedCopy[]): boolean {
   );
 }
 
-/** CLAIM-2. Empty: it has, or nearly. */
+/** CLAIM-2. Returns an empty string if the replay backlog is small. */
 function whyNotReplayed({ reports }: ClaimFacts, name: MemberName): string {
   const { behindBytes = 0, heldBy = "" } = reports.get(name)?.replay ?? {};
   if (!hasMuchToReplay(behindBytes)) return "";
@@ -282,7 +283,7 @@ function whyNotReplayed({ reports }: ClaimFacts, name: MemberName): string {
   return heldBy === "" ? left : `${left}; the replay is blocked by ${heldBy}`;
 }
 
-/** Why `member` may not lead at all; empty when it may. */
+/** Returns why the member may not become primary, or an empty string. */
 function whyNotEligible(facts: ClaimFacts, name: MemberName): string {
   return whyNotPermitted(facts.dataStore, facts.regions, name) || whyDamaged(facts, name);
 }
@@ -297,7 +298,10 @@ function whyDamaged(facts: ClaimFacts, name: MemberName): string {
   return `the copy of ${name} is damaged, so an undamaged one must take over; if there is none, accept the loss of writes: holdfast failover ${facts.dataStore.name} --allow-data-loss`;
 }
 
-/** Its agent is heard of, and it is there: what was sealed once, and is out of reach since, helps nobody. */
+/**
+ * Whether the member is a running, permitted standby with a live agent. One that became unreachable after its seal cannot
+ * take over.
+ */
 function couldLead(facts: ClaimFacts, name: MemberName): boolean {
   const host = hostOfCopy(facts.dataStore, name) ?? "";
   const isThere = facts.reports.get(name)?.state === "standby" && !facts.silent.has(host);
@@ -305,10 +309,9 @@ function couldLead(facts: ClaimFacts, name: MemberName): boolean {
 }
 
 /**
- * Members that could claim, best first: the one that a handover names, then in the order of `compareCandidates`.
- *
- * The last primary comes last where a copy of the same worth exists: it has just failed. Copies that may lack writes come after all others,
- * those that knew the latest epoch first: what an older one has beyond the others may be a history of its own.
+ * Ranks the candidates, best first: the target of a switchover, then the order of `compareCandidates`. The last primary
+ * follows other proven members, because it has just failed. Unproven members come last, highest epoch first: extra WAL from
+ * an older epoch may belong to a diverged timeline.
  */
 function rank(
   facts: ClaimFacts,
@@ -355,11 +358,11 @@ function rank(
     .map((copy) => copy.member);
 }
 
-/** Why the store is not to be believed: members' own disks know of more. Empty: nothing says so. */
+/** Returns the evidence from members' disks that the control store was rolled back, or an empty string. */
 function whyOutdated({ lease, member, reports }: ClaimFacts, highest: Epoch): string {
   if (lease.epoch < highest)
     return `it knows epoch ${lease.epoch}, but a member was already primary of epoch ${highest}`;
-  // The last primary's own copy has it all, whichever others were to have it (PROOF-2).
+  // The last primary has every write, whichever standbys were published (PROOF-2).
   if (lease.primary === null || lease.primary.member === member) return "";
   const published = lease.durable.publication ?? 0;
   const remembered = rememberedPublication(reports, lease.primary.epoch);
@@ -367,7 +370,7 @@ function whyOutdated({ lease, member, reports }: ClaimFacts, highest: Epoch): st
   return `it knows publication ${published} of epoch ${lease.primary.epoch}, but a member remembers publication ${remembered}`;
 }
 
-/** The last publication of the primary of `epoch` that any member remembers; 0: none. */
+/** The highest publication number of `epoch` that any member has on disk, or 0. */
 export function rememberedPublication(reports: ReadonlyMap<MemberName, MemberReport>, epoch: Epoch): number {
   let last = 0;
   for (const { floor, publication } of reports.values())
@@ -375,7 +378,7 @@ export function rememberedPublication(reports: ReadonlyMap<MemberName, MemberRep
   return last;
 }
 
-/** SAFE-3, also when the store was restored from an older snapshot: the floors on the members' own disks count. */
+/** Includes the epochs on members' disks, so that SAFE-3 holds after the control store is restored from an older snapshot. */
 function highestFloor(facts: ClaimFacts): Epoch {
   let highest = facts.lease.epoch;
   for (const report of facts.reports.values()) highest = Math.max(highest, report.floor);

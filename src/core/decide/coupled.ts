@@ -1,12 +1,13 @@
 /**
- * Settings of which a standby needs as much as its primary has: what a standby has to start with, and when the primary may have more.
+ * Orders changes to coupled settings, such as `max_connections`, which PostgreSQL requires to be at least as high on a
+ * standby as on its primary.
  *
- * COUPLED-1. In a rolling restart, a standby starts with at least as much as any other member wants, even if its own agent does not have
- *     the new topology yet.
- * COUPLED-2. Nobody leads with more than a running standby has.
+ * COUPLED-1. In a rolling restart, a standby starts with the highest value that any other member wants, even if its own agent
+ *   does not have the new topology yet.
+ * COUPLED-2. No member becomes primary with a higher value than a running standby has.
  *
- * Members whose agents say nothing of these settings, as older versions do, count as if they had enough. `reports` leaves out members
- * that are gone (`machine/restart-reports.ts`), whose last reports would keep these settings high for ever.
+ * Members whose agents are too old to report these settings are assumed to have enough. `reports` excludes unreachable
+ * members (`machine/restart-reports.ts`), whose last reports would keep the values high forever.
  */
 
 import type { CoupledReport } from "../model/database/postgres.ts";
@@ -16,7 +17,7 @@ import type { MemberReport } from "../model/record.ts";
 type Reports = ReadonlyMap<MemberName, Pick<MemberReport, "state" | "coupled">>;
 type Values = Readonly<Record<string, number>>;
 
-/** COUPLED-1. null: no other member says what it wants. */
+/** The minimum values for a standby's next start (COUPLED-1), or null if no other member reports any. */
 export function neededBy(member: MemberName, reports: Reports): Values | null {
   const needed: Record<string, number> = {};
   for (const [name, { coupled }] of reports)
@@ -31,7 +32,7 @@ export interface TooLittle {
   readonly because: string;
 }
 
-/** COUPLED-2: a standby whose replay would stop if any member led with what it wants; null: there is none. */
+/** Finds a standby whose replay would pause if another member became primary with its wanted values (COUPLED-2). */
 export function whoHasTooLittle(holder: MemberName, reports: Reports): TooLittle | null {
   for (const [member, { state, coupled }] of reports) {
     if (member === holder || state !== "standby" || !coupled) continue;

@@ -1,22 +1,28 @@
 /**
- * Finds out which copy provably holds every acknowledged write.
+ * Proves that a failover candidate has every acknowledged write.
  *
- * PROOF-1. Each acknowledged write is on at least `acknowledgements` of the published `standbys`. So any
- *     `standbys - acknowledgements + 1` of them together have every write, and the one with the highest position has them all.
- * PROOF-2. The copy of the last committed primary has every acknowledged write, too.
- * PROOF-3. A copy counts by its incarnation and position, never by its name (TRAP-4 to TRAP-6): a copy below the published position
- *     is not trusted, a wiped member has another incarnation, and a seal is valid only for the lease that it was made against.
- * PROOF-5. With asynchronous replication the primary stops acknowledging before it is ahead of the published position by more than
- *     the RPO. So a published copy at or above that position loses at most the RPO.
- * PROOF-4. A holder that stopped in order published its final position. One trusted copy with that position is proof enough, and
- *     needs no seal, because there is nothing else to receive.
- * PROOF-6. A standby follows a new primary without a comparison of their histories only if all its WAL is certainly the primary's too.
- * PROOF-7. The lease record says up to where the primary saw each standby flush. A copy that ends before that was put back since, with its
- *     host or its disk. It lacks writes that it has confirmed, so it proves nothing about the others.
- * PROOF-8. The copy of the WAL cannot lead, so a member takes over what it lacks from there. It then has every write up to that end. As a
- *     copy of its own it still counts by what it had before: if it was put back, its own writes are missing in between.
- * PROOF-9. The WAL of a promotion contains no acknowledged write. Until the primary publishes a later position or other standbys, a
- *     standby that lacks only that WAL counts in PROOF-1 and PROOF-5.
+ * A *copy* is a member's data or a witness's WAL copy. It is *published* if the lease record lists it, and *sealed* once it
+ * has stopped receiving WAL and recorded its position.
+ *
+ * PROOF-1. Each acknowledged write is on at least `acknowledgements` of the published `standbys`. So any `standbys -
+ *   acknowledgements + 1` of them together have every write, and the one with the highest position has them all.
+ * PROOF-2. The last committed primary also has every acknowledged write.
+ * PROOF-3. A copy counts by its incarnation and position, never by its name (TRAP-4 to TRAP-6): a copy below the published
+ *   position is not trusted, a wiped member has another incarnation, and a seal is valid only for the lease that it was made
+ *   against.
+ * PROOF-4. A primary that shut down cleanly publishes its final position. One trusted copy at that position is sufficient,
+ *   and needs no seal, because there is no more WAL to receive.
+ * PROOF-5. With asynchronous replication the primary stops acknowledging before it is more than the RPO ahead of the
+ *   published position. So a published copy at or above that position loses at most the RPO.
+ * PROOF-6. A standby follows a new primary without comparing timeline histories only if the primary certainly has all its
+ *   WAL.
+ * PROOF-7. The lease record holds each standby's flush position, as the primary saw it. A copy that ends earlier has been
+ *   rolled back, for example to a disk snapshot. It lacks writes that it confirmed, so it proves nothing about the others.
+ * PROOF-8. A WAL copy cannot be promoted, so a member fetches missing WAL from it, and then has every write up to the end of
+ *   that WAL. As evidence the member still counts by its position before the fetch: if it was rolled back, writes that it
+ *   once confirmed may still be missing.
+ * PROOF-9. The WAL that a promotion writes contains no acknowledged write. Until the primary publishes a later position or
+ *   other standbys, a standby that lacks only that WAL counts in PROOF-1 and PROOF-5.
  */
 
 import type { Lsn } from "../model/database/lsn.ts";
@@ -24,15 +30,15 @@ import type { MemberName, Revision } from "../model/id.ts";
 import { copiesNeeded } from "../model/promotion.ts";
 import type { CopyRef, LeaseRecord, MemberReport } from "../model/record.ts";
 
-/** A copy that no longer receives from the dead primary, or that has its final position (PROOF-4), as its agent reported. */
+/** A copy that no longer receives WAL from the old primary, or has reached its final position (PROOF-4). */
 export interface SealedCopy {
   readonly member: MemberName;
   readonly position: Lsn;
-  /** It counts only for the WAL that it took over (PROOF-8). */
+  /** The member is trusted only for the WAL that it fetched, and is no evidence itself (PROOF-8). */
   readonly isBorrowed?: true;
 }
 
-/** The copy of the WAL that a member has taken over what it lacked from, up to `position`. */
+/** The source and end position of the WAL that a member fetched after its seal. */
 export interface TakenWal {
   readonly from: MemberName;
   readonly position: Lsn;
@@ -78,7 +84,7 @@ export function trustedCopies(
   return copies.sort(furthestFirst);
 }
 
-/** PROOF-8. `copies`: those that count by themselves. */
+/** Advances `member` to the end of the WAL that it fetched, if the source is among the trusted `copies` (PROOF-8). */
 export function withTaken(
   copies: readonly SealedCopy[],
   member: MemberName,

@@ -1,4 +1,4 @@
-/** A wish to have a copy replaced in, a decision out: may it be given up for one of the primary's, now? */
+/** Decides whether a corrupt standby may be reseeded now, which discards its data and copies the primary again. */
 
 import type { LeaseRecord, MemberReport, RequestRecord } from "../model/record.ts";
 import { isTargetOf } from "../model/survival.ts";
@@ -6,7 +6,7 @@ import type { DataStore } from "../model/topology.ts";
 
 export interface ReseedFacts {
   readonly request: RequestRecord;
-  /** Of a primary that has committed. */
+  /** Must be committed. */
   readonly lease: LeaseRecord;
   readonly dataStore: DataStore;
   readonly reports: ReadonlyMap<string, MemberReport>;
@@ -14,7 +14,7 @@ export interface ReseedFacts {
 
 export type ReseedDecision =
   | { readonly kind: "reseed" }
-  /** Empty: it is being left out of the published copies. Else what usually ends within seconds, as after a change of primary. */
+  /** `because` is empty while the primary unpublishes the standby. Otherwise it names a condition that usually clears in seconds. */
   | { readonly kind: "wait"; readonly because: string }
   | { readonly kind: "refuse"; readonly because: string };
 
@@ -32,9 +32,9 @@ export function decideReseed({ request, lease, dataStore, reports }: ReseedFacts
       `${member.name} is the primary: first move the primary to an undamaged copy with "holdfast switchover ${name}"`,
     );
   const report = reports.get(member.name);
-  // A copy that is given up is never the last whole one.
+  // Only corrupt data is discarded, so a reseed never destroys the last intact member.
   if (!report?.damaged) return refuse(`Holdfast knows of no damage to the copy of ${member.name}`);
-  // And has nothing that the primary has not: a diverged tail is kept by the way back, before anything else.
+  // A streaming standby has nothing that the primary lacks. Any diverged WAL was saved when it rejoined.
   if (!report.streaming || report.epoch !== lease.epoch)
     return {
       kind: "wait",
@@ -45,7 +45,7 @@ export function decideReseed({ request, lease, dataStore, reports }: ReseedFacts
       `the copy of the primary, ${lease.holder}, is damaged as well: first move the primary to an undamaged copy; if there is none, restore a backup`,
     );
   const isPublished = lease.durable.standbys.some((copy) => copy.member === member.name);
-  // PROOF-1: what was acknowledged because this copy has it would be on no other.
+  // PROOF-1: a published standby may be the only standby with some acknowledged writes.
   if (!isPublished || dataStore.replication === "asynchronous") return { kind: "reseed" };
   return dataStore.strict
     ? refuse(

@@ -1,13 +1,13 @@
 /**
- * How far a rolling restart is, and what is known of the copies, in; the next step out.
+ * Decides the next step of a rolling restart from its progress and the members' reports.
  *
- * RESTART-1. A member is started again only while as many other copies stream as commits wait for, or all that there are.
- * RESTART-2. A standby has at least as much of the coupled settings as its primary: they are raised on standbys first, and lowered on
- *     the primary first. Only a primary that starts again as one can have less than it had. The primary waits until all standbys
- *     have as much as any member wants (COUPLED-2).
- * RESTART-3. The request records the progress, so that the next primary's agent continues from there.
- * RESTART-4. A member that does not run, or whose agent is silent, is passed over, and the result names it. One that does not come back from
- *     its own restart ends the whole restart: the new settings may be the reason, and would stop the next member too.
+ * RESTART-1. A member restarts only while enough other standbys stream to acknowledge commits, or while all standbys stream.
+ * RESTART-2. A standby's coupled settings are at least as high as its primary's: they are raised on standbys first, and
+ *   lowered on the primary first. Lowering requires an in-place restart of the primary. The primary waits until all standbys
+ *   have the highest values that any member wants (COUPLED-2).
+ * RESTART-3. The request records the progress, so that the next primary's agent can continue.
+ * RESTART-4. A member that is not running, or whose agent is silent, is skipped and named in the result. A member that fails
+ *   to start aborts the rolling restart: the new settings may be the cause, and would stop the next member too.
  */
 
 import { coupledNames, type PendingSetting } from "../model/database/postgres.ts";
@@ -20,29 +20,29 @@ import { whoHasTooLittle } from "./coupled.ts";
 export interface RestartFacts {
   readonly dataStore: DataStore;
   readonly lease: LeaseRecord;
-  /** Without members that are gone. */
+  /** Excludes unreachable members. */
   readonly reports: ReadonlyMap<MemberName, MemberReport>;
-  /** Null: it has not begun. */
+  /** Null before the first step. */
   readonly progress: RestartProgress | null;
   /** Standbys that commits wait for only where no others stream. */
   readonly spares?: readonly MemberName[];
-  /** Whether a standby could lead now, so that writes need not wait for the primary's start. */
+  /** Whether a switchover is possible now, so that writes need not wait for the primary to restart. */
   readonly canHandOver: boolean;
-  /** Whether the last turn ended so long ago that all reports are newer. Absent: it did not. */
+  /** Whether enough time has passed since the last member's restart that all reports reflect it. */
   readonly isSettled?: boolean;
 }
 
 export type RestartDecision =
   | { readonly kind: "turn"; readonly turn: RestartTurn }
   | { readonly kind: "wait"; readonly because: string }
-  /** It would cost copies that are not there (RESTART-1). */
+  /** Too few standbys would remain (RESTART-1). */
   | { readonly kind: "refuse"; readonly because: string }
   | { readonly kind: "finished" };
 
-/** A standby has another turn if more is wanted of a coupled setting since. On a host that is too small for that, no turn helps. */
+/** A standby restarts a second time if a coupled setting was raised meanwhile. More restarts would not help an undersized host. */
 const turnsMax = 2;
 
-/** RESTART-4: a member that does not run takes its settings when it starts. */
+/** RESTART-4: a stopped member applies its settings at its next start. */
 export function membersToRestart({ dataStore, reports }: Pick<RestartFacts, "dataStore" | "reports">) {
   return dataStore.members
     .map(({ name }) => name)
@@ -52,14 +52,14 @@ export function membersToRestart({ dataStore, reports }: Pick<RestartFacts, "dat
 export function decideRestart(facts: RestartFacts): RestartDecision {
   const { dataStore, lease, reports, progress } = facts;
   const { holder } = lease;
-  // Without those that a new topology has removed.
+  // A new topology may have removed members.
   const done = (progress?.done ?? []).filter((name) => dataStore.members.some((one) => one.name === name));
-  // Also members that were gone at the beginning, and are back.
+  // This includes members that were unreachable at first and have returned.
   const left = membersToRestart(facts).filter((name) => !done.includes(name));
   const [first] = left.filter((name) => name !== holder);
   const isLowered = left.includes(holder) && lowered(reports.get(holder)?.pending).length > 0;
   const tooLittle = whoHasTooLittle(holder, reports);
-  // A standby whose agent does not have the new topology yet gets more only in its own turn (COUPLED-1).
+  // A standby whose agent lacks the new topology gets higher values only through its own restart (COUPLED-1).
   const isHolderNext = left.includes(holder) && (first === undefined || (isLowered && tooLittle === null));
   const mayHaveMore = isHolderNext && facts.isSettled === true && hasTurnLeft(progress, tooLittle?.member);
   const again = mayHaveMore ? tooLittle?.member : undefined;
@@ -80,7 +80,7 @@ export function decideRestart(facts: RestartFacts): RestartDecision {
   return { kind: "turn", turn: { member: next, how } };
 }
 
-/** The progress with the next turn in it. `members` names a member once for each turn that it has had. */
+/** Adds the next restart to the progress. `members` lists a member once per restart. */
 export function withTurn(progress: RestartProgress, turn: RestartTurn): RestartProgress {
   const { members, done } = progress;
   const { member } = turn;
@@ -97,7 +97,7 @@ function hasTurnLeft(progress: RestartProgress | null, member: MemberName | unde
   return (progress?.members ?? []).filter((name) => name === member).length < turnsMax;
 }
 
-/** RESTART-4: those that were passed over, for the result; empty: nobody was. */
+/** Describes the skipped members for the request's result (RESTART-4). Empty if there are none. */
 export function whoWasPassedOver({ dataStore, reports }: RestartFacts, done: readonly MemberName[]): string {
   return dataStore.members
     .filter(({ name }) => !done.includes(name))
@@ -105,14 +105,14 @@ export function whoWasPassedOver({ dataStore, reports }: RestartFacts, done: rea
     .join("; ");
 }
 
-/** A copy is made from the primary, and would begin again with the next one. */
+/** Describes a member that is rejoining. A restart of the primary would force its base backup to start over. */
 function whoIsCopied({ dataStore, lease, reports }: RestartFacts): string {
   const copied = dataStore.members.find(({ name }) => reports.get(name)?.state === "rejoining");
   if (copied === undefined) return "";
   return `${copied.name} is ${describeMember(reports.get(copied.name))}, which a restart of ${lease.holder} would interrupt`;
 }
 
-/** Coupled settings of which there will be less (RESTART-2). */
+/** Coupled settings that the restart will lower (RESTART-2). */
 function lowered(pending: readonly PendingSetting[] = []): readonly PendingSetting[] {
   return pending.filter((one) => isCoupled(one) && Number(one.will ?? 0) < Number(one.is));
 }
@@ -125,7 +125,7 @@ function isCoupled({ name }: PendingSetting): boolean {
   return coupledNames.some((coupled) => coupled === name);
 }
 
-/** RESTART-1. A member whose agent is heard is usually back within seconds, as after a change of primary. */
+/** RESTART-1. A standby with a live agent usually streams again within seconds, so the restart waits for it. */
 function tooFew({ dataStore, lease, reports }: RestartFacts, next: MemberName): RestartDecision | null {
   const standbys = dataStore.members.map(({ name }) => name).filter((name) => name !== lease.holder);
   const isFollower = (name: MemberName) => lease.durable.followers?.some(({ member }) => member === name);
@@ -133,7 +133,7 @@ function tooFew({ dataStore, lease, reports }: RestartFacts, next: MemberName): 
     (name) => name !== next && !isFollower(name) && isStreaming(lease, reports.get(name)),
   );
   const needed = dataStore.replication === "synchronous" ? dataStore.acknowledgements : 1;
-  // Commits wait for the copy of the WAL while the only standby restarts.
+  // Commits wait for the WAL copy while the only standby restarts.
   const away = copiesIn(dataStore)
     .map(({ name }) => name)
     .filter((name) => name !== lease.holder && !isStreaming(lease, reports.get(name)));
@@ -145,7 +145,7 @@ function tooFew({ dataStore, lease, reports }: RestartFacts, next: MemberName): 
   };
 }
 
-/** A standby that is to have more than it has starts again by itself, within seconds: not while another is away. */
+/** A standby restarts itself within seconds to raise a coupled setting. No other member may be down at that time. */
 function whoRaises({ dataStore, lease, reports }: RestartFacts, next: MemberName): string {
   const raising = dataStore.members.find(
     ({ name }) => name !== lease.holder && name !== next && raised(reports.get(name)?.pending).length > 0,
@@ -154,8 +154,8 @@ function whoRaises({ dataStore, lease, reports }: RestartFacts, next: MemberName
 }
 
 /**
- * Who has been started again counts from when it streams and is published. Each was back before the next one had its turn, so one that is
- * gone since was not stopped by its restart, unless it was the last (RESTART-4).
+ * A restarted standby is ready once it streams and is published. Each was ready before the next one restarted, so only the
+ * last one can be unreachable because of its restart (RESTART-4).
  */
 function whyNotBack({ lease, reports, spares = [] }: RestartFacts, done: readonly MemberName[]): string {
   const away = done.find((name) => {
@@ -176,12 +176,12 @@ function isStreaming({ epoch }: LeaseRecord, report: MemberReport | undefined): 
   return report?.state === "standby" && report.streaming && report.epoch === epoch;
 }
 
-/** What a member is, for people. */
+/** Describes a member's state for operators. */
 export function describeMember(report: MemberReport | undefined): string {
   if (report === undefined) return "out of reach (its agent is silent)";
   if (report.state === "rejoining") return "being copied or caught up";
   if (report.state === "absent") return "without data";
-  // Only of a member that has not noticed yet that another one leads.
+  // This is a former primary that has not noticed the change yet.
   if (report.state === "primary") return "not a standby of the new primary yet";
   if (report.state !== "standby") return report.state;
   return report.streaming ? "a standby" : "a standby that does not stream";

@@ -1,4 +1,4 @@
-/** A wish for a planned change in, a decision out: may the primary hand over to that region, now? */
+/** Decides whether a requested switchover or failback may start now, and chooses its target. */
 
 import { hostOf } from "../model/hosts.ts";
 import type { HostName, MemberName, RegionName } from "../model/id.ts";
@@ -19,23 +19,23 @@ export interface SwitchoverFacts {
   readonly lease: LeaseRecord;
   readonly dataStore: DataStore;
   readonly regions: readonly Region[];
-  /** Regions that people have drained: they lead only when a person names them, or nobody else can. */
+  /** Drained regions are chosen only if the request names them, or no other region can take over. */
   readonly drained: ReadonlySet<RegionName>;
-  /** Their hosts may be switched off at any moment, and commits wait for no copy there. */
+  /** Regions whose hosts may be shut down at any moment. */
   readonly inMaintenance: ReadonlySet<RegionName>;
-  /** Without members that are gone. */
+  /** Excludes unreachable members. */
   readonly reports: ReadonlyMap<MemberName, MemberReport>;
-  /** Hosts whose agent says nothing at the moment. */
+  /** Hosts without a recent heartbeat. */
   readonly silent: ReadonlySet<HostName>;
   /** Position of the primary now. */
   readonly position: number;
-  /** How far the target may be behind to be caught up within the pause: bytes. */
+  /** The largest replication lag that the target can catch up while writes are paused. */
   readonly lagMaxBytes: number;
 }
 
 export type SwitchoverDecision =
   | { readonly kind: "hand-over"; readonly to: MemberName; readonly because: string }
-  /** A copy cannot take over yet, but usually can within seconds. */
+  /** The target is not ready, but usually will be within seconds. */
   | { readonly kind: "wait"; readonly because: string }
   | { readonly kind: "refuse"; readonly because: string };
 
@@ -68,7 +68,7 @@ export function decideSwitchover(facts: SwitchoverFacts): SwitchoverDecision {
   const notYet: string[] = [];
   let awaitsNeighbour = false;
   for (const member of preferred) {
-    // The primary does not leave its region because a neighbour needs a few more seconds.
+    // Do not move to another region just because a standby in this one needs a few more seconds.
     if (awaitsNeighbour && isRemote(member)) break;
     const host = hostOf(member);
     const region = facts.regions.find((candidate) => candidate.name === member.region);

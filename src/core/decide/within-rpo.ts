@@ -1,8 +1,8 @@
 /**
- * A takeover that loses writes within the RPO, after more has failed than commits had to survive.
+ * Allows a failover that loses writes within the RPO, when a failure exceeds what commits were configured to survive.
  *
- * SURVIVE-4. A copy takes over by the RPO position only while no takeover without loss is possible, even if every copy on a responding host
- *     were sealed. It first waits for one more lease, in which such hosts can respond.
+ * SURVIVE-4. A standby takes over by the RPO position only if a lossless failover would be impossible even with the seals of
+ *   all responding hosts. It first waits one more lease, so that other hosts can respond.
  */
 
 import { hostOfCopy } from "../model/hosts.ts";
@@ -18,9 +18,9 @@ export interface RpoFacts {
   readonly basis: Revision;
   readonly dataStore: DataStore;
   readonly regions: readonly Region[];
-  /** Reports of all members, our own among them, as last published or measured. */
+  /** The latest reports of all members, including the local one. */
   readonly reports: ReadonlyMap<MemberName, MemberReport>;
-  /** Hosts whose agents have not been heard for the length of the lease. */
+  /** Hosts without a heartbeat for a full lease. */
   readonly overdue: ReadonlySet<HostName>;
 }
 

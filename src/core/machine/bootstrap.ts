@@ -1,17 +1,17 @@
 /**
- * Creates the first primary of a data store that has never had one.
+ * Creates the first primary of a data store, either empty or by adopting an existing cluster.
  *
- * ADOPT-1. If a member's folder has a cluster to adopt, only that member can become the first primary: `initialize` takes over its
- *     cluster instead of creating an empty one.
- * ADOPT-2. Until then the cluster is not ours. The agent neither starts, seals nor ends it, does not let it follow, and does not arm the
- *     fencer for it.
- * ADOPT-3. The agent takes the cluster over only while the fencer answers, and it acknowledges nothing at first. It is promoted like any
- *     other copy: after the fencer is armed.
- * ADOPT-4. A data store whose cluster was released starts again with the cluster that a person marks for adoption, wherever its old
- *     copies are. Nothing in them is newer, because the release ended their primary in order. They follow the new one like any other
- *     copy.
- * ADOPT-5. A copy of a primary that others run never leads before a person has ordered the handover. Then it is adopted like a cluster in
- *     its folder: `initialize` ends the old primary first. The other copies of that primary count as empty members.
+ * ADOPT-1. If a member's data directory has a cluster to adopt, only that member can become the first primary: `initialize`
+ *   takes over its cluster instead of creating an empty one.
+ * ADOPT-2. Until then Holdfast does not manage that cluster. The agent does not start, seal, stop or repoint it, and does not
+ *   arm the fencer for it.
+ * ADOPT-3. The agent adopts the cluster only while the fencer responds, and the cluster acknowledges no writes at first. Like
+ *   any other member, it is promoted after the fencer is armed.
+ * ADOPT-4. A released data store starts again from the cluster that an operator marks for adoption. Its former members have
+ *   nothing newer, because the release shut their primary down cleanly. They become standbys of the new primary.
+ * ADOPT-5. A standby of an external primary is never promoted before an operator orders the handover. It is then adopted like
+ *   a local cluster, except that `initialize` stops the external primary first. Other standbys of that primary count as
+ *   empty.
  */
 
 import type { SeenLease } from "../lease/lease.ts";
@@ -26,8 +26,8 @@ import { ownReport, reportsOf } from "./reports.ts";
 import { type DataStoreDraft, note, type Transition } from "./turn.ts";
 
 /**
- * FOLLOWER-5: This member becomes the first primary if all members have reported that they are empty, and it is the first of them.
- * Empty members alone prove nothing, since the disks and the lease may have been lost. In that case a person must decide.
+ * FOLLOWER-5: the first promotable member becomes primary once all members report that they are empty. If there is any trace
+ * of an earlier primary, both the disks and the lease may have been lost, and an operator must decide.
  */
 export function bootstrap(turn: Transition, draft: DataStoreDraft): void {
   const { dataStore, member } = draft;
@@ -59,7 +59,7 @@ export function bootstrap(turn: Transition, draft: DataStoreDraft): void {
   });
 }
 
-/** ADOPT-4. False: this member has no cluster to adopt. */
+/** ADOPT-4. Returns false if the local member has no cluster to adopt. */
 export function adoptAgain(turn: Transition, draft: DataStoreDraft, lease: SeenLease): boolean {
   const { dataStore, member, local } = draft;
   if (!member || local.sight?.adoptable !== true) return false;
@@ -104,7 +104,7 @@ function whyOnlyOne(store: string, members: readonly MemberName[], reports: Repo
   return `${members.join(" and ")} have clusters to adopt, but ${store} can start with only one: keep one, and cancel the rest, with ${waysOut(store, members, reports)}`;
 }
 
-/** How a person gives each of the members up: a cluster of its host, or the copy of a primary elsewhere. */
+/** The commands that cancel the adoption on each of the members. */
 function waysOut(store: string, members: readonly MemberName[], reports: Reports): string {
   const ways = members.map((name) => {
     const isCopy = reports.get(name)?.follows !== undefined;
@@ -114,7 +114,7 @@ function waysOut(store: string, members: readonly MemberName[], reports: Reports
   return ways.join(", ");
 }
 
-/** ADOPT-1. `before`: the member that was chosen the last time. */
+/** ADOPT-1. `before` is the member that the previous attempt chose. */
 function firstMember(turn: Transition, draft: DataStoreDraft, before?: MemberName) {
   const promotable = draft.dataStore.members.filter((candidate) => candidate.promotable);
   const reports = reportsOf(turn, draft);
@@ -122,7 +122,7 @@ function firstMember(turn: Transition, draft: DataStoreDraft, before?: MemberNam
   return adopts ?? promotable.find(({ name }) => name === before) ?? promotable[0];
 }
 
-/** Why Holdfast may not start with the data in a member's folder; empty: it may, or the folder is empty. */
+/** Returns why Holdfast may not use the data in a member's directory, or an empty string. */
 export function whyForeign({ state, incarnation, adoptable, follows, problem }: MemberInspection): string {
   // ADOPT-5
   if (follows && !adoptable) return problem || `it follows ${follows.address}, which is still the primary`;
@@ -130,7 +130,7 @@ export function whyForeign({ state, incarnation, adoptable, follows, problem }: 
   return problem || "its folder contains a cluster that Holdfast did not create";
 }
 
-/** Why no first primary may be created; empty: there never was a primary, and at most one cluster is to be adopted. */
+/** Returns why no first primary may be created, or an empty string. */
 function whyNotFirst(turn: Transition, draft: DataStoreDraft): string {
   const { dataStore, member } = draft;
   const reports = reportsOf(turn, draft);
@@ -157,7 +157,7 @@ function whyNotFirst(turn: Transition, draft: DataStoreDraft): string {
   return `the control store has no lease of ${dataStore.name}, and every member is empty, but ${was}: restore the control store and a copy; or, to start empty, stop all agents and edges, and remove this topology's records from the control store and the tables that edges keep`;
 }
 
-/** ADOPT-5. Why a primary that others run prevents the first one; empty: it does not. */
+/** Returns why an external primary blocks the bootstrap (ADOPT-5), or an empty string. */
 function whyOutside(turn: Transition, draft: DataStoreDraft): string {
   const { name } = draft.dataStore;
   const reports = reportsOf(turn, draft);
@@ -173,7 +173,7 @@ function whyOutside(turn: Transition, draft: DataStoreDraft): string {
     : `${address} is still the primary of ${name}, and Holdfast follows it: "holdfast adopt ${name} --finish" hands its writes over`;
 }
 
-/** There has never been a primary, and the member that should have become the first one gave up: the same member tries again. */
+/** Retries the bootstrap on the same member, after its claim ended without a commit. */
 export function beginAgain(turn: Transition, draft: DataStoreDraft, lease: SeenLease): void {
   const { dataStore, member, local } = draft;
   const first = firstMember(turn, draft, lease.record.holder);

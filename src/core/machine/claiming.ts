@@ -1,4 +1,4 @@
-/** Acts when a lease is over: seals the member against it, and claims the next epoch if this member should take over. */
+/** Handles an expired or vacant lease: seals the local member, and claims the next epoch if that member should take over. */
 
 import { decideClaim } from "../decide/claim.ts";
 import { hasLastPosition, prove, type SealedCopy, trustedCopies } from "../decide/proof.ts";
@@ -33,11 +33,11 @@ export function sealOwn(
   if (turn.at < local.retryAt) return wakeBy(draft, local.retryAt);
   if (local.guard || sight.adoptable) return;
   if (sight.state === "hung") return endHung(turn, draft, turn.state.timing.hungMs);
-  // The count starts again when there is a primary to stream from.
+  // The timer restarts when there is a primary to stream from.
   if (local.notStreamingSince !== null) patchLocal(draft, { notStreamingSince: null });
   if (sight.state === "standby") {
     if (sight.sealedBasis === basis) return;
-    // The member still follows the dead primary, or tries to. The seal does not wait for that.
+    // A seal preempts a running `follow`, which may be waiting for the dead primary.
     if (local.op && local.op.op.kind !== "follow") return;
     if (!local.op && hasLastPosition(lease.record, sight)) return;
     const lookedBy = lease.seenAt + turn.state.timing.patienceMs;
@@ -47,8 +47,8 @@ export function sealOwn(
     return runOp(turn, draft, { kind: "seal", basis }, turn.state.timing.endWithinMs);
   }
   if (sight.state !== "stopped" || local.op) return;
-  // A stopped member with data may complete the proof. But its start costs the candidates CPU and disk at the worst moment, so it
-  // waits until they have had their turn, unless they need it.
+  // A stopped member with data may complete the proof, but its startup competes with the candidates for CPU and disk. It
+  // therefore starts after a delay, unless they need it.
   const at =
     (draft.overSince ?? turn.at) +
     (isNeeded(turn, draft, lease.record) ? 0 : turn.state.timing.startStoppedAfterMs);
@@ -57,7 +57,7 @@ export function sealOwn(
   runOp(turn, draft, { kind: "start-sealed", basis }, turn.state.timing.stopWithinMs * 10);
 }
 
-/** Whether no other member can prove that it has every write, or may take over without a person, unless this stopped copy helps. */
+/** Whether an automatic failover is impossible without this stopped member. */
 function isNeeded(turn: Transition, draft: DataStoreDraft, { durable, primary }: LeaseRecord): boolean {
   const wasPrimary = primary?.member === draft.member;
   if (durable.acknowledgements === 0 || turn.state.topology.mode !== "auto") return wasPrimary;
@@ -71,8 +71,8 @@ function isNeeded(turn: Transition, draft: DataStoreDraft, { durable, primary }:
 }
 
 /**
- * Takes over what the copy of the WAL has more than the member beside this agent, unless that has the proof without it (PROOF-8). The
- * seals of both must be for this lease. True: that is under way.
+ * Starts fetching missing WAL if the local member has no proof without it (PROOF-8), and returns whether it did. The member
+ * and the source must both be sealed against this lease.
  */
 function takeWal(turn: Transition, draft: DataStoreDraft, { record }: SeenLease, basis: Revision): boolean {
   const { dataStore, member, local } = draft;
@@ -95,7 +95,7 @@ function takeWal(turn: Transition, draft: DataStoreDraft, { record }: SeenLease,
   return true;
 }
 
-/** CLAIM-3, CLAIM-4: the standby in a worse place from which this member gets the few commits that it has missed. One attempt. */
+/** Finds a less preferred standby that has the few commits this member missed (CLAIM-3, CLAIM-4). The fetch is tried only once. */
 function furtherStandby(
   turn: Transition,
   draft: DataStoreDraft,
@@ -194,13 +194,13 @@ export function claimIfRight(turn: Transition, draft: DataStoreDraft, lease: See
   });
 }
 
-/** SURVIVE-4. While this agent could not write to the control store, the silence of others meant nothing. */
+/** SURVIVE-4. Missing heartbeats count only for periods in which this agent could write to the control store itself. */
 function overdueHosts({ at, state }: Transition, draft: DataStoreDraft, { record }: SeenLease) {
   const { agents, self, topology, own } = state;
   // Heartbeats are rarer during a planned change.
   const { leaseMs } = record.handover ? topology.profile : inForce(record, topology.profile);
   const lastBeatAt = agents[self]?.seenAt ?? Number.NEGATIVE_INFINITY;
-  // After an election of etcd, the heartbeat of this agent may be the first to get through.
+  // After an etcd leader election, this agent's heartbeat may be the first to get through.
   const othersBy = (own.slowAt ?? state.startedAt) + 2 * state.timing.beatMs;
   const isOverdue = (host: HostName) =>
     Math.max((agents[host]?.seenAt ?? state.startedAt) + leaseMs, othersBy) < lastBeatAt;

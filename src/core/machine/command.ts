@@ -1,6 +1,5 @@
 /**
- * Commands of the machine to its agent: one closed union. The agent performs them in the given order.
- *
+ * Commands from the machine to its agent, which performs them in the given order.
  * The order of effects is a contract: persist, fence, confirm the fence, promote, route, validate, declare.
  */
 
@@ -15,18 +14,18 @@ import type { GateMode } from "../model/traffic/plane.ts";
 import type { IncidentRecord } from "../review/incident.ts";
 
 export type Command =
-  /** Compare-and-swap of a record; answered by `write-replied` within `timeoutMs`. */
+  /** Compare-and-swap a record. Yields `write-replied` within `timeoutMs`. */
   | {
       readonly kind: "write";
       readonly id: number;
       readonly key: string;
       readonly expect: Revision;
       readonly record: LeaseRecord | AgentRecord | RequestRecord | IncidentRecord;
-      /** An earlier write of this agent that is still on its way. Its record may be in the store as well. */
+      /** An earlier write of this agent that is still in flight. This write may replace its record too. */
       readonly over?: LeaseRecord;
       readonly timeoutMs: SpanMs;
     }
-  /** Compare-and-swap of the routing table, which the performer signs. */
+  /** Sign the routing table, and compare-and-swap it. */
   | {
       readonly kind: "publish";
       readonly id: number;
@@ -34,7 +33,7 @@ export type Command =
       readonly table: RoutingTable;
       readonly timeoutMs: SpanMs;
     }
-  /** Send the table to this region's data planes; answered by `table-applied`. */
+  /** Send the table to this region's data planes. Yields `table-applied`. */
   | { readonly kind: "apply-table"; readonly table: SignedTable }
   | {
       readonly kind: "keepalive";
@@ -50,23 +49,23 @@ export type Command =
       readonly mode: GateMode;
       readonly holdAt: InstantMs;
       readonly cutAt: InstantMs;
-      /** Absent: none. */
+      /** Hosts whose agents have stopped sending heartbeats. */
       readonly lostRegions?: readonly RegionName[];
     }
-  /** Inspect the member now, before the next round; answered by `member-inspected`. */
+  /** Inspect the member immediately. Yields `member-inspected`. */
   | { readonly kind: "look"; readonly member: MemberName }
   /** Set the passwords in the primary's database: all agents have the same ones, but the database differs. */
   | { readonly kind: "renew-passwords"; readonly member: MemberName }
-  /** A hint without an answer: `upstream` has claimed, and this member will follow it after the commit. */
+  /** A hint that `upstream` has claimed, and that this member will follow it after the commit. Yields no event. */
   | { readonly kind: "expect"; readonly member: MemberName; readonly upstream: Upstream }
-  /** Store this on the member's disk, beside its floor. Later inspections show it; there is no other answer. */
+  /** Save the publication number on the member's disk. Only later inspections confirm it. */
   | {
       readonly kind: "remember";
       readonly member: MemberName;
       readonly epoch: Epoch;
       readonly publication: number;
     }
-  /** One operation on the member; answered by `member-replied` within `timeoutMs`. `end`, `freeze`, `thaw` overtake others. */
+  /** Run an operation on the member. Yields `member-replied` within `timeoutMs`. `end`, `freeze` and `thaw` preempt others. */
   | {
       readonly kind: "member";
       readonly id: number;
@@ -74,7 +73,7 @@ export type Command =
       readonly op: MemberOp;
       readonly timeoutMs: SpanMs;
     }
-  /** Ask the agents of other regions. Each answers with `peer-answered`, or not at all. */
+  /** Request a lease extension from other agents. Each response yields `peer-answered`. */
   | {
       readonly kind: "ask-peers";
       readonly id: number;
@@ -90,7 +89,7 @@ export type Command =
       readonly promised: boolean;
       readonly because: string;
     }
-  /** Inform the agents of these regions. There is no answer, and the message may be lost. */
+  /** Send a member's report directly to these agents, without confirmation of delivery. */
   | {
       readonly kind: "tell-seal";
       readonly regions: readonly RegionName[];
@@ -98,7 +97,7 @@ export type Command =
       readonly told: ToldReport;
       readonly timeoutMs: SpanMs;
     }
-  /** Run the journeys of the services that write to `dataStore`; answered by `validated`. */
+  /** Run the synthetic checks of the services that write to `dataStore`. Yields `validated`. */
   | {
       readonly kind: "validate";
       readonly id: number;
@@ -114,26 +113,26 @@ export type Command =
     };
 
 export type MemberOp =
-  /** `adopts`: an existing cluster is taken over (ADOPT-3); `restores`: the restored data beside the member's own (RESTORE-4). */
+  /** Creates a cluster. With `adopts` it uses an existing one (ADOPT-3), and with `restores` the staged restore (RESTORE-4). */
   | {
       readonly kind: "initialize";
       readonly epoch: Epoch;
       readonly adopts?: true;
       readonly restores?: true;
     }
-  /** `reseed`: the request of a person to replace the copy, even if it is intact. */
+  /** Makes the member a standby of `upstream`. `reseed` is the ID of an operator's request to discard its data first. */
   | {
       readonly kind: "rejoin";
       readonly upstream: Upstream;
       readonly reseed?: string;
-      /** A standby in the same region, from which a new copy is taken first. */
+      /** A standby in the same region, which is the preferred source of a base backup. */
       readonly neighbour?: Upstream;
     }
-  /** CUTOVER-2. `to`: an incarnation. */
+  /** Switches to the data directory with the incarnation `to` (CUTOVER-2). */
   | { readonly kind: "switch-data"; readonly to: string }
   | { readonly kind: "start-sealed"; readonly basis: Revision }
   | { readonly kind: "seal"; readonly basis: Revision }
-  /** PROOF-8: adds to a sealed copy the WAL that the sealed copy `from` has more, up to `position`. It may end before, to be repeated. */
+  /** Fetches missing WAL from `from`, up to `position` (PROOF-8). Both must be sealed. If it stops early, the machine repeats it. */
   | {
       readonly kind: "take-wal";
       readonly basis: Revision;
@@ -142,8 +141,8 @@ export type MemberOp =
       readonly position: Lsn;
     }
   /**
-   * `promotedAt`: the position of the upstream's promotion, if the seal proves that this copy is a part of what was promoted.
-   * Then histories need no comparison first. Null: the member must compare them. `fork`: the fork of the promotion, if known.
+   * Streams from `upstream`. If the standby's WAL is a proven prefix of the upstream's, `promotedAt` is the position of the
+   * promotion and `fork` its timeline switch. If `promotedAt` is null, the member must compare timeline histories first.
    */
   | {
       readonly kind: "follow";
@@ -167,15 +166,15 @@ export type MemberOp =
   | { readonly kind: "thaw" }
   /** Waits until no session of the gate has an open transaction. */
   | { readonly kind: "drain" }
-  /** A checkpoint, which makes the orderly stop after it quick. `next`: where sessions may log in before the stop. */
+  /** Runs a checkpoint, to shorten the clean shutdown that follows. Sessions may log in to `next` before that shutdown. */
   | { readonly kind: "prepare-stop"; readonly next?: NextPrimary }
   | { readonly kind: "stop-in-order" }
-  /** Starts the member again in the same role, with its current settings. `request`: that of the person who asked. */
+  /** Restarts the member in the same role, with its current settings. `request` is the ID of the rolling restart. */
   | {
       readonly kind: "restart";
       readonly as: "standby" | "primary";
       readonly request: string;
-      /** Of a standby: the least that it starts with (COUPLED-1). */
+      /** A standby's minimum values of coupled settings (COUPLED-1). */
       readonly atLeast?: Readonly<Record<string, number>>;
     }
   | { readonly kind: "end" };
@@ -184,6 +183,6 @@ export interface Upstream {
   readonly member: MemberName;
   readonly address: Address;
   readonly epoch: Epoch;
-  /** What it has of the settings of which a standby needs as much. Absent: not known. */
+  /** The upstream's values of the settings that a standby must match or exceed, if known. */
   readonly coupled?: Readonly<Record<string, number>>;
 }

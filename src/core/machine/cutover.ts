@@ -1,12 +1,13 @@
 /**
- * Replaces the data of all members with copies that a feature has prepared beside them (ADR 0061). The primary stops as for a
- * switchover to itself, and the lease stays vacant until the copies are ready. An ordinary claim follows.
+ * Switches all members to data directories that a feature has staged, as in a major upgrade (ADR 0061). The primary stops as
+ * for a switchover to itself, and the lease stays vacant until the new data is ready. An ordinary claim follows.
  *
- * CUTOVER-1. One compare-and-swap on the vacant lease replaces the incarnations that count (PROOF-3). Before it only the old data can
- *     become primary, and after it only the new data. A claim that comes first cancels the cutover.
+ * CUTOVER-1. One compare-and-swap on the vacant lease replaces the trusted incarnations (PROOF-3). Before it only the old
+ *   data can become primary, and after it only the new data. A claim that comes first cancels the cutover.
  * CUTOVER-2. A member whose incarnation the lease has replaced switches its data directory before it does anything else.
- * CUTOVER-3. No member claims with the new data until all members run on it, so commits wait for standbys as before. If one does not start, or a
- *     claim is given up, the lease returns to the old data. No primary has committed by then, so no write is lost.
+ * CUTOVER-3. No member claims with the new data until all members run on it, so commits wait for standbys as before. If one
+ *   does not start, or a claim is abandoned, the lease returns to the old data. No primary has committed by then, so no write
+ *   is lost.
  */
 
 import { hasLastPosition } from "../decide/proof.ts";
@@ -31,7 +32,7 @@ export function extraHoldMs({ cutover }: DataStoreState): SpanMs | undefined {
   return cutover ? cutover.pauseMaxMs + 2 * startWithinMs : undefined;
 }
 
-/** Whether the primary has stopped in order for the cutover `id`, and the lease still names its data. */
+/** Whether the primary has shut down cleanly for the cutover `id`, and the lease still names the old data. */
 export function isStoppedFor(
   { phase, durable, handover, cutover, epoch, primary }: LeaseRecord,
   id: string,
@@ -45,11 +46,11 @@ export function isStoppedFor(
   );
 }
 
-/** Whether a cutover explains why there is no primary, and is within its time. */
+/** Whether the primary is down for a cutover that is within its time limit. */
 export function isInPlannedPause({ cutover, lease }: DataStoreState, now: InstantMs): boolean {
   if (!cutover || !lease) return false;
   const { handover, durable, epoch, primary } = lease.record;
-  // Each failed claim would start the time again.
+  // Without the epoch check, each failed claim would restart the time limit.
   if (handover?.request !== cutover.id || !durable.final || (primary?.epoch ?? 0) + 1 < epoch) return false;
   return (
     now < lease.seenAt + (isStoppedFor(lease.record, cutover.id) ? cutover.pauseMaxMs : 0) + startWithinMs
@@ -69,7 +70,7 @@ export function withoutPromotion({ cutover, durable }: LeaseRecord, position: Ls
     : {};
 }
 
-/** CUTOVER-2. undefined: the local member has the data that the lease names. */
+/** The switch that the local member still has to make, if any (CUTOVER-2). */
 export function pendingSwitch({
   lease,
   member,
@@ -79,7 +80,7 @@ export function pendingSwitch({
   return change?.from === sight?.incarnation && sight?.state !== "absent" ? change : undefined;
 }
 
-/** True: the agent must neither follow, seal nor claim now. */
+/** Returns true if the agent must not follow, seal or claim now. */
 export function advanceCutover(turn: Transition, draft: DataStoreDraft, lease: SeenLease): boolean {
   const { record } = lease;
   const { local, cutover: order } = draft;
@@ -94,12 +95,12 @@ export function advanceCutover(turn: Transition, draft: DataStoreDraft, lease: S
       : order?.stopEpoch === record.epoch && awaitTarget(turn, draft, lease, order);
   if (!change && !isWaiting) return false;
   if (turn.at < local.retryAt) wakeBy(draft, local.retryAt);
-  // The incident counts from here. Other members count from the end of the wait, which gives the primary the first turn.
+  // The incident starts here. Other members count from the end of the wait, so the former primary claims first.
   if (isWaiting && draft.member === record.holder) draft.overSince ??= turn.at;
   draft.holding = `${draft.dataStore.name} is changing its PostgreSQL version`;
   if (isIdle && (change || (isFresh && local.sight.state === "stopped"))) {
     disarm(turn, draft, record.epoch);
-    // Nothing may overtake a switch, however long it takes.
+    // No operation may preempt a switch, however long it takes.
     if (change) runOp(turn, draft, { kind: "switch-data", to: change.to }, turn.state.timing.seedWithinMs);
     else runOp(turn, draft, { kind: "start-sealed", basis: basisOf(record, lease.revision) }, startWithinMs);
   }
@@ -174,7 +175,7 @@ function awaitMembers(
   return revert(turn, draft, record, cutover, reasons.join("; "));
 }
 
-/** False: the lease names the old data already. */
+/** Points the lease back at the old data. Returns false if it already names that data. */
 function revert(
   turn: Transition,
   draft: DataStoreDraft,

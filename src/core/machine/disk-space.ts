@@ -1,9 +1,9 @@
 /**
- * Free space on the disk of the member beside this agent.
+ * Warns about low disk space, and fails over from a primary with a full disk or an unreachable gate.
  *
- * HOLDER-7. A primary with a full disk can renew its lease, but cannot write. It gives the lease up if every copy that a proof may need
- *     is undamaged and has free space. If one is damaged, full or silent, a failover might fail, and reads would be lost too.
- *     In mode `auto` so does a primary without its gate, which no client reaches. Either way the copies need their gates.
+ * HOLDER-7. A primary with a full disk can renew its lease, but cannot write. It gives up the lease only if every published
+ *   standby is intact and has free space, a live agent and a working gate. Otherwise the failover might fail, and reads would
+ *   stop too. In mode `auto` the same applies to a primary whose gate is down, because no client can reach it.
  */
 
 import { hostOfCopy } from "../model/hosts.ts";
@@ -13,7 +13,7 @@ import { lacksGate } from "../model/remark.ts";
 import { reportsOf } from "./reports.ts";
 import { type DataStoreDraft, isAlive, note, patchTenure, type Transition, wakeBy } from "./turn.ts";
 
-/** Warns people while there is still time to free space. HOLDER-7 applies when the disk is full. */
+/** Logs a warning while there is still time to free space. HOLDER-7 applies when the disk is full. */
 export function tellRoom(turn: Transition, draft: DataStoreDraft, seen: MemberInspection): void {
   const { local, dataStore, member } = draft;
   const wasLow = (local.sight?.freePercent ?? 100) < lowFreePercent;
@@ -50,7 +50,7 @@ export function watchRoom(turn: Transition, draft: DataStoreDraft, { durable }: 
     const isFit = isSame && !report.full && !report.damaged && !lacksGate(report);
     return host !== undefined && isAlive(turn, host) && isFit;
   });
-  // The copy of the WAL cannot lead.
+  // A WAL copy cannot be promoted.
   const isLed = durable.standbys.some(({ member }) => member !== draft.dataStore.walCopy?.name);
   if (haveRoom && isLed && durable.acknowledgements > 0)
     patchTenure(draft, {

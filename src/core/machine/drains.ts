@@ -1,8 +1,8 @@
 /**
- * The regions that people have drained, as the control store has them, and whether one more may be.
+ * Lists the active drains, and decides whether another one is safe.
  *
- * DRAIN-3. A drain is refused if the other regions could not carry the requests, as far as capacity and demand are declared. A region that
- *     serves nobody now can always be drained.
+ * DRAIN-3. A drain is refused if the declared capacity of the other regions cannot meet the declared demand. A region that
+ *   receives no requests can always be drained.
  * DRAIN-4. A drain is refused if all other regions of a service are drained too: one of them would have to serve again.
  */
 
@@ -40,7 +40,7 @@ export function regionsInMaintenance({ drains = {} }: Pick<AgentState, "drains">
   );
 }
 
-/** Those of them whose copies a person has given up for that time, even where there is no other. */
+/** Regions in maintenance whose standbys an operator has excluded from the commit quorum, even if no other standby remains. */
 export function regionsGivenUp({ drains = {} }: Pick<AgentState, "drains">): ReadonlySet<Scope> {
   return new Set(
     Object.values(drains).flatMap(({ record }) =>
@@ -51,7 +51,7 @@ export function regionsGivenUp({ drains = {} }: Pick<AgentState, "drains">): Rea
 
 export type DrainDecision =
   | { readonly kind: "drain" }
-  /** `percentMax`: what others could take over; 0: nothing. */
+  /** `percentMax` is the largest drain that the other regions could absorb. */
   | { readonly kind: "refuse"; readonly because: string; readonly percentMax: number };
 
 /** Whether `drain` may be ordered now. */
@@ -89,7 +89,7 @@ function isServedFrom({ routing }: Known, { name }: Service, region: RegionName)
   return table?.regions[region] !== "drained" && targets.some((target) => target.region === region);
 }
 
-/** DRAIN-4. A service with no other region at all stays where it is (DRAIN-1), and closes nothing. */
+/** DRAIN-4. A service that runs in only one region stays there (DRAIN-1), and does not block the drain. */
 function wouldOpen(service: Service, others: readonly Drain[], drain: Drain): boolean {
   if (drain.percent < 100) return false;
   const left = service.endpoints.filter(
@@ -98,7 +98,7 @@ function wouldOpen(service: Service, others: readonly Drain[], drain: Drain): bo
   return left.length > 0 && left.every(({ region }) => keptShare(others, service.name, region) === 0);
 }
 
-/** DRAIN-3. The part of its demand that a service may not have in a region has to find room in the others. */
+/** DRAIN-3. Demand that is drained from a region must fit into the capacity of the others. */
 function shortageWith(state: Known, drains: readonly Drain[]) {
   const { regions, services } = state.topology;
   const needed = new Map<string, { readonly regions: readonly RegionName[]; rps: number }>();
@@ -113,7 +113,7 @@ function shortageWith(state: Known, drains: readonly Drain[]) {
       // Services with the same regions count as one, since the search grows with their number.
       const key = open.join(" ");
       const known = needed.get(key) ?? { regions: open, rps: 0 };
-      // Where each place is drained in part, those that keep most take the rest.
+      // If every region is partly drained, the least drained ones take the remainder.
       known.rps += service.demandRps * ((at === steps.length - 1 ? 1 : kept) - before);
       needed.set(key, known);
       before = kept;
@@ -125,7 +125,7 @@ function shortageWith(state: Known, drains: readonly Drain[]) {
   );
 }
 
-/** Regions that do not answer carry nothing. What is drained now may serve as soon as it is not. */
+/** An unhealthy region adds no capacity. A fully drained one is not in the table, but may serve once its drain ends. */
 function isReachable(state: Known, service: Service, region: RegionName): boolean {
   const { table } = state.routing.signed ?? {};
   const isListed = table?.services[service.name]?.targets.some((target) => target.region === region) ?? true;

@@ -17,7 +17,7 @@ import type { MemberOp } from "./command.ts";
 export type AgentEvent = { readonly at: InstantMs; readonly wall: WallMs } & AgentEventBody;
 
 export type AgentEventBody =
-  /** The instant of `wakeAt` has come, or the caller makes sure that nothing is overdue. */
+  /** A timer fired: `wakeAt` has passed, or the caller is checking for overdue work. */
   | { readonly kind: "woken" }
   /** A record as of `revision`; `record` null: it was deleted. For each key, events come in the order of revisions. */
   | {
@@ -26,7 +26,7 @@ export type AgentEventBody =
       readonly revision: Revision;
       readonly record: SharedRecord | null;
     }
-  /** Every existing record has been reported at least once. Others do not exist. */
+  /** The initial read is complete. A record that has not been reported does not exist. */
   | { readonly kind: "store-loaded" }
   /** A watch works, but has no changes. This does not prove that the store accepts writes. */
   | { readonly kind: "store-heard" }
@@ -61,11 +61,11 @@ export type AgentEventBody =
       readonly promised: boolean;
       readonly because: string;
     }
-  /** Another region's agent says that its member is sealed, or has ended as the primary (FOLLOWER-6). */
+  /** Another agent reports directly that its standby is sealed, or that its primary has stopped (FOLLOWER-6). */
   | { readonly kind: "seal-told"; readonly member: MemberName; readonly told: ToldReport }
   /**
-   * Health of services that has changed for this vantage point: target (`service/region`) -> sight. `unlisted`: the agent has
-   * probed every target of the topology, and those that it never named are up.
+   * Changed health observations, by target (`service/region`). `unlisted` is set once the agent has probed every target, and
+   * means that targets it never reported are up.
    */
   | {
       readonly kind: "sighted";
@@ -82,14 +82,14 @@ export type AgentEventBody =
   /** All data planes of this region have the table of this generation, or a later one. */
   | { readonly kind: "table-applied"; readonly generation: number }
   | { readonly kind: "cutover-ordered"; readonly dataStore: StoreName; readonly order: CutoverOrder | null }
-  /** Reports of the edges and fencers beside this agent about themselves, and the data planes that are silent; sent only after a change. */
+  /** The reports of the local edges and fencers, or the list of unresponsive data planes, have changed. */
   | {
       readonly kind: "neighbours-heard";
       readonly neighbours: Neighbours;
       readonly roundTripMs?: AgentRecord["roundTripMs"];
       readonly silent?: readonly string[];
     }
-  /** Result of the journeys of all services that write to `dataStore`, run through this region's edge. */
+  /** The result of a `validate` command: synthetic checks through this region's edge. */
   | { readonly kind: "validated"; readonly id: number; readonly ok: boolean; readonly because: string };
 
 export type SharedRecord =
@@ -107,13 +107,13 @@ export type WriteOutcome =
   /** Certainly not written. The current record arrives as `record-changed` before this reply. */
   | {
       readonly kind: "conflict";
-      /** Of the current record; 0: there is none. Absent: an older version recorded this. */
+      /** The current revision, or 0 if the record does not exist. Absent in older recordings. */
       readonly revision?: Revision;
     }
   | {
       readonly kind: "unknown";
       readonly because: string;
-      /** The same write will fail again until a person changes something. */
+      /** Retries will fail until an operator fixes the cause. */
       readonly lasting?: boolean;
     };
 
@@ -131,7 +131,7 @@ export type MemberOutcome =
       readonly kind: "failed";
       readonly op: MemberOp["kind"];
       readonly because: string;
-      /** The copy can never follow that upstream as it is. */
+      /** The standby cannot follow that upstream without a rewind or a reseed. */
       readonly mustRejoin?: true;
     }
   | { readonly kind: "unknown"; readonly op: MemberOp["kind"]; readonly because: string };

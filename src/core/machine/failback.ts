@@ -1,12 +1,13 @@
 /**
- * Automatic failback (`failback.mode: auto`): some time after a failover, the holder hands the lease to the first member in the file.
+ * Automatic failback (`failback.mode: auto`): some time after a failover, the primary returns to the region of the first
+ * promotable member in the topology.
  *
- * FAILBACK-1. Automatic failback only reverts a failover. After a change that a person requested, only a person can move the primary again.
- * FAILBACK-2. It waits until the primary's agent has seen nothing degraded for `stableFor`, without a break: every agent is heard; every
- *     member of the data store streams, is undamaged, and is one that commits may wait for; every other data store has its primary; the
- *     region that gets the primary back is not drained; the services that write here answer in that region, at level 0.
- * FAILBACK-3. At most `perDayMax` failbacks of a data store begin in 24 hours of this agent's clock. Those that an agent finds in the
- *     store when it starts count from that moment.
+ * FAILBACK-1. Automatic failback only reverts a failover, never a change that an operator requested.
+ * FAILBACK-2. All of these must hold continuously for `stableFor`: every agent is alive; every standby streams, is intact and
+ *   is published; every other data store has a primary; the target region is not drained; and the data store's services are
+ *   healthy there, at degradation level 0.
+ * FAILBACK-3. At most `perDayMax` failbacks of a data store begin in 24 hours of this agent's clock. Those that an agent
+ *   finds in the store at startup count from that moment.
  */
 
 import { everyAgentReads } from "../model/formats.ts";
@@ -30,7 +31,7 @@ const dayMs = 24 * 3_600_000;
 /** The name of the requester in the request that the holder writes. */
 export const askedByItself = "holdfast";
 
-/** The request to carry out now; null: none is due, and `holding` says what the failback waits for. */
+/** Returns the failback request that is due now. Otherwise returns null, and sets `holding` if a failback is waiting. */
 export function dueFailback(
   turn: Transition,
   draft: DataStoreDraft,
@@ -86,7 +87,7 @@ function countToday({ at, state }: Transition, dataStore: string): number {
   ).length;
 }
 
-/** FAILBACK-2: what is degraded; empty: nothing. */
+/** Returns the first unmet condition of FAILBACK-2, or an empty string. */
 function whyDegraded(turn: Transition, draft: DataStoreDraft, record: LeaseRecord, home: Member): string {
   const { dataStores, levels, routing, topology } = turn.state;
   // 0.1.0 drops the field that FAILBACK-1 needs when it renews a lease.

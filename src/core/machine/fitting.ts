@@ -1,4 +1,4 @@
-/** An agent with fitted leases: it measures how late it is, and follows the length of the leases that it knows. */
+/** Supports the `fitted` lease profile: measures this agent's delays, and adapts its timing to the shortest current lease. */
 import { withDelay } from "../lease/fit.ts";
 import { inForce } from "../lease/lease.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
@@ -6,7 +6,7 @@ import type { AgentState } from "./state.ts";
 import { fittedTiming } from "./timing.ts";
 import type { Transition } from "./turn.ts";
 
-/** FIT-2: before the event is taken, so that a renewal that follows a delay in the same transition names the longer lease. */
+/** FIT-2. Runs before the event is handled, so that a renewal in the same transition already states the longer lease. */
 export function countLateness({ at, state }: Transition): void {
   if (state.delays === undefined || !isMeasuring(state, at)) return;
   const lateMs = Math.max(0, at - state.wakeAt, at - (state.own.pending?.sentAt ?? at));
@@ -25,20 +25,20 @@ export function followFit(turn: Transition, before: AgentState): void {
   if (timing.beatMs !== beatMs) turn.state.timing = fittedTiming(topology.profile, shortestMs);
 }
 
-/** FIT-2. It loads and compiles its own code meanwhile, and after an upgrade or a boot all others do too. */
+/** FIT-2. Delays are ignored during startup, when this agent and often other processes load and compile their code. */
 const startsForMs: SpanMs = 10_000;
 
 function isMeasuring({ storeLoaded, startedAt }: AgentState, at: InstantMs): boolean {
   return storeLoaded && startedAt + startsForMs <= at;
 }
 
-/** FIT-1: how long a renewal took that was confirmed in this transition. */
+/** FIT-1: the latency of the slowest renewal that this transition confirmed. */
 function delayOf({ at, state }: Transition, before: AgentState): SpanMs {
   if (!isMeasuring(before, at)) return 0;
   let delayMs = 0;
   for (const [name, { tenure }] of Object.entries(before.dataStores)) {
     const renewedAt = state.dataStores[name]?.tenure?.renewedAt ?? Number.NEGATIVE_INFINITY;
-    // From the first try on.
+    // Measured from the first attempt.
     if (tenure && tenure.renewedAt < renewedAt)
       delayMs = Math.max(delayMs, at - (tenure.unanswered[0]?.sentAt ?? renewedAt));
   }

@@ -1,4 +1,4 @@
-/** Lets the member beside an agent follow a living primary: as it is, from its seal, after a rewind, or with a new copy. */
+/** Keeps the local member streaming from the committed primary, by repointing, rewinding or reseeding it. */
 
 import { neededBy } from "../decide/coupled.ts";
 import type { SeenLease } from "../lease/lease.ts";
@@ -32,12 +32,12 @@ export function followPrimary(turn: Transition, draft: DataStoreDraft, lease: Se
     draft.holding = `${member} has a cluster that is to be adopted, and ${draft.dataStore.name} has a primary already: give it back (holdfast release ${draft.dataStore.name}), and let ${member} have an empty folder`;
     return;
   }
-  // Its own disk remembers more than the store knows. To follow now would discard those writes.
-  // A copy of the WAL alone may have it of another cluster, and finds that out when it follows (WALCOPY-4).
+  // The member's disk has a later epoch than the control store, so following would discard writes. A WAL copy is exempt: its
+  // epoch may belong to another cluster, which it detects when it follows (WALCOPY-4).
   if (sight.floor > record.epoch && member !== draft.dataStore.walCopy?.name) {
     const problem = `the control store is outdated: it knows epoch ${record.epoch}, but ${member} was already primary of epoch ${sight.floor}; restore a newer copy of the store`;
     draft.holding = problem;
-    // The agents of other regions say it too.
+    // As part of the member's report, the problem also appears in other agents' status.
     if (local.problem !== problem) patchLocal(draft, { problem });
     return;
   }
@@ -95,7 +95,7 @@ export function followPrimary(turn: Transition, draft: DataStoreDraft, lease: Se
   }
 }
 
-/** Kills a member that hangs, so that it can start again, either as before or to prove which writes it has. */
+/** Kills a hung member after `afterMs`, so that it can restart and either stream or be sealed. */
 export function endHung(turn: Transition, draft: DataStoreDraft, afterMs: SpanMs): void {
   const since = draft.local.notStreamingSince ?? turn.at;
   const until = since + afterMs;
@@ -113,8 +113,8 @@ function isTooSoon({ renewal, durable }: LeaseRecord, member: MemberName): boole
 }
 
 /**
- * After a handover a member rests for the time of a lease (`local-member.ts`). But if too few others can confirm the writes of the new
- * primary, as with two members, these writes wait for it.
+ * After a switchover the old primary delays its restart by one lease (`local-member.ts`). The delay is skipped if the new
+ * primary's commits need this member, as they do with two members.
  */
 function isAwaited(turn: Transition, draft: DataStoreDraft, { durable }: LeaseRecord): boolean {
   const reports = reportsOf(turn, draft);
@@ -126,9 +126,9 @@ function isAwaited(turn: Transition, draft: DataStoreDraft, { durable }: LeaseRe
 }
 
 /**
- * The position of the promotion, if this copy is certainly a part of what was promoted: it was published for the old primary,
- * ends no later than the claimer's copy did, and was never promoted since. It cannot have grown, because it was sealed against
- * exactly the basis of the claim, or because the old primary had ended in order.
+ * Returns the position of the promotion if this standby's WAL is certainly a prefix of the new primary's: the standby was
+ * published by the old primary, ends no later than the claimant did, and was never promoted since. Its WAL cannot have grown,
+ * because it was sealed against the claim's basis, or the old primary shut down cleanly.
  */
 function knownPrefix(draft: DataStoreDraft, lease: SeenLease, sight: MemberInspection): Lsn | null {
   const { claim } = draft;
@@ -136,7 +136,7 @@ function knownPrefix(draft: DataStoreDraft, lease: SeenLease, sight: MemberInspe
   // RESTORE-5
   if (lease.record.restored?.at === lease.record.epoch) return null;
   if (!claim.final && claim.basis !== sight.sealedBasis) return null;
-  // It may have taken over more than it was sealed with (PROOF-8).
+  // It may have fetched WAL after its seal (PROOF-8).
   if (Math.max(sight.position, claim.final ? 0 : sight.sealedPosition) > claim.position) return null;
   // A member that was promoted itself, and gave up before it committed, has a different history under the same seal, perhaps
   // even with the same timeline number.
@@ -144,7 +144,7 @@ function knownPrefix(draft: DataStoreDraft, lease: SeenLease, sight: MemberInspe
   const published = claim.standbys.some(
     (copy) => copy.member === draft.member && copy.incarnation === sight.incarnation,
   );
-  // A follower that was put back to an earlier epoch may have another history (SURVIVE-2).
+  // A follower that was rolled back to an earlier epoch may have diverged (SURVIVE-2).
   if (hasNeighbours(draft.dataStore) && sight.floor < claim.primaryEpoch) return null;
   return published ? lease.record.durable.position : null;
 }
@@ -191,7 +191,7 @@ function neighbourOf(
   return found && { member: found.name, address: found.address, epoch: upstream.epoch };
 }
 
-/** Following the claimer now would break FOLLOWER-2, but the member can prepare for it. */
+/** Following the claimant now would break FOLLOWER-2, but the member can prepare for it. */
 export function expectPrimary(turn: Transition, draft: DataStoreDraft, lease: SeenLease): void {
   const upstream = upstreamOf(turn, draft, lease.record);
   if (!draft.member || !upstream || draft.local.sight?.state !== "standby") return;

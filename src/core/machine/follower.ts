@@ -1,16 +1,17 @@
 /**
- * The side of an agent that does not hold the lease of a data store: its member follows a living primary; otherwise the agent
- * votes, seals its copy and claims.
+ * The behaviour of an agent that does not hold a data store's lease. While the lease is valid, its member follows the
+ * primary. Otherwise the agent votes, seals its member and claims.
  *
- * FOLLOWER-1. Only the holder's member accepts writes: any other member that runs as a primary is killed before anything else.
+ * FOLLOWER-1. Only the holder's member accepts writes: any other member that runs as a primary is killed before anything
+ *   else.
  * FOLLOWER-2. No member follows a primary, or rewinds to it, before that primary has committed (TRAP-10).
- * FOLLOWER-3. Sealed copies stay sealed until the primary that they were sealed against renews its lease, or another one commits.
- * FOLLOWER-4. An agent that has lost the control store, or has promised a holder to wait (LEASE-6), neither votes nor seals nor claims
- *     until that holder itself must have stopped.
+ * FOLLOWER-3. A sealed standby stays sealed until the old primary renews its lease, or a new one commits.
+ * FOLLOWER-4. An agent that has lost the control store, or has promised a holder to wait (LEASE-6), does not vote, seal or
+ *   claim until that holder itself must have stopped.
  * FOLLOWER-5. An empty first primary is created only if neither data nor any record of an earlier primary exists.
- * FOLLOWER-6. A holder that has stopped its member also tells the other agents directly. They seal their copies while the vacated
- *     lease is on its way through the control store, and claim only once it has arrived. Older writes of the same agent process
- *     in that epoch do not matter; a write of a restarted agent makes the message void.
+ * FOLLOWER-6. A holder that has stopped its member also notifies the other agents directly. They seal their standbys while
+ *   the vacant lease is being written, and claim only once they have read it. Older writes of the same agent process in that
+ *   epoch do not matter; a write by a restarted agent invalidates the notification.
  */
 
 import { expiresAt, isExpired, type SeenLease } from "../lease/lease.ts";
@@ -38,7 +39,7 @@ export function advanceFollower(turn: Transition, draft: DataStoreDraft): void {
   if (advanceCutover(turn, draft, lease)) return;
   const over = lease.record.phase === "vacant" || isExpired(lease, turn.state.topology.profile, turn.at);
   if (!over) {
-    // Strictly later (LEASE-1): a microsecond after the last instant at which it still counts.
+    // Expiry is strict (LEASE-1), so wake a microsecond after the last valid instant.
     wakeBy(draft, expiresAt(lease, turn.state.topology.profile) + 0.001);
     draft.overSince = null;
     const heldBefore = draft.holding;
@@ -80,10 +81,9 @@ export function advanceFollower(turn: Transition, draft: DataStoreDraft): void {
 }
 
 /**
- * FOLLOWER-7. The agent leaves a released cluster alone, until it is to be adopted again (ADOPT-4). It ends the primary only if the
- *     command that released it does not. It also neither votes, seals nor claims while the lease has a phase that only a newer version
- *     knows, since its rules are unknown here. It ends a local primary then (FOLLOWER-1), even the holder's own, because this agent cannot
- *     renew such a lease.
+ * FOLLOWER-7. The agent does not touch a released cluster until it is marked for adoption (ADOPT-4), and kills its primary
+ *   only if `holdfast release` fails to stop it. The agent also does not vote, seal or claim while the lease has a phase from
+ *   a newer version. It cannot renew such a lease, so it kills a local primary (FOLLOWER-1), even the holder's.
  */
 function leaveAlone(turn: Transition, draft: DataStoreDraft, lease: SeenLease): void {
   const { record } = lease;
@@ -92,7 +92,7 @@ function leaveAlone(turn: Transition, draft: DataStoreDraft, lease: SeenLease): 
   draft.holding = isReleased
     ? `${draft.dataStore.name} is no longer managed by Holdfast: ${record.because}`
     : `the lease of epoch ${record.epoch} (${record.holder}) is in a phase that this version does not know: start this agent with the version of the others`;
-  // "holdfast release" shuts the primary down in order, so that its own service starts it without a recovery.
+  // `holdfast release` shuts the primary down cleanly, so that its original service can start it without crash recovery.
   const isOurs = isReleased && record.holder === draft.member && draft.local.sight?.state === "primary";
   const until = (draft.overSince ?? turn.at) + turn.state.timing.releaseWithinMs;
   if (isOurs && turn.at < until) return wakeBy(draft, until);
@@ -100,8 +100,8 @@ function leaveAlone(turn: Transition, draft: DataStoreDraft, lease: SeenLease): 
 }
 
 /**
- * FOLLOWER-8. A region that has lost its part of data that every region writes begins with an empty one, and gets the rows of the others.
- *     With a standby, only if both members say that they are empty.
+ * FOLLOWER-8. A region that has lost its active-active data starts empty, and replicates the rows of the other regions. If it
+ *   has a standby, both members must report that they are empty.
  */
 function hasOtherCopy(turn: Transition, draft: DataStoreDraft): boolean {
   const reports = reportsOf(turn, draft);
@@ -116,7 +116,7 @@ function withoutData(record: LeaseRecord): LeaseRecord {
   return { ...record, basis: 0, primary: null, durable, handover: null, because: "its data is gone" };
 }
 
-/** FOLLOWER-6. null: no direct report says that the holder has ended. */
+/** The basis from the holder's direct report that its primary has stopped (FOLLOWER-6), or null. */
 function toldBasis({ toldEnd }: DataStoreDraft, { record }: SeenLease): Revision | null {
   const isMeant =
     toldEnd !== null &&
@@ -128,7 +128,7 @@ function toldBasis({ toldEnd }: DataStoreDraft, { record }: SeenLease): Revision
 
 /** FOLLOWER-4. */
 function whyBlind(turn: Transition, draft: DataStoreDraft, lease: SeenLease): string {
-  // If the lease is vacant, the holder that asked has given up, so there is no reason to wait.
+  // A vacant lease releases this agent from its promise, because the holder has given up.
   const isPromised = turn.at < draft.promisedUntil && lease.record.phase !== "vacant";
   if (isPromised) {
     wakeBy(draft, draft.promisedUntil);
@@ -140,7 +140,7 @@ function whyBlind(turn: Transition, draft: DataStoreDraft, lease: SeenLease): st
   return "";
 }
 
-/** This agent held the lease, and another one holds it now. The local member is no longer the primary. */
+/** Closes the gate and discards the holder's state, after this agent has lost the lease. */
 function loseTenure(turn: Transition, draft: DataStoreDraft): void {
   const { tenure, member, lease } = draft;
   if (!tenure || !member) return;

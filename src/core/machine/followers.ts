@@ -1,10 +1,11 @@
 /**
- * What the lease record of a synchronous data store says about the standbys that commits do not wait for.
+ * Publishes the *followers* of a synchronous data store: the standbys that commits do not wait for.
  *
- * SURVIVE-2. A member that has streamed in this epoch is published as a follower. Its WAL is a prefix of the primary's, so it may take over
- *     if it has as much as enough standbys (PROOF-1). It never counts as one of them.
- * SURVIVE-3. Where commits survive only a zone, followers in other regions advance an RPO position, which the primary enforces as in PROOF-5.
- *     If they all stand still, a data store that is not strict withdraws the position, and enforces it until the store has confirmed that.
+ * SURVIVE-2. A member that has streamed in this epoch is published as a follower. Its WAL is a prefix of the primary's, so it
+ *   may take over if it is at least as far as enough synchronous standbys (PROOF-1). It never counts as one of them.
+ * SURVIVE-3. With `survive: zone`, followers in other regions advance an RPO position, which the primary enforces as in PROOF-5.
+ *   If they all stall, a data store that is not strict withdraws the position, and enforces it until the store confirms the
+ *   withdrawal.
  */
 
 import type { Lsn } from "../model/database/lsn.ts";
@@ -101,7 +102,7 @@ function remoteMembers(
   );
 }
 
-/** 0: none of them streams. */
+/** The highest flush position of those members, or 0 if none streams. */
 function remotePosition(turn: Transition, draft: DataStoreDraft): Lsn {
   const streams = remoteMembers(turn, draft).flatMap((member) => streamOf(turn, draft, member) ?? []);
   return Math.max(0, ...streams.map(({ report, flushed }) => (report.damaged ? 0 : flushed)));

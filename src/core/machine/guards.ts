@@ -1,8 +1,8 @@
 /**
- * The guards behind a holder's lease (freeze, fencer, gate) and the deadlines that it gives them.
+ * Controls the three guards that stop writes when a lease is not renewed: the write freeze, the fencer and the gate.
  *
- * HOLDER-4. The fencer and the gate stop a primary on their own at a deadline. It counts from the last renewal that the control store has
- *     confirmed, or from the last question that a majority of agents answered with a promise (LEASE-6).
+ * HOLDER-4. The fencer and the gate stop a primary on their own at a deadline. It counts from the last renewal that the
+ *   control store confirmed, or from the last extension request that a majority of agents granted (LEASE-6).
  */
 
 import { holderDeadlines, inForce } from "../lease/lease.ts";
@@ -14,12 +14,12 @@ import type { GateMode } from "../model/traffic/plane.ts";
 import type { Tenure } from "./state.ts";
 import { type DataStoreDraft, note, patchTenure, runOp, type Transition, wakeBy } from "./turn.ts";
 
-/** Until when the holder may rely on its lease (HOLDER-4). */
+/** The instant from which the holder's deadlines count (HOLDER-4). */
 export function confirmedAt(tenure: Tenure): InstantMs {
   return Math.max(tenure.renewedAt, tenure.extendedAt);
 }
 
-/** By which this agent holds the lease. */
+/** The profile that applies to the current lease. */
 export function profileOf(turn: Transition, { lease }: DataStoreDraft): LeaseProfile {
   return inForce(lease?.record, turn.state.topology.profile);
 }
@@ -41,7 +41,7 @@ export function freeze(turn: Transition, draft: DataStoreDraft, why: "lease" | "
   );
 }
 
-/** HOLDER-4: the deadlines that a confirmed renewal, or promises from a majority, allow the guards. */
+/** Extends the deadlines of the fencer and the gate, after a confirmed renewal or extension (HOLDER-4). */
 export function renewGuards(turn: Transition, draft: DataStoreDraft): void {
   sendKeepalive(turn, draft);
   const { tenure } = draft;
@@ -51,7 +51,7 @@ export function renewGuards(turn: Transition, draft: DataStoreDraft): void {
 
 export function sendKeepalive(turn: Transition, draft: DataStoreDraft): void {
   const { tenure, member, local } = draft;
-  // ADOPT-2, HANDOVER-2: the fencer would kill it when the deadline has passed.
+  // ADOPT-2, HANDOVER-2: an armed fencer could kill a cluster that Holdfast does not manage yet.
   if (!tenure || !member || tenure.over || local.sight?.adoptable || local.sight?.follows) return;
   const deadline = holderDeadlines(confirmedAt(tenure), profileOf(turn, draft)).stopAt;
   if (Number.isFinite(deadline))
@@ -98,14 +98,14 @@ export function orderGate(turn: Transition, draft: DataStoreDraft, mode?: GateMo
   if (tenure.gateOpen !== (wanted !== "closed")) patchTenure(draft, { gateOpen: wanted !== "closed" });
 }
 
-/** Hosts whose agents are silent in the store while another one is heard. If all are silent, this agent itself is cut off. */
+/** Hosts whose heartbeats have stopped. If all have, this agent is the one that is partitioned, and the list is empty. */
 function lostHostsOf({ at, state }: Transition): HostName[] {
   const others = Object.entries(state.agents).filter(([host]) => host !== state.self);
   const lost = others.filter(([, { seenAt }]) => state.timing.lostMs < at - seenAt);
   return lost.length < others.length ? lost.map(([host]) => host).sort() : [];
 }
 
-/** What the primary must keep to; null: no RPO applies. A write without a response may be in the store, so its bound counts too. */
+/** The RPO bound that the primary must enforce, or null. An unconfirmed write may be in the store, so its bound counts too. */
 export function rpoBoundOf({ dataStore, lease, write, tenure }: DataStoreDraft): RpoBound | null {
   const bounds = [lease, write, ...(tenure?.unanswered ?? [])].flatMap(
     (one) => one?.record.durable.rpo ?? [],
@@ -120,9 +120,9 @@ export function rpoBoundOf({ dataStore, lease, write, tenure }: DataStoreDraft):
 }
 
 /**
- * P3: until when a loss of this primary would cost no more than the RPO. This counts from the oldest position that no copy has yet, or
- * from the last inspection, since a primary may have acknowledged writes ever since. After it the gate holds writes by its own clock, even
- * if the agent or PostgreSQL stands still. Half of the RPO is reserved for publishing and freezing.
+ * When the gate must hold writes to keep the RPO (P3), even if the agent or PostgreSQL hangs. The time counts from the oldest
+ * unreplicated position, or else from the last inspection, after which more writes may have been acknowledged. Half of the
+ * RPO is reserved for publishing and freezing.
  */
 export function rpoHoldAt(draft: DataStoreDraft): InstantMs {
   const { dataStore, tenure, lease } = draft;

@@ -43,8 +43,8 @@ export function advanceOwnRecord(turn: Transition): void {
 }
 
 /**
- * An agent that votes also seals its copy at the same moment, and a claim needs both. One record for both saves a round trip. A seal
- * takes some 10 ms; if it takes much longer, the vote does not wait for it.
+ * A claim needs both this agent's vote and its member's seal, so one write for both saves a round trip. A seal takes about 10
+ * ms; if it takes much longer, the vote does not wait for it.
  */
 function sealedBy(turn: Transition): InstantMs {
   let until = Number.NEGATIVE_INFINITY;
@@ -55,8 +55,8 @@ function sealedBy(turn: Transition): InstantMs {
 }
 
 /**
- * Delays a heartbeat without news when a lease is about to expire, since the vote would have to wait behind it. With 80 ms to the store
- * and back, that would be every second vote. The heartbeat follows after the vote, or after the next renewal.
+ * Delays a routine heartbeat when a lease is about to expire, because the vote would queue behind it. With an 80 ms round
+ * trip to the store, that would affect every second vote. The heartbeat follows the vote or the next renewal.
  */
 function nearExpiry(turn: Transition): InstantMs {
   const { dataStores, own, topology } = turn.state;
@@ -90,7 +90,10 @@ function heldBackUntil(turn: Transition): InstantMs {
   return Math.max(nearExpiry(turn), whileHandedOver(turn));
 }
 
-/** Whether this agent holds back its heartbeat now. It then asks nothing of the store, whose silence means nothing. */
+/**
+ * Whether this agent is delaying its heartbeat. It sends no writes then, so a lack of responses does not mean that the store
+ * is down.
+ */
 export function holdsBeatBack(turn: Transition): boolean {
   return turn.state.own.pending === null && turn.at < heldBackUntil(turn);
 }
@@ -115,8 +118,7 @@ export function takeOwnReply(turn: Transition, outcome: WriteOutcome): void {
       };
     return;
   }
-  // The record may not have been written. Write it again, against the revision that the store has by then. The conflict tells it, also if
-  // the record was deleted.
+  // The write may have failed, so retry it. A conflict reports the current revision, even if the record was deleted.
   const { revision = own.revision } = outcome.kind === "conflict" ? outcome : own;
   turn.state.own = {
     ...own,
@@ -128,10 +130,10 @@ export function takeOwnReply(turn: Transition, outcome: WriteOutcome): void {
   };
 }
 
-/** The fastest of the last writes shows the distance to the store, without delays by a busy host. */
+/** How many write latencies are stored. Their minimum estimates the distance to the store, without delays from a busy host. */
 const tookKept = 8;
 
-/** Rounded to steps, so that neighbours report the same value: 40 ms is half the cost of an etcd member that is 40 ms away. */
+/** Latency is rounded so that nearby hosts report the same value: 40 ms is half the cost of an etcd member that is 40 ms away. */
 const storeStepMs = 40;
 
 function describe(turn: Transition, beat: number): AgentRecord {
@@ -176,8 +178,8 @@ function describe(turn: Transition, beat: number): AgentRecord {
 }
 
 /**
- * Whether others wait for this change. Seals are that urgent, and so is what a person has to know before a planned change. Each further
- * write would delay seals, so the next heartbeat reports all other changes.
+ * Whether a change must be reported immediately: a new seal, or a diagnostic that operators need before a switchover. Other
+ * changes wait for the next heartbeat, because extra writes would delay seals.
  */
 export function isTelling(before: MemberInspection | null, now: MemberInspection): boolean {
   if (before === null) return true;

@@ -1,12 +1,13 @@
 /**
- * The side of the agent that holds the lease of a data store: it turns a claim into a primary, renews the lease, or gives it up.
+ * The behaviour of the agent that holds a data store's lease: it promotes its member, renews the lease, or gives it up.
  *
- * HOLDER-1. The agent compares the expected role of its member with the real one at each step, and gives the lease up if they differ (TRAP-2).
- * - The agent gives up a claim that does not lead to a primary in time (TRAP-3).
- * HOLDER-5. The agent promotes only the copy that had the proof: if the copy was replaced by an older one since, it gives up.
- * HOLDER-6. A claim from before the agent's restart, or from before a promise to another holder, leads to a promotion only after every such promise has ended (LEASE-6).
- * HOLDER-9. A primary that lacks WAL which it has sent to a standby was put back while it ran: its host was resumed from a snapshot with
- *     its memory, or is a copy of the host that leads. The agent gives the lease up.
+ * HOLDER-1. The agent compares its member's expected and actual role at each step, and gives up the lease if they differ
+ *   (TRAP-2). It also abandons a claim that does not produce a primary in time (TRAP-3).
+ * HOLDER-5. The agent promotes only the data that had the proof. If the member was rolled back since, the agent gives up.
+ * HOLDER-6. If a claim predates the agent's restart or a promise to another holder, the promotion waits until every such
+ *   promise has expired (LEASE-6).
+ * HOLDER-9. A primary that lacks WAL which it has sent to a standby was rolled back while running: its host was resumed from
+ *   a memory snapshot, or is a clone of the real primary's host. The agent gives up the lease.
  */
 
 import type { QuorumSet } from "../act/quorum.ts";
@@ -81,7 +82,7 @@ export function advanceHolder(turn: Transition, draft: DataStoreDraft): void {
     beginTenure(draft, record, turn.at, Number.NEGATIVE_INFINITY, configured);
     patchTenure(draft, {
       unseenSince: turn.at,
-      // The age of writes without a copy is unknown. They count as too old until a copy has them (P3).
+      // The age of unreplicated writes is unknown, so they count as exceeding the RPO until a standby has them (P3).
       trackedAt: turn.at - Math.max(draft.dataStore.rpoMs, record.durable.rpo?.maxMs ?? 0),
       // The claim may be older than a promise of this agent, so the promotion waits until the promise ends (LEASE-2, LEASE-6).
       promoteFrom:
@@ -163,8 +164,8 @@ function watchRole(turn: Transition, draft: DataStoreDraft): void {
 }
 
 /**
- * HOLDER-5: A person or a disk may restore an older data folder between claim and promotion. After a restart the agent uses the position
- * that it had reported with its seal. Without one, nothing is proven.
+ * The position that the claim was proven for (HOLDER-5): an older data directory may be restored between claim and promotion.
+ * After a restart the agent uses the position of its reported seal. Without one, nothing is proven.
  */
 function provenAt({ proof, claim, tenure }: DataStoreDraft): Lsn {
   if (proof?.epoch === tenure?.epoch) return proof?.position ?? Number.POSITIVE_INFINITY;
@@ -206,7 +207,7 @@ function advancePromotion(turn: Transition, draft: DataStoreDraft, record: Lease
   const { promoted } = tenure;
   if (promoted) {
     if (draft.write) return;
-    // Log-ins may pass while the commit is on its way.
+    // Clients may authenticate while the commit is in flight.
     orderGate(turn, draft, "login");
     touchRouting(turn);
     return writeLease(turn, draft, "commit", {
@@ -221,7 +222,7 @@ function advancePromotion(turn: Transition, draft: DataStoreDraft, record: Lease
         ...(promoted.fork && { fork: promoted.fork }),
         ...(wasAskedFor(record) && { asked: true }),
       },
-      // All writes before the promotion are below this position. A copy that has not reached it is not trusted (PROOF-3).
+      // All writes before the promotion are below this position. A standby that has not reached it is not trusted (PROOF-3).
       durable: {
         ...tenure.configured,
         position: promoted.position,
@@ -264,7 +265,7 @@ function advancePromotion(turn: Transition, draft: DataStoreDraft, record: Lease
   );
 }
 
-/** FAILBACK-1: whether a person asked for this primary. That still counts if it becomes primary again after its own crash. */
+/** Whether an operator chose this primary (FAILBACK-1). The choice persists if the same member becomes primary again after a crash. */
 function wasAskedFor({ holder, handover, primary }: LeaseRecord): boolean {
   return primary?.member === holder ? primary.asked === true : handover?.to === holder;
 }
@@ -274,10 +275,7 @@ function isMaking(record: LeaseRecord): boolean {
   return record.primary === null || isRestoring(record);
 }
 
-/**
- * Creates the first primary of a data store, and continues if an earlier attempt was interrupted. True: the member is ready for a
- * promotion like any other copy.
- */
+/** Creates, adopts or restores the member's data, resuming an interrupted attempt. Returns true when it is ready for promotion. */
 function isMade(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): boolean {
   const { tenure, local, lease } = draft;
   if (!tenure || !local.sight || !lease) return false;
@@ -308,7 +306,7 @@ function isMade(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): b
   return false;
 }
 
-/** Keeps a committed primary: renews the lease, guards the member, maintains its copies, carries out planned changes. */
+/** Runs a committed primary: renews the lease, controls its guards, maintains the commit quorum and performs planned changes. */
 function advanceLeading(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): void {
   const sight = draft.local.sight;
   // The lease is renewed only after an inspection has shown a primary (HOLDER-1).
@@ -338,7 +336,7 @@ function advanceLeading(turn: Transition, draft: DataStoreDraft, record: LeaseRe
   advanceQuorum(turn, draft, record);
   advanceChange(turn, draft, record);
   watchStorage(turn, draft, record);
-  // A holder never replaces its own copy; this only answers the request.
+  // A primary is never reseeded, so this only refuses invalid requests.
   takeUpReseed(turn, draft, record);
 }
 

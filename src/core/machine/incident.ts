@@ -1,4 +1,4 @@
-/** Records a change of primary that this agent leads: the time of each mark, the validation, and the final report. */
+/** Records a change of primary that this agent performs: its incident timeline, its validation and the final report. */
 
 import { hostOfCopy } from "../model/hosts.ts";
 import type { LeaseRecord } from "../model/record.ts";
@@ -55,7 +55,7 @@ export function openIncident(
     impactAt: turn.wall - (turn.at - startedAt),
     chronicle: {
       ...emptyChronicle,
-      // The agent of a stuck primary knew of it all that time.
+      // A hung primary's agent detected the problem when it began.
       t1Detected: wasAway ? null : since(overAt),
       t2Acknowledged: decided,
       t3Decided: decided,
@@ -91,7 +91,7 @@ export function openIncident(
   };
 }
 
-/** Who gives a lease up says why. Otherwise it is only known that it was not renewed. */
+/** A vacant lease contains the holder's reason. An expired one shows only that it was not renewed. */
 function whyEnded(lease: LeaseRecord, { dataStore }: DataStoreDraft): string {
   const { phase, because, holder } = lease;
   if (phase === "vacant") return because;
@@ -101,7 +101,7 @@ function whyEnded(lease: LeaseRecord, { dataStore }: DataStoreDraft): string {
   return `${host} did not renew its lease, and the deadlines of the fencer and the gate of ${holder} have passed`;
 }
 
-/** Why a primary that has stopped in order gives its lease up. Its successor reads in it when the pause began. */
+/** The reason stored in the lease after a clean shutdown. The next holder parses the length of the pause from this text. */
 export function handedOver(change: PlannedChange | null, at: InstantMs): string {
   const hold = change?.log.findLast(({ step, event }) => step === "hold" && event === "started");
   return `handed over to ${change?.to ?? "another"}${hold ? ` after a pause of ${Math.round(at - hold.at)} ms` : ""}`;
@@ -112,13 +112,13 @@ function heldMsIn(because: string): SpanMs | null {
   return ms === undefined ? null : Number(ms);
 }
 
-/** A primary that hangs, or whose disk is full, renews its lease for a while. It says for how long when it gives the lease up. */
+/** How long the primary kept its lease while hung or out of disk space, parsed from the reason in the vacant lease. */
 function stuckMsOf(before: LeaseRecord | null): SpanMs {
   const [, ms = 0] = /has (?:been full|not answered) for (\d+) ms/.exec(before?.because ?? "") ?? [];
   return before?.phase === "vacant" ? Number(ms) : 0;
 }
 
-/** An agent that started during the outage takes its beginning from the others. */
+/** When the data store last had a primary. An agent that started during the outage uses the other agents' reports. */
 function lastLedAt({ at, state }: Transition, { dataStore, heardAt }: DataStoreDraft): InstantMs {
   const told = Object.values(state.agents).flatMap(({ record, seenAt }) => {
     const unledMs = record.unledMs?.[dataStore.name];
@@ -128,7 +128,7 @@ function lastLedAt({ at, state }: Transition, { dataStore, heardAt }: DataStoreD
   return earliest < state.startedAt ? earliest : heardAt;
 }
 
-/** Logical replication slots without a copy on the new primary. The incident names them, which explains why a consumer is silent. */
+/** Describes logical replication slots that the new primary lacks, to explain why their consumers have stopped. */
 function leftSlots(
   turn: Transition,
   draft: DataStoreDraft,
@@ -239,7 +239,7 @@ function isWritable(draft: DataStoreDraft): boolean {
   return waited.length >= tenure.configured.acknowledgements;
 }
 
-/** Whether the data planes of every living region use a table with this epoch. */
+/** Whether the data planes of every live agent use a table with this epoch. */
 function isRouted(turn: Transition, draft: DataStoreDraft): boolean {
   const table = turn.state.routing.signed?.table;
   const route = table?.stores[draft.dataStore.name];

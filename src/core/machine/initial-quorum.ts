@@ -1,4 +1,4 @@
-/** Chooses the copies that a new primary waits for from its first commit. */
+/** Chooses the synchronous standbys for a new primary's first commits. */
 
 import type { QuorumSet } from "../act/quorum.ts";
 import { basisOf } from "../lease/lease.ts";
@@ -11,9 +11,8 @@ import { isRestoring } from "./restore.ts";
 import { type DataStoreDraft, isAlive, type Transition } from "./turn.ts";
 
 /**
- * The standbys that the new primary waits for from its first commit: the other published copies, and the old primary if it ended in
- * order. This needs no trust in them: a write is acknowledged only after they have flushed it, and a copy below the position of the
- * promotion proves nothing (PROOF-3).
+ * Chooses among the other published standbys, and the old primary if it shut down cleanly. They need not be trusted: a write
+ * is acknowledged only after they flush it, and a standby below the position of the promotion proves nothing (PROOF-3).
  */
 export function companions(turn: Transition, draft: DataStoreDraft, before: LeaseRecord | null): QuorumSet {
   const standbys = companionsOf(turn, draft, before);
@@ -21,9 +20,10 @@ export function companions(turn: Transition, draft: DataStoreDraft, before: Leas
 }
 
 /**
- * Only copies that are certainly a part of ours, since a position in another history means something else. They must be sealed against
- * the same basis, be no further than ours (after an orderly end none can be), and not have been promoted since. Damaged copies count only
- * if there are too few undamaged ones. `before`: the lease that was claimed; its holder may have been promoted without a commit.
+ * Lists the standbys whose WAL is certainly a prefix of the local member's, because positions on diverged timelines are not
+ * comparable. They must be sealed against the same basis (unless the old primary shut down cleanly), not be ahead, and not
+ * have been promoted since. Corrupt standbys count only if too few are intact. `before` is the lease that the claim replaced;
+ * its holder may have been promoted without a commit.
  */
 function companionsOf(turn: Transition, draft: DataStoreDraft, before: LeaseRecord | null): CopyRef[] {
   const { lease, member, dataStore, local } = draft;
@@ -47,7 +47,7 @@ function companionsOf(turn: Transition, draft: DataStoreDraft, before: LeaseReco
     if (isFollower && (report.floor < primary.epoch || report.position + caughtUpBytes < end)) continue;
     const ended = durable.final && name === primary.member;
     if (!ended && (report.state !== "standby" || name === before?.holder)) continue;
-    // It may have taken over more than it was sealed with (PROOF-8).
+    // It may have fetched WAL after its seal (PROOF-8).
     const isSealed = report.seal?.basis === basis && report.seal.position <= end;
     const isPart = report.position <= end && (durable.final || isSealed);
     if (isPart) (report.damaged ? damaged : whole).push({ member: name, incarnation });

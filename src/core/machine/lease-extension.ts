@@ -1,12 +1,13 @@
 /**
- * LEASE-6: extends a lease while the control store is down. The holder asks the other regions directly. With the promises of a
- * majority, including its own, it continues for one more lease, counted from its question.
+ * Extends a lease while the control store is down (LEASE-6). The holder requests promises directly from the other agents.
+ * With a majority, including itself, it continues for one more lease, counted from when it sent the request.
  *
- * PROMISE-1. An agent promises only if it has lost the store, too, and has never voted that this lease has expired, not even before a
- *     restart; and it will not vote so for a full lease from now. The store counts as available only if it accepts a write or
- *     reports one: an etcd member without a leader keeps reporting that nothing is new.
- * PROMISE-2. A claim needs the votes of a majority (see `claim.ts`), and two majorities share a region. That region has promised, so
- *     it does not vote. An agent that forgets its promise in a restart observes a full lease first (LEASE-2), which is longer.
+ * PROMISE-1. An agent promises only if it has also lost the store, and has never voted this lease expired, not even before a
+ *   restart. It then casts no such vote for a full lease. The store counts as available only if it accepts or reports a
+ *   write, because an etcd member without a leader still reports watch progress.
+ * PROMISE-2. A claim needs the votes of a majority (`claim.ts`), and any two majorities share a region. That region has
+ *   promised, so it does not vote. An agent that forgets its promise in a restart first waits a full lease (LEASE-2), which
+ *   is longer.
  */
 
 import { observedMs } from "../lease/lease.ts";
@@ -17,7 +18,7 @@ import { holdsBeatBack } from "./heartbeat.ts";
 import type { Tenure } from "./state.ts";
 import { type DataStoreDraft, nextId, patchTenure, type Transition, wakeBy } from "./turn.ts";
 
-/** As many asks are remembered as fit into a lease; older ones extend nothing any more. */
+/** Enough requests to cover one lease. Responses to older ones could not extend it. */
 const asksMax = 32;
 
 export function advanceAsking(turn: Transition, draft: DataStoreDraft): void {
@@ -70,8 +71,8 @@ export function takePeerAnswer(
 }
 
 /**
- * VOTER-2: the lease in the store is one of this agent's, since it asks only after one of its own writes stands. Which one is not known
- * while others have no answer.
+ * VOTER-2: the store holds one of this agent's writes, because extensions start only after a confirmed write. While later
+ * writes are unconfirmed it may hold any of them, so the promises must form a quorum of each one's voters.
  */
 function isMajority(
   { state: { topology } }: Transition,
@@ -85,7 +86,7 @@ function isMajority(
   );
 }
 
-/** PROMISE-1, as the one who is asked. */
+/** Grants or refuses a holder's extension request (PROMISE-1). */
 export function answerPeer(
   turn: Transition,
   draft: DataStoreDraft,

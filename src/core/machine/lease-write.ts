@@ -1,6 +1,6 @@
 /**
- * Sends writes of the lease, one at a time, and takes their replies. Only a renewal may be replaced by the next write before its reply
- * arrives. Its outcome then does not matter: it was written earlier and is replaced, or it fails against an old revision.
+ * Sends lease writes, one at a time, and handles their outcomes. Only a renewal may be superseded while it is in flight. Its
+ * outcome then does not matter: either it is applied first and overwritten, or it fails against an old revision.
  */
 
 import { fit } from "../lease/fit.ts";
@@ -18,8 +18,8 @@ import type { LeaseWrite } from "./state.ts";
 import { type DataStoreDraft, isAlive, nextId, patchTenure, type Transition, wakeBy } from "./turn.ts";
 
 /**
- * Sends `record` against the revision that this agent last saw. The caller checks that no other write is on its way, and replaces a
- * renewal only by a write that ends its tenure.
+ * Sends a compare-and-swap against the revision that this agent last saw. The caller must ensure that no other write is in
+ * flight, except that a write which ends the tenure may supersede a renewal.
  */
 export function writeLease(
   turn: Transition,
@@ -60,14 +60,14 @@ function lengthFor(turn: Transition, { lease, tenure }: DataStoreDraft, phase: L
 function votersFor(turn: Transition, { lease }: DataStoreDraft): readonly string[] {
   const { agents, self, topology } = turn.state;
   const others = hostsOf(topology).filter(({ name }) => name !== self && agents[name] !== undefined);
-  // 0.1.0 counts every region of its file.
+  // Version 0.1.0 ignores the lease's voters, and counts every region of its topology.
   const standing = everyAgentReads({ topology: { regions: others }, agents }, "open-records")
     ? lease?.record
     : undefined;
   return votersNext(standing, topology, (host) => isHeard(turn, host));
 }
 
-/** The control store also has the last word of a host that was removed once. Only a second one shows that its agent runs. */
+/** The control store still has the last heartbeat of a removed host, so only a second heartbeat proves that an agent runs. */
 function isHeard(turn: Transition, host: HostName): boolean {
   const { agents, self } = turn.state;
   const seen = agents[host];
@@ -77,7 +77,7 @@ function isHeard(turn: Transition, host: HostName): boolean {
 /** The holder sends two writes before it freezes, and some more if the store stalls and then continues. */
 const unansweredKept = 8;
 
-/** Any of them may stand, so one of each set of voters is kept, however old it is (VOTER-2). */
+/** Any unconfirmed write may be in the store, so at least one is retained for each set of voters (VOTER-2). */
 function withoutOldest(writes: readonly LeaseWrite[]): readonly LeaseWrite[] {
   return writes.filter(({ record }, index) => {
     const later = writes.slice(index + 1);
@@ -88,7 +88,7 @@ function withoutOldest(writes: readonly LeaseWrite[]): readonly LeaseWrite[] {
   });
 }
 
-/** Applies the effects of a confirmed lease write of this agent. */
+/** Handles the outcome of the lease write in flight. Returns that write if it succeeded. */
 export function takeLeaseReply(
   turn: Transition,
   draft: DataStoreDraft,
@@ -98,9 +98,9 @@ export function takeLeaseReply(
   if (!write) return null;
   draft.write = null;
   if (outcome.kind === "unknown") {
-    // The store may apply the write now, later or never. Only a later success proves that it never will (TRAP-8): the next write
-    // uses the same revision, so at most one of the two succeeds. A write that replaced a renewal may succeed even after that
-    // renewal. It vacates the lease, and its sender has already ended its member.
+    // The store may apply the write now, later or never. Only a later success proves that it never will (TRAP-8): the next
+    // write expects the same revision, so at most one of the two succeeds. A write that superseded a renewal may succeed even
+    // after that renewal, which is safe because it vacates the lease of a member that has already stopped.
     draft.doubtful = draft.lease?.revision ?? 0;
     const { tenure } = draft;
     if (tenure) patchTenure(draft, { unanswered: withoutOldest([...tenure.unanswered, write]) });
@@ -126,10 +126,7 @@ export function isDoubtful({ write, doubtful, lease, tenure }: DataStoreDraft): 
   return write !== null || isUnanswered || isNew;
 }
 
-/**
- * Takes a write of this agent that the store reports after its deadline as answered. This is the usual outcome of unanswered writes if the
- * store is far away or has a slow disk.
- */
+/** Confirms a write that timed out, when the watch reports it after all. This is common with a distant store or a slow disk. */
 export function takeUnanswered(draft: DataStoreDraft, { stamp }: LeaseRecord): boolean {
   const write = draft.tenure?.unanswered.find(({ record }) => record.stamp === stamp);
   if (write) confirmRenewal(draft, write);
@@ -140,7 +137,7 @@ export function takeUnanswered(draft: DataStoreDraft, { stamp }: LeaseRecord): b
 export function confirmRenewal(draft: DataStoreDraft, write: LeaseWrite): void {
   const tenure = draft.tenure;
   if (!tenure || tenure.epoch !== write.record.epoch) return;
-  // All others were to replace an earlier revision, so none of them can stand any more (TRAP-8).
+  // All other unconfirmed writes expected an earlier revision, so none of them can succeed any more (TRAP-8).
   patchTenure(draft, { renewedAt: Math.max(tenure.renewedAt, write.sentAt), unanswered: [] });
 }
 

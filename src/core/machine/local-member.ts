@@ -1,4 +1,4 @@
-/** Takes the results of inspections of the member beside an agent, and of operations on it, into the state. */
+/** Updates the state with the results of inspections of the local member, and of operations on it. */
 
 import { storagePolicyOf } from "../model/database/storage.ts";
 import { hostOf } from "../model/hosts.ts";
@@ -50,8 +50,8 @@ function lateOf({ sight, late }: Local, seen: MemberInspection, startedAt: numbe
 }
 
 /**
- * Whether all agents have the same passwords. People change the files region by region, and a member with the old password must be able
- * to follow and to lead until it has the new one.
+ * Whether all agents have the same passwords. Operators change the files region by region, and a member with the old password
+ * must be able to stream and be promoted until it has the new one.
  */
 function isOfAll(
   turn: Transition,
@@ -61,7 +61,7 @@ function isOfAll(
   if (!tenure || tenure.over || lease?.record.phase !== "committed") return false;
   return copiesIn(dataStore).every(({ name, ...place }) => {
     const given = reportOf(turn, hostOf(place), name)?.passwords;
-    // A witness that is gone may be the reason for the change. A copy of the WAL that could not be opened has no report.
+    // A lost witness may be the reason for the change. A WAL copy that could not be opened has no report.
     const isLeftOut =
       name === dataStore.walCopy?.name && (given === undefined || !isAlive(turn, hostOf(place)));
     return name === member || given === passwords || isLeftOut;
@@ -84,7 +84,7 @@ export function takeMemberReply(
     patchLocal(draft, {
       guard: null,
       changedAt: turn.at,
-      // An operation that is still under way may start the member again. Then the agent ends it again, after a pause.
+      // A running operation may start the member again. The agent then kills it again, after a pause.
       guardRetryAt: ok && !local.op ? turn.at : turn.at + timing.guardRetryMs,
     });
   else {
@@ -95,7 +95,7 @@ export function takeMemberReply(
   if (!running) return;
   const because = outcome.kind === "succeeded" ? (outcome.detail ?? "") : outcome.because;
   markStep(turn, draft, running.op.kind, outcome.kind, because);
-  // As after each restore in place: that it cannot follow is how a copy finds out, and no fault.
+  // A failed `follow` is the normal way for a standby to detect divergence, for example after an in-place restore.
   const problem =
     running.op.kind === "follow" && outcome.kind === "failed" && outcome.mustRejoin
       ? `${draft.member} cannot follow the primary from where it is, and rejoins`
@@ -130,7 +130,7 @@ function takeOpEffect(
     case "end":
       if (!ok) return;
       see({ state: "stopped", streaming: false, replicas: [], waitsFor: null });
-      // LEASE-4. An end for an earlier lease, before the copy was replaced, does not prove the end of this member.
+      // LEASE-4. A kill that was ordered under an earlier lease does not prove that the member is stopped now.
       if (draft.tenure?.over) patchTenure(draft, { ended: true, nextRenewAt: turn.at });
       return;
     case "switch-data":
@@ -141,7 +141,7 @@ function takeOpEffect(
       });
     case "take-wal":
       if (!ok || outcome.position === undefined) return;
-      // As a copy of its own it ends where it was sealed.
+      // `sealedPosition` stays, because fetched WAL is not this member's own evidence.
       see({ position: outcome.position });
       if (outcome.position < op.position) return;
       return patchLocal(draft, {

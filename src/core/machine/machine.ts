@@ -229,13 +229,13 @@ function takeLease(
   draft.lease =
     record && withSendTime({ record, revision, seenAt: turn.at }, draft.lease, turn.state.topology.profile);
   const write = draft.write;
-  // The same content is not enough. The store may have an earlier attempt of the same renewal (LEASE-1), which has another stamp.
+  // Compare stamps, not content: the store may hold an earlier attempt of the same renewal (LEASE-1).
   const standing = write !== null && record?.stamp === write.record.stamp;
   if (!standing) draft.overSince = null;
   if (record?.phase === "committed") draft.heardAt = turn.at;
   if (record?.phase === "claimed" && draft.claim?.epoch !== record.epoch)
     draft.claim = seeClaim(turn, draft, record);
-  // A copy with the final position may claim at once, so inspect the member now.
+  // A standby at the final position may claim immediately, so inspect the member now.
   if (record?.phase === "vacant" && record.durable.final && draft.member)
     turn.commands.push({ kind: "look", member: draft.member });
   if (
@@ -252,7 +252,7 @@ function seeClaim(turn: Transition, draft: DataStoreDraft, record: LeaseRecord):
   const host = hostOfCopy(draft.dataStore, record.holder) ?? "";
   const report = reportOf(turn, host, record.holder);
   const { final } = record.durable;
-  // If a person accepted the loss, the promoted copy may never have been published.
+  // If an operator accepted data loss, the claimant may never have been published.
   const reports = new Map(report && [[record.holder, report]]);
   const sealed = trustedCopies(record, record.basis, reports)[0]?.position ?? null;
   return {
@@ -265,7 +265,7 @@ function seeClaim(turn: Transition, draft: DataStoreDraft, record: LeaseRecord):
   };
 }
 
-/** Takes a write of this agent that the watch reports before its reply, or without one. It is in the store, whatever the reply says. */
+/** Confirms a write of this agent that the watch reports before its response. It is in the store, whatever the response says. */
 function takeStanding(
   turn: Transition,
   draft: DataStoreDraft,
@@ -304,7 +304,7 @@ function takeWriteReply(turn: Transition, id: number, outcome: WriteOutcome): vo
   }
 }
 
-/** Takes a lease write of this agent that is certainly in the store. */
+/** Applies the effects of a confirmed lease write of this agent. */
 function takeLeaseWritten(
   turn: Transition,
   draft: DataStoreDraft,

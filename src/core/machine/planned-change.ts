@@ -1,4 +1,4 @@
-/** Whether the primary may hand over now, as people or a rolling restart wish, and how long such a wish waits until a standby can take over. */
+/** Evaluates a switchover request against the current state, and lets it wait a limited time for a standby to become ready. */
 
 import { decideSwitchover, type SwitchoverDecision } from "../decide/switchover.ts";
 import { hostOf } from "../model/hosts.ts";
@@ -13,9 +13,9 @@ import { type DataStoreDraft, isAlive, patchTenure, type Transition, wakeBy } fr
 
 /** A standby receives this much WAL within a few milliseconds. */
 const lagMaxBytes = 16 * 1024 * 1024;
-/** A former primary streams again some seconds after the change, and an agent that was started again is back. A new copy may take hours. */
+/** Enough for a former primary to stream again, or an agent to restart. A request does not wait for a reseed, which may take hours. */
 const readyWithinMs: SpanMs = 60_000;
-/** What a request says of its wait is written for people. */
+/** Limits how often the reason for waiting is written into the request. */
 const sayEveryMs: SpanMs = 1000;
 
 export function judgeChange(
@@ -32,7 +32,7 @@ export function judgeChange(
     regions: turn.state.topology.regions,
     drained: drainedRegions(turn.state),
     inMaintenance: regionsInMaintenance(turn.state),
-    // A primary that turns its agent away does not tell what streams from it.
+    // If the primary refuses the agent's connection, its list of streaming standbys is unknown.
     reports: sight?.waitsFor ? reportsNow(turn, draft) : reportsHeard(turn, draft),
     silent: new Set(draft.dataStore.members.map(hostOf).filter((host) => !isAlive(turn, host))),
     position: sight?.position ?? 0,
@@ -40,7 +40,7 @@ export function judgeChange(
   });
 }
 
-/** The region that the request names; null: the best one. */
+/** The target region of the request, or null if any region will do. */
 export function wantedRegion(
   draft: DataStoreDraft,
   { kind, toRegion }: Pick<RequestRecord, "kind" | "toRegion">,
@@ -49,7 +49,7 @@ export function wantedRegion(
   return draft.dataStore.members.find((member) => member.promotable)?.region ?? null;
 }
 
-/** Lets a pending request wait, and says there what it waits for. False: it has waited long enough. */
+/** Keeps a request pending, and writes the reason into it. Returns false once the wait has timed out. */
 export function awaitReadiness(
   turn: Transition,
   draft: DataStoreDraft,
@@ -69,7 +69,7 @@ export function awaitReadiness(
     return true;
   }
   patchTenure(draft, { saidAt: turn.at });
-  // For this epoch only: after another change of primary, nobody expects that this one still comes.
+  // Pin the request to this epoch: after another change of primary, operators no longer expect it to run.
   writeRequest(turn, { ...request, ifEpoch: epoch }, revision, "pending", detail);
   return true;
 }

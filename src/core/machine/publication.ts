@@ -1,12 +1,13 @@
 /**
- * Numbers the publications of an epoch. Members remember the last number on their own disks, which reveals a control store that was
- * restored from an older copy. Epochs alone would not reveal it if the epoch is the same.
+ * Numbers the *publications* of an epoch: the changes to the standbys that the lease record lists. Members save the latest
+ * number on disk, which reveals a control store that was restored to an earlier point of the same epoch.
  *
- * PUBLISH-1. Members remember only publications that are in the store, where the number only rises. If a member remembers a higher number,
- *     the store was replaced by an older one, and no agent claims without a person (`decide/claim.ts`).
- * PUBLISH-2. A primary that continues publishes the current set with a number above all that members remember. Then the store is
- *     trustworthy again.
- * - No step waits until members have saved the number: that takes milliseconds, and to restore a store takes longer.
+ * PUBLISH-1. Members save only numbers that are in the store, where the number only rises. If a member has a higher number,
+ *   the store was rolled back, and no agent claims without an operator (`decide/claim.ts`).
+ * PUBLISH-2. A primary that is still running republishes its standbys with a number above every member's. The store is then
+ *   trustworthy again.
+ *
+ * No step waits until members have saved the number: that takes milliseconds, and restoring a store takes longer.
  */
 import { rememberedPublication } from "../decide/claim.ts";
 import type { LeaseRecord } from "../model/record.ts";

@@ -1,9 +1,10 @@
 /**
- * How a holder gives up the lease.
+ * Gives up a lease safely.
  *
- * HOLDER-2. To give up, the agent closes the gate, kills the member, confirms that it is gone, and only then writes the lease as vacant (LEASE-4).
- * HOLDER-8. An agent that has just started may run on a copy of the host that leads. Until it has seen its own member lead, it vacates
- *     the lease only after a full lease in which the store answered and nobody renewed it.
+ * HOLDER-2. The agent closes the gate, kills the member, confirms that it has stopped, and only then writes the lease as
+ *   vacant (LEASE-4).
+ * HOLDER-8. An agent that has just started may be running on a clone of the primary's host. Until it has seen its own member
+ *   as primary, it vacates the lease only after a full lease in which the store responded and no agent renewed it.
  */
 import { observedMs, type SeenLease } from "../lease/lease.ts";
 import type { Revision } from "../model/id.ts";
@@ -40,11 +41,11 @@ export function relinquish(turn: Transition, draft: DataStoreDraft): void {
   }
   if (draft.write && draft.write.purpose !== "renew") return;
   if (mayLeadElsewhere(turn, draft, tenure, lease)) return;
-  // A new revision allows the next try at once. If the store has none, the next try waits.
+  // Retry immediately against a new revision, and after a pause against the same one.
   if (turn.at < tenure.nextRenewAt && tenure.vacatedOn === lease.revision)
     return wakeBy(draft, tenure.nextRenewAt);
   patchTenure(draft, { nextRenewAt: turn.at + turn.state.timing.askEveryMs, vacatedOn: lease.revision });
-  // Far from the store a renewal takes as long as this write, so this write replaces it and does not wait.
+  // Supersede a renewal in flight. Waiting for it would double the delay with a distant store.
   const record = draft.write?.record ?? lease.record;
   const final = tenure.finalPosition;
   const isCrash = final === null && lease.record.phase === "committed";
@@ -63,7 +64,7 @@ export function relinquish(turn: Transition, draft: DataStoreDraft): void {
   if (final === null) patchLocal(draft, { failures: 0 });
 }
 
-/** HOLDER-8. After its fencer has fired in this epoch, no host leads by this lease. */
+/** HOLDER-8. Once the local fencer has fired in this epoch, no host is primary under this lease. */
 function mayLeadElsewhere(
   turn: Transition,
   draft: DataStoreDraft,
@@ -72,7 +73,7 @@ function mayLeadElsewhere(
 ): boolean {
   if (unseenSince === undefined || epoch <= draft.local.firedEpoch) return false;
   const { storeHeardAt, timing, topology } = turn.state;
-  // Without the store, a holder goes on with the promises of its peers (LEASE-6).
+  // Without the store, a holder can continue on its peers' promises (LEASE-6), so the wait restarts.
   const since = storeHeardAt + timing.storeLostMs < turn.at ? turn.at : Math.max(unseenSince, seenAt);
   if (since !== unseenSince) patchTenure(draft, { unseenSince: since });
   const until = since + observedMs(record, topology.profile);

@@ -33,7 +33,7 @@ export function advanceQuorum(turn: Transition, draft: DataStoreDraft, record: L
   advanceRemote(turn, draft, record);
   if (tenure.change || tenure.frozen || draft.local.guard || sight.frozen) return;
   const real = sight.waitsFor;
-  // A server that turns its agent away says nothing of its standbys. They may all stream, and a takeover needs what is published.
+  // If PostgreSQL refuses the agent's connection, its standbys are unknown. They may all stream, so leave them published.
   if (real === null) return;
   // A stalled primary may stop sending, and could not apply a new set. A failover needs the standbys that are published now.
   if (local.storage?.report.waitingMs !== undefined) return;
@@ -63,14 +63,14 @@ export function advanceQuorum(turn: Transition, draft: DataStoreDraft, record: L
       patchTenure(draft, { looseTo: Number.POSITIVE_INFINITY });
     } else if (isInForce && tenure.looseTo === Number.POSITIVE_INFINITY)
       patchTenure(draft, { looseTo: sight.inserted });
-    // Trap 8, as below.
+    // TRAP-8, as below.
     if (differs && !local.op && !isDoubtful(draft) && turn.at >= local.retryAt)
       configure(turn, draft, tenure.configured);
-    // A copy without the writes that did not wait is no longer trusted (PROOF-3).
+    // Publish a later position, so that a standby without the under-replicated writes is not trusted (PROOF-3).
     const isLoose = isInForce && record.durable.position < (draft.tenure?.looseTo ?? 0);
     if (differs || !(isLoose || isOutdated(turn, draft, record))) return;
   } else if (next.kind === "configure") {
-    // Trap 8: a publication on its way, or without an answer, may promise more than is known here.
+    // TRAP-8: an unconfirmed publication may promise more than the lease that this agent has seen.
     if (local.op || isDoubtful(draft)) return;
     if (turn.at < local.retryAt) return wakeBy(draft, local.retryAt);
     return configure(turn, draft, next.set);
@@ -78,8 +78,8 @@ export function advanceQuorum(turn: Transition, draft: DataStoreDraft, record: L
   if (draft.write) return;
   // The set is unchanged, but a member remembers a higher publication number than the store has: publish the same set again (PUBLISH-2).
   const set = next.kind === "publish" ? next.set : wanted;
-  // Writes from before the new set was in force may be on other copies only. So the published position must be measured after that
-  // moment, and a copy below it is not trusted (PROOF-3).
+  // Writes from before the new set took effect may be only on other standbys. So the published position must be measured
+  // after that moment, and a standby below it is not trusted (PROOF-3).
   const strengthened = sameSet(set, tenure.configured);
   if (strengthened && local.sightAt <= tenure.configuredAt) return;
   const position = strengthened
@@ -125,16 +125,18 @@ function configure(turn: Transition, draft: DataStoreDraft, set: QuorumSet): voi
 }
 
 /**
- * A streaming standby counts at once. One that stopped streaming is removed only after a while, unless another can replace it.
- * A damaged copy is removed at once if enough undamaged ones stream, since a published copy may be needed for a proof. Otherwise it stays
- * until a person orders a new copy: the writes that it flushes are still safe. So does a copy in a region in maintenance, whose hosts may
- * be switched off at any moment, unless a person has given it up for that time. And so does one that may not lead, or
- * streams on without an agent that could seal it: if it had more than the others, nobody could take over.
+ * Chooses the standbys that commits should wait for.
  *
- * A standby with stalled or slow storage is removed at once, like one that is gone. A strict data store keeps it if there is no other.
+ * - A streaming standby is added immediately. One that stops streaming is removed after `redundancyWaitMs`.
+ * - A *spare* is used only if too few others stream, because a failover may depend on any published standby. Spares are
+ *   corrupt, in maintenance, not permitted to be primary, or without a live agent to seal them. The writes that they flush
+ *   are still durable.
+ * - A corrupt standby is removed when an operator requests its reseed.
+ * - A standby with stalled or slow storage is removed immediately, as is one that an operator has excluded for maintenance. A
+ *   strict data store treats both as spares instead.
  *
- * QUORUM-3. The copy of the WAL counts only while the loss of one more member would make commits wait. Otherwise a takeover would wait
- *     for its seal too.
+ * QUORUM-3. The WAL copy counts only while the loss of one more member would block commits. Otherwise a failover would have
+ *   to wait for its seal too.
  */
 function wantedSet(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): QuorumSet {
   const { dataStore, local, tenure } = draft;
@@ -146,7 +148,7 @@ function wantedSet(turn: Transition, draft: DataStoreDraft, record: LeaseRecord)
   const leaving = regionsInMaintenance(turn.state);
   const givenUp = regionsGivenUp(turn.state);
   const policy = storagePolicyOf(turn.state.topology);
-  // Agents hear of one another through it.
+  // Heartbeats pass through the control store, so their absence means nothing while it is down.
   const isStoreHeard = turn.at - turn.state.storeSeenAt <= turn.state.timing.silentMs;
   const lost = onLostHosts(turn, draft, record);
   for (const member of copiesIn(dataStore)) {
@@ -166,7 +168,7 @@ function wantedSet(turn: Transition, draft: DataStoreDraft, record: LeaseRecord)
     const isAttached =
       streaming && report !== undefined && report.epoch === tenure?.epoch && report.seal === null;
     const isTended = isAttached && (isAlive(turn, hostOf(member)) || !isStoreHeard);
-    // A host that people work on was switched off, and is not back in a moment.
+    // A host in maintenance gets no grace period, because it was probably shut down.
     const since = tenure?.detachedSince[member.name] ?? turn.at;
     const until = since + (isInAnyScope(leaving, member) ? 0 : turn.state.timing.redundancyWaitMs);
     if (!isTended) detachedSince[member.name] = since;
@@ -223,7 +225,7 @@ function onLostHosts(turn: Transition, draft: DataStoreDraft, record: LeaseRecor
   });
 }
 
-/** Whether commits wait for a copy only if too few others stream, however well it does itself. */
+/** Whether commits wait for this standby only if too few others stream. */
 export function isSpare(
   { state }: Transition,
   { dataStore }: DataStoreDraft,
@@ -244,7 +246,7 @@ export function publishedPosition(draft: DataStoreDraft): Lsn {
   if (!durable || sight?.state !== "primary") return 0;
   const count = draft.dataStore.replication === "asynchronous" ? 1 : durable.acknowledgements;
   if (count === 0) return sight.position;
-  // The RPO is for the loss of the region, so a neighbour does not advance it.
+  // The RPO covers the loss of the region, so a standby in the same region does not advance the position.
   const home = regionOf(draft.dataStore, draft.member ?? "");
   const remote = durable.standbys.filter(({ member }) => regionOf(draft.dataStore, member) !== home);
   const flushed = (durable.acknowledgements === 0 && remote.length > 0 ? remote : durable.standbys)
@@ -253,7 +255,7 @@ export function publishedPosition(draft: DataStoreDraft): Lsn {
   return flushed[count - 1] ?? 0;
 }
 
-/** PROOF-7. Within an epoch it only rises, so that a copy that was put back counts again only when it has caught up. */
+/** Adds flush positions (PROOF-7). They only rise within an epoch, so a rolled-back standby counts again only after catching up. */
 export function withFlushed(
   { lease, local }: DataStoreDraft,
   standbys: readonly CopyRef[],
@@ -269,7 +271,7 @@ export function withFlushed(
   });
 }
 
-/** Asynchronous: standbys that stream or did before. A damaged copy counts for the RPO only if no undamaged one streams. */
+/** The asynchronous standbys that stream or are already published. A corrupt one counts only if no intact one streams. */
 function copiesOf(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): readonly CopyRef[] {
   const { dataStore, local, tenure } = draft;
   const whole: CopyRef[] = [];

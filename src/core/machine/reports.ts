@@ -1,11 +1,12 @@
 /**
- * Reports about members: the local one as inspected, the others as their agents wrote or sent them.
+ * Provides the latest report of each member: the local one from its inspection, the others from their agents.
  *
- * Agents send seals to each other directly, in addition to the store. A claim waits for them, and between distant regions the store takes
- * three times as long. They also send the end of a primary directly (FOLLOWER-6), which proves nothing.
+ * Agents send seals to each other directly as well as through the store, because a claim waits for them, and between distant
+ * regions the store takes three times as long. They also report a stopped primary directly (FOLLOWER-6), but only as a hint.
  *
- * REPORT-1. Only seals are sent, since a seal is on the member's own disk and stays there until the lease changes (FOLLOWER-3), which makes
- *     a claim on the old revision fail. Votes are never sent: an agent could forget one in a restart, and then promise to wait (PROMISE-2).
+ * REPORT-1. Only seals are sent, because a seal stays on the member's disk until the lease changes (FOLLOWER-3), which makes
+ *   a claim on the old revision fail. Votes are never sent: an agent could forget one in a restart, and then promise to wait
+ *   (PROMISE-2).
  * REPORT-2. A newer record of the agent in the store replaces its direct report.
  */
 
@@ -17,7 +18,7 @@ import type { SpanMs } from "../model/time.ts";
 import { copiesIn } from "../model/topology.ts";
 import type { DataStoreDraft, Transition } from "./turn.ts";
 
-/** Tells the other agents that the local member is sealed, or has ended as the primary (FOLLOWER-6). */
+/** Notifies the other agents that the local standby is sealed, or that the local primary has stopped (FOLLOWER-6). */
 export function tellOthers(turn: Transition, draft: DataStoreDraft, ended?: ToldReport["ended"]): void {
   const report = ownReport(draft);
   if (!draft.member || !report) return;
@@ -49,7 +50,7 @@ export function reportOf(turn: Transition, host: HostName, member: string): Memb
   return isNewer ? told.report : record?.members[member];
 }
 
-/** The latest reports about all members, and the copy of the WAL. */
+/** The latest reports of all members and the WAL copy. */
 export function reportsOf(turn: Transition, draft: DataStoreDraft): Map<string, MemberReport> {
   const reports = new Map<string, MemberReport>();
   for (const member of copiesIn(draft.dataStore)) {
@@ -80,7 +81,7 @@ export function ownReport(draft: DataStoreDraft): MemberReport | null {
     ...(sight.publication && { publication: sight.publication }),
     seal: sight.sealedBasis === 0 ? null : { basis: sight.sealedBasis, position: sight.sealedPosition },
     streaming: sight.streaming,
-    // A primary that turns its agent away does not tell what streams from it.
+    // If the primary refuses the agent's connection, its list of streaming standbys is unknown.
     ...(sight.state === "primary" && sight.waitsFor && { streamsTo: streamingFrom(sight) }),
     ...(sight.full && { full: true }),
     ...(draft.local.storage && { storage: draft.local.storage.report }),

@@ -1,10 +1,10 @@
 /**
- * Requests of people, and the answers to them.
+ * Updates the status of operator requests in the control store, and finds approvals of a failover.
  *
- * REQUEST-1. An agent sends an answer until the store has this one or another. If a refusal got lost, the next primary would carry the
- *     request out.
- * REQUEST-2. An approval, or the acceptance of a loss, applies to the primary that is gone. If that primary returns, it ends the request,
- *     which would otherwise take effect in a later failure.
+ * REQUEST-1. An agent retries an update until the store has this update or another. If a refusal were lost, the next primary
+ *   would carry out the request.
+ * REQUEST-2. An approval, or an acceptance of data loss, applies to the current outage only. If the primary returns, its
+ *   agent refuses the request, which would otherwise take effect in a later failure.
  */
 import type { LeaseRecord, RequestRecord } from "../model/record.ts";
 import { recordKeys } from "../model/record.ts";
@@ -21,11 +21,11 @@ export function writeRequest(
   status: RequestRecord["status"],
   detail: string,
 ): void {
-  // Treat the answer as written at once, so that the request is carried out only once. A change in the store corrects it.
+  // Apply the update locally at once, so that the request runs only once. A later record from the store overrides it.
   send(turn, { record: { ...request, status, detail }, revision });
 }
 
-/** Creates a request of the agent itself, as a part of another one. It is not in the store yet. */
+/** Creates a request on the agent's own behalf, as a step of another request. */
 export function createRequest(turn: Transition, record: RequestRecord): void {
   send(turn, { record, revision: 0 });
 }
@@ -43,7 +43,7 @@ function send(turn: Transition, { record, revision }: SeenRequest): void {
   remember(turn, { record, revision, answer: { id, retryAt: NEVER } });
 }
 
-/** Whether it was the reply to an answer. */
+/** Handles the outcome of a request update. Returns false if `id` belongs to another write. */
 export function takeAnswerReply(turn: Transition, id: number, outcome: WriteOutcome): boolean {
   const seen = Object.values(turn.state.requests).find(({ answer }) => answer?.id === id);
   if (!seen) return false;
@@ -73,7 +73,7 @@ function remember(turn: Transition, seen: SeenRequest): void {
 
 const isApproval = ({ kind }: RequestRecord) => kind === "approve" || kind === "allow-data-loss";
 
-/** The decision of a person about this expired lease; accepting a loss includes the approval. Null: none. */
+/** An operator's pending approval of this failover, or null. Accepting data loss implies approval. */
 export function approvalFor(
   turn: Transition,
   draft: DataStoreDraft,
@@ -86,13 +86,13 @@ export function approvalFor(
         isApproval(record) &&
         record.dataStore === draft.dataStore.name &&
         record.status === "pending" &&
-        // Claims that failed have epochs, too.
+        // Failed claims also raise the lease's epoch, so compare with the last primary's.
         (record.ifEpoch === 0 || (lease.primary?.epoch ?? 0) <= record.ifEpoch),
     );
   return said.find(({ kind }) => kind === "allow-data-loss") ?? said[0] ?? null;
 }
 
-/** REQUEST-2, for the primary. The request for its own claim is answered when the change is declared. */
+/** Refuses leftover approvals (REQUEST-2). The one that allowed this primary's claim is completed with its incident. */
 export function endApprovals(turn: Transition, draft: DataStoreDraft, { holder, epoch }: LeaseRecord): void {
   for (const { record, revision } of Object.values(turn.state.requests))
     if (

@@ -1,6 +1,6 @@
 /**
- * Replaces a damaged copy when a person asks. The agent beside the member does it. The request stays pending until then, so an agent
- * that restarts in the middle begins again.
+ * Handles an operator's request to reseed a corrupt standby. The standby's own agent performs it. The request stays pending
+ * until the reseed finishes, so an agent that restarts midway starts over.
  */
 
 import { decideReseed } from "../decide/reseed.ts";
@@ -14,8 +14,8 @@ import { writeRequest } from "./requests.ts";
 import type { DataStoreDraft, Transition } from "./turn.ts";
 
 /**
- * The request that the member beside this agent must carry out now; null: none. An invalid request is refused. If the region has no copy,
- * the agent of the primary refuses it.
+ * Returns the ID of the reseed request that the local member must run now, or null, and refuses invalid requests. The
+ * primary's agent refuses those that match no member.
  */
 export function takeUpReseed(turn: Transition, draft: DataStoreDraft, lease: LeaseRecord): string | null {
   const { dataStore } = draft;
@@ -34,7 +34,7 @@ export function takeUpReseed(turn: Transition, draft: DataStoreDraft, lease: Lea
   return null;
 }
 
-/** Whether a person has asked to replace this copy. No write may be acknowledged because of that copy then (PROOF-1). */
+/** Whether a reseed of this member is pending. Commits must then stop relying on it (PROOF-1). */
 export function isReseedWished(
   turn: Transition,
   draft: DataStoreDraft,

@@ -1,4 +1,4 @@
-/** What a rolling restart knows of the members: the latest reports, without those that say nothing any more. */
+/** Filters member reports for rolling restarts and switchovers, which must ignore unreachable members. */
 
 import { hostOfCopy } from "../model/hosts.ts";
 import type { MemberName } from "../model/id.ts";
@@ -7,20 +7,17 @@ import type { InstantMs, SpanMs } from "../model/time.ts";
 import { reportsOf } from "./reports.ts";
 import type { DataStoreDraft, Transition } from "./turn.ts";
 
-/** After this silence of its agent a member counts as gone. An agent that is upgraded, or started again by its service, is back by then. */
+/** A member counts as unreachable after this long without a heartbeat. An agent's restart or upgrade takes less. */
 const goneAfterMs: SpanMs = 30_000;
 
-/**
- * The latest reports about the members that are not gone. The primary is never left out: as long as it has the lease it runs, whatever its
- * agent says.
- */
+/** The latest reports of reachable members. The primary is always included, because its lease shows that it runs. */
 export function reportsHeard(turn: Transition, draft: DataStoreDraft): ReadonlyMap<MemberName, MemberReport> {
   const isHeard = (name: MemberName) =>
     name === draft.lease?.record.holder || turn.at <= heardAt(turn, draft, name) + goneAfterMs;
   return new Map([...reportsOf(turn, draft)].filter(([name]) => isHeard(name)));
 }
 
-/** The same for the agent of the primary, which sees for itself who streams. The last report of a standby may be older than its restart. */
+/** Like `reachableReports`, with streaming confirmed by the local primary. A standby's last report may predate its restart. */
 export function reportsNow(turn: Transition, draft: DataStoreDraft): ReadonlyMap<MemberName, MemberReport> {
   const replicas = draft.local.sight?.replicas ?? [];
   const isThere = (name: MemberName) =>
@@ -33,7 +30,7 @@ export function reportsNow(turn: Transition, draft: DataStoreDraft): ReadonlyMap
   );
 }
 
-/** When the agent beside a member was last heard. */
+/** When the last heartbeat of a member's agent arrived. */
 export function heardAt(
   turn: Transition,
   { dataStore, member }: DataStoreDraft,

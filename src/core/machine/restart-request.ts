@@ -1,4 +1,4 @@
-/** The request of a rolling restart: which one is under way, how far it is, what it waits for, and how it ends. */
+/** Stores the progress and result of a rolling restart in its request record. A `RestartTurn` is the restart of one member. */
 import { withTurn } from "../decide/restart.ts";
 import type { MemberName } from "../model/id.ts";
 import type { LeaseRecord, RestartProgress, RestartTurn } from "../model/record.ts";
@@ -7,10 +7,10 @@ import { writeRequest } from "./requests.ts";
 import type { SeenRequest } from "./state.ts";
 import { type DataStoreDraft, patchTenure, type Transition, wakeBy } from "./turn.ts";
 
-/** A shorter wait is usual, and only the status of the primary's own agent names it. */
+/** Shorter waits are normal, and appear only in the status of the primary's agent. */
 const sayAfterMs: SpanMs = 10_000;
 
-/** The one under way, or else the one that begins next. Every agent has to choose the same. */
+/** The running restart request, or else the next pending one. All agents must choose the same. */
 export function restartOf(turn: Transition, draft: DataStoreDraft): SeenRequest | undefined {
   const open = openRestarts(turn, draft);
   return open.find(({ record }) => record.status === "running") ?? open[0];
@@ -27,7 +27,7 @@ function openRestarts(turn: Transition, { dataStore }: DataStoreDraft): readonly
     .sort((a, b) => (a.record.id < b.record.id ? -1 : 1));
 }
 
-/** Two at a time could restart two members at once. */
+/** Refuses concurrent requests, which could restart two members at once. */
 export function refuseOthers(turn: Transition, draft: DataStoreDraft, underWay: string): void {
   for (const { record, revision, answer } of openRestarts(turn, draft))
     if (record.id !== underWay && record.status === "pending" && !answer)
@@ -40,7 +40,7 @@ export function refuseOthers(turn: Transition, draft: DataStoreDraft, underWay: 
       );
 }
 
-/** `ifEpoch` of a request under way is the epoch in which its primary had its turn: in a later one, that member has started again. */
+/** Records which member restarts next. For the primary, `ifEpoch` stores its epoch: a later epoch shows that it has restarted. */
 export function giveTurn(
   turn: Transition,
   { record, revision }: SeenRequest,
@@ -62,7 +62,7 @@ export function finishTurn(
   write(turn, seen, { ...progress, done, turn: null });
 }
 
-/** Another member gets the next turn. */
+/** Cancels the current member's restart, so that the next member is chosen again. */
 export function takeTurnBack(
   turn: Transition,
   seen: SeenRequest,
@@ -88,7 +88,7 @@ function describeProgress({ members, done, turn: whose }: RestartProgress, why: 
 
 /** Since when the restart has been at this step, as this agent has seen it. */
 export function stepSince(turn: Transition, draft: DataStoreDraft, { record }: SeenRequest): InstantMs {
-  // What the request says of a wait is no step.
+  // The key omits `detail`, because a new reason for waiting is not a new step.
   const step = `${record.id} ${JSON.stringify(record.restart ?? null)}`;
   const restart = draft.tenure?.restart;
   if (restart?.step === step) return restart.since;
@@ -97,8 +97,9 @@ export function stepSince(turn: Transition, draft: DataStoreDraft, { record }: S
 }
 
 /**
- * Says what the restart waits for, at most for `withinMs`. False: that is over. The request says it too after a while, because every agent
- * shows that. While a standby restarts, only its own agent writes there: otherwise its answer could get lost.
+ * Reports what the restart waits for, and returns false after `withinMs`. A long wait is also written into the request, which
+ * every agent shows. While a standby restarts, only its agent writes the request, so that its update is not lost in a
+ * conflict.
  */
 export function waitFor(
   turn: Transition,

@@ -1,9 +1,9 @@
 /**
- * Restarts the members one after the other when a person asks. Each standby is restarted by the agent beside it. The primary comes last:
- * by a planned change, or in place if only that applies its settings (RESTART-2).
+ * Runs a rolling restart. Each standby is restarted by its own agent. The primary comes last, through a switchover, or in
+ * place if its settings require that (RESTART-2).
  *
- * The agent of the primary writes into the request which member is next, and each agent writes there when it is done. After a failure the
- * next holder reads the progress there, and continues. A second restart of the same member does no harm.
+ * The primary's agent writes the next member into the request, and that member's agent records when it is done. After a
+ * failover the next holder continues from the request. Restarting a member twice is harmless.
  */
 import { decideRestart, describeMember, membersToRestart, whoWasPassedOver } from "../decide/restart.ts";
 import type { LeaseRecord, RequestRecord, RestartProgress, RestartTurn } from "../model/record.ts";
@@ -27,8 +27,8 @@ import type { SeenRequest } from "./state.ts";
 import { type DataStoreDraft, note, type Transition, wakeBy } from "./turn.ts";
 
 /**
- * A standby that raises its settings, or follows a new primary, is back by then. A new copy may take hours, and nobody wants a restart to
- * begin by itself at night.
+ * Enough for a standby to raise its settings or follow a new primary. A request does not wait for a reseed, because the
+ * restart would then begin unattended hours later.
  */
 const beginWithinMs: SpanMs = 60_000;
 
@@ -36,9 +36,9 @@ const beginWithinMs: SpanMs = 60_000;
 export function advanceRestart(turn: Transition, draft: DataStoreDraft, lease: LeaseRecord): string | null {
   const seen = restartOf(turn, draft);
   if (!seen) return null;
-  // The last primary was lost while it restarted in its place. The end of that incident is not the end of the restart (RESTART-3).
+  // The last primary failed during its in-place restart. Closing that incident must not complete the request (RESTART-3).
   if (draft.incident?.request === seen.record.id) draft.incident = { ...draft.incident, request: "" };
-  // An answer of this agent is on its way. The store will report whether it was written.
+  // An update of the request is still in flight.
   if (seen.answer) return null;
   const { record: request } = seen;
   const progress = request.restart ?? null;
@@ -49,13 +49,13 @@ export function advanceRestart(turn: Transition, draft: DataStoreDraft, lease: L
   refuseOthers(turn, draft, request.id);
   const { turn: whose } = progress;
   if (whose === null) goOn(turn, draft, seen, lease, progress);
-  // An answer would replace the word of the newer version (FORMAT-2).
+  // An update would overwrite a value that only a newer version understands (FORMAT-2).
   else if (whose.how === "unknown")
     draft.holding = `the rolling restart waits: only a newer version knows how ${whose.member} restarts now; upgrade this agent`;
   else if (whose.member !== lease.holder) awaitReturn(turn, draft, seen, lease, progress, whose);
   // The member was to restart as a standby, but is the primary now, so it comes last.
   else if (whose.how === "start") takeTurnBack(turn, seen, progress, `${whose.member} is the primary now`);
-  // It was ended in its turn, and leads again: another restart would only stop writes once more.
+  // The member was killed during its restart and is primary again, so another restart would only pause writes.
   else if (request.ifEpoch !== 0 && request.ifEpoch < lease.epoch)
     finishTurn(turn, seen, progress, whose.member);
   else if (whose.how === "in-place") return request.id;
@@ -63,7 +63,7 @@ export function advanceRestart(turn: Transition, draft: DataStoreDraft, lease: L
   return null;
 }
 
-/** The request that asks this agent to restart its standby now; null: there is none. */
+/** Returns the ID of the request if the local standby must restart now, or null. */
 export function takeUpRestart(turn: Transition, draft: DataStoreDraft): string | null {
   const seen = restartOf(turn, draft);
   const whose = seen?.record.restart?.turn;
@@ -71,7 +71,7 @@ export function takeUpRestart(turn: Transition, draft: DataStoreDraft): string |
   return isOurs && !seen.answer && whose?.how === "start" ? seen.record.id : null;
 }
 
-/** Records whether the member beside this agent has restarted. */
+/** Records the outcome of the local member's restart. */
 export function endRestart(
   turn: Transition,
   draft: DataStoreDraft,
@@ -80,7 +80,7 @@ export function endRestart(
 ): void {
   const seen = turn.state.requests[id];
   const progress = seen?.record.restart;
-  // Meanwhile the request may have ended, or have given the turn to another member.
+  // Meanwhile the request may have finished, or moved on to another member.
   if (!draft.member || seen?.record.status !== "running" || progress?.turn?.member !== draft.member) return;
   if (outcome.kind === "succeeded") return finishTurn(turn, seen, progress, draft.member);
   // The primary was lost meanwhile. The next holder continues the request (RESTART-3).
@@ -155,8 +155,8 @@ function goOn(
 }
 
 /**
- * Whether the last restart is long enough ago. Right after it a standby has nothing in memory, and a handover then took up to 2.3
- * times as long as any other; after 5 s it took no longer.
+ * Whether the last restarted standby has warmed up. With cold caches a switchover takes up to 2.3 times as long; after 5 s it
+ * takes the usual time.
  */
 function isSettled(turn: Transition, draft: DataStoreDraft, seen: SeenRequest): boolean {
   const at = stepSince(turn, draft, seen) + turn.state.timing.settledAfterMs;
@@ -176,7 +176,7 @@ function awaitReturn(
   const report = reportsNow(turn, draft).get(member);
   const isBack = report?.state === "standby" && report.streaming && report.epoch === lease.epoch;
   if (isBack && how !== "start") return finishTurn(turn, seen, progress, member);
-  // RESTART-4: as far as this agent can tell, it was gone before it began.
+  // RESTART-4: the member was unreachable before its restart began.
   if (report === undefined && heardAt(turn, draft, member) <= stepSince(turn, draft, seen))
     return takeTurnBack(turn, seen, progress, `${member} is ${describeMember(report)}`);
   const because = `${member} has not come back from its restart: it is ${describeMember(report)}`;
@@ -229,7 +229,7 @@ function canHandOver(
   return judgeChange(turn, draft, lease, { ...request, toRegion: null, ifEpoch: 0 }).kind === "hand-over";
 }
 
-/** Ends the request if a member is not back in time. */
+/** Waits for a member to return, and fails the request on timeout. */
 function patiently(turn: Transition, draft: DataStoreDraft, seen: SeenRequest, because: string): void {
   if (!waitFor(turn, draft, seen, because, turn.state.timing.restartWithinMs)) fail(turn, seen, because);
 }

@@ -1,12 +1,13 @@
 /**
- * Lets a data store begin again with data of an earlier moment, when a person asks.
+ * Completes an in-place point-in-time recovery by making the restored data primary.
  *
- * The agent of the primary first has that data restored beside its member (`features/restore/decisions.ts`), while everything runs. Then the
- * primary stops as for a handover, and the same agent claims the next epoch with the restored data.
+ * The primary's agent first stages the restored data while the primary keeps serving (`features/restore/decisions.ts`). Then
+ * the primary stops as for a switchover, and the same agent claims the next epoch with the restored data.
  *
- * RESTORE-4. Until the restored data leads, the lease says of the copies what it said before. If the claim fails, any member that has every
- *     write takes over, and its agent goes on with the request.
- * RESTORE-5. No copy is part of the restored history: commits wait for none before it has joined, and each compares histories first.
+ * RESTORE-4. Until that epoch is committed, the lease keeps its published standbys and position. If the claim fails, any
+ *   member with every write takes over, and its agent continues the request.
+ * RESTORE-5. No standby is assumed to share the restored timeline. Each compares histories first, and commits wait for it
+ *   only after it has rejoined.
  */
 import { basisOf, type SeenLease } from "../lease/lease.ts";
 import type { LeaseRecord } from "../model/record.ts";
@@ -15,24 +16,24 @@ import { reportsOf } from "./reports.ts";
 import { writeRequest } from "./requests.ts";
 import { type DataStoreDraft, patchLocal, type Transition } from "./turn.ts";
 
-/** The request for which restored data lies ready beside the local member; null: none does. */
+/** The ID of the request whose restored data is staged on this host, or null. */
 export function readyRestore(turn: Transition, { local }: DataStoreDraft): string | null {
   const { restored } = local.sight ?? {};
   const request = restored?.isReady ? turn.state.requests[restored.request]?.record : undefined;
   return request?.kind === "restore" && request.status === "running" ? request.id : null;
 }
 
-/** Whether the holder claimed this epoch with restored data, and does not lead yet. */
+/** Whether the holder claimed this epoch with restored data, and has not committed yet. */
 export function isRestoring({ phase, epoch, restored }: LeaseRecord): boolean {
   return phase === "claimed" && restored?.at === epoch;
 }
 
-/** Whether the lease began with the data for which `request` asked. */
+/** Whether a primary has committed with the data that `request` restored. */
 export function isRestored({ phase, restored }: LeaseRecord, request: string): boolean {
   return phase === "committed" && restored?.request === request;
 }
 
-/** RESTORE-4. `record`: what the holder would leave to others. Its member has ended in order. */
+/** RESTORE-4. The member must have shut down cleanly, and `record` must contain its final position. */
 export function claimRestored(
   turn: Transition,
   draft: DataStoreDraft,
@@ -42,7 +43,7 @@ export function claimRestored(
 ): void {
   const floors = [...reportsOf(turn, draft).values()].map(({ floor }) => floor);
   const epoch = Math.max(record.epoch, ...floors) + 1;
-  // After a handover a member rests for a while, but nobody else leads meanwhile.
+  // Skip the usual restart delay after a switchover, because no other member takes over.
   patchLocal(draft, { retryAt: turn.at });
   writeLease(turn, draft, "claim", {
     ...record,
@@ -55,7 +56,7 @@ export function claimRestored(
   });
 }
 
-/** Answers the request if the member did not begin with the restored data: the next one would fail in the same way, and writes pause for each. */
+/** Fails the request if the restored data did not start. The next member would fail too, and each attempt pauses writes. */
 export function failRestore(
   turn: Transition,
   { lease, member }: Pick<DataStoreDraft, "lease" | "member">,
@@ -66,7 +67,7 @@ export function failRestore(
   if (request) writeRequest(turn, request.record, request.revision, "failed", detail);
 }
 
-/** Answers a request whose data leads already: the agent was killed before it had declared that. */
+/** Completes a request whose restore is committed, if the agent crashed before recording that. */
 export function settleRestores(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): void {
   for (const { record: request, revision } of Object.values(turn.state.requests))
     if (

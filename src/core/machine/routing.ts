@@ -1,4 +1,4 @@
-/** Routing on the side of an agent: which agent publishes the table, what it contains, and whether this region's data planes have it. */
+/** Compiles and publishes the routing table, and delivers it to the local data planes. */
 
 import { believed, judgeBy } from "../judge/judge.ts";
 import { everyAgentReads } from "../model/formats.ts";
@@ -56,7 +56,7 @@ export function takeLevel(
   touchRouting(turn);
 }
 
-/** A drain changes the routing table, and who is asked first to lead. It never touches a lease, a claim or a fence. */
+/** A drain affects the routing table and the ranking of failover candidates. It never revokes a lease or fences a member. */
 export function takeDrain(
   turn: Transition,
   name: string,
@@ -83,8 +83,8 @@ export function takeApplied(turn: Transition, generation: number): void {
 }
 
 /**
- * Whether data planes use a later table than the control store has, which was restored from a backup then. They take only one after theirs
- * (TABLE-1).
+ * Whether data planes have a later table than the control store, as after restoring the store from a backup. They accept only
+ * a generation above their own (TABLE-1).
  */
 export function isBehind({ state: { routing } }: Transition, applied: Generation): boolean {
   return (routing.signed?.table.generation ?? 0) < applied;
@@ -95,7 +95,7 @@ export function takeTableReply(turn: Transition, outcome: WriteOutcome): void {
   const { problem: _, restUntil, ...routing } = turn.state.routing;
   const isUnknown = outcome.kind === "unknown";
   const pauseMs = isUnknown && outcome.lasting ? timing.retryMaxMs : timing.retryMs;
-  // Somebody may have deleted the table.
+  // The record may have been deleted.
   const { revision = routing.revision } = outcome.kind === "conflict" ? outcome : routing;
   turn.state.routing = {
     ...routing,
@@ -114,7 +114,7 @@ export function advanceRouting(turn: Transition): void {
   publishIfDue(turn);
 }
 
-/** TRIAL-1: time alone makes an agent silent, and no event tells of it. */
+/** TRIAL-1. This runs in every transition, because no event signals that an agent's heartbeats have stopped. */
 function watchTrials(turn: Transition): void {
   const { topology, routing } = turn.state;
   if (trialsOf(turn.state).length === 0) return;
@@ -135,7 +135,7 @@ const healthEveryMs = 2000;
 /** Pause before a large table is sent again: a data plane needs this long for thousands of services. */
 const largePauseMs = 2500;
 
-/** Sends the table to the data planes again and again, until all of them have it. */
+/** Resends the table until all local data planes confirm it. */
 function handOut(turn: Transition): void {
   const { routing, topology } = turn.state;
   if (turn.at < routing.applyAt || routing.signed === null) return;
@@ -198,7 +198,7 @@ function isPublisher(turn: Transition): boolean {
   return votersOf(topology).find((region) => isAlive(turn, region)) === self;
 }
 
-/** Whether the data planes beside every living agent use the table of `generation`, or a later one. */
+/** Whether the data planes of every live agent use the table of `generation`, or a later one. */
 export function isAppliedByAll(turn: Transition, generation: Generation): boolean {
   const { agents, routing, self, topology } = turn.state;
   const appliedIn = (region: RegionName) =>
@@ -221,7 +221,7 @@ function factsOf(turn: Transition): RoutingFacts {
     const record = leaseOf(current);
     if (!record) continue;
     const committed = record.phase === "committed";
-    // Its clients need not wait for a takeover: they can write in another region.
+    // Active-active clients need not wait for a failover: they can write in another region.
     if (current.dataStore.shared && (!committed || current.voted === current.lease?.revision)) {
       stores[current.dataStore.name] = { epoch: record.epoch, writer: null, changing: false };
       continue;
@@ -281,18 +281,18 @@ function factsOf(turn: Transition): RoutingFacts {
   };
 }
 
-/** Marks the table for a new comparison, after each change that it depends on. */
+/** Marks the table for recompilation. Call this after every change that the table depends on. */
 export function touchRouting(turn: Transition): void {
   const { restUntil, ...routing } = turn.state.routing;
   if (!routing.stale || restUntil !== undefined) turn.state.routing = { ...routing, stale: true };
 }
 
-/** The same after a change of a service's health, which can wait: the loss of a region changes thousands, one after the other. */
+/** Like `touchRouting`, but rate-limited for large tables: the loss of a region changes the health of thousands of services. */
 export function touchHealth(turn: Transition): void {
   if (!turn.state.routing.stale) turn.state.routing = { ...turn.state.routing, stale: true };
 }
 
-/** When the next comparison may happen. */
+/** The earliest time of the next compilation. */
 export function nextTableAt({ retryAt, restUntil }: Routing): InstantMs {
   return Math.max(retryAt, restUntil ?? retryAt);
 }

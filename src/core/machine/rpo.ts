@@ -9,14 +9,13 @@ import { patchTenure, runOp, wakeBy } from "./turn.ts";
 
 const trackMax = 600;
 
-/** Updates the time since which writes without a copy may have been acknowledged. Runs before other steps use it. */
+/** Records when unreplicated writes may have been acknowledged. Must run before the steps that enforce the RPO. */
 export function followTrack(turn: Transition, draft: DataStoreDraft): void {
   const { local, tenure } = draft;
   if (!tenure || tenure.over || local.sight?.state !== "primary") return;
   const bound = rpoBoundOf(draft);
   if (!bound) return;
-  // New writes may be as old as the last inspection: a primary that did not answer since may have acknowledged them right after
-  // it (P3).
+  // New writes count from the previous inspection, because they may have been acknowledged right after it (P3).
   const track = extended(tenure.track, tenure.trackedAt, local.sight.position, bound.maxMs / trackMax).filter(
     ([, lsn]) => lsn > bound.position,
   );

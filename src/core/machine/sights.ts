@@ -1,8 +1,8 @@
 /**
- * The health of services as vantage points see it: the sights of this agent, as it stores and reports them, and those of others.
+ * Stores and reports this agent's observations of service health (`Sight`), and reads those of other agents.
  *
- * Nearly all of thousands of targets are up. So an agent that has probed all of them reports only the others, and a heartbeat without
- * news has the same size for one service and for thousands.
+ * Nearly all targets are up, so an agent that has probed all of them reports only the exceptions. A routine heartbeat
+ * therefore has the same size for one service as for thousands.
  */
 import type { Vantage } from "../judge/judge.ts";
 import { everyAgentReads } from "../model/formats.ts";
@@ -20,7 +20,7 @@ interface Sights {
   readonly unlisted?: "up";
 }
 
-/** Takes new sights. Returns whether other agents must learn of them. */
+/** Stores new observations. Returns whether any target's health changed. */
 export function takeSights(
   turn: Transition,
   told: Readonly<Record<string, Sight>>,
@@ -40,8 +40,8 @@ export function takeSights(
 }
 
 /**
- * The sights as this agent's record reports them. An agent of 0.1.0, or one with another topology during a change, treats a target without
- * a name as not seen. As long as there is one, the record names every target.
+ * The observations for this agent's record. It lists every target as long as some agent runs 0.1.0 or another topology,
+ * because such an agent treats an unlisted target as unobserved.
  */
 export function toldSights(turn: Transition): Sights {
   const { topology, agents } = turn.state;
@@ -60,7 +60,7 @@ function ownSights({ state }: Transition): Sights {
   return isRest ? { sees, unlisted } : { sees };
 }
 
-/** The sights with every probed target of the topology by name. */
+/** Expands `unlisted` into an entry for every target. */
 function allSights(
   topology: Topology,
   { sees, unlisted }: Pick<AgentRecord, "sees" | "unlisted">,
@@ -72,7 +72,7 @@ function allSights(
   return Object.fromEntries(targets.map((target) => [target, sees[target] ?? unlisted]));
 }
 
-/** The sights for people and scripts: every target by name, unless there are thousands. */
+/** The observations for the status: every target by name, unless there are thousands. */
 export function shownSights({ topology, self, agents, sees, unlisted }: AgentState, region: RegionName) {
   const told = region === self ? { sees, unlisted, topology: topology.digest } : agents[region]?.record;
   if (told === undefined) return {};
@@ -90,8 +90,8 @@ export function seesOtherwise(before: AgentRecord, now: AgentRecord): boolean {
 }
 
 /**
- * The sights of another agent count after two heartbeats without a longer silence, since the first record that this agent reads may be
- * from an agent that died long ago. Its own sights are always from this run, never from before a restart.
+ * Another agent's observations count only after two consecutive heartbeats, because the first record may be from an agent
+ * that died long ago. This agent's own observations are always fresh.
  */
 export function vantageOf(turn: Transition, region: RegionName): Vantage {
   const { self, topology, agents } = turn.state;

@@ -1,4 +1,7 @@
-/** The state of an agent: plain data with a new value after each event, so that any moment can be saved, compared and replayed. */
+/**
+ * The state of an agent's machine. It is immutable plain data, so that any moment can be saved, compared and replayed. Field
+ * names appear in recordings, and must not change.
+ */
 
 import type { QuorumSet } from "../act/quorum.ts";
 import type { SagaEntry } from "../act/saga.ts";
@@ -46,18 +49,18 @@ import { type Timing, timing } from "./timing.ts";
 export interface AgentState {
   /** The host of this agent. */
   readonly self: HostName;
-  /** A new value at each start. */
+  /** Identifies this agent process; changes at each start. */
   readonly boot: string;
-  /** What this agent reports about itself (`model/formats.ts`). Absent: nothing, like 0.1.0. */
+  /** This agent's version and supported formats (`model/formats.ts`). Absent in 0.1.0. */
   readonly speaks?: Speaks;
-  /** Last reports of the edges and fencers beside it. Absent: none has answered yet. */
+  /** The latest reports of the local edges and fencers. Absent until one responds. */
   readonly neighbours?: Neighbours;
-  /** Edges and routers beside it that do not answer. Absent: none. */
+  /** Local edges and routers that do not respond. */
   readonly silentPlanes?: readonly string[] | undefined;
   readonly roundTripMs?: AgentRecord["roundTripMs"];
   readonly topology: Topology;
   readonly timing: Timing;
-  /** With fitted leases: by how much this agent was late. Absent: the profile is fixed. */
+  /** Measured delays of this agent, which size a fitted lease. Absent with a fixed profile. */
   readonly delays?: Delays;
   /** Absent in recordings of versions that renewed each lease on its own schedule. */
   readonly alignsRenewals?: boolean;
@@ -65,13 +68,13 @@ export interface AgentState {
   readonly nextId: number;
   /** When the agent must wake the machine next. */
   readonly wakeAt: InstantMs;
-  /** Whether every record has been reported at least once. */
+  /** Whether the initial read of the control store is complete. */
   readonly storeLoaded: boolean;
   /** When the store last accepted or reported a write, which it can only do with a quorum. */
   readonly storeSeenAt: InstantMs;
-  /** When the store last answered at all. An etcd member answers "nothing new" even if nothing can be written. */
+  /** When the store last responded at all. An etcd member reports watch progress even without a quorum. */
   readonly storeHeardAt: InstantMs;
-  /** Why it refused the last write, if that lasts until somebody does something. */
+  /** Why the store rejected the last write, if the cause needs an operator. */
   readonly storeRefusal?: string | undefined;
   readonly agents: Readonly<Record<HostName, SeenAgent>>;
   /** Absent until an agent has stored it. */
@@ -79,13 +82,13 @@ export interface AgentState {
   /** Direct reports of other agents about their sealed members (REPORT-1). */
   readonly told: Readonly<Record<MemberName, ToldReport>>;
   readonly requests: Readonly<Record<string, SeenRequest>>;
-  /** Levels that people have set. Only the routing table uses them. */
+  /** Degradation levels that operators have set. Only the routing table uses them. */
   readonly levels: Readonly<Record<ServiceName, SeenLevel>>;
-  /** Regions that people have drained, by the name in `recordKeys.drain`. Absent: none, or an older version recorded this. */
+  /** Drain orders, by the name in `recordKeys.drain`. */
   readonly drains?: Readonly<Record<string, SeenDrain>>;
-  /** Results of samples that arrived one by one. */
+  /** Health check samples from `probed` events, by target. */
   readonly windows: Readonly<Record<string, Window>>;
-  /** Health as this vantage point sees it, by target. The object changes only when a sight does. */
+  /** Service health as this agent observes it, by target. The object is replaced only when an observation changes. */
   readonly sees: Readonly<Record<string, Sight>>;
   /** Health of every target of the topology that `sees` does not name. Absent: the agent has not probed all of them yet. */
   readonly unlisted?: "up";
@@ -98,14 +101,14 @@ export interface SeenAgent {
   readonly record: AgentRecord;
   readonly revision: Revision;
   readonly seenAt: InstantMs;
-  /** Since when the agent has been heard without a pause longer than a lease. */
+  /** The start of that agent's current run of heartbeats, without a gap longer than `silentMs`. */
   readonly aliveSince: InstantMs;
 }
 
 export interface SeenRequest {
   readonly record: RequestRecord;
   readonly revision: Revision;
-  /** This agent's answer: on its way, or to be sent again at `retryAt` (REQUEST-1). Absent: it is in the store, or there is none. */
+  /** This agent's unconfirmed update of the request: in flight, or to be retried at `retryAt` (REQUEST-1). */
   readonly answer?: { readonly id: number; readonly retryAt: InstantMs };
   /** When this agent first saw or created the request. */
   readonly seenAt?: InstantMs;
@@ -135,7 +138,7 @@ export interface OwnRecord {
   readonly nextBeatAt: InstantMs;
   /** Round trips of the last writes, oldest first. */
   readonly took: readonly SpanMs[];
-  /** When a write last had no response in time. Absent: never. */
+  /** When a write last had an unknown outcome, if ever. */
   readonly slowAt?: InstantMs;
 }
 
@@ -150,52 +153,52 @@ export interface Routing {
   readonly applyAt: InstantMs;
   /** Whether something that the table depends on has changed since the last comparison. */
   readonly stale: boolean;
-  /** A large table was just compiled. Until this instant, changes of health alone do not lead to another one. */
+  /** After compiling a large table, health changes alone trigger no new one until this time. */
   readonly restUntil?: InstantMs;
-  /** Whether the agents of all regions that serve are heard. Absent: no version is tried, and nobody has looked (TRIAL-1). */
+  /** Whether every serving region has a live agent. Only tracked during a canary trial (TRIAL-1). */
   readonly isWhole?: boolean;
-  /** Why this agent's last table is not in the store. Absent: it is. */
+  /** Why this agent failed to publish its last table, if it did. */
   readonly problem?: string;
 }
 
 /** The state of one data store in one agent. */
 export interface DataStoreState {
   readonly dataStore: DataStore;
-  /** The member beside this agent, or the copy of the WAL; null in a region that only votes. */
+  /** The local member or WAL copy. Null on a host that only votes. */
   readonly member: MemberName | null;
   readonly lease: SeenLease | null;
   /** Highest known revision of the lease's key, including its deletion (TRAP-9). */
   readonly leaseRevision: Revision;
-  /** The last claim that this agent saw, with the claimer's copy at that time. */
+  /** The last claim that this agent saw, with the claimant's position at that time. */
   readonly claim: SeenClaim | null;
-  /** Absent or null: no feature asks for a cutover. */
+  /** The cutover that a feature has requested, if any. */
   readonly cutover?: CutoverOrder | null;
-  /** The last end that a holder reported directly (FOLLOWER-6), with the `boot` of its agent. */
+  /** The last direct report that a primary has stopped (FOLLOWER-6), with the `boot` of its agent. */
   readonly toldEnd: { readonly boot: string; readonly epoch: Epoch; readonly basis: Revision } | null;
-  /** Basis of this agent's last claim: the position of its copy at that time, and the person who approved it; empty: none. */
+  /** This agent's last claim: the member's proven position, and the ID of the approving request, which may be empty. */
   readonly proof: { readonly epoch: Epoch; readonly position: Lsn; readonly approval: string } | null;
-  /** The lease write that is on its way, with its purpose. */
+  /** The lease write in flight. */
   readonly write: LeaseWrite | null;
   /**
-   * Revision of a write without an answer. The store may still apply it until the lease has a higher revision (TRAP-8).
-   * null: every write was answered.
+   * The revision that the last write with an unknown outcome expected, or null. The store may still apply that write until
+   * the lease has a higher revision (TRAP-8).
    */
   readonly doubtful: Revision | null;
   readonly tenure: Tenure | null;
   /** Until when this agent has promised a holder not to vote that its lease has expired (LEASE-6). */
   readonly promisedUntil: InstantMs;
-  /** Revision of the lease for which this agent votes that it has expired. */
+  /** The lease revision that this agent has voted expired. */
   readonly voted: Revision | null;
-  /** When this agent last heard of a committed primary. A fault cannot have begun earlier. */
+  /** When this agent last saw a write of a committed lease. An outage cannot have begun earlier. */
   readonly heardAt: InstantMs;
-  /** Since when the lease has been over for this agent. */
+  /** When this agent first saw the lease expired or vacant. Null while the lease is valid. */
   readonly overSince: InstantMs | null;
-  /** How many votes and seals this agent has for a revision of the lease, and since when. Absent: no lease has been over. */
+  /** The number of votes and seals for an expired or vacant lease revision, and when it last rose. */
   readonly evidence?: { readonly revision: Revision; readonly count: number; readonly since: InstantMs };
   readonly local: Local;
-  /** Why the agent does not act although people may expect it; empty: there is nothing to do. */
+  /** Why the agent is waiting instead of acting, for the status. Empty if there is nothing to do. */
   readonly holding: string;
-  /** What a person could decide while `holding` says `because`. */
+  /** The operator action that would end the wait. Valid only while `holding` equals `because`. */
   readonly asked?: { readonly because: string; readonly ask: Ask } | undefined;
   readonly wakeAt: InstantMs;
   readonly incident: OpenIncident | null;
@@ -204,13 +207,13 @@ export interface DataStoreState {
 export interface SeenClaim {
   readonly epoch: Epoch;
   readonly basis: Revision;
-  /** Of the last that had committed. */
+  /** The epoch of the last committed primary. */
   readonly primaryEpoch: Epoch;
-  /** The previous holder ended in order, so no copy has anything beyond `position`, sealed or not. */
+  /** The previous primary shut down cleanly, so no standby has WAL beyond `position`, sealed or not. */
   readonly final: boolean;
-  /** End of the claimer's copy; null: unknown. */
+  /** The claimant's WAL position, or null if unknown. */
   readonly position: Lsn | null;
-  /** Published copies of the previous primary. */
+  /** The standbys that the previous primary published. */
   readonly standbys: readonly CopyRef[];
 }
 
@@ -221,7 +224,7 @@ export interface LeaseWrite {
   readonly purpose: "bootstrap" | "claim" | "renew" | "commit" | "publish" | "announce" | "vacate";
 }
 
-/** The term of a holder: its right to act in one epoch. */
+/** The state of the lease holder during one epoch. */
 export interface Tenure {
   readonly epoch: Epoch;
   readonly since: InstantMs;
@@ -229,29 +232,29 @@ export interface Tenure {
   readonly promoteFrom: InstantMs;
   /** When the last confirmed renewal was sent (LEASE-1); -Infinity after a restart, until the first. */
   readonly renewedAt: InstantMs;
-  /** Writes without an answer in time since the last that stands. Any of them may be in the store. */
+  /** Writes that timed out since the last confirmed one. Any of them may be in the store. */
   readonly unanswered: readonly LeaseWrite[];
-  /** When the holder sent the last question that a majority answered with a promise (LEASE-6). */
+  /** When the holder sent the last extension request that a majority granted (LEASE-6). */
   readonly extendedAt: InstantMs;
   readonly nextRenewAt: InstantMs;
   readonly frozen: "" | "lease" | "rpo";
-  /** Why the holder gives the lease up. It then ends its member, verifies that, writes `vacant`, and never renews. Empty: it does not. */
+  /** Why the holder is giving up the lease, or empty. Once set, it never renews: it kills its member and then writes `vacant`. */
   readonly over: string;
   readonly ended: boolean;
-  /** HOLDER-8: since when this agent could have seen another one renew this lease. Absent: its own member leads by it. */
+  /** Since when this agent has watched for renewals by a cloned host (HOLDER-8). Absent once its member is confirmed as primary. */
   readonly unseenSince?: InstantMs | undefined;
-  /** Basis for seals against this tenure, after its member has ended and the other agents know it (FOLLOWER-6). */
+  /** The basis for seals that the holder announced after its member stopped (FOLLOWER-6). */
   readonly endBasis: Revision | null;
-  /** Final position, set by an orderly end. */
+  /** The final WAL position after a clean shutdown. */
   readonly finalPosition: Lsn | null;
   readonly hungSince: InstantMs | null;
-  /** Since when its disk has been full, or its gate missed. */
+  /** Since when the member's disk has been full, or its gate unreachable. */
   readonly fullSince: InstantMs | null;
-  /** Moves because of storage, with their ages at `since`. Absent: none. */
+  /** Changes of primary caused by storage, with their ages at `since`. */
   readonly storageMoves?: readonly StorageMove[];
-  /** The last decision about its stalled or slow storage. Absent: the storage is neither. */
+  /** The last decision about stalled or slow storage. Absent while storage is healthy. */
   readonly storageDecision?: StorageHold | "fail-over" | "switch-over" | undefined;
-  /** ADOPT-3. */
+  /** The member has adopted an existing cluster, and awaits promotion (ADOPT-3). */
   readonly adopted?: true;
   readonly promoted: {
     readonly position: Lsn;
@@ -264,26 +267,26 @@ export interface Tenure {
   readonly configured: QuorumSet;
   readonly configuredAt: InstantMs;
   /**
-   * Up to where commits may have waited for fewer standbys than published, because somebody changed what they wait for. Infinite: until
-   * they wait again. Absent: they always did.
+   * The position up to which commits may have waited for fewer standbys than published, because `synchronous_standby_names`
+   * was changed outside Holdfast. Infinite until the setting is restored.
    */
   readonly looseTo?: Lsn;
   readonly detachedSince: Readonly<Record<MemberName, InstantMs>>;
-  /** SURVIVE-5. The standbys that lack WAL, and since when each has flushed no more. */
+  /** Lagging standbys, and when the flush position of each last advanced (SURVIVE-5). */
   readonly behind?: Readonly<Record<MemberName, { readonly flushed: Lsn; readonly since: InstantMs }>>;
   readonly change: PlannedChange | null;
   /** Since when nothing has been degraded, if automatic failback is on (FAILBACK-2). */
   readonly calmSince: InstantMs | null;
-  /** Since when the holder waits for a step of a rolling restart. Absent: it does not. */
+  /** The current step of a rolling restart, and when it began. */
   readonly restart?: { readonly step: string; readonly since: InstantMs };
-  /** When the holder last wrote into a request what its planned change waits for. Absent: never. */
+  /** When the holder last wrote a reason for waiting into a request. */
   readonly saidAt?: InstantMs;
   readonly gateOpen: boolean;
   /** While an RPO is enforced: (instant, position) of the primary, oldest first, bounded. */
   readonly track: readonly (readonly [InstantMs, Lsn])[];
   /** When the position was last measured. */
   readonly trackedAt: InstantMs;
-  /** The furthest position of a follower in another region, and since when. Absent: commits do not survive only a zone. */
+  /** The highest position of a standby in another region, and when it last advanced. Only with `survive: zone`. */
   readonly remote?: { readonly position: Lsn; readonly since: InstantMs };
 }
 
@@ -297,36 +300,36 @@ export interface PlannedChange {
   readonly request: string;
   readonly to: MemberName;
   readonly log: readonly SagaEntry[];
-  /** The same member goes on as the primary, after a restart or with restored data. Absent: another one takes over. */
+  /** Set if the same member remains primary after the change. */
   readonly inPlace?: "restart" | "restore" | "cutover";
 }
 
-/** The member beside this agent. */
+/** The local member: its last inspection (`sight`) and the operations running on it. */
 export interface Local {
   readonly sight: MemberInspection | null;
   /** When the inspection behind `sight` began. */
   readonly sightAt: InstantMs;
   /** Absent: the storage is not measured. */
   readonly storage?: StorageWatch | undefined;
-  /** The last inspection of a primary whose later ones timed out, and when the first of those began. Absent: it responds. */
+  /** While a primary's inspections time out: the last successful one, and when the timeouts began. */
   readonly late?: { readonly sight: MemberInspection; readonly since: InstantMs } | undefined;
   /** When an operation last changed the member: older inspections are dropped. */
   readonly changedAt: InstantMs;
   readonly op: RunningOp | null;
-  /** `end`, `freeze` and `thaw` do not wait for the others. */
+  /** A running `end`, `freeze` or `thaw`. These fencing operations do not wait for `op`. */
   readonly guard: RunningOp | null;
   readonly retryAt: InstantMs;
-  /** The same for `end`, `freeze` and `thaw`, with short pauses only: a fence must not wait long. */
+  /** Like `retryAt`, for fencing operations, which use no exponential backoff. */
   readonly guardRetryAt: InstantMs;
   readonly failures: number;
   /** Why the last operation failed; empty if it succeeded. */
   readonly problem: string;
   readonly firedEpoch: Epoch;
-  /** When the agent sends the member the publication to remember again, if it is not on disk by then. */
+  /** When to retry saving the publication number to the member's disk. */
   readonly rememberAt: InstantMs;
   readonly notStreamingSince: InstantMs | null;
   readonly mustRejoin: boolean;
-  /** PROOF-8, while the member is sealed against `basis`. Absent: it has taken over none. */
+  /** WAL fetched after the seal (PROOF-8). Valid while the member is sealed against `basis`. */
   readonly taken?: TakenWal & { readonly basis: Revision };
 }
 
@@ -336,16 +339,16 @@ export interface RunningOp {
   readonly startedAt: InstantMs;
 }
 
-/** A change of primary that this agent leads and records. */
+/** A change of primary that this agent performs and records. */
 export interface OpenIncident {
   readonly record: IncidentRecord;
   readonly revision: Revision;
   readonly startedAt: InstantMs;
   readonly dirty: boolean;
   readonly pending: number | null;
-  /** Id of the request for it; empty: there was none. */
+  /** The ID of the request that caused the change, or empty. */
   readonly request: string;
-  /** The running `validate`. */
+  /** The ID of the running `validate` command. */
   readonly validating: number | null;
   readonly validateAt: InstantMs;
 }
@@ -356,9 +359,9 @@ export function initialState(options: {
   readonly speaks?: Speaks;
   readonly topology: Topology;
   readonly at: InstantMs;
-  /** How long the store may take to answer; measured, or the profile's renewal span. */
+  /** Overrides the control store timeout derived from the lease profile. */
   readonly storeTimeoutMs?: SpanMs;
-  /** Measured before this start. Absent: nothing was. */
+  /** Delays measured before this start. */
   readonly delays?: KeptDelays;
   readonly alignsRenewals?: boolean;
 }): AgentState {

@@ -23,10 +23,10 @@ import { approvalFor } from "./requests.ts";
 import { type DataStoreDraft, note, patchTenure, type Transition, wakeBy } from "./turn.ts";
 
 const dayMs: SpanMs = 24 * 3_600_000;
-/** Less than an inspection waits: the sync that starts after one has timed out explains the next. */
+/** Shorter than an inspection's timeout, so that a sync which starts after one timeout can explain the next. */
 const blockingMs: SpanMs = 200;
 
-/** The holder's step for a committed primary. Slow storage is left by a planned change: see `dueStorageSwitchover`. */
+/** Reacts to the committed primary's storage condition. Slow storage causes a switchover instead: see `dueStorageSwitchover`. */
 export function watchStorage(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): void {
   const { tenure } = draft;
   if (!tenure || tenure.over) return;
@@ -55,7 +55,7 @@ export function isBlockedByStorage(
 ): boolean {
   const { state, storage } = draft.local.sight ?? {};
   if (state !== "hung" || !storage || storage.isStarved || storage.waitingMs < blockingMs) return false;
-  // HOLDER-8: this agent has not seen the member lead yet.
+  // HOLDER-8: this agent has not seen its member as primary yet.
   if (draft.tenure?.unseenSince !== undefined) return false;
   const reports = reportsOf(turn, draft);
   return durable.standbys.every(
@@ -68,7 +68,7 @@ export function stallIn({ storageMoves, epoch }: LeaseRecord): StorageMove | und
   return storageMoves?.find((move) => move.epoch === epoch && move.cause === "stalled");
 }
 
-/** The request that leaves slow storage now; null: none is due. */
+/** The request for a switchover away from slow storage, or null if none is due. */
 export function dueStorageSwitchover(
   turn: Transition,
   draft: DataStoreDraft,

@@ -84,7 +84,7 @@ function takeUpRequest(turn: Transition, draft: DataStoreDraft, record: LeaseRec
   if (draft.local.storage?.report.condition !== "stalled") endApprovals(turn, draft, record);
   for (const seen of Object.values(turn.state.requests)) {
     const { record: request, revision } = seen;
-    // A request that this agent has just created cannot be answered before it is in the store.
+    // A request that this agent has just created cannot be updated before it is in the store.
     if (request.dataStore !== draft.dataStore.name || revision === 0) continue;
     if (request.kind !== "switchover" && request.kind !== "failback") continue;
     if (request.status === "running" && record.handover?.request === request.id)
@@ -94,7 +94,7 @@ function takeUpRequest(turn: Transition, draft: DataStoreDraft, record: LeaseRec
       settle(turn, draft, request, revision, record);
       continue;
     }
-    // What this agent has written there last must be in the store first.
+    // This agent's last update of the request must be confirmed first.
     if (request.status !== "pending" || seen.answer) continue;
     const decision = judgeChange(turn, draft, record, request);
     if (decision.kind === "hand-over") return handOver(turn, draft, request, revision, decision);
@@ -140,7 +140,7 @@ function withdraw(turn: Transition, draft: DataStoreDraft, record: LeaseRecord):
   writeLease(turn, draft, "announce", { ...record, renewal: record.renewal + 1, handover: null });
 }
 
-/** Answers the request of a change that another agent began: the current holder writes the result, so that no client waits for ever. */
+/** Completes a request that another agent started, so that its client does not wait forever. */
 function settle(
   turn: Transition,
   draft: DataStoreDraft,
@@ -148,14 +148,14 @@ function settle(
   revision: number,
   record: LeaseRecord,
 ): void {
-  // This agent made the change itself, and will answer when it declares the incident.
+  // This agent made the change itself, and completes the request when it declares the incident.
   if (draft.incident?.request === request.id) return;
   endRequest(turn, draft, request, revision, record, false);
 }
 
 /**
- * Answers a request: it succeeded if the requested region has the primary now. `because`: why the holder has the lease. `isChange`:
- * the primary has changed, which is enough for a request without a region.
+ * Completes a request, successfully if its target is primary now. `because` is the reason in the lease. `isChange` says
+ * whether the primary has changed, which is enough for a request without a target.
  */
 export function endRequest(
   turn: Transition,
@@ -205,7 +205,8 @@ function runStep(turn: Transition, draft: DataStoreDraft, record: LeaseRecord, s
     case "prepare":
       if (draft.local.op) return;
       logStep(turn, draft, step, "started");
-      // A change that goes on after its agent was killed is announced already: edges hold writes, and log-ins would prolong that.
+      // A change that resumes after an agent crash is already announced. Edges hold writes, and early logins would prolong
+      // that.
       return runOp(
         turn,
         draft,
@@ -243,13 +244,13 @@ function runStep(turn: Transition, draft: DataStoreDraft, record: LeaseRecord, s
   }
 }
 
-/** Why the next primary could not take over; empty: it can. Others would wait for it, and clients with them. */
+/** Returns why the target can no longer take over, or an empty string. Other candidates and clients would wait for it in vain. */
 function whyGone(
   turn: Transition,
   { dataStore, local: { sight } }: DataStoreDraft,
   { to, inPlace }: PlannedChange,
 ): string {
-  // A primary that turns its agent away does not tell what streams from it.
+  // If the primary refuses the agent's connection, its list of streaming standbys is unknown.
   if (inPlace || !sight?.waitsFor) return "";
   const host = hostOfCopy(dataStore, to);
   if (host !== undefined && !isAlive(turn, host)) return `the agent of ${host} is silent`;
@@ -281,7 +282,7 @@ function pollStep(
     announced.epoch === record.epoch &&
     isAppliedByAll(turn, table?.generation ?? 0);
   const until = startedAt + turn.state.timing.holdWithinMs;
-  // An edge that does not answer in time does not stop the change. At worst it loses a request that cannot be repeated.
+  // An unresponsive edge does not block the change. At worst it fails a request that is not idempotent.
   if (!holds && turn.at < until) return wakeBy(draft, until);
   logStep(turn, draft, "hold", "succeeded", holds ? "all edges hold" : "not all edges answered in time");
   wakeBy(draft, turn.at);
@@ -319,7 +320,7 @@ export function takeStepReply(
   wakeBy(draft, turn.at);
 }
 
-/** Takes the result of a restart in place. If the member may have stopped, the agent gives up the lease; otherwise it continues. */
+/** Handles the result of an in-place restart. If the member may have stopped, the agent gives up the lease. */
 export function takeRestart(
   turn: Transition,
   draft: DataStoreDraft,

@@ -3,11 +3,11 @@ import { fittedTo, type LeaseProfile } from "../model/profile.ts";
 import type { SpanMs } from "../model/time.ts";
 
 export interface Timing {
-  /** Time limit for one call of the store: two tries fit between the last renewal and the freeze. */
+  /** Timeout of one control store call. Two attempts fit between the last renewal and the freeze. */
   readonly storeTimeoutMs: SpanMs;
-  /** After this silence of the store, an agent reports that it does not see it. */
+  /** The control store counts as unreachable after this long without a response. */
   readonly storeLostMs: SpanMs;
-  /** A holder without a renewal asks its peers after this long, and again as often (LEASE-6). */
+  /** A holder requests an extension this long after its last renewal, and then every `askEveryMs` (LEASE-6). */
   readonly askAfterMs: SpanMs;
   readonly askEveryMs: SpanMs;
   /** Pause between two heartbeats, in which agents write their record. */
@@ -18,21 +18,21 @@ export interface Timing {
   readonly tellAppliedWithinMs: SpanMs;
   /** An agent without a heartbeat for this long counts as silent. */
   readonly silentMs: SpanMs;
-  /** Sessions of a region end after this silence of its agent, if the gate hears none of its edges either. */
+  /** The gate closes a region's sessions after this long without a heartbeat from its agent, if its edges are silent too. */
   readonly lostMs: SpanMs;
-  /** A hung primary, whose processes exist but do not answer, is killed after this time. */
+  /** A hung primary, whose processes exist but do not respond, is killed after this time. */
   readonly hungMs: SpanMs;
-  /** A claim that has not led to a primary by then is given up (TRAP-3). */
+  /** A claim that has not produced a primary by then is abandoned (TRAP-3). */
   readonly promoteWithinMs: SpanMs;
   /** The same for the very first primary, which must be created, and has no clients yet. */
   readonly initializeWithinMs: SpanMs;
   /** The second-best candidate waits this long for the best one. */
   readonly patienceMs: SpanMs;
-  /** A stopped copy that is probably not needed starts this long after the end of a lease, if there is no claim by then. */
+  /** A stopped member that is probably not needed starts this long after a lease ends, if there is no claim by then. */
   readonly startStoppedAfterMs: SpanMs;
   /** A published standby that does not stream for this long is removed from the published set. */
   readonly redundancyWaitMs: SpanMs;
-  /** A standby that has not streamed for this long from a living primary gets a new copy. */
+  /** A standby that has not streamed from a live primary for this long must rejoin. */
   readonly rejoinAfterMs: SpanMs;
   /** First pause after an operation failed; doubles up to `retryMaxMs`. */
   readonly retryMs: SpanMs;
@@ -45,7 +45,7 @@ export interface Timing {
   readonly stopWithinMs: SpanMs;
   readonly endWithinMs: SpanMs;
   readonly seedWithinMs: SpanMs;
-  /** For one `take-wal`. Meanwhile the member does nothing else, even if its primary comes back. */
+  /** Timeout of one `take-wal`. Meanwhile the member does nothing else, even if its primary returns. */
   readonly takeWalWithinMs: SpanMs;
   /** In a rolling restart each member must be back within this time, or the others do not restart. */
   readonly restartWithinMs: SpanMs;
@@ -70,7 +70,7 @@ export function timing(profile: LeaseProfile, storeTimeoutMs?: SpanMs): Timing {
     // Other clients wait for the row locks of a lost region, at most 10 s. The gate may learn of the loss one renewal later. 6 s are two
     // heartbeats of `cautious`.
     lostMs: Math.min(Math.max(leaseMs, 3000), 6000),
-    // A hung primary is rare, one without CPU time is not. To kill a primary that would have answered costs a failover.
+    // CPU starvation is more common than a real hang, and killing a primary that would have responded costs a failover.
     hungMs: 2 * leaseMs,
     promoteWithinMs: Math.max(3 * leaseMs, 5000),
     initializeWithinMs: 120_000,
@@ -86,7 +86,7 @@ export function timing(profile: LeaseProfile, storeTimeoutMs?: SpanMs): Timing {
     drainWithinMs: 1000,
     stopWithinMs: 3000,
     endWithinMs: 2000,
-    // Enough for terabytes over a narrow link. A copy without progress fails on its own.
+    // Enough for terabytes over a slow link. A base backup that makes no progress fails earlier.
     seedWithinMs: 7 * 24 * 3_600_000,
     // A standby writes its memory to disk when it stops, and replays from its last checkpoint when it starts.
     restartWithinMs: 600_000,
@@ -97,8 +97,8 @@ export function timing(profile: LeaseProfile, storeTimeoutMs?: SpanMs): Timing {
 }
 
 /**
- * With fitted leases, the shortest of which is this long now. All that notices a silent holder or store follows it. What would give up a primary
- * or a copy that is only slow stays as patient as with the longest.
+ * Timing for fitted leases. Failure detection follows the shortest current lease. Timeouts that would abandon a merely slow
+ * primary or standby keep the values of the longest lease.
  */
 export function fittedTiming(profile: LeaseProfile, shortestMs: SpanMs): Timing {
   const { storeTimeoutMs, storeLostMs, askAfterMs, askEveryMs, beatMs, patienceMs } = timing(

@@ -1,4 +1,4 @@
-/** One transition under way: a draft of the next state, and the commands gathered so far. Never outlives the transition. */
+/** The context of one transition, called `turn`: a mutable draft of the next state, and the commands gathered so far. */
 
 import type { HostName } from "../model/id.ts";
 import { type InstantMs, NEVER, type WallMs } from "../model/time.ts";
@@ -48,7 +48,7 @@ export function patchTenure(draft: DataStoreDraft, patch: Partial<Tenure>): void
   if (draft.tenure) draft.tenure = { ...draft.tenure, ...patch };
 }
 
-/** Begins an operation on the local member, in the lane for its kind. */
+/** Starts an operation on the local member. A fencing operation may run alongside one other operation. */
 export function runOp(turn: Transition, draft: DataStoreDraft, op: MemberOp, timeoutMs: number): void {
   if (!draft.member) return;
   const running = { id: nextId(turn), op, startedAt: turn.at };

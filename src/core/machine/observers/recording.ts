@@ -37,7 +37,7 @@ export type RecordingEntry =
   | {
       readonly kind: "step";
       readonly event: AgentEvent;
-      /** Number of commands, for people. */
+      /** The number of commands, for error messages. */
       readonly commands: number;
       readonly digest: string;
     };
@@ -54,7 +54,7 @@ export function stepEntry(event: AgentEvent, commands: readonly Command[], tools
   return { kind: "step", event, commands: commands.length, digest: commandsDigest(commands, tools) };
 }
 
-/** One line, without its end. */
+/** Encodes an entry as one line, without the newline. */
 export function encodeEntry(entry: RecordingEntry): string {
   if (entry.kind === "step" && entry.event.kind === "record-changed") return JSON.stringify(entry);
   if (entry.kind !== "state") return textOf(entry);
@@ -66,12 +66,12 @@ export function encodeEntry(entry: RecordingEntry): string {
 }
 
 /**
- * Writes values from a file or the store as they are, since they were JSON before. With thousands of services they are most of a state.
- * To search them for numbers that JSON lacks would take ten times as long, and block the agent meanwhile.
+ * Fields that were parsed from JSON, and so contain no infinities. With thousands of services they are most of a state, and
+ * searching them would block the agent ten times as long.
  */
 const plainFields: ReadonlySet<string> = new Set(["topology", "signed", "levels", "drains", "sees"]);
 
-/** `written`: fields that are already text; they come last. */
+/** `written` holds fields that are already encoded; they come last. */
 function textOfFields(fields: object, written: Readonly<Record<string, string>> = {}): string {
   const texts = Object.entries(fields).flatMap(([key, value]: [string, unknown]) => {
     if (value === undefined) return [];
@@ -180,7 +180,7 @@ function commandsDigest(commands: readonly Command[], tools: Tools): string {
   return commands.length === 0 ? "none" : tools.digest(canonicalJson(commands.map(asRecorded)));
 }
 
-/** Digests cover the words of version 0.1.0, so that its recordings can be replayed. */
+/** Digests use the command names of version 0.1.0, so that its recordings can be replayed. */
 function asRecorded(command: Command): object {
   return command.kind === "keepalive" ? { ...command, kind: "pet" } : command;
 }

@@ -1,20 +1,20 @@
 /**
- * Finds a second agent of the same region: somebody has started a copy of its host.
+ * Detects a second agent with this agent's identity, as after cloning a host.
  *
- * RIVAL-1. An agent writes its record by compare-and-swap. So once its own record is in the store, a process that ended before can
- *     replace it no more: a record of another start comes from an agent that runs.
- * RIVAL-2. The one that started later gives way. Nothing that it has told of its copies counts for a claim: they would have to be sealed
- *     against a lease that is over, and it observes a whole one first (LEASE-2). The other agent writes sooner.
- * RIVAL-3. A host that is resumed from a snapshot with its memory, or a copy of it, runs an agent that other agents take for the original.
- *     It finds a record of its own start that it has not written, and starts again.
+ * RIVAL-1. An agent writes its record by compare-and-swap. Once its own record is in the store, a delayed write of a dead
+ *   process cannot replace it, so a record with another `boot` comes from a running agent.
+ * RIVAL-2. The agent that started later exits. Its reports cannot support a claim: its members would have to be sealed
+ *   against an expired lease, and it first waits a full lease (LEASE-2). The other agent writes sooner.
+ * RIVAL-3. An agent that is resumed or cloned from a memory snapshot looks like the original to other agents. It restarts
+ *   when it finds a record with its own `boot` that it has not written.
  */
 import type { RegionName } from "../../model/id.ts";
 import { type AgentRecord, recordKeys } from "../../model/record.ts";
 import type { AgentEventBody } from "../event.ts";
 
 /**
- * `earlier`, `later`: another agent of the region runs that was started before or after this one. `resumed`: this one goes on from the memory
- * of an earlier moment. It must end, and so must one beside an earlier one.
+ * `earlier` and `later` say when the duplicate agent started, relative to this one. `resumed` means that this agent runs from
+ * a memory snapshot. This agent must exit on `earlier` and `resumed`.
  */
 export type Rival = "earlier" | "later" | "resumed" | null;
 
