@@ -270,7 +270,7 @@ test("an address that is taken is said to be", async (t) => {
 test("OpenAPI describes each route that is served, and each route that it describes is served", async (t) => {
   const { call } = await scene(t);
   const described = openApi() as { paths: Record<string, Record<string, { responses: object }>> };
-  const source = ["api.ts", "people-answers.ts"]
+  const source = ["api.ts", "auth-handlers.ts"]
     .map((file) => readFileSync(new URL(`../../../src/agent/api/${file}`, import.meta.url), "utf8"))
     .join();
   const served = [...source.matchAll(/serve\("(\w+)"/g)].map((match) => match[1]).sort();
@@ -360,7 +360,7 @@ test("a client that knows the OpenAPI document alone is understood, and gets no 
       }
     }
   assert.ok(8 <= understood, `${understood} routes`);
-  const source = ["api.ts", "people-answers.ts"]
+  const source = ["api.ts", "auth-handlers.ts"]
     .map((file) => readFileSync(new URL(`../../../src/agent/api/${file}`, import.meta.url), "utf8"))
     .join();
   const read = [...source.matchAll(/req\.header\("([\w-]+)"\)|whole\("(\w+)"\)/g)].map(
