@@ -7,17 +7,17 @@ import type { SpanMs } from "../core/model/time.ts";
 
 export interface FencerConfig {
   readonly member: MemberName;
-  /** For its log. Empty: an agent of an earlier version wrote the file. */
+  /** Only used in the log. Empty if an older agent wrote the file. */
   readonly region: string;
   readonly topology: string;
   readonly dataStore: string;
-  /** Absolute path of the member's data folder. */
+  /** Absolute path of the member's data directory. */
   readonly dataDir: string;
-  /** Default: `postmaster.pid` in the data folder. */
+  /** Default: `postmaster.pid` in the data directory. */
   readonly pidFile: string;
-  /** Unix socket to listen on; at most 103 bytes (limit of macOS; Linux: 107). Only this user can access its folder. */
+  /** Unix socket to listen on; at most 103 bytes (limit of macOS; Linux: 107). Only this user can access its directory. */
   readonly socket: string;
-  /** File that keeps the deadline, for a fencer that is killed and started again. */
+  /** Persists the deadline across restarts of the fencer. */
   readonly stateFile: string;
   /**
    * How long the member may live without a keepalive after the fencer started with an unreadable state file.

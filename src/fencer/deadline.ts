@@ -74,7 +74,7 @@ export function keepAlive(
 
 export function disarm(state: DeadlineState, request: { readonly epoch: Epoch }): DeadlineOutcome {
   if (state.kind === "fired" && !state.confirmed) return refuse("the member is still being killed");
-  // Armed for a claim that never became a primary, it may know an epoch that neither the member nor a restored control store does.
+  // After a failed claim, the fencer may have an epoch that neither the member nor a restored control store knows.
   if (state.kind === "disarmed") return { kind: "taken", state };
   if (request.epoch < state.epoch)
     return refuse(`the fencer has already seen the later epoch ${state.epoch}`);

@@ -78,7 +78,8 @@ interface Guarded {
 
 async function guardMember(config: FencerConfig, boot: string): Promise<Guarded> {
   const { memory, kept } = await FencerStateFile.open(config.stateFile);
-  // A singleton is older than this process, or runs only after `seesSingleton` (SINGLETON-1). Without any, fencing needs no search.
+  // A singleton either predates this process, or starts after a call of `seesSingleton` (SINGLETON-1). If there is none,
+  // fencing can skip the search.
   let hasSingletons = findSingletons(config.dataDir).length > 0;
   const fencer = new MemberFencer(
     {

@@ -31,9 +31,9 @@ export interface Answer {
 
 /** Time limit of one attempt to kill the process tree; attempts are repeated until one succeeds. */
 const endTimeoutMs = 1_000;
-/** Pause after a failed attempt, for instance because a process hangs in its disk. */
+/** Pause after a failed attempt, for example when a process is in uninterruptible disk sleep. */
 const retryMs = 20;
-/** How often a killed member is looked for. A restarted postmaster accepts clients after some 50 ms; a look at /proc takes 2 ms. */
+/** How often to check that a killed member stays dead. A postmaster takes about 50 ms to accept clients; scanning /proc takes 2 ms. */
 const patrolMs = 50;
 /** Longest timer; deadlines are far nearer. */
 const timerMaxMs = 60_000;
@@ -150,7 +150,7 @@ export class MemberFencer {
     if (this.#wakesAt <= at || !Number.isFinite(at)) return;
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.#wakesAt = at;
-    // Node's timers count whole milliseconds and may wake up to one early: round up, and look again.
+    // Node's timers count whole milliseconds and may fire up to one early, so round up and check the deadline again.
     const inMs = Math.min(Math.max(Math.ceil(at - this.#parts.now()) + 1, 0), timerMaxMs);
     this.#timer = setTimeout(() => {
       this.#timer = null;
@@ -193,7 +193,7 @@ export class MemberFencer {
     if (0 < ended || !again) {
       this.#fired += 1;
       this.#lastFiring = `epoch ${this.#state.epoch} at ${new Date().toISOString()}: ${why}`;
-      // It belongs to the change that follows.
+      // The log line belongs to the trace of the failover that follows.
       this.#parts.log(`fired: ${why}; killed ${ended} processes, none is left`, this.#state.epoch + 1);
       // Not awaited: the fencer must keep working while a disk hangs.
       void this.#parts.memory.keepDurably(this.#kept());

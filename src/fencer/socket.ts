@@ -8,7 +8,7 @@ import { fencerReads } from "../core/model/formats.ts";
 import { version } from "../core/model/version.ts";
 import type { Answer, MemberFencer } from "./member-fencer.ts";
 
-/** Connections at most: an agent keeps one open, and a command opens one briefly. */
+/** An agent keeps one connection open, and a command opens one briefly. */
 const connectionsMax = 32;
 const waitingBytesMax = 64 * 1024;
 
@@ -134,7 +134,7 @@ async function answer(line: string, socket: Socket, guard: Guard): Promise<void>
     return;
   }
   const { done, because } = await answerOf(question, guard);
-  // Disconnects a client that does not read its answers.
+  // Disconnects a client that does not read its responses.
   if (waitingBytesMax < socket.writableLength) socket.destroy();
   if (socket.destroyed) return;
   const { firedEpoch: burntEpoch, ...rest } = guard.fencer.state();
@@ -154,7 +154,7 @@ async function answerOf(
   { fencer, seesSingleton }: Guard,
 ): Promise<Answer> {
   switch (question.ask) {
-    case "pet": // The word for a keepalive on the wire, since 0.1.0.
+    case "pet": // The released wire name of a keepalive.
       return fencer.keepAlive(question);
     case "disarm":
       return fencer.disarm(question);

@@ -1,12 +1,14 @@
 /**
- * The fencer's state on disk, which it needs after being killed and started again.
+ * Persists the fencer's state across its restarts.
  *
- * - The file has two slots that are written in turn, so that a torn write destroys only one. Both are allocated at
- *       the start, so that a full disk does not matter.
- * - FENCERFILE-2. A keepalive is answered before it is written, and written without fsync. The page cache survives the fencer's
- *       death, and the host's death also ends the member. If the last write is missing, the deadline is earlier, never later.
- * - FENCERFILE-3. Arming and firing are on the disk (fdatasync) before they are answered.
- * - After the start nothing here is synchronous: a hanging disk must not stop the fencer from firing.
+ * The file has two slots that are written alternately, so that a torn write destroys only one. Both are preallocated, so that
+ * a full disk does not matter. After startup all I/O is asynchronous: a hung disk must not stop the fencer from firing.
+ *
+ * FENCERFILE-2. A keepalive is acknowledged before it is written, and written without fsync. The page cache survives a crash
+ *   of the fencer, and a crash of the host also stops the member. If the last write is lost, the deadline is earlier, never
+ *   later.
+ * FENCERFILE-3. Arming and disarming are synced to disk (fdatasync) before they are acknowledged. A firing is synced after
+ *   the kill, in the background.
  */
 import { constants, mkdirSync } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
@@ -26,7 +28,7 @@ export interface Kept {
 /** Distance of the slots: more than any disk's sector, so that a torn sector cannot contain both. */
 const slotStride = 4096;
 const slotBytes = 1024;
-/** Longest text that is kept of a firing, so that a slot always fits: a character may take six bytes in JSON. */
+/** Truncates the reason for a firing, so that it always fits a slot: a character may take six bytes in JSON. */
 const firingTextMax = 100;
 
 export class FencerStateFile {
@@ -138,7 +140,7 @@ function toStored({ kind, deadline, firedEpoch, ...rest }: DeadlineState): Store
   };
 }
 
-/** null: of a kind that this version does not know. */
+/** Returns null for a state that this version does not know. */
 function fromStored(stored: StoredState | undefined): DeadlineState | null {
   if (!stored || !["disarmed", "armed", "burnt"].includes(stored.kind)) return null;
   const { kind, deadline, burntEpoch, ...rest } = stored;

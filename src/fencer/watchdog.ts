@@ -23,7 +23,7 @@ export function startWatchdog(
     try {
       if (fencer.isArmed() && file === null) file = await open(device, "w");
       if (file === null) return;
-      if (!fencer.isInCommand()) return; // Without a write the device restarts the host, which ends the member.
+      if (!fencer.isInCommand()) return; // Without a write the device reboots the host, which stops the member.
       if (fencer.isArmed()) await file.write(".");
       else await release();
       problem = "";

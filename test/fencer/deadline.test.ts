@@ -1,4 +1,4 @@
-/** The state, by table and by property: FENCER-1 to FENCER-5 of `src/fencer/deadline.ts`. */
+/** Table and property tests of the fencer's deadline rules, FENCER-1 to FENCER-5. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -30,7 +30,7 @@ function check(
   }
 }
 
-test("a keepalive is accepted exactly when it is newer, in time, and of an epoch that may", () => {
+test("a keepalive is accepted only if it is newer, in time, and for an allowed epoch", () => {
   check(neverArmed, 1, 1000, 0, "taken");
   check(neverArmed, 0, 1000, 0, /start at 1/);
   check(armed, 7, 1400, 500, "taken");
@@ -57,14 +57,14 @@ test("after a firing a disarm lets the member be started, and the epoch stays fi
   assert.equal(disarm(fire(armed), { epoch: 7 }).kind, "refused");
 });
 
-test("a fencer that is disarmed lets a member start in any epoch: a restored control store may not know one that was only claimed", () => {
+test("a disarmed fencer lets a member start in any epoch, because a restored control store may be behind", () => {
   const outcome = disarm(armed, { epoch: 7 });
   assert.ok(outcome.kind === "taken");
   assert.deepEqual(disarm(outcome.state, { epoch: 3 }), outcome);
   check(outcome.state, 6, 2000, 1001, /already seen the later epoch 7/);
 });
 
-test("whatever comes in whatever order: epochs and deadlines never go back, and what fired is never armed again", () => {
+test("in any order of requests, epochs and deadlines never decrease, and a fired epoch is never armed again", () => {
   // Small numbers, so that equal ones are common.
   const small = fc.integer({ min: 0, max: 6 });
   const step = fc.record({

@@ -1,4 +1,4 @@
-/** The fencer with a clock that the test moves: what it does before any timer has woken. */
+/** The fencer on a manual clock, which shows its behaviour before any timer runs. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -34,13 +34,13 @@ test("a keepalive that is read after the deadline fires instead of renewing, tho
   world.now = 500_000.5;
   const late = await fencer.keepAlive({ epoch: 1, deadline: 900_000 });
   assert.deepEqual(late, { done: false, because: "the fencer has fired in epoch 1" });
-  // A higher epoch waits until the member of the last one is seen gone, and is then taken.
+  // A keepalive for a higher epoch is accepted once the member is confirmed dead.
   assert.equal((await fencer.keepAlive({ epoch: 2, deadline: 900_000 })).done, true);
   assert.equal(fencer.state().fired, 1);
   assert.match(fencer.state().lastFiring, /no keepalive in epoch 1, 0.5 ms past the deadline/);
 });
 
-test("while the member cannot be ended nothing is armed, and it is tried again until none is left", async (t) => {
+test("the fencer retries a failing kill until no process is left, and cannot be armed meanwhile", async (t) => {
   let stuck = 3;
   const { fencer, world } = await scene(t, async () => {
     if (stuck === 0) return 0;

@@ -1,4 +1,4 @@
-/** What the fencer keeps: torn writes, long texts, files that lost their contents. */
+/** The fencer's state file with torn writes, long texts and lost contents. */
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -17,7 +17,7 @@ function keptAt(epoch: number): Kept {
   };
 }
 
-test("whatever byte of the newest slot is torn, the one before it is read; what was never written is new", async () => {
+test("a torn byte in the newest slot falls back to the previous slot, and an unwritten file counts as new", async () => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-memory-"));
   const path = join(folder, "state");
   try {
@@ -33,7 +33,7 @@ test("whatever byte of the newest slot is torn, the one before it is read; what 
     const whole = readFileSync(path);
     for (const at of [0, 9, 40, 200]) {
       const torn = Buffer.from(whole);
-      torn.fill(0, at, 1024); // Sequence 2 stands in slot 0.
+      torn.fill(0, at, 1024); // Sequence 2 is in slot 0.
       writeFileSync(path, torn);
       const { memory, kept } = await FencerStateFile.open(path);
       await memory.close();
@@ -48,7 +48,7 @@ test("whatever byte of the newest slot is torn, the one before it is read; what 
   }
 });
 
-test("a file of version 0.1.0, which calls the state a fuse and a fired one burnt, is read as it was meant", async () => {
+test("a state file of version 0.1.0, with its fuse and burnt fields, is read correctly", async () => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-memory-"));
   const path = join(folder, "state");
   const text =

@@ -1,4 +1,4 @@
-/** The watchdog device, played by a file: kept quiet exactly while the fencer is in command. */
+/** The watchdog device, simulated by a file, is fed only while the fencer can enforce its deadline. */
 import assert from "node:assert/strict";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -9,7 +9,7 @@ import { FencerStateFile } from "../../src/fencer/state-file.ts";
 import { startWatchdog } from "../../src/fencer/watchdog.ts";
 import { until } from "./fake-member.ts";
 
-test("it is written to while armed, let go with a V when disarmed, and left alone while the member cannot be ended", async () => {
+test("the device is fed while armed, closed with a V when disarmed, and starved while the member cannot be killed", async () => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-watchdog-"));
   const device = join(folder, "watchdog");
   const read = () => (existsSync(device) ? readFileSync(device, "utf8") : "");

@@ -1,4 +1,4 @@
-/** Who may claim a lease, and why the others hold. */
+/** Which member may claim a lease, and why the others wait. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -55,7 +55,7 @@ function facts(more: Partial<ClaimFacts> = {}): ClaimFacts {
 }
 
 const accepted = { request: "r1", allowDataLoss: true };
-/** Copies had their time to be sealed. */
+/** A time by which all standbys could have been sealed. */
 const later = 3000;
 
 function check(more: Partial<ClaimFacts>, expected: "claim" | RegExp): void {
@@ -64,18 +64,18 @@ function check(more: Partial<ClaimFacts>, expected: "claim" | RegExp): void {
   else {
     assert.ok(decision.kind === "hold", decision.because);
     assert.match(decision.because, expected);
-    // What the sentence offers to people is offered as a choice too.
+    // An action that the message suggests must also appear in `asks`.
     const offered = /--allow-data-loss/.test(decision.because) ? "loss" : undefined;
     const isAsked = /holdfast approve/.test(decision.because);
     assert.equal(decision.asks?.kind, isAsked ? "approval" : offered, decision.because);
   }
 }
 
-test("with a majority of votes and enough sealed copies, the furthest claims at once", () => {
+test("with a majority of votes and enough seals, the most advanced standby claims immediately", () => {
   check({}, "claim");
 });
 
-test("a minority of votes claims nothing; a vacant lease needs none (LEASE-4)", () => {
+test("a minority of votes allows no claim, and a vacant lease needs no votes (LEASE-4)", () => {
   check(
     { votes: new Set(["central"]) },
     /1 of 3 regions voted that the lease of epoch 3 has expired, 2 are needed/,
@@ -83,7 +83,7 @@ test("a minority of votes claims nothing; a vacant lease needs none (LEASE-4)", 
   check({ votes: new Set(), lease: { ...lease, phase: "vacant" } }, "claim");
 });
 
-test("nobody waits for a copy that was put back and has told what it has left (PROOF-7)", () => {
+test("a failover does not wait for a rolled-back standby that has reported its seal (PROOF-7)", () => {
   const [central, east] = lease.durable.standbys;
   assert.ok(central && east);
   const standbys = [central, { ...east, flushed: 160 }];
@@ -92,14 +92,14 @@ test("nobody waits for a copy that was put back and has told what it has left (P
   check({ ...put, approval: accepted, now: later }, "claim");
 });
 
-test("one sealed copy of two that are needed proves nothing, and the way out for a person is named", () => {
+test("one of two required seals is no proof, and the reason names the operator's command", () => {
   const reports = new Map([["pg-central", sealed(200, "c#1")]]);
   check({ reports }, /1 of 2 copies could be compared.*--allow-data-loss/s);
   check({ reports, approval: accepted, now: later }, "claim");
   check({ reports, approval: { request: "r1", allowDataLoss: false } }, /1 of 2/);
 });
 
-test("where a person accepts the loss, the least is lost: copies have time to be sealed, and the furthest goes first", () => {
+test("accepted data loss is minimized: standbys get time to seal, and the most advanced goes first", () => {
   const nobody = { ...lease.durable, acknowledgements: 0, standbys: [] };
   const unpublished = { lease: { ...lease, durable: nobody }, approval: accepted };
   check({ ...unpublished }, /waiting for other copies/);
@@ -112,7 +112,7 @@ test("where a person accepts the loss, the least is lost: copies have time to be
   );
 });
 
-test("a rebuilt copy is not trusted by its name (TRAP-4)", () => {
+test("a rebuilt standby is not trusted by its name (TRAP-4)", () => {
   const reports = new Map([
     ["pg-central", sealed(200, "c#1")],
     ["pg-east", sealed(150, "e#2")],
@@ -120,30 +120,30 @@ test("a rebuilt copy is not trusted by its name (TRAP-4)", () => {
   check({ reports }, /1 of 2 copies could be compared/);
 });
 
-test("SAFE-14: a member in a jurisdiction that the rows may not be in never leads, also when it is the only one", () => {
+test("SAFE-14: a member in a forbidden jurisdiction never claims, even as the only candidate", () => {
   check({ dataStore: { ...facts().dataStore, jurisdictions: ["elsewhere"] } }, /jurisdiction here/);
   check({ dataStore: { ...facts().dataStore, jurisdictions: ["here"] } }, "claim");
 });
 
-test("observe watches, advise says, approve waits for a person", () => {
+test("the modes observe, advise and approve do not fail over without an operator", () => {
   check({ mode: "observe" }, /mode observe/);
   check({ mode: "advise" }, /mode advise: pg-central/);
   check({ mode: "approve" }, /waiting for approval to promote the standby with the most writes;/);
 });
 
-test("in every mode a person's word counts, and whoever led last leads again", () => {
+test("every mode allows an approved claim, and a claim by the last primary", () => {
   const back = { lease, member: "pg-west", reports: new Map([["pg-west", sealed(200, "w#1")]]) };
   const handover = { to: "pg-central", request: "r1" };
   for (const mode of ["observe", "advise", "approve"] as const) {
     check({ mode, approval: { request: "r1", allowDataLoss: false } }, "claim");
     check({ mode, lease: { ...lease, handover } }, "claim");
     check({ mode, ...back }, "claim");
-    // Nobody else may, so there is nobody to wait for.
+    // No other member may claim, so the last primary does not wait.
     check({ mode, ...back, reports: new Map([...facts().reports, ...back.reports]) }, "claim");
   }
 });
 
-test("the second best waits for the best, and then goes ahead", () => {
+test("the second-best candidate waits for the best, and then claims", () => {
   const reports = new Map([
     ["pg-central", sealed(150, "c#1")],
     ["pg-east", sealed(150, "e#1")],
@@ -153,7 +153,7 @@ test("the second best waits for the best, and then goes ahead", () => {
   check({ ...second, now: 3001 }, "claim");
 });
 
-test("a copy in a drained region takes over after those that have every acknowledged write too", () => {
+test("a standby in a drained region ranks after other proven standbys", () => {
   const drained = new Set(["central"]);
   const reports = new Map([
     ["pg-central", sealed(150, "c#1")],
@@ -164,7 +164,7 @@ test("a copy in a drained region takes over after those that have every acknowle
   check({ reports, drained, now: 3001 }, "claim");
 });
 
-test("of equal copies the one goes first that writes to the store soonest, and a further copy before it", () => {
+test("candidates rank by WAL position, then by control store latency", () => {
   const reports = new Map([
     ["pg-central", sealed(150, "c#1")],
     ["pg-east", sealed(150, "e#1")],
@@ -178,7 +178,7 @@ test("of equal copies the one goes first that writes to the store soonest, and a
   check({ storeMs }, "claim");
 });
 
-test("SAFE-1: a store that is older than what a member has been claimed for is no evidence, and a person is asked", () => {
+test("SAFE-1: a claim needs an operator if a member has a later epoch than the control store", () => {
   const reports = new Map([
     ["pg-central", sealed(200, "c#1")],
     ["pg-east", sealed(150, "e#1", 9)],
@@ -187,7 +187,7 @@ test("SAFE-1: a store that is older than what a member has been claimed for is n
   check({ reports, approval: { request: "r1", allowDataLoss: false } }, /it knows epoch 3/);
 });
 
-test("SAFE-1: a store that is older than the last publication that a member remembers is no evidence, and a person is asked", () => {
+test("SAFE-1: a claim needs an operator if a member has a later publication than the control store", () => {
   const reports = (publication: number, floor?: number) =>
     new Map([
       ["pg-central", sealed(200, "c#1")],
@@ -198,7 +198,7 @@ test("SAFE-1: a store that is older than the last publication that a member reme
   check({ ...older, approval: { request: "r1", allowDataLoss: false } }, /it knows publication 0/);
   check({ ...older, approval: accepted, now: later }, "claim");
   check({ reports: reports(2, lease.epoch - 1) }, "claim");
-  // PROOF-2: but the last primary's own copy is whole whatever the store says of others.
+  // PROOF-2: the last primary has every write, whichever standbys the store lists.
   const own = new Map([...older.reports, ["pg-west", sealed(200, "w#1", lease.epoch)]] as const);
   check({ reports: own, member: "pg-west", now: 60_000 }, "claim");
   check({ reports: reports(0, lease.epoch) }, "claim");
@@ -217,19 +217,19 @@ test("SAFE-3: the next epoch is above every floor, also when the store was resto
 
 const damaged = { failures: 2, since: 0 };
 
-test("CLAIM-1: a damaged copy does not lead, and still counts for the proof of a whole one", () => {
+test("CLAIM-1: a corrupt standby does not claim, but counts in an intact standby's proof", () => {
   const reports = (central: number) =>
     new Map([
       ["pg-central", { ...sealed(central, "c#1"), damaged }],
       ["pg-east", sealed(150, "e#1")],
     ]);
   check({ reports: reports(150) }, /the copy of pg-central is damaged/);
-  // At once: whoever may not lead is not waited for.
+  // The claim does not wait for an ineligible member.
   check({ reports: reports(150), member: "pg-east" }, "claim");
   check({ reports: reports(200), member: "pg-east" }, /1 of 2 copies could be compared/);
 });
 
-test("CLAIM-1: a handover is not waited for once the copy that it names is damaged", () => {
+test("CLAIM-1: candidates do not wait for a corrupt switchover target", () => {
   const reports = new Map([
     ["pg-central", { ...sealed(150, "c#1"), damaged }],
     ["pg-east", sealed(150, "e#1")],
@@ -238,7 +238,7 @@ test("CLAIM-1: a handover is not waited for once the copy that it names is damag
   check({ reports, member: "pg-east", lease: { ...lease, handover } }, "claim");
 });
 
-test("CLAIM-1: where a person accepts the loss, a damaged copy leads if no whole one is sealed", () => {
+test("CLAIM-1: with accepted data loss, a corrupt standby claims if no intact one is sealed", () => {
   const central = { ...sealed(200, "c#1"), damaged };
   check({ reports: new Map([["pg-central", central]]), approval: accepted, now: later }, "claim");
   check(
@@ -253,7 +253,7 @@ test("CLAIM-1: where a person accepts the loss, a damaged copy leads if no whole
   check({ reports, approval: accepted, silent: new Set(["east"]), now: later }, "claim");
 });
 
-test("CLAIM-1: the last primary's copy, damaged, comes last, and leads again where nobody else can be proven", () => {
+test("CLAIM-1: a corrupt last primary ranks last, and claims if no other member has a proof", () => {
   const west = { ...sealed(200, "w#1"), damaged };
   const alone = { ...lease, durable: { ...lease.durable, acknowledgements: 0, standbys: [] } };
   check({ reports: new Map([["pg-west", west]]), member: "pg-west", lease: alone }, "claim");
@@ -265,7 +265,7 @@ test("CLAIM-1: the last primary's copy, damaged, comes last, and leads again whe
   check({ reports, member: "pg-west" }, /pg-central is a better candidate/);
 });
 
-test("a last primary that was put back leads as a loss that was accepted, never as a whole copy", () => {
+test("a rolled-back last primary claims only as an accepted data loss", () => {
   const reports = new Map([["pg-west", sealed(150, "restored")]]);
   const decision = decideClaim(
     facts({ member: "pg-west", reports, votes: new Set(["west", "east"]), approval: accepted, now: later }),
@@ -274,7 +274,7 @@ test("a last primary that was put back leads as a loss that was accepted, never 
   assert.match(decision.because, /^request r1 accepts the loss of writes/);
 });
 
-test("a claim says what its epoch may begin without", () => {
+test("a claim states whether it may lose writes", () => {
   const losesWith = (more: Partial<ClaimFacts>) => {
     const decision = decideClaim(facts({ now: later, ...more }));
     return decision.kind === "claim" ? decision.loses : decision.because;
@@ -292,7 +292,7 @@ test("a claim says what its epoch may begin without", () => {
   assert.deepEqual(losesWith({ reports: alone, approval: accepted }), {});
 });
 
-test("nobody is advised to accept a loss while a copy that runs may show that there is none", () => {
+test("data loss is not suggested while a running standby may still complete the proof", () => {
   const open = { ...sealed(150, "e#1"), seal: null };
   const with_ = (report: MemberReport) =>
     new Map([
@@ -309,14 +309,14 @@ test("nobody is advised to accept a loss while a copy that runs may show that th
   check({ member: "pg-east" }, /another copy has more, and may take over$/);
 });
 
-test("a person who may accept a loss hears whose return would save the writes", () => {
+test("a suggestion to accept data loss names the hosts whose return would avoid it", () => {
   const reports = new Map([["pg-central", sealed(200, "c#1")]]);
   const awaits = (more: Partial<ClaimFacts>) => {
     const decision = decideClaim(facts({ reports, ...more }));
     return decision.kind === "hold" ? decision.asks?.awaits : null;
   };
   assert.deepEqual(awaits({ silent: new Set(["west", "east"]) }), ["west", "east"]);
-  // It runs, and has lost what it had.
+  // The member runs, but has lost its data.
   const [central, east] = lease.durable.standbys;
   assert.ok(central && east);
   const standbys = [central, { ...east, flushed: 160 }];
@@ -325,7 +325,7 @@ test("a person who may accept a loss hears whose return would save the writes", 
   assert.deepEqual(awaits({ lease: put, reports: sealedBoth }), ["west"]);
 });
 
-test("who has much to replay leads when it is done, and lets a copy go first that proves as much (CLAIM-2)", () => {
+test("a standby with a replay backlog claims after replaying, and yields to an equally proven one (CLAIM-2)", () => {
   const replay = { behindBytes: 900e6, behindMs: 60_000, heldBy: "" };
   const central = { ...sealed(200, "c#1"), replay };
   const east = sealed(200, "e#1");
@@ -341,7 +341,7 @@ test("who has much to replay leads when it is done, and lets a copy go first tha
   ]);
   check({ reports: both }, "claim");
   check({ reports: both, member: "pg-east", now: 9000 }, /pg-east has every write, but must replay 859 MiB/);
-  // It alone is far enough: nothing is lost, and nobody goes first.
+  // Only this standby has enough WAL, so the failover waits for its replay.
   const alone = new Map([
     ["pg-central", central],
     ["pg-east", sealed(150, "e#1")],
@@ -349,7 +349,7 @@ test("who has much to replay leads when it is done, and lets a copy go first tha
   check({ reports: alone, member: "pg-east" }, /another copy has more, and may take over/);
 });
 
-test("replay only puts a claim off, or lets another proven copy go first; it lets nobody claim who could not (CLAIM-2)", () => {
+test("a replay backlog only delays or reorders claims, and never enables one (CLAIM-2)", () => {
   let seed = 7;
   const below = (limit: number) => {
     seed = (seed * 48_271) % 2_147_483_647;
@@ -365,7 +365,7 @@ test("replay only puts a claim off, or lets another proven copy go first; it let
       const replay = { behindBytes, behindMs: null, heldBy: "" };
       return [name, behindBytes === 0 ? report : { ...report, replay }] as const;
     });
-    // So late that nobody waits for somebody better.
+    // Late enough that no candidate still waits for a better one.
     const claimants = (reports: typeof busy, now = 100_000) =>
       names.filter(
         (member) => decideClaim(facts({ member, reports: new Map(reports), now })).kind === "claim",
@@ -377,7 +377,7 @@ test("replay only puts a claim off, or lets another proven copy go first; it let
       can,
       could.filter((name) => ready.has(name)),
     );
-    // At once one goes first, at most, and it is one that is ready where there is one.
+    // At most one candidate claims immediately, preferably one without a backlog.
     const first = claimants(busy, 1000);
     assert.ok(first.length <= 1);
     assert.equal(first.length, Math.min(1, can.length));
@@ -386,7 +386,7 @@ test("replay only puts a claim off, or lets another proven copy go first; it let
   assert.ok(putOff > 100);
 });
 
-test("a loss that is accepted beside an outdated store is the least: its last primary has no more than its copy shows", () => {
+test("with an outdated control store and accepted data loss, its last primary ranks by its actual data", () => {
   const reports = new Map([
     ["pg-west", sealed(150, "w#1", 5)],
     ["pg-east", sealed(200, "e#1", 5)],
@@ -396,7 +396,7 @@ test("a loss that is accepted beside an outdated store is the least: its last pr
   check({ ...forced, member: "pg-east" }, "claim");
 });
 
-test("a loss that is accepted costs the latest epoch only if no copy knows it, however far an older one has come by itself", () => {
+test("with accepted data loss, a member of the latest epoch ranks before one with more WAL from an older epoch", () => {
   const reports = new Map([
     ["pg-west", sealed(900, "w#1", 3)],
     ["pg-east", sealed(200, "e#1", 5)],
@@ -406,7 +406,7 @@ test("a loss that is accepted costs the latest epoch only if no copy knows it, h
   check({ ...forced, member: "pg-east" }, "claim");
 });
 
-test("CLAIM-4: an unsuited region gives a suited one the first turn, and then takes over", () => {
+test("CLAIM-4: an unsuited region waits for a suited one, and then takes over", () => {
   const unsuited = new Set(["central"]);
   check({ unsuited }, /pg-east is in a better place/);
   check({ unsuited, now: 4000 }, "claim");

@@ -39,7 +39,7 @@ function report(position: number, more: Partial<MemberReport> = {}): MemberRepor
 
 const copy = (member: string, life = 1) => ({ member, incarnation: `${member}#${life}` });
 
-test("PROOF-1 to PROOF-3, against the truth: whoever is proven holds every acknowledged write", () => {
+test("PROOF-1 to PROOF-3: in random histories, every proven standby has every acknowledged write", () => {
   // Writes are acknowledged one after the other, each on enough of the standbys; each standby holds a prefix of the WAL.
   const world = fc
     .record({
@@ -56,7 +56,7 @@ test("PROOF-1 to PROOF-3, against the truth: whoever is proven holds every ackno
     fc.property(world, ({ count, acknowledgements, flushed, sealed, rebuilt, lag }) => {
       const members = names.slice(0, count);
       const positions = members.map((_, index) => flushed[index] as number);
-      // What was acknowledged: everything that enough of them have.
+      // A write is acknowledged once enough standbys have it.
       const acknowledged = [...positions].sort((x, y) => y - x)[acknowledgements - 1] as number;
       const record = lease({
         acknowledgements,
@@ -65,7 +65,7 @@ test("PROOF-1 to PROOF-3, against the truth: whoever is proven holds every ackno
       });
       const reports = new Map(
         members.map((member, index) => {
-          // One in six was wiped since and rebuilt from something old: it bears the name, and another incarnation.
+          // One in six was wiped and rebuilt from old data, so it has the same name and another incarnation.
           const wiped = rebuilt[index] === 0;
           const position = wiped ? 0 : (positions[index] as number);
           return [
@@ -90,7 +90,7 @@ test("PROOF-1 to PROOF-3, against the truth: whoever is proven holds every ackno
   assert.ok(proofs > 500, `only ${proofs} proofs: the property proved little`);
 });
 
-test("PROOF-2: the last primary's own copy is proof enough, at or above the published position, and of its own incarnation", () => {
+test("PROOF-2: the last primary is proven if it has the same incarnation and the published position", () => {
   const record = lease({ standbys: [copy("a")], position: 100 });
   const at = (position: number, incarnation = "p#1") =>
     prove(record, trustedCopies(record, 40, new Map([["p", report(position, { incarnation })]])), "p").kind;
@@ -113,7 +113,7 @@ test("PROOF-3: a seal counts only against the basis that it was made for", () =>
   assert.equal(sealedAgainst(41), 0);
 });
 
-test("PROOF-4: after an orderly end one copy that has the last position is proof, and one byte less is none", () => {
+test("PROOF-4: after a clean shutdown a standby at the final position is proven, and one byte less is not", () => {
   const record = lease({
     acknowledgements: 2,
     standbys: [copy("a"), copy("b"), copy("c")],
@@ -127,7 +127,7 @@ test("PROOF-4: after an orderly end one copy that has the last position is proof
   assert.equal(at(99), "unproven");
 });
 
-test("PROOF-4: after an orderly end a running copy needs no seal to count, and only with the last position and its own life", () => {
+test("PROOF-4: after a clean shutdown a running standby needs no seal, only the final position and its published incarnation", () => {
   const orderly = lease({ standbys: [copy("a")], position: 100, final: true });
   const unsealed = (more: Partial<MemberReport>, position = 100) =>
     trustedCopies(
@@ -146,7 +146,7 @@ test("PROOF-4: after an orderly end a running copy needs no seal to count, and o
   );
 });
 
-test("PROOF-5: asynchronous, a published copy at or above the published position, and no other", () => {
+test("PROOF-5: an asynchronous standby is proven only if it is published and has the published position", () => {
   const record = lease({ acknowledgements: 0, standbys: [copy("a")], position: 100 });
   const at = (member: string, position: number) =>
     prove(
@@ -160,7 +160,7 @@ test("PROOF-5: asynchronous, a published copy at or above the published position
   assert.equal(at("b", 500), "unproven");
 });
 
-test("a copy that is further and cannot act does not stand in the way when it is not needed", () => {
+test("a more advanced standby that cannot take over does not block a proof that does not need it", () => {
   const standbys = [copy("a"), copy("b"), copy("c")];
   const record = lease({ acknowledgements: 2, standbys, position: 0 });
   const reports = new Map([
@@ -175,7 +175,7 @@ test("a copy that is further and cannot act does not stand in the way when it is
   );
 });
 
-test("PROOF-7: a copy that was put back to before what the primary saw it flush is compared with nobody", () => {
+test("PROOF-7: a standby that was rolled back below its flush position is no evidence", () => {
   // The last write, at 100, was on `a` alone. Then the primary was lost, and `a` came back from a snapshot of its host.
   const standbys = [
     { ...copy("a"), flushed: 95 },
@@ -193,7 +193,7 @@ test("PROOF-7: a copy that was put back to before what the primary saw it flush 
   assert.equal(provenWith(95), "proven");
 });
 
-test("PROOF-8: with the end of the WAL from the copy of it a member is proven, unless a copy is missing that may have more", () => {
+test("PROOF-8: fetching from the WAL copy proves a member, unless a missing standby may have more", () => {
   const record = lease({ standbys: [copy("wal")], position: 100 });
   const reports = new Map([
     ["wal", report(900, { incarnation: "wal#1" })],
@@ -208,7 +208,7 @@ test("PROOF-8: with the end of the WAL from the copy of it a member is proven, u
   assert.equal(prove(both, taken(900), "back").kind, "unproven");
 });
 
-test("PROOF-8: a copy that was put back proves nothing of its own, however much it has taken over", () => {
+test("PROOF-8: a rolled-back standby is no evidence, however much WAL it has fetched", () => {
   const flushed = { ...copy("back"), flushed: 850 };
   const record = lease({ standbys: [copy("wal"), flushed], position: 300 }, "back");
   const reports = new Map([

@@ -1,4 +1,4 @@
-/** Which copies may be made anew, and which are kept, and why. */
+/** Which members may be reseeded, and why other requests wait or are refused. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { decideReseed, type ReseedFacts } from "../../../src/core/decide/reseed.ts";
@@ -15,7 +15,7 @@ const store = dataStore;
 const damaged = { failures: 2, since: 0 };
 const request = requestFor("reseed", "east");
 
-/** pg-central alone is published, if nothing else is said. */
+/** By default only pg-central is published. */
 const [central, east] = committedLease.durable.standbys;
 assert.ok(central && east);
 const leaseWith = (...standbys: readonly CopyRef[]): LeaseRecord => ({
@@ -41,12 +41,12 @@ function check(
   else assert.match(decision.kind === "reseed" ? "it is taken up" : decision.because, expected);
 }
 
-test("a damaged copy of a standby that streams is made anew", () => {
+test("a corrupt standby that streams is reseeded", () => {
   check("reseed");
   check("reseed", { ifEpoch: lease.epoch });
 });
 
-test("one that does not stream may have what nobody else has: it is brought back first", () => {
+test("a standby that does not stream must rejoin first, because it may have unique writes", () => {
   check("wait", {}, { "pg-east": { state: "stopped", streaming: false } });
   check(
     /pg-east does not stream from the primary of epoch 3 \(its state is stopped\)/,
@@ -58,26 +58,26 @@ test("one that does not stream may have what nobody else has: it is brought back
   check(/does not stream from the primary of epoch 3/, {}, { "pg-east": { epoch: 2 } });
 });
 
-test("a copy that nothing is known against is kept", () => {
+test("a standby without known corruption is not reseeded", () => {
   check(/knows of no damage to the copy of pg-central/, { toRegion: "central" });
 });
 
-test("the primary's is never given up, damaged or not", () => {
+test("the primary is never reseeded, even if it is corrupt", () => {
   check(/pg-west is the primary: first move/, { toRegion: "west" });
   check(/pg-west is the primary/, { toRegion: "west" }, { "pg-west": { damaged } });
 });
 
-test("from a primary that is damaged as well nothing is made", () => {
+test("no standby is reseeded from a corrupt primary", () => {
   check(/the copy of the primary, pg-west, is damaged as well/, {}, { "pg-west": { damaged } });
 });
 
-test("what is asked for another epoch, or of a region without a copy, is refused", () => {
+test("a request for another epoch, or for a region without a member, is refused", () => {
   check(/for epoch 9, but .* is at epoch 3/, { ifEpoch: 9 });
   check(/has no member in north/, { toRegion: "north" });
   check(/has no member in a region that is not named/, { toRegion: null });
 });
 
-test("PROOF-1: a published copy is left out first, and where that may not be it stays", () => {
+test("PROOF-1: a standby is unpublished before its reseed, which is refused if that is not allowed", () => {
   const published = leaseWith(central, east);
   check("wait", {}, {}, { lease: published });
   const strict = { ...store, strict: true };

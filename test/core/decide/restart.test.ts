@@ -1,4 +1,4 @@
-/** Whose turn it is in a rolling restart. */
+/** Which member restarts next in a rolling restart. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { neededBy } from "../../../src/core/decide/coupled.ts";
@@ -32,11 +32,11 @@ function facts(
     readonly pending?: Readonly<Record<string, readonly PendingSetting[]>>;
     readonly canHandOver?: boolean;
     readonly acknowledgements?: number;
-    /** Without any report. */
+    /** Members without a report. */
     readonly gone?: readonly string[];
-    /** Who has had a turn, once for each. */
+    /** Members that have restarted, listed once per restart. */
     readonly members?: readonly string[];
-    /** Member -> what it has of max_connections, and what it wants. */
+    /** Current and wanted `max_connections`, by member. */
     readonly connections?: Readonly<Record<string, readonly [number, number]>>;
   } = {},
 ): RestartFacts {
@@ -87,14 +87,14 @@ test("standbys come first, one after the other, and the primary hands over last"
   assert.deepEqual(decideRestart(facts({ done: names })), { kind: "finished" });
 });
 
-test("where nobody can take over the primary is started again in its place", () => {
+test("the primary restarts in place if no standby can take over", () => {
   assert.deepEqual(decideRestart(facts({ done: ["pg-central", "pg-east"], canHandOver: false })), {
     kind: "turn",
     turn: { member: "pg-west", how: "in-place" },
   });
 });
 
-test("less of a coupled setting begins with the primary, in its place; more does not (RESTART-2)", () => {
+test("lowering a coupled setting restarts the primary first and in place; raising one does not (RESTART-2)", () => {
   const first = (pending: readonly PendingSetting[]) => {
     const decision = decideRestart(facts({ pending: { "pg-west": pending } }));
     return decision.kind === "turn" ? `${decision.turn.how} ${decision.turn.member}` : decision.kind;
@@ -104,13 +104,13 @@ test("less of a coupled setting begins with the primary, in its place; more does
   assert.equal(first([{ name: "shared_buffers", is: "300", will: "100" }]), "start pg-central");
 });
 
-test("the next waits until the one before streams again", () => {
+test("the next restart waits until the previous standby streams again", () => {
   const decision = decideRestart(facts({ done: ["pg-central"], away: ["pg-central"], acknowledgements: 0 }));
   assert.ok(decision.kind === "wait");
   assert.match(decision.because, /pg-central has not come back yet: it is stopped/);
 });
 
-test("where fewer copies would be left than commits wait for, it waits for one that may be back soon (RESTART-1)", () => {
+test("a restart that would break the commit quorum waits for a standby that may return soon (RESTART-1)", () => {
   const decision = decideRestart(facts({ away: ["pg-east"] }));
   assert.ok(decision.kind === "wait");
   assert.match(decision.because, /without pg-central only 0 of the 1 copies .* because pg-east is stopped/);
@@ -125,19 +125,19 @@ test("where fewer copies would be left than commits wait for, it waits for one t
   });
   assert.ok(gone.kind === "refuse");
   assert.match(gone.because, /because pg-east is out of reach/);
-  // Where there is no spare copy by design, writes wait for a moment.
+  // If the topology has no spare standby, writes pause briefly.
   assert.equal(decideRestart(facts({ acknowledgements: 2 })).kind, "turn");
 });
 
-test("while another standby is about to start by itself nobody else is", () => {
+test("no member restarts while another standby is about to restart itself", () => {
   const decision = decideRestart(facts({ pending: { "pg-east": pendingConnections("100", "300") } }));
   assert.ok(decision.kind === "wait");
   assert.match(decision.because, /pg-east is about to restart by itself/);
 });
 
-test("the primary does not have its turn while a standby has less than any member wants to lead with (COUPLED-2)", () => {
+test("the primary does not restart while a standby's coupled setting is below what any member wants (COUPLED-2)", () => {
   const done = ["pg-central", "pg-east"];
-  // Its host is too small: it has had another turn, and still has less.
+  // The standby's host is too small: its value is still too low after a second restart.
   const members = [...names, "pg-east"];
   for (const canHandOver of [true, false])
     for (const wanting of ["pg-west", "pg-central"]) {
@@ -150,28 +150,28 @@ test("the primary does not have its turn while a standby has less than any membe
     }
   const raised = { "pg-west": [100, 300], "pg-central": [300, 300], "pg-east": [300, 100] } as const;
   assert.equal(decideRestart(facts({ done, connections: raised })).kind, "turn");
-  // An older version does not say what it has.
+  // An older version does not report coupled settings.
   const { "pg-east": _, ...silent } = raised;
   assert.equal(decideRestart(facts({ done, connections: silent })).kind, "turn");
 });
 
-test("a standby that had its turn before another member wanted more has another one (COUPLED-2)", () => {
+test("a standby restarts again if another member has since asked for a higher value (COUPLED-2)", () => {
   const done = ["pg-central", "pg-east"];
   const connections = { "pg-west": [100, 100], "pg-central": [100, 300], "pg-east": [100, 100] } as const;
   const before = facts({ done, connections });
   const decision = decideRestart(before);
   assert.deepEqual(decision, { kind: "turn", turn: { member: "pg-east", how: "start" } });
-  // Right after its turn, the report may still be from before.
+  // Right after the restart, the report may still be stale.
   assert.equal(decideRestart({ ...before, isSettled: false }).kind, "wait");
   assert.ok(decision.kind === "turn" && before.progress);
   const { turn } = decision;
   const after = { members: [...names, "pg-east"], done: ["pg-central"], turn };
   assert.deepEqual(withTurn(before.progress, turn), after);
-  // A turn that was taken back, and is given again, is the same.
+  // A restart that is cancelled and assigned again counts once.
   assert.deepEqual(withTurn({ ...after, turn: null }, turn), after);
 });
 
-test("a member that is gone keeps nobody waiting, unless it went in its own restart (RESTART-4)", () => {
+test("an unreachable member is skipped, unless it was lost during its own restart (RESTART-4)", () => {
   const next = (done: readonly string[], gone: string) => {
     const decision = decideRestart(facts({ done, gone: [gone], acknowledgements: 0 }));
     return decision.kind === "turn" ? decision.turn.member : decision.kind;
@@ -186,7 +186,7 @@ test("a member that is gone keeps nobody waiting, unless it went in its own rest
   assert.match(whoWasPassedOver(finished, ["pg-east", "pg-west"]), /^pg-central was passed over/);
 });
 
-test("less of one setting and more of another: a standby that has too little gets more before the primary's turn", () => {
+test("with one setting lowered and another raised, a standby's low value is raised before the primary restarts", () => {
   const pending = { "pg-west": [{ name: "max_worker_processes", is: "16", will: "8" }] };
   const connections = { "pg-west": [100, 300], "pg-central": [300, 300], "pg-east": [100, 100] } as const;
   const first = (east: readonly [number, number]) =>
@@ -195,7 +195,7 @@ test("less of one setting and more of another: a standby that has too little get
   assert.deepEqual(first([300, 100]), { kind: "turn", turn: { member: "pg-west", how: "in-place" } });
 });
 
-test("a standby starts with the most that any other member wants, and less once nobody wants more (COUPLED-1)", () => {
+test("a standby starts with the highest value that any other member currently wants (COUPLED-1)", () => {
   const reports = (connections: Readonly<Record<string, readonly [number, number]>>) =>
     facts({ connections }).reports;
   const needed = (connections: Readonly<Record<string, readonly [number, number]>>) =>

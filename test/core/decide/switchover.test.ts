@@ -1,4 +1,4 @@
-/** Which requests for a planned change are taken up, and which are refused and why. */
+/** Which switchover requests are accepted, and why others wait or are refused. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { decideSwitchover, type SwitchoverFacts } from "../../../src/core/decide/switchover.ts";
@@ -50,7 +50,7 @@ function refuses(decision: ReturnType<typeof decideSwitchover>, pattern: RegExp)
   assert.match(decision.because, pattern);
 }
 
-test("a target that streams, is close and is published is handed over to", () => {
+test("a published target that streams with little lag is accepted", () => {
   assert.deepEqual(decide(), {
     kind: "hand-over",
     to: "pg-east",
@@ -58,13 +58,13 @@ test("a target that streams, is close and is published is handed over to", () =>
   });
 });
 
-test("without a region the first that can in the order of the topology is taken", () => {
+test("a request without a region chooses the first eligible member in topology order", () => {
   const decision = decide({}, { toRegion: null });
   assert.ok(decision.kind === "hand-over");
   assert.equal(decision.to, "pg-central");
 });
 
-test("a drained region leads when a person names it, or when no other can", () => {
+test("a drained region is chosen only if it is requested, or no other is eligible", () => {
   const drained = new Set(["central"]);
   const to = (decision: ReturnType<typeof decideSwitchover>) => decision.kind === "hand-over" && decision.to;
   assert.equal(to(decide({ drained }, { toRegion: null })), "pg-east");
@@ -73,12 +73,12 @@ test("a drained region leads when a person names it, or when no other can", () =
   assert.equal(to(decide({ drained, reports }, { toRegion: null })), "pg-central");
 });
 
-test("what was asked for another epoch is refused", () => {
+test("a request for another epoch is refused", () => {
   refuses(decide({}, { ifEpoch: 2 }), /for epoch 2, but .* is at epoch 3/);
   assert.equal(decide({}, { ifEpoch: 3 }).kind, "hand-over");
 });
 
-test("where it leads already, or has no member, it is not handed over", () => {
+test("a region that already has the primary, or has no member, is refused", () => {
   refuses(decide({}, { toRegion: "west" }), /is already pg-west in west/);
   refuses(decide({}, { toRegion: "mars" }), /has no member in mars/);
 });
@@ -92,7 +92,7 @@ test("for a target that is about to be ready, the change waits", () => {
   };
   waits(east({ streaming: false }), /does not stream from the primary of epoch 3/);
   waits(east({ streaming: false, state: "rejoining" }), /its state is rejoining/);
-  // Also one that is just being restarted.
+  // This includes a target that is restarting.
   waits(east({ streaming: false, state: "hung" }), /^the PostgreSQL of pg-east does not answer/);
   waits(east({ epoch: 2 }), /does not stream from the primary of epoch 3/);
   waits(east({ position: 499 }), /501 bytes behind, but can catch up only 500/);
@@ -101,7 +101,7 @@ test("for a target that is about to be ready, the change waits", () => {
   waits(east({}, { silent: new Set(["east"]) }), /the agent of east is silent/);
 });
 
-test("a target that is gone, damaged, in maintenance or may not lead is refused, with the reason", () => {
+test("an unreachable, corrupt or ineligible target, or one in maintenance, is refused with the reason", () => {
   refuses(decide({ reports: new Map() }), /pg-east is out of reach, because the agent of east is silent/);
   const damaged = following("e#1", { damaged: { failures: 1, since: 0 } });
   refuses(decide({ reports: new Map([["pg-east", damaged]]) }), /the copy of pg-east is damaged/);
@@ -121,6 +121,6 @@ test("a target without its gate is refused", () => {
   refuses(decide({ reports }), /the gate of pg-east does not answer/);
 });
 
-test("what has happened already is said so, also to a request for the epoch before", () => {
+test("a request from the previous epoch is told that its target is already primary", () => {
   refuses(decide({}, { toRegion: "west", ifEpoch: 2 }), /is already pg-west in west/);
 });

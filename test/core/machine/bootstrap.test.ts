@@ -1,4 +1,4 @@
-/** The first primary is made where there was never one, and not where all that is left of one is that it was seen. */
+/** A first primary is created or adopted only if there is no trace of an earlier one. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command } from "../../../src/core/machine/command.ts";
@@ -20,7 +20,7 @@ const empty = {
   streaming: false,
 } as const;
 
-/** What the agent of the first member writes of the lease when it finds every member empty, after what it has read. */
+/** The lease that the first member's agent writes after the events `read`, if all members are empty. */
 function begins(read: readonly AgentEventBody[]): LeaseRecord | undefined {
   const agent = startAgent("west");
   const said: Command[] = [];
@@ -37,17 +37,17 @@ function begins(read: readonly AgentEventBody[]): LeaseRecord | undefined {
   return written?.kind === "write" ? (written.record as LeaseRecord) : undefined;
 }
 
-test("where no lease was ever seen, and every member is empty, the first member is made the first primary", () => {
+test("with no earlier lease and only empty members, the first member becomes primary", () => {
   const record = begins([]);
   assert.deepEqual([record?.epoch, record?.phase, record?.holder], [1, "claimed", "pg-west"]);
 });
 
-test("whoever has seen a lease does not begin anew when it has gone, whatever became of the copies", () => {
+test("an agent that has seen a lease does not bootstrap after it is deleted, even if all members are empty", () => {
   const seen = { kind: "record-changed", key: lease, revision: 9, record: committedLease } as const;
   assert.equal(begins([seen, { ...seen, revision: 10, record: null }]), undefined);
 });
 
-test("whoever reads of a primary in the routing table does not, either", () => {
+test("an agent does not bootstrap if the routing table names an earlier primary", () => {
   const store = { epoch: 2, writer: null, changing: true };
   const table = {
     schema: 1,
@@ -61,7 +61,7 @@ test("whoever reads of a primary in the routing table does not, either", () => {
   assert.equal(begins([{ kind: "record-changed", key: recordKeys.routing, revision: 8, record }]), undefined);
 });
 
-/** What an agent writes of the lease, and asks of its member, where `adopts` has a cluster that is to be adopted. */
+/** An agent's lease writes and member operations, when the members `adopts` have clusters to adopt. */
 function beginsWith(adopts: readonly string[], self: string, problem = "") {
   const agent = startAgent(self);
   const said: Command[] = [];
@@ -85,11 +85,11 @@ test("a cluster that is to be adopted becomes the first primary, wherever it sta
   assert.equal(beginsWith(["central"], "west"), undefined);
 });
 
-test("of two clusters that are to be adopted neither is", () => {
+test("if two clusters are marked for adoption, neither is adopted", () => {
   for (const self of ["west", "central"]) assert.equal(beginsWith(["west", "central"], self), undefined);
 });
 
-/** What the status of pg-west's agent says where each of these members has a report of its own. */
+/** The status text of pg-west's agent, given these member reports. */
 function saidAbout(
   reports: Readonly<Record<string, Pick<MemberReport, "state" | "adoptable" | "follows">>>,
 ): string {
@@ -105,7 +105,7 @@ function saidAbout(
   return agent.holding;
 }
 
-test("of several clusters to adopt, each is given up with the command that applies to it", () => {
+test("with several clusters to adopt, the status names the command that cancels each", () => {
   const here = { state: "stopped", adoptable: true } as const;
   const follows = { address: "10.9.0.1:5432", behindBytes: 0, behindMs: 0 };
   const release = `"holdfast release ${storeName}" on the host of pg-`;
@@ -120,12 +120,12 @@ test("of several clusters to adopt, each is given up with the command that appli
   assert.ok(beside.includes(`${release}west`) && beside.includes(cancel("central")), beside);
 });
 
-test("a cluster that could not be taken over waits for a person, and nobody else begins", () => {
+test("a failed adoption waits for an operator, and no other member bootstraps", () => {
   assert.equal(beginsWith(["west"], "west", "it did not start"), undefined);
   assert.equal(beginsWith(["west"], "central"), undefined);
 });
 
-/** What the agent of `self` writes of a released lease, where `adopts` has a cluster that is to be adopted again. */
+/** What the agent of `self` writes over a released lease, when the members `adopts` are marked for adoption again. */
 function beginsAgain(adopts: readonly string[], self: string, silent: readonly string[] = []) {
   const released: LeaseRecord = { ...committedLease, phase: "released", because: "given back" };
   const agent = startAgent(self);
@@ -147,7 +147,7 @@ function beginsAgain(adopts: readonly string[], self: string, silent: readonly s
   return written?.kind === "write" ? (written.record as LeaseRecord) : undefined;
 }
 
-test("ADOPT-4: a released cluster that is marked again becomes the primary of a later epoch than any copy knows", () => {
+test("ADOPT-4: a released cluster is adopted again in an epoch above every member's", () => {
   const record = beginsAgain(["central"], "central");
   assert.deepEqual(
     [record?.holder, record?.phase, record?.epoch, record?.primary],
@@ -159,7 +159,7 @@ test("ADOPT-4: a released cluster that is marked again becomes the primary of a 
   assert.equal(beginsAgain(["central"], "central", ["east"]), undefined);
 });
 
-test("FOLLOWER-7: a released primary has a minute to be shut down in order, and any other is ended at once", () => {
+test("FOLLOWER-7: a released primary gets a minute to shut down cleanly, and any other is killed immediately", () => {
   const ends = (holder: string, forMs: number) => {
     const agent = startAgent("west");
     const said: Command[] = [];
@@ -212,7 +212,7 @@ test("a cluster is taken over under the lease, and promoted when its fencer has 
   assert.deepEqual(orders().slice(0, 3), ["initialize", "keepalive", "promote"]);
 });
 
-test("a copy whose handover went back is left to follow the old primary: no fencer is armed for it (HANDOVER-2)", () => {
+test("after a reverted handover the standby keeps following the external primary, with no fencer armed (HANDOVER-2)", () => {
   const claimed: LeaseRecord = {
     ...committedLease,
     epoch: 1,

@@ -1,4 +1,4 @@
-/** A copy whose pages fail their checksum: nobody waits for it, it does not lead, and is made anew when a person asks. */
+/** A standby with checksum failures leaves the commit quorum, is not promoted, and is reseeded on request. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command } from "../../../src/core/machine/command.ts";
@@ -21,7 +21,7 @@ const leaseKey = recordKeys.lease(storeName);
 
 const wish = requestFor("reseed", "central");
 
-/** An agent whose writes all stand, and what it ordered so far. */
+/** Starts an agent whose writes all succeed, and collects its commands. */
 function startWriter(
   self: string,
   lease: LeaseRecord = committedLease,
@@ -52,7 +52,7 @@ function startWriter(
   return { agent, said, tell };
 }
 
-/** What the primary's agent publishes last, told so of its two standbys. */
+/** The last set that the primary's agent publishes, given the reports of its two standbys. */
 function publishedWith(
   central: Partial<MemberReport>,
   east: Partial<MemberReport>,
@@ -95,21 +95,21 @@ function publishedWith(
 
 const names = ({ standbys }: LeaseRecord["durable"]) => standbys.map((copy) => copy.member);
 
-test("a damaged copy is waited for and published no more, though it streams", () => {
+test("a corrupt standby leaves the commit quorum, even though it streams", () => {
   assert.deepEqual(names(publishedWith({}, {})), ["pg-central", "pg-east"]);
   const durable = publishedWith({ damaged }, {});
   assert.deepEqual(names(durable), ["pg-east"]);
   assert.equal(durable.acknowledgements, 1);
 });
 
-test("where whole copies are too few, a damaged one stays: what was acknowledged is on two disks", () => {
+test("a corrupt standby stays in the commit quorum if too few are intact", () => {
   const all = publishedWith({ damaged }, { damaged });
   assert.deepEqual([all.acknowledgements, names(all)], [1, ["pg-central", "pg-east"]]);
   const two = publishedWith({ damaged }, {}, { ...plainShape, acknowledgements: 2 });
   assert.deepEqual([two.acknowledgements, names(two)], [2, ["pg-east", "pg-central"]]);
 });
 
-test("the last copy is left out too once it is to be made anew (PROOF-1), and no other for it", () => {
+test("a reseed request unpublishes its target, even the last standby, and no other (PROOF-1)", () => {
   const durable = publishedWith({ damaged }, { damaged }, plainShape, [wish]);
   assert.deepEqual(names(durable), ["pg-east"]);
   assert.deepEqual(names(publishedWith({}, {}, plainShape, [wish])), ["pg-central", "pg-east"]);
@@ -120,7 +120,7 @@ test("the last copy is left out too once it is to be made anew (PROOF-1), and no
   ]);
 });
 
-test("asynchronous: the RPO is kept against whole copies, and against damaged ones where there is no other", () => {
+test("an asynchronous RPO counts corrupt standbys only if there is no intact one", () => {
   const shape = { ...plainShape, replication: "asynchronous", acknowledgements: 0, rpoMs: 1000 } as const;
   assert.deepEqual(names(publishedWith({ damaged }, {}, shape)), ["pg-east"]);
   assert.deepEqual(names(publishedWith({ damaged }, { damaged }, shape)), ["pg-central", "pg-east"]);
@@ -128,7 +128,7 @@ test("asynchronous: the RPO is kept against whole copies, and against damaged on
   assert.deepEqual(names(publishedWith({ damaged }, { epoch: 2 }, shape)), ["pg-east", "pg-central"]);
 });
 
-/** Whom pg-central waits for once it leads, after pg-west has ended in order; each of both as a whole or a damaged copy. */
+/** The initial quorum of pg-central after pg-west has shut down cleanly, with intact or corrupt standbys. */
 function companionsWith(
   west: Partial<MemberReport>,
   east: Partial<MemberReport>,
@@ -154,7 +154,7 @@ function companionsWith(
   return promote?.kind === "member" && promote.op.kind === "promote" ? promote.op.standbys : undefined;
 }
 
-test("a new primary waits for a damaged copy only where there is no other", () => {
+test("a new primary waits for a corrupt standby only if there is no other", () => {
   assert.deepEqual(companionsWith({}, {}), ["pg-east", "pg-west"]);
   assert.deepEqual(companionsWith({}, { damaged }), ["pg-west"]);
   assert.deepEqual(companionsWith({ damaged }, {}), ["pg-east"]);
@@ -169,7 +169,7 @@ const withoutCentral: LeaseRecord = {
   },
 };
 
-/** pg-central's agent, with its own copy so, and a request. */
+/** Starts pg-central's agent with the given member state and a request. */
 function asked(
   own: { damaged?: typeof damaged },
   request: Partial<RequestRecord> = {},
@@ -200,7 +200,7 @@ function asked(
   return { ...writer, look, rejoins, answers };
 }
 
-test("its agent makes it anew once, and answers when that is done", () => {
+test("the standby's agent reseeds it once, and then completes the request", () => {
   const { rejoins, answers, tell } = asked({ damaged });
   assert.equal(rejoins.length, 1);
   const [rejoin] = rejoins;
@@ -220,7 +220,7 @@ test("its agent makes it anew once, and answers when that is done", () => {
   );
 });
 
-test("while it is published it waits until the primary has left it out (PROOF-1)", () => {
+test("a reseed waits until the primary has unpublished the standby (PROOF-1)", () => {
   const { said, tell, look, rejoins, answers } = asked({ damaged }, {}, committedLease);
   assert.deepEqual([rejoins.length, answers().length], [0, 0]);
   tell({ kind: "record-changed", key: leaseKey, revision: 60, record: { ...withoutCentral, renewal: 8 } });
@@ -228,7 +228,7 @@ test("while it is published it waits until the primary has left it out (PROOF-1)
   assert.ok(said.some((command) => command.kind === "member" && command.op.kind === "rejoin"));
 });
 
-test("that it failed is answered as well, and it is not tried again", () => {
+test("a failed reseed fails its request, and is not retried", () => {
   const { rejoins, answers, tell, look, said } = asked({ damaged });
   const [rejoin] = rejoins;
   assert.ok(rejoin?.kind === "member");
@@ -242,7 +242,7 @@ test("that it failed is answered as well, and it is not tried again", () => {
   assert.equal(said.filter((command) => command.kind === "member" && command.op.kind === "rejoin").length, 1);
 });
 
-test("what is asked of another region is not its own to answer, and an undamaged copy is kept", () => {
+test("an agent ignores another region's reseed request, and does not reseed an intact standby", () => {
   const another = asked({ damaged }, { toRegion: "east" });
   assert.deepEqual([another.rejoins.length, another.answers().length], [0, 0]);
   const whole = asked({});
@@ -253,7 +253,7 @@ test("what is asked of another region is not its own to answer, and an undamaged
   );
 });
 
-test("the others are told of it", () => {
+test("corruption is reported to the other agents", () => {
   const { said } = asked({ damaged });
   const told = said.findLast(
     (command) => command.kind === "write" && command.key === recordKeys.agent("central"),
@@ -262,7 +262,7 @@ test("the others are told of it", () => {
   assert.deepEqual(record?.members["pg-central"]?.damaged, damaged);
 });
 
-test("people are told once, also after a restart of the agent", () => {
+test("corruption is logged once, also after a restart of the agent", () => {
   const { said, look } = asked({ damaged });
   look();
   const alarms = said.filter((command) => command.kind === "note" && command.level === "alarm");
@@ -270,7 +270,7 @@ test("people are told once, also after a restart of the agent", () => {
   assert.match(alarms[0]?.kind === "note" ? alarms[0].text : "", /the copy of pg-central is damaged/);
 });
 
-test("the primary's agent answers for its own region and for those without a copy, and for no other", () => {
+test("the primary's agent handles reseed requests only for its own region and for regions without a member", () => {
   const { agent, said, tell } = startWriter("west");
   const quiet = { acknowledgements: 1, standbys: ["pg-central", "pg-east"] };
   const seen = inspectionOf("w#1", { state: "primary", streaming: false, waitsFor: quiet, damaged });

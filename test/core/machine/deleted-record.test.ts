@@ -1,4 +1,4 @@
-/** Records that somebody deletes from the control store while agents run: they are written again, and not for ever in vain. */
+/** Running agents recreate records that were deleted from the control store. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command } from "../../../src/core/machine/command.ts";
@@ -13,7 +13,7 @@ for (const [what, key] of [
   ["its own record", recordKeys.agent("west")],
   ["the routing table", recordKeys.routing],
 ] as const)
-  test(`an agent writes ${what} again after somebody has deleted it`, () => {
+  test(`an agent writes ${what} again after its deletion`, () => {
     const store = new StoreModel();
     const agent = startAgent("west");
     let conflicts = 0;

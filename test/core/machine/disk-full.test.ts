@@ -1,4 +1,4 @@
-/** HOLDER-7: a primary whose disk is full gives up, where each copy that a proof may need has room. */
+/** HOLDER-7: a primary with a full disk gives up its lease if all published standbys have free space. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { AgentEventBody } from "../../../src/core/machine/event.ts";
@@ -18,7 +18,7 @@ const primary = inspectionOf("w#1", {
   waitsFor: { acknowledgements: 1, standbys: ["pg-central", "pg-east"] },
 });
 
-/** How long the primary's agent leaves it alone, in ms; null: for longer than it waits. */
+/** Milliseconds until the agent kills its primary, or null if it does not. */
 function endedAfter(
   full: (afterMs: number) => boolean,
   east: Partial<MemberReport>,
@@ -51,12 +51,12 @@ function endedAfter(
   return ended ? agent.at - begunAt : null;
 }
 
-test("a primary whose disk is full is given up after a while", () => {
+test("a primary with a full disk is stopped after a grace period", () => {
   const afterMs = endedAfter(() => true, {});
   assert.ok(afterMs !== null && hungMs < afterMs && afterMs < 1.2 * hungMs, `${afterMs}`);
 });
 
-test("one that has room, or has it again, is left alone", () => {
+test("a primary that has or regains free space keeps running", () => {
   assert.equal(
     endedAfter(() => false, {}),
     null,
@@ -67,7 +67,7 @@ test("one that has room, or has it again, is left alone", () => {
   );
 });
 
-test("one is left alone, too, when a copy that is needed has no room, does not stream, is another, or damaged", () => {
+test("a full primary keeps running if a published standby is full, disconnected, rebuilt or corrupt", () => {
   const damaged = { failures: 1, since: 0 };
   for (const east of [{ full: true }, { streaming: false }, { incarnation: "e#2" }, { damaged }] as const)
     assert.equal(
@@ -77,7 +77,7 @@ test("one is left alone, too, when a copy that is needed has no room, does not s
     );
 });
 
-test("a primary without its gate is given up too, unless a copy has none either", () => {
+test("a primary without a gate is stopped, unless a standby has no gate either", () => {
   const remarks = [{ key: "gate", urgency: "page", text: "its gate does not answer" }] as const;
   assert.notEqual(
     endedAfter(() => false, {}, { remarks }),
@@ -93,7 +93,7 @@ test("a primary without its gate is given up too, unless a copy has none either"
   );
 });
 
-test("a person is told once when little is left, and again when nothing is", () => {
+test("low disk space is logged once, and a full disk once more", () => {
   const agent = startAgent("central");
   agent.tell({
     kind: "record-changed",

@@ -1,4 +1,4 @@
-/** Which drains an agent takes: within the capacity of the others, and never at the cost of another drain. */
+/** A drain is accepted only if the other regions have the capacity, and no other drain would be undone. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { decideDrain } from "../../../src/core/machine/drains.ts";
@@ -50,13 +50,13 @@ test("DRAIN-3: a region is drained as far as the others can carry its requests",
   assert.equal(decide(100, 250, { ...west, service: "orders" }).kind, "refuse");
 });
 
-test("what is drained or down already carries nothing, and a dead region can always be drained", () => {
+test("drained and failed regions add no capacity, and a failed region can always be drained", () => {
   assert.equal(decide(100, 150, west, [{ ...west, region: "east" }]).kind, "refuse");
   assert.equal(decide(100, 150, west, [], ["east"]).kind, "refuse");
   assert.equal(decide(100, 250, west, [], ["west"]).kind, "drain");
 });
 
-test("DRAIN-4: the last region that is not drained stays open, and what runs in one region alone stops no drain", () => {
+test("DRAIN-4: the last open region cannot be drained, but a single-region service blocks no drain", () => {
   const others = ["central", "east"].map((region) => ({ ...west, region }));
   const refused = decide(0, 0, west, others);
   assert.equal(

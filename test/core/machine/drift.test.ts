@@ -1,4 +1,4 @@
-/** PROOF-1: what PostgreSQL waits for is not narrowed while a promise of the agent's life before may still be on its way. */
+/** PROOF-1: the commit quorum is not weakened while a publication from before the agent's restart may be in flight. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command } from "../../../src/core/machine/command.ts";
@@ -13,7 +13,7 @@ import { agentRecord } from "../parts/member.ts";
 const key = recordKeys.lease(storeName);
 const { epoch } = committedLease;
 
-/** Its life before had made PostgreSQL wait for pg-central alone, and sent the promise of that, when it was killed. */
+/** Before its crash, the agent made PostgreSQL wait for pg-central alone, and sent that publication. */
 const primary: MemberInspection = {
   state: "primary",
   incarnation: "w#1",
@@ -56,14 +56,14 @@ const renewal = (commands: readonly Command[]) =>
     { kind: "write" }
   >;
 
-test("an agent that was started anew does not let commits wait for less before a renewal of its own stands", () => {
+test("a restarted agent does not weaken the commit quorum before its first confirmed renewal", () => {
   const { tell, look } = restarted();
   const first = look();
   const sent = renewal(first);
   assert.ok(sent, "it renews");
   assert.equal(setsQuorum([...first, ...look()]), false);
 
-  // The promise of the life before comes first: everything acknowledged is on pg-central.
+  // The publication from before the crash arrives first: pg-central has every acknowledged write.
   const late: LeaseRecord = {
     ...committedLease,
     stamp: "west-1/77",
@@ -76,7 +76,7 @@ test("an agent that was started anew does not let commits wait for less before a
   assert.equal(setsQuorum(after), false);
 });
 
-test("once its renewal stands, an agent that was started anew corrects what commits wait for", () => {
+test("a restarted agent corrects the commit quorum after its first confirmed renewal", () => {
   const { tell, look } = restarted();
   const sent = renewal(look());
   const after = tell({ kind: "write-replied", id: sent.id, outcome: { kind: "succeeded", revision: 10 } });
@@ -87,7 +87,7 @@ for (const [what, waitsFor] of [
   ["less", { acknowledgements: 0, standbys: [] }],
   ["a copy that is not published", { acknowledgements: 1, standbys: ["pg-north"] }],
 ] as const)
-  test(`when somebody has let commits wait for ${what}, a copy without the writes of that time proves nothing any more`, () => {
+  test(`after a manual change let commits wait for ${what}, a standby without those commits is not trusted`, () => {
     const { tell, look } = restarted();
     const whole = { ...primary, waitsFor: { acknowledgements: 1, standbys: ["pg-central", "pg-east"] } };
     const sent = renewal(look(whole));
@@ -105,7 +105,7 @@ for (const [what, waitsFor] of [
     assert.equal((published?.record as LeaseRecord | undefined)?.durable.position, 400);
   });
 
-test("a primary that turns its agent away keeps what is published of its standbys", () => {
+test("standbys stay published while the primary refuses its agent's connections", () => {
   const { tell, look, wait } = restarted();
   const whole = { ...primary, waitsFor: { acknowledgements: 1, standbys: ["pg-central", "pg-east"] } };
   const sent = renewal(look(whole));
@@ -126,7 +126,7 @@ test("a primary that turns its agent away keeps what is published of its standby
   }
 });
 
-/** Carries out what the agent orders, and what it orders then. */
+/** Performs the agent's commands, and those that follow from them. */
 function follow({ tell, look }: ReturnType<typeof restarted>, whole: MemberInspection) {
   let now: MemberInspection = whole;
   let published = committedLease;
@@ -155,7 +155,7 @@ function follow({ tell, look }: ReturnType<typeof restarted>, whole: MemberInspe
   return { carryOut, waitsFor: () => now.waitsFor };
 }
 
-test("once a person has given the last copies up for a while, commits stop waiting before their hosts are off", () => {
+test("commits stop waiting for the last standbys as soon as an operator excludes them for maintenance", () => {
   const agent = restarted();
   const { tell, look } = agent;
   const whole = { ...primary, waitsFor: { acknowledgements: 1, standbys: ["pg-central", "pg-east"] } };
@@ -187,7 +187,7 @@ test("once a person has given the last copies up for a while, commits stop waiti
   assert.deepEqual(run.waitsFor(), { acknowledgements: 0, standbys: [] });
 });
 
-test("commits do not wait for a copy whose agent is gone while another has one: nobody could take over without both", () => {
+test("a standby without a live agent leaves the commit quorum if another standby has one", () => {
   const agent = restarted();
   const whole = { ...primary, waitsFor: { acknowledgements: 1, standbys: ["pg-central", "pg-east"] } };
   const run = follow(agent, whole);

@@ -1,4 +1,4 @@
-/** When the member beside an agent joins a new primary. */
+/** When the local member rejoins a new primary. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type LeaseRecord, recordKeys } from "../../../src/core/model/record.ts";
@@ -11,7 +11,7 @@ const key = recordKeys.lease(storeName);
 const member = "pg-central";
 const fresh = { ...committedLease, renewal: 1 };
 
-/** Its PostgreSQL has died, and pg-west leads since; which operations are begun as the lease is written and renewed? */
+/** The operations that start on a crashed member while pg-west writes these leases. */
 function joins(...leases: readonly Partial<LeaseRecord>[]): readonly string[] {
   const agent = startAgent("central");
   agent.tell({ kind: "store-loaded" });
@@ -23,19 +23,19 @@ function joins(...leases: readonly Partial<LeaseRecord>[]): readonly string[] {
   });
 }
 
-test("a server that died joins when the new primary has renewed its lease: its first writes come first", () => {
+test("a crashed member rejoins only after the new primary's first renewal", () => {
   const { durable } = fresh;
   const others = { ...durable, standbys: durable.standbys.filter((copy) => copy.member !== member) };
   assert.deepEqual(joins({ durable: others }), []);
   assert.deepEqual(joins({ durable: others }, { durable: others, renewal: 2 }), ["rejoin"]);
 });
 
-test("... and at once if commits wait for it", () => {
+test("a crashed member rejoins immediately if commits wait for it", () => {
   const durable = { ...fresh.durable, standbys: [{ member, incarnation: "c#1" }] };
   assert.deepEqual(joins({ durable }), ["rejoin"]);
 });
 
-test("a copy that the primary has no WAL for any more is made again, and not asked to follow for ever", () => {
+test("a standby whose WAL the primary has removed is rebuilt, instead of retrying forever", () => {
   const agent = startAgent("central");
   agent.tell({ kind: "store-loaded" });
   agent.tell({ kind: "record-changed", key, revision: 9, record: { ...fresh, renewal: 2 } });

@@ -1,4 +1,4 @@
-/** Copies of a primary that others run: nobody leads before a person has ordered the handover, and then the chosen one does. */
+/** Standbys of an external primary: none is promoted until an operator orders the handover. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command } from "../../../src/core/machine/command.ts";
@@ -25,7 +25,7 @@ const inPlace = { ...empty, state: "stopped", adoptable: true } as const;
 
 type Seen = Partial<MemberInspection>;
 
-/** Lets the agent of `self` look at all members; resolves with it and what it said. */
+/** Gives the agent of `self` the state of all members, and returns the agent and its output. */
 function look(self: string, members: Readonly<Record<string, Seen>>, before?: LeaseRecord) {
   const agent = startAgent(self);
   const said: Command[] = [];
@@ -58,7 +58,7 @@ function claimIn(said: readonly Command[]): LeaseRecord | undefined {
 const opsIn = (said: readonly Command[]) =>
   said.flatMap((command) => (command.kind === "member" ? [command.op.kind] : []));
 
-test("while a member copies a primary that others run, no member becomes the first", () => {
+test("no member bootstraps while one follows an external primary", () => {
   for (const members of [
     { west: copy, central: empty, east: empty },
     { west: empty, central: copy, east: copy },
@@ -70,17 +70,17 @@ test("while a member copies a primary that others run, no member becomes the fir
     }
 });
 
-test("the copy whose handover was ordered becomes the first, and the other copies do not prevent it", () => {
+test("the standby chosen for the handover becomes the first primary, despite other standbys", () => {
   const members = { west: copy, central: chosen, east: copy };
   assert.equal(claimIn(look("central", members))?.holder, "pg-central");
   assert.equal(claimIn(look("west", members)), undefined);
 });
 
-test("a cluster that is adopted in its place does not begin beside copies of another one", () => {
+test("a local cluster is not adopted while other members follow an external primary", () => {
   assert.equal(claimIn(look("central", { west: copy, central: inPlace, east: empty })), undefined);
 });
 
-test("a copy whose handover was cancelled is not promoted, although its agent still has the lease", () => {
+test("a standby whose handover was cancelled is not promoted, although its agent still has the lease", () => {
   const claimed: LeaseRecord = {
     ...committedLease,
     epoch: 1,

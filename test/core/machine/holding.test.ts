@@ -1,4 +1,4 @@
-/** What the status says while an agent waits for something that only a person may know the remedy of. */
+/** The status explains waits that may need an operator. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command } from "../../../src/core/machine/command.ts";
@@ -11,7 +11,7 @@ import { committedLease } from "../parts/lease.ts";
 import { agentRecord, inspectionOf, leadingInspection, reportOn } from "../parts/member.ts";
 import { requestFor } from "../parts/request.ts";
 
-/** What the status of the agent of `region` says within some seconds, while pg-west leads. */
+/** The status texts of the agent of `region` over a few seconds, while pg-west is primary. */
 function saidBy(region: string, seen: MemberInspection, request?: RequestRecord): string {
   const agent = startAgent(region);
   let revision = 20;
@@ -42,12 +42,12 @@ function saidBy(region: string, seen: MemberInspection, request?: RequestRecord)
   return said.join("\n");
 }
 
-test("whom a rolling restart waits for", () => {
+test("the status names the member that a rolling restart waits for", () => {
   const said = saidBy("west", leadingInspection(), requestFor("restart", null));
   assert.match(said, /the rolling restart waits: pg-central has not come back from its restart/);
 });
 
-test("how a copy that was to take over writes becomes one of the primary that another member became", () => {
+test("the status explains how to cancel an adoption after another member has become primary", () => {
   const follows = { address: "10.1.0.7:5432", behindBytes: null, behindMs: null };
   const seen = inspectionOf("c#1", { state: "stopped", incarnation: null, adoptable: true, follows });
   assert.match(saidBy("central", seen), /holdfast adopt orders-db --cancel --member pg-central/);

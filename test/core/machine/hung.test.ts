@@ -1,4 +1,4 @@
-/** A standby that stands still while nobody leads: started anew it can vouch for what it has, and lead. */
+/** Hung members are restarted or reported, but only after a grace period. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ownReport } from "../../../src/core/machine/reports.ts";
@@ -11,7 +11,7 @@ import { inspectionOf, leadingInspection } from "../parts/member.ts";
 
 const member = "pg-central";
 
-test("a standby that hangs while nobody leads is ended, and not sooner than one that only lacks a processor", () => {
+test("without a primary, a hung standby is killed after the grace period for CPU starvation", () => {
   const agent = startAgent("central");
   const record = { ...committedLease, phase: "vacant" } as const;
   agent.tell({ kind: "store-loaded" });

@@ -1,11 +1,11 @@
-/** What an agent may write down about the beginning of an outage. */
+/** Which times an agent may record in the incident timeline of an outage. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { advanceIncident, openIncident } from "../../../src/core/machine/incident.ts";
 import { emptyChronicle } from "../../../src/core/review/incident.ts";
 import { threeRegions } from "../../agent/three-regions.ts";
 
-/** West has led until 10 s, and claims again at 23 s. Its agent runs since `startedAt`. */
+/** West is primary until 10 s, and claims again at 23 s. Its agent started at `startedAt`. */
 function detectedBy(startedAt: number) {
   const topology = threeRegions();
   const agents = { central: { seenAt: 23_000, record: { unledMs: { "orders-db": 13_000 } } } };
@@ -48,6 +48,6 @@ test("writes are not back while the only standby is connected and has confirmed 
   assert.deepEqual([writableWith({}), writableWith({ isMute: true })], [2000, null]);
 });
 
-test("an agent that was away when the outage began does not say when it was detected", () => {
+test("an agent that was down when the outage began records no detection time", () => {
   assert.deepEqual([detectedBy(0), detectedBy(14_000)], [5000, null]);
 });

@@ -1,4 +1,4 @@
-/** VOTER-4: a region's part of data that every region writes goes on while the region is cut off from the store and from all others. */
+/** VOTER-4: an active-active primary keeps running while its region is cut off from the control store and all other regions. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command } from "../../../src/core/machine/command.ts";
@@ -34,7 +34,7 @@ const pairedLease: LeaseRecord = {
   voters: ["central"],
 };
 
-/** What an agent orders in five leases without an answer of the store; its first renewal was still written. `promising`: answers it. */
+/** An agent's commands over five leases without the store, after one confirmed renewal. The host `promising` grants extensions. */
 function cutOff(topology: Topology, promising?: string): readonly Command[] {
   const agent = startAgent("west", plainShape, topology);
   const seen =
@@ -97,7 +97,7 @@ function cutOff(topology: Topology, promising?: string): readonly Command[] {
 const ends = (commands: readonly Command[]) =>
   commands.filter((command) => command.kind === "member" && ["freeze", "end"].includes(command.op.kind));
 
-test("it renews its guards by itself, and asks nobody", () => {
+test("an isolated active-active primary extends its lease without asking other agents", () => {
   const commands = cutOff(shared);
   assert.deepEqual(ends(commands), []);
   assert.ok(!commands.some(({ kind }) => kind === "ask-peers"));
@@ -105,11 +105,11 @@ test("it renews its guards by itself, and asks nobody", () => {
   assert.ok((deadlines.at(-1) ?? 0) > (deadlines[0] ?? 0) + 3 * shared.profile.leaseMs);
 });
 
-test("any other primary is frozen and ended, unless a majority promises to wait", () => {
+test("any other primary is frozen and killed, unless a majority promises to wait", () => {
   assert.notDeepEqual(ends(cutOff(plain)), []);
 });
 
-test("with a standby it goes on only while the region of the standby promises to wait", () => {
+test("an active-active primary with a standby continues only while the standby's region promises to wait", () => {
   assert.deepEqual(ends(cutOff(paired, "central")), []);
   assert.notDeepEqual(ends(cutOff(paired, "east")), []);
 });

@@ -1,4 +1,4 @@
-/** The gate beside the primary is told which regions are lost: those whose agents the store hears no more, while it hears others. */
+/** The primary's gate learns which regions are lost: those whose heartbeats have stopped while others continue. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { leaseProfiles } from "../../../src/core/model/profile.ts";
@@ -8,7 +8,7 @@ import { startAgent } from "../parts/agent.ts";
 import { committedLease } from "../parts/lease.ts";
 import { agentRecord, inspectionOf, reportOn } from "../parts/member.ts";
 
-/** Ten milliseconds pass with each thing that is told; renewals are answered, and the regions in `beating` go on. */
+/** Each event takes 10 ms. Renewals succeed, and the regions in `beating` send heartbeats. */
 function lostAfter(spanMs: number, beating: readonly string[]): readonly string[] {
   const topology = { ...topologyOf(plainShape), profile: leaseProfiles.balanced };
   const agent = startAgent("west", plainShape, topology);
@@ -51,6 +51,6 @@ test("a region is lost once its agent has been silent for a lease", () => {
   assert.deepEqual(lostAfter(7000, ["central"]), ["east"]);
 });
 
-test("where nobody else is heard, nobody is lost: it is this agent that hears nothing", () => {
+test("an agent that receives no heartbeats at all reports no region as lost", () => {
   assert.deepEqual(lostAfter(7000, []), []);
 });

@@ -1,4 +1,4 @@
-/** VOTER-3: a region that was added, and whose host has not joined yet, is no vote that is missing. */
+/** VOTER-3: a new region does not count as a voter until its host has joined. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command } from "../../../src/core/machine/command.ts";
@@ -83,7 +83,7 @@ function holder(topology = grown) {
   return { begun, renew, answered, unanswered, promise, untilAsked, hear, hearTwice };
 }
 
-test("the lease names it once its agent is heard", () => {
+test("the lease lists a new voter once its agent sends heartbeats", () => {
   const { begun, renew, answered, hear } = holder();
   assert.deepEqual(begun.record.voters, votersOf(plain));
   answered(begun);
@@ -95,14 +95,14 @@ test("the lease names it once its agent is heard", () => {
   assert.deepEqual(renew().record.voters, votersOf(grown));
 });
 
-test("beside an agent of 0.1.0, which counts every region of its file, the lease names it at once", () => {
+test("the lease lists a new voter immediately if an agent runs 0.1.0, which counts every region", () => {
   const { begun, renew, answered, hear } = holder();
   answered(begun);
   hear("east", {});
   assert.deepEqual(renew().record.voters, votersOf(grown));
 });
 
-test("a holder needs a majority of the voters of each of its writes that may stand", () => {
+test("an extension needs a majority of the voters of every unconfirmed write", () => {
   const { begun, renew, answered, unanswered, promise, untilAsked, hearTwice } = holder();
   answered(begun);
   untilAsked();
@@ -116,7 +116,7 @@ test("a holder needs a majority of the voters of each of its writes that may sta
   assert.equal(promise("east"), true);
 });
 
-test("a write that may stand counts, however many came after it, until another one stands", () => {
+test("an unconfirmed write's voters count until a write is confirmed, however many attempts follow", () => {
   const both = { ...grown, regions: [...grown.regions, added("north")] };
   const { begun, renew, answered, unanswered, promise, untilAsked, hearTwice } = holder(both);
   answered(begun);
@@ -124,7 +124,7 @@ test("a write that may stand counts, however many came after it, until another o
   hearTwice("north");
   assert.deepEqual(renew().record.voters, votersOf(both));
   unanswered();
-  // Without the control store this agent soon hears neither of the two any more.
+  // Without the control store, this agent soon considers both hosts silent.
   let without = 0;
   for (let times = 0; times < 200 && without < 20; times++) {
     if (renew().record.voters?.length === votersOf(plain).length) without++;
@@ -141,7 +141,7 @@ test("a write that may stand counts, however many came after it, until another o
   assert.equal(promise("central"), true, "two of three again");
 });
 
-test("regions that were renamed together vote at once: the one that writes first would be the only one, and its loss final", () => {
+test("regions renamed together all vote immediately, so that the first writer is not the only voter", () => {
   const renamed = {
     ...plain,
     regions: plain.regions.map((region) => (region.name === "west" ? region : added(`new-${region.name}`))),

@@ -1,4 +1,4 @@
-/** LEASE-6, PROMISE-1: who promises a holder to wait: nobody who has called the lease expired, nor who sees that the store takes writes. */
+/** LEASE-6, PROMISE-1: an agent promises to wait only if it has lost the store and has not voted the lease expired. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command } from "../../../src/core/machine/command.ts";
@@ -12,7 +12,7 @@ import { agentRecord, inspectionOf } from "../parts/member.ts";
 const revision = 9;
 const leaseKey = recordKeys.lease(storeName);
 
-/** What an agent says to the holder that was started anew, has read the store, and does not see it any more. */
+/** The response to an extension request, from a restarted agent that read the store and then lost it. */
 function answerOf(expired: AgentRecord["expired"], hears: "woken" | "store-heard" = "woken") {
   const agent = startAgent("central");
   load(agent, expired);
@@ -43,20 +43,20 @@ function ask(agent: ToldAgent): boolean | undefined {
   return answer?.kind === "answer-peer" ? answer.promised : undefined;
 }
 
-test("an agent that sees no store promises a holder to wait", () => {
+test("an agent that has lost the control store promises to wait", () => {
   assert.equal(answerOf({}), true);
   assert.equal(answerOf({ [storeName]: revision - 1 }), true);
 });
 
-test("an agent whose life before called this very lease expired does not, as long as that stands in the store", () => {
+test("an agent refuses to promise while the store has its vote from before a restart", () => {
   assert.equal(answerOf({ [storeName]: revision }), false);
 });
 
-test("a member of etcd that says that nothing is new is no store: it says so without a leader, too", () => {
+test("watch progress does not count as an available store, because etcd sends it without a leader", () => {
   assert.equal(answerOf({}, "store-heard"), true);
 });
 
-test("a store that is far, and not asked while a lease may expire, is not taken for one that is gone", () => {
+test("a distant store does not count as lost while the agent delays its heartbeat", () => {
   const { leaseMs, maxClockDriftRatio } = topologyOf(plainShape).profile;
   const lostMs = timing(topologyOf(plainShape).profile).storeLostMs;
   let longestUnseenMs = 0;
@@ -79,7 +79,7 @@ test("a store that is far, and not asked while a lease may expire, is not taken 
     };
     answerLater(load(agent));
     live(agent.at + 10_000 + phase);
-    // The last that is heard of the holder.
+    // This is the holder's last renewal.
     agent.tell({ kind: "record-changed", key: leaseKey, revision: ++next, record: committedLease });
     const expiry = agent.at + leaseMs * (1 + maxClockDriftRatio);
     live(expiry - 20);
@@ -89,7 +89,7 @@ test("a store that is far, and not asked while a lease may expire, is not taken 
   assert.ok(lostMs < longestUnseenMs, `or nothing is shown: ${longestUnseenMs}`);
 });
 
-test("a promise ends with the lease that it was given for: whoever asked has given up", () => {
+test("a promise ends when the holder gives up its lease", () => {
   for (const phase of ["committed", "vacant"] as const) {
     const agent = startAgent("central");
     load(agent);

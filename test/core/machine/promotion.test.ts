@@ -1,4 +1,4 @@
-/** HOLDER-5, HOLDER-6: what is promoted is the copy that was proven, and not before every promise to a holder is over. */
+/** HOLDER-5, HOLDER-6: only the proven data is promoted, and only after every promise to a holder has expired. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -16,7 +16,7 @@ import { agentRecord, inspectionOf, reportOn } from "../parts/member.ts";
 const { leaseMs } = topologyOf(plainShape).profile;
 const member = "pg-central";
 const provenAt = 110;
-/** Of the lease that the dead primary held last: what the seal refers to. */
+/** The revision of the dead primary's last renewal, to which the seal refers. */
 const basis = 7;
 
 const claim: LeaseRecord = {
@@ -51,10 +51,7 @@ interface Ordered {
   readonly command: Command;
 }
 
-/**
- * What an agent orders within a lease and a half that was started anew in the middle of its claim, and finds its copy at
- * `position`. The store takes all that it writes.
- */
+/** The commands over 1.5 leases of an agent that restarted during its claim, with its member at `position`. All writes succeed. */
 function afterRestart(position: Lsn): {
   readonly startedAt: InstantMs;
   readonly ordered: readonly Ordered[];
@@ -82,7 +79,7 @@ function afterRestart(position: Lsn): {
 const opsOf = (ordered: readonly Ordered[]) =>
   ordered.flatMap(({ at, command }) => (command.kind === "member" ? [{ at, op: command.op.kind }] : []));
 
-test("a copy that still has what it was claimed for is promoted, when no promise of a life before can still hold", () => {
+test("a standby with its proven WAL is promoted once promises from before the restart have expired", () => {
   const { startedAt, ordered } = afterRestart(provenAt);
   const [first, ...others] = opsOf(ordered);
   assert.deepEqual([first?.op, others], ["promote", []]);
@@ -90,7 +87,7 @@ test("a copy that still has what it was claimed for is promoted, when no promise
   assert.ok(leaseMs < afterMs && afterMs < 1.1 * leaseMs, `after ${afterMs} ms`);
 });
 
-test("a copy that was put back between claim and promotion is not promoted: the claim is given up", () => {
+test("the claim is abandoned if the standby was rolled back before its promotion", () => {
   const { ordered } = afterRestart(provenAt - 1);
   assert.equal(opsOf(ordered)[0]?.op, "end");
   assert.equal(
@@ -134,7 +131,7 @@ test("the table that names the new writer is sent with the commit, and after it"
   });
   assert.ok(commit < table);
   assert.equal(publishedAt, at);
-  // Clients may log in while the commit is on its way, and do no more before it stands.
+  // Clients may authenticate while the commit is in flight, but may do nothing else until it is confirmed.
   const gates = (some: readonly Ordered[]) =>
     some.flatMap(({ command }) => (command.kind === "gate" ? [command.mode] : []));
   const isCommitted = ({ command }: Ordered) => command === written;

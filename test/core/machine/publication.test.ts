@@ -1,4 +1,4 @@
-/** PUBLISH-1, PUBLISH-2: publications are remembered beside each member, and a primary publishes beyond what anybody remembers. */
+/** PUBLISH-1, PUBLISH-2: members save the publication number, and a primary publishes above every saved number. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command } from "../../../src/core/machine/command.ts";
@@ -17,7 +17,7 @@ const published = (publication: number): LeaseRecord => ({
 });
 const isRemembering = (command: Command) => command.kind === "remember";
 
-/** The agent of `region` has read the store; `look` is what it orders when it sees its member. */
+/** Starts the agent of `region`. `look` delivers an inspection and returns the resulting commands. */
 function agentOf(region: string, member: string, lease: LeaseRecord) {
   const agent = startAgent(region);
   const { tell } = agent;
@@ -27,7 +27,7 @@ function agentOf(region: string, member: string, lease: LeaseRecord) {
   return { tell, look };
 }
 
-test("PUBLISH-1: a standby's disk is given each publication that stands, until a look shows that it has it", () => {
+test("PUBLISH-1: a standby is told to save each publication until an inspection confirms it", () => {
   const { look } = agentOf("central", "pg-central", published(4));
   const first = look(inspectionOf("c#1")).filter(isRemembering);
   assert.deepEqual(first, [{ kind: "remember", member: "pg-central", epoch, publication: 4 }]);
@@ -40,12 +40,12 @@ test("PUBLISH-1: a standby's disk is given each publication that stands, until a
   assert.deepEqual(Array.from({ length: looks * 2 }, () => look(seen).filter(isRemembering)).flat(), []);
 });
 
-test("PUBLISH-1: what a member that was never in this epoch remembers is of another", () => {
+test("PUBLISH-1: a publication number from another epoch does not count", () => {
   const { look } = agentOf("central", "pg-central", published(4));
   assert.deepEqual(look(inspectionOf("c#1", { floor: epoch - 1 })).filter(isRemembering), []);
 });
 
-test("PUBLISH-2: a primary that finds an older store publishes anew, beyond what anybody remembers, from where it is by then", () => {
+test("PUBLISH-2: with a rolled-back store, the primary republishes its current position above every saved number", () => {
   const { tell, look } = agentOf("west", "pg-west", published(1));
   const standby = (name: string, publication: number) =>
     agentRecord(name, { members: { [`pg-${name}`]: reportOn(`${name[0]}#1`, { publication }) } });
@@ -78,7 +78,7 @@ test("PUBLISH-2: a primary that finds an older store publishes anew, beyond what
   assert.deepEqual(last?.durable, { ...durable, standbys, position: 230, publication: 4 });
 });
 
-test("PROOF-7: each renewal tells what every copy has flushed, and a copy that is put back lowers nothing", () => {
+test("PROOF-7: each renewal records the standbys' flush positions, which a rollback does not lower", () => {
   const { tell, look } = agentOf("west", "pg-west", committedLease);
   const flushedAfter = (central: number, east: number) => {
     const replicas = [

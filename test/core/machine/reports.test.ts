@@ -1,4 +1,4 @@
-/** REPORT-1, REPORT-2: a seal that is told directly counts as one that is read in the store, until the store says more. */
+/** REPORT-1, REPORT-2: a directly reported seal counts like a stored one, until the store has a newer record. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command } from "../../../src/core/machine/command.ts";
@@ -30,7 +30,7 @@ const sealed: ToldReport = {
   report: { ...east, seal: { basis: vacantAt, position: 105 }, streaming: false },
 };
 
-/** Its own copy is sealed against the vacant lease, and the store says of pg-east that it streams. */
+/** The local member is sealed against the vacant lease, and the store still shows pg-east as streaming. */
 function sealedAgent(beat = 40): { tell: ReturnType<typeof startAgent>["tell"]; said: readonly Command[] } {
   const agent = startAgent("central");
   const written = agentRecord("east", { beat, members: { "pg-east": east } });
@@ -64,7 +64,7 @@ const claims = (commands: readonly Command[]) =>
   commands.filter((command) => command.kind === "write" && command.key === recordKeys.lease(storeName))
     .length;
 
-test("an agent tells the others of its seal, and that of no beat that it has not written", () => {
+test("an agent reports its seal directly, with the number of a heartbeat that it has already written", () => {
   const { said } = sealedAgent();
   const [told, ...more] = said.filter((command) => command.kind === "tell-seal");
   assert.equal(more.length, 0);
@@ -76,13 +76,13 @@ test("an agent tells the others of its seal, and that of no beat that it has not
   assert.ok((told?.told.beat ?? Number.NaN) <= Math.max(...beats));
 });
 
-test("a claim goes by a seal that was told, and its quorum too", () => {
+test("a directly reported seal counts for the claim and the initial quorum", () => {
   const { tell, said } = sealedAgent();
   assert.equal(claims(said), 0);
   assert.equal(claims(tell({ kind: "seal-told", member: "pg-east", told: sealed })), 1);
 });
 
-test("what the store says since counts instead, and so does another life", () => {
+test("a newer stored record, or one from a restarted agent, replaces a direct report", () => {
   for (const told of [
     { ...sealed, beat: 39 },
     { ...sealed, boot: "east-0" },
@@ -95,7 +95,7 @@ test("what the store says since counts instead, and so does another life", () =>
   }
 });
 
-test("an agent tells the others why its copy does not stream", () => {
+test("an agent reports why its standby does not stream", () => {
   const agent = startAgent("east");
   const [key, sight] = [
     recordKeys.lease(storeName),

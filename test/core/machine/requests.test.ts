@@ -1,4 +1,4 @@
-/** What becomes of a request whose time is over, or whose answer is lost; and that one dead primary hinders no other store. */
+/** Stale requests, lost request updates and interrupted switchovers; and routing while one data store has no primary. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command } from "../../../src/core/machine/command.ts";
@@ -17,7 +17,7 @@ import { requestFor } from "../parts/request.ts";
 
 const key = recordKeys.lease(storeName);
 
-/** The agent of pg-west, which leads; its writes are answered as `answer` says. What it has ordered, with when. */
+/** Runs the agent of the primary pg-west, and collects its timed commands. `answer` chooses the outcome of each write. */
 function leadingAgent(agent: ToldAgent, answer: (key: string) => WriteOutcome["kind"] = () => "succeeded") {
   const ordered: { at: number; command: Command }[] = [];
   let revision = 20;
@@ -46,7 +46,7 @@ function leadingAgent(agent: ToldAgent, answer: (key: string) => WriteOutcome["k
     look: (times: number, member = "pg-west", seen = leadingInspection()) => {
       for (let n = 0; n < times; n++) settle(agent.look(member, seen));
     },
-    /** What it ordered of its member last is done. */
+    /** Completes the last member operation. */
     done: () => {
       const last = ordered.findLast(({ command }) => command.kind === "member")?.command;
       if (last?.kind !== "member") throw new Error("nothing was ordered");
@@ -59,7 +59,7 @@ function leadingAgent(agent: ToldAgent, answer: (key: string) => WriteOutcome["k
   };
 }
 
-/** Answers to `request`, of the agent of the primary that leads again. */
+/** The updates that the recovered primary's agent writes to `request`. */
 function answersTo(request: RequestRecord, answer?: (key: string) => WriteOutcome["kind"]) {
   const agent = leadingAgent(startAgent("west"), answer);
   agent.tell(key, committedLease);
@@ -70,13 +70,13 @@ function answersTo(request: RequestRecord, answer?: (key: string) => WriteOutcom
   return agent.answers();
 }
 
-test("what was approved, or accepted, for a primary that leads again is refused, and does not wait for the next failure", () => {
+test("a pending approval is refused when the primary recovers, and does not apply to the next failure", () => {
   const { epoch: ifEpoch } = committedLease;
   assert.deepEqual(answersTo(requestFor("approve", null, { ifEpoch })), ["refused"]);
   assert.deepEqual(answersTo(requestFor("allow-data-loss", null, { ifEpoch })), ["refused"]);
 });
 
-test("an answer that may be lost is sent until it stands, and then no more", () => {
+test("a request update with an unknown outcome is retried until it is confirmed", () => {
   let lost = 3;
   const answers = answersTo(requestFor("switchover", "nowhere"), (to) =>
     to.startsWith("request/") && lost-- > 0 ? "unknown" : "succeeded",
@@ -84,7 +84,7 @@ test("an answer that may be lost is sent until it stands, and then no more", () 
   assert.deepEqual(answers, ["refused", "refused", "refused", "refused"]);
 });
 
-test("a handover that nobody goes on with is withdrawn: edges hold writes as long as it is announced", () => {
+test("an abandoned switchover is withdrawn, so that edges stop holding writes", () => {
   const agent = leadingAgent(startAgent("west"));
   agent.tell(key, { ...committedLease, handover: { to: "pg-east", request: "forgotten" } });
   agent.begin();
@@ -92,7 +92,7 @@ test("a handover that nobody goes on with is withdrawn: edges hold writes as lon
   assert.equal(agent.leases().at(-1)?.handover, null);
 });
 
-/** The agent of the primary, which goes on with a change to pg-east that it had announced before it was killed. */
+/** The primary's agent, resuming a switchover to pg-east that it announced before a crash. */
 function changingAgent() {
   const agent = leadingAgent(startAgent("west"));
   const request = requestFor("switchover", "east", { status: "running" });
@@ -104,11 +104,11 @@ function changingAgent() {
   return agent;
 }
 
-test("a change that goes on after its agent was killed waits for no log-ins: edges hold writes already", () => {
+test("a switchover that resumes after an agent crash does not wait for early logins", () => {
   assert.deepEqual(changingAgent().ops(), [{ kind: "prepare-stop" }]);
 });
 
-test("a change whose next primary is lost before the old one stops is cancelled", () => {
+test("a switchover is cancelled if its target is lost before the primary stops", () => {
   const agent = changingAgent();
   const { replicas } = leadingInspection();
   const without = leadingInspection({ replicas: replicas.filter(({ member }) => member !== "pg-east") });
@@ -120,7 +120,7 @@ test("a change whose next primary is lost before the old one stops is cancelled"
   assert.equal(agent.answers()[0], "failed");
 });
 
-/** The agent of the primary, asked to hand over to pg-east, which has much to catch up first. */
+/** The primary's agent, with a request to switch over to the lagging pg-east. */
 function askedTooEarly() {
   const told = startAgent("west");
   const agent = leadingAgent(told);
@@ -151,7 +151,7 @@ const requestsOf = ({ ordered }: ReturnType<typeof leadingAgent>) =>
     command.kind === "write" && command.key.startsWith("request/") ? [command.record as RequestRecord] : [],
   );
 
-test("a change to a standby that cannot take over yet waits, says so once, and begins when it can", () => {
+test("a switchover to a lagging standby waits, reports that once, and starts when the standby is ready", () => {
   const { told, agent, look, east, ahead } = askedTooEarly();
   const [said, ...more] = requestsOf(agent);
   assert.deepEqual(more, []);
@@ -162,11 +162,11 @@ test("a change to a standby that cannot take over yet waits, says so once, and b
   assert.deepEqual(agent.answers(), ["pending", "running"]);
 });
 
-test("a change that waits belongs to its epoch: after another change it moves nothing", () => {
+test("a waiting switchover does not run in a later epoch", () => {
   assert.equal(requestsOf(askedTooEarly().agent)[0]?.ifEpoch, committedLease.epoch);
 });
 
-test("a change waits for a minute, and is refused then", () => {
+test("a switchover is refused after waiting for a minute", () => {
   const { told, agent, look, east } = askedTooEarly();
   const from = told.at;
   while (agent.answers().length < 2 && told.at < from + 70_000) {
@@ -178,11 +178,11 @@ test("a change waits for a minute, and is refused then", () => {
   assert.ok(from + 59_000 < told.at);
 });
 
-test("a data store whose primary is dead keeps no other from being routed to its new one", () => {
+test("a data store with a dead primary does not block routing to another data store's new primary", () => {
   const plain = topologyOf(plainShape);
   const [first] = plain.dataStores;
   assert.ok(first);
-  // The same members under other names, led by that of pg-east's region.
+  // A second data store in the same regions, with its primary in pg-east's region.
   const members = first.members.map((member) => ({ ...member, name: `${member.name}-2` }));
   const second = { ...first, name: "second-db", members };
   const told = startAgent("east", plainShape, { ...plain, dataStores: [first, second] });

@@ -1,4 +1,4 @@
-/** A rolling restart as one agent sees it: what counts of members that are gone, and what a late answer changes. */
+/** A rolling restart in one agent, with unreachable members and late results. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { neededBy } from "../../../src/core/decide/coupled.ts";
@@ -13,7 +13,7 @@ import { committedLease } from "../parts/lease.ts";
 import { agentRecord, inspectionOf, leadingInspection, reportOn } from "../parts/member.ts";
 import { requestFor } from "../parts/request.ts";
 
-test("what a member that is gone had of a coupled setting keeps it high for nobody (COUPLED-1)", () => {
+test("an unreachable member's last report does not keep a coupled setting high (COUPLED-1)", () => {
   const topology = topologyOf({ ...plainShape, members: 4 });
   const has = { west: 100, central: 100, east: 100, north: 300 };
   const neededAfter = (silentMs: number, gone: keyof typeof has, holder: string) => {
@@ -71,14 +71,14 @@ function writtenAfter(now: Partial<RequestRecord>): readonly Command[] {
   return said.filter((command) => command.kind === "write" && command.key === key);
 }
 
-test("a member that comes back late neither revives a restart that has ended nor ends the turn of another", () => {
+test("a late restart result neither reopens a finished request nor completes another member's restart", () => {
   assert.equal(writtenAfter({}).length, 1);
   assert.deepEqual(writtenAfter({ status: "failed" }), []);
   const turn = { member: "pg-east", how: "start" } as const;
   assert.deepEqual(writtenAfter({ restart: { members: ["pg-central", "pg-east"], done: [], turn } }), []);
 });
 
-test("a primary that cannot restart in its place fails the request, which says who has restarted and who has not", () => {
+test("a failed in-place restart fails the request, which lists the members that did not restart", () => {
   const agent = startAgent("west");
   const key = recordKeys.request("r1");
   const members = ["pg-central", "pg-east", "pg-west"];

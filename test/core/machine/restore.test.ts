@@ -1,4 +1,4 @@
-/** RESTORE-4, RESTORE-5: a data store begins again with restored data, or goes on with what it had. */
+/** RESTORE-4, RESTORE-5: a data store either switches to the restored data, or continues with its previous data. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command, MemberOp } from "../../../src/core/machine/command.ts";
@@ -22,7 +22,7 @@ const asked = requestFor("restore", null, {
 const restored = { request: asked.id, isReady: true, what: "its data of 14:03" };
 const leading = leadingInspection({ restored });
 
-/** The agent of the primary, whose orders all succeed but those that `answer` knows. */
+/** Runs the primary's agent. Operations succeed unless `answer` returns another outcome. */
 function carryOut(answer: (op: MemberOp) => MemberOutcome | undefined, claimMs = 0) {
   const agent = startAgent("west");
   const leases: LeaseRecord[] = [];
@@ -59,7 +59,7 @@ function carryOut(answer: (op: MemberOp) => MemberOutcome | undefined, claimMs =
 
 const kindsOf = (ops: readonly MemberOp[]) => ops.map(({ kind }) => kind);
 
-test("the primary stops in order, and the same agent claims and commits the next epoch with the restored data", () => {
+test("the primary shuts down cleanly, and its agent claims and commits the next epoch with the restored data", () => {
   const { leases, ops, look } = carryOut(() => undefined);
   look(leadingInspection({ epoch: 4, floor: 4, incarnation: "w#2", replicas: [] }));
   assert.deepEqual(
@@ -76,14 +76,14 @@ test("the primary stops in order, and the same agent claims and commits the next
   assert.match(committed.because, /begins again with its data of 14:03$/);
 });
 
-test("the pause of writes has in it what the control store took for the claim", () => {
+test("the recorded write pause includes the control store's latency for the claim", () => {
   const decidedMs = (claimMs: number) =>
     carryOut(() => undefined, claimMs).agent.state.dataStores[storeName]?.incident?.record.chronicle
       .t3Decided;
   assert.equal(Number(decidedMs(300)) - Number(decidedMs(0)), 300);
 });
 
-test("where the restored data does not start, the lease is left to those who have every write", () => {
+test("if the restored data does not start, the lease is vacated for members with every write", () => {
   const { leases, answers, look, agent } = carryOut((op) =>
     op.kind === "initialize" ? { kind: "failed", op: op.kind, because: "it did not start" } : undefined,
   );
@@ -100,7 +100,7 @@ test("where the restored data does not start, the lease is left to those who hav
   assert.match(answer.detail, /did not start/);
 });
 
-test("a member that takes over on the way does not say that the data store was restored", () => {
+test("a member that takes over during a restore does not report the restore as done", () => {
   const answersWith = (request: string) => {
     const state = initialState({ self: "central", boot: "b", topology: topologyOf(plainShape), at: 1000 });
     const record = { ...committedLease, restored: { at: committedLease.epoch, request } };

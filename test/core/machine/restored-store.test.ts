@@ -1,4 +1,4 @@
-/** What agents do beside a control store that was restored from a backup: it knows less than the members' disks and their fencers. */
+/** A control store that was restored from a backup is older than the members' disks and their fencers. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command } from "../../../src/core/machine/command.ts";
@@ -10,7 +10,7 @@ import { startAgent } from "../parts/agent.ts";
 import { committedLease } from "../parts/lease.ts";
 import { inspectionOf, leadingInspection } from "../parts/member.ts";
 
-test("the fencer of the primary that the store has forgotten lets it start again: it alone may have every write", () => {
+test("the fencer is disarmed for a primary whose epoch the store has lost, so that it can start again", () => {
   const armed = keepAlive(neverArmed, { epoch: 5, deadline: 10 }, 0, 100);
   assert.ok(armed.kind === "taken");
   const fired = { ...fire(armed.state), confirmed: true };
@@ -28,7 +28,7 @@ test("the fencer of the primary that the store has forgotten lets it start again
   assert.equal(disarm(fired, order).kind, "taken");
 });
 
-test("the next routing table is later than those that edges have, though the store has forgotten them: they would refuse it", () => {
+test("the next routing table has a higher generation than the edges use, even if the store has lost theirs", () => {
   const agent = startAgent("west");
   const lease = recordKeys.lease(storeName);
   agent.tell({ kind: "record-changed", key: lease, revision: 9, record: committedLease });
@@ -44,7 +44,7 @@ test("the next routing table is later than those that edges have, though the sto
   assert.equal(next?.table.generation, 41);
 });
 
-test("a standby whose disk knows a later epoch than the store follows nobody, and the agents of all regions can say why", () => {
+test("a standby with a later epoch than the store follows no primary, and reports why to all regions", () => {
   const agent = startAgent("central");
   agent.tell({
     ...{ kind: "record-changed", key: recordKeys.lease(storeName) },

@@ -1,4 +1,4 @@
-/** RIVAL-1 to RIVAL-3: of two agents of one region, the one that started later gives way. */
+/** RIVAL-1 to RIVAL-3: of two agents with the same identity, the one that started later exits. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createRivalWatch, type Rival } from "../../../src/core/machine/observers/rival.ts";
@@ -19,25 +19,25 @@ const recordOf = (region: string, boot: string, beat: number) =>
     record: agentRecord(region, { boot, beat }),
   }) as const;
 
-test("an agent that was started from a copy of its host finds that the other one runs, and so does that one", () => {
+test("an agent on a cloned host and the original detect each other", () => {
   const written = ["original", "original", "copy", "original"];
   assert.deepEqual(foundBy("copy", written), [null, null, null, "earlier"]);
   assert.deepEqual(foundBy("original", written), [null, null, "later", null]);
 });
 
-test("an agent that restarts takes its former life for no rival, however late the last words of it come", () => {
+test("a restarted agent does not mistake its predecessor's late writes for a duplicate", () => {
   assert.deepEqual(foundBy("second", ["first", "first", "second", "second"]), [null, null, null, null]);
   assert.deepEqual(foundBy("second", ["second", "other"], "east"), [null, null]);
 });
 
-test("an agent that is resumed from a snapshot of its memory finds what it wrote after that", () => {
+test("an agent resumed from a memory snapshot detects its own later writes", () => {
   const watch = createRivalWatch("west", "original");
   assert.equal(watch(recordOf("west", "original", 40), 40), null);
   assert.equal(watch(recordOf("west", "original", 39), 40), null, "late word of an earlier record");
   assert.equal(watch(recordOf("west", "original", 41), 40), "resumed");
 });
 
-test("a record from before, which a restored control store brings back, is no rival's", () => {
+test("an old record from a restored control store is not mistaken for a duplicate agent", () => {
   const watch = createRivalWatch("west", "second");
   assert.equal(watch(recordOf("west", "second", 40), 40), null);
   assert.equal(watch(recordOf("west", "first", 9), 40), null);

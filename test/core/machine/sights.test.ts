@@ -1,4 +1,4 @@
-/** What an agent tells of the services that it sees, and what it reads of others. */
+/** How an agent reports its observations of service health, and reads those of other agents. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command } from "../../../src/core/machine/command.ts";
@@ -35,7 +35,7 @@ function toldOf(services: number, sees: AgentRecord["sees"]): AgentRecord | unde
   return ownRecord(agent.tell({ kind: "store-loaded" }));
 }
 
-test("every target is named for agents that take an unnamed one for not seen", () => {
+test("every target is listed for agents that treat an unlisted one as unobserved", () => {
   const record = toldOf(2, { "s1/east": "suspected" });
   assert.equal(record?.unlisted, undefined);
   assert.deepEqual(record?.sees, {
@@ -76,7 +76,7 @@ test("a record of two thousand services names only those that are not up", () =>
   assert.deepEqual([record?.sees, record?.unlisted], [{ "s7/east": "down" }, "up"]);
 });
 
-test("what another names and what it leaves out both count", () => {
+test("both the listed and the unlisted targets of another agent count", () => {
   const topology = topologyWith(2000);
   const agent = startAgent("west", plainShape, topology);
   const hear = (revision: number, region: string, more: Partial<AgentRecord>) =>

@@ -1,4 +1,4 @@
-/** While the signing key is being changed, the routing table in force gets another signature, and data planes hear of it. */
+/** During a signing key rotation, the current routing table is signed again and sent to the data planes. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { RoutingTable, SignedTable } from "../../../src/core/model/routing.ts";

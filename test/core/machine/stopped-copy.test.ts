@@ -1,4 +1,4 @@
-/** When a member that is stopped is started to vouch for what it has: at once where no proof can do without it, else soon. */
+/** During a failover a stopped member starts immediately if the proof needs it, and otherwise after a delay. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { leaseProfiles } from "../../../src/core/model/profile.ts";
@@ -14,7 +14,7 @@ const vacant: LeaseRecord = {
   because: "PostgreSQL of pg-west is stopped",
 };
 
-/** How long the stopped member of `region` is left alone once the lease is vacant; those of other regions are well. */
+/** The delay before the stopped member of `region` starts, with a vacant lease and all other members healthy. */
 function startsAfterMs(region: string, lease: LeaseRecord, shape = plainShape): number {
   const topology = { ...topologyOf(shape), profile: leaseProfiles.balanced };
   const agent = startAgent(region, shape, topology);
@@ -33,24 +33,24 @@ function startsAfterMs(region: string, lease: LeaseRecord, shape = plainShape): 
     const commands = agent.look(`pg-${region}`, stopped);
     if (commands.some((command) => command.kind === "member" && command.op.kind === "start-sealed"))
       return agent.at - from;
-    // The store goes on telling of others, or this agent would be blind.
+    // Without this event the agent would consider the control store lost.
     agent.tell({ kind: "store-heard" });
   }
   return Number.POSITIVE_INFINITY;
 }
 
-test("a standby without which nothing can be proven starts at once, though it died together with the primary", () => {
+test("a standby that crashed with the primary starts immediately if the proof needs it", () => {
   assert.ok(startsAfterMs("central", vacant) <= 50);
 });
 
-test("one that others can do without leaves them the processors for a second", () => {
+test("a standby that the proof does not need starts after a second", () => {
   const standbys = [...vacant.durable.standbys, { member: "pg-north", incarnation: "n#1" }];
   const enough = { ...vacant, durable: { ...vacant.durable, acknowledgements: 2, standbys } };
   const tookMs = startsAfterMs("central", enough, { ...plainShape, members: 4, acknowledgements: 2 });
   assert.ok(900 < tookMs && tookMs < 1200, `${tookMs} ms`);
 });
 
-test("the last primary starts after a second, not after a lease, when nobody else leads by then", () => {
+test("the last primary starts after a second if no other member has taken over", () => {
   const tookMs = startsAfterMs("west", vacant);
   assert.ok(900 < tookMs && tookMs < 1200, `${tookMs} ms`);
 });

@@ -1,4 +1,4 @@
-/** FOLLOWER-6: a copy is sealed when its primary says that it has ended, and claimed for when the store says so, too. */
+/** FOLLOWER-6: a standby is sealed on the direct report that its primary has stopped, and claims once the lease is vacant. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command } from "../../../src/core/machine/command.ts";
@@ -25,7 +25,7 @@ const ops = (commands: readonly Command[]) =>
 const claims = (commands: readonly Command[]) =>
   commands.filter((command) => command.kind === "write" && command.key === key).length;
 
-/** It follows pg-west, whose agent then says that it has ended. */
+/** The standby follows pg-west, whose agent then reports that it has stopped. */
 function told() {
   const agent = startAgent("central");
   const east = reportOn("e#1", { position, seal: { basis, position }, streaming: false });
@@ -37,7 +37,7 @@ function told() {
   return { agent, said: agent.tell({ kind: "seal-told", member: "pg-west", told: ended }) };
 }
 
-/** ... and the copy is sealed. */
+/** The same, after the seal has completed. */
 function sealed() {
   const { agent, said } = told();
   const seal = said.find((command) => command.kind === "member");
@@ -49,25 +49,25 @@ function sealed() {
 const write = (agent: ReturnType<typeof sealed>, record: Partial<LeaseRecord>) =>
   agent.tell({ kind: "record-changed", key, revision: 12, record: { ...committedLease, ...record } });
 
-test("it is sealed while the vacated lease is on its way, and nothing is claimed yet", () => {
+test("the standby is sealed before the vacant lease arrives, but does not claim yet", () => {
   assert.deepEqual(ops(told().said), [{ kind: "seal", basis }]);
   assert.equal(claims(sealed().after), 0);
 });
 
-test("it is claimed for as soon as the lease is vacant, without another seal", () => {
+test("the standby claims as soon as the lease is vacant, without another seal", () => {
   const after = write(sealed(), { phase: "vacant", basis });
   assert.equal(claims(after), 1, JSON.stringify(after));
   assert.deepEqual(ops(after), []);
 });
 
-test("a renewal that was on its way changes nothing, one of another life makes the word void", () => {
+test("a late renewal leaves the report valid, unless it comes from a restarted agent", () => {
   assert.deepEqual(ops(write(sealed(), { renewal: 8, stamp: "west-1/10" })), []);
   const [op, ...more] = ops(write(sealed(), { renewal: 8, stamp: "west-2/1" }));
   assert.equal(op?.kind, "follow");
   assert.equal(more.length, 0);
 });
 
-test("what was told of an epoch before says nothing of this one", () => {
+test("a report about an earlier epoch is ignored", () => {
   const { agent } = told();
   const next = { ...committedLease, epoch: committedLease.epoch + 1, stamp: "west-1/50" };
   const after = agent.tell({ kind: "record-changed", key, revision: 20, record: next });

@@ -1,4 +1,4 @@
-/** A region tries a version while the agent of another one falls silent: no event tells of that, and the trial rests all the same. */
+/** A canary trial pauses when another region's heartbeats stop, although no event signals that. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { viewDrains } from "../../../src/agent/status/drains-view.ts";
@@ -19,7 +19,7 @@ const topology = {
   services: [{ ...service, dataStores: [], versions: [tried] }],
 };
 
-test("TRIAL-1: nobody gets a version on trial while the agent of a region is silent, whose service still answers", () => {
+test("TRIAL-1: a canary gets no requests while a region's agent is silent, even if its service responds", () => {
   const agent = startAgent("west", plainShape, topology);
   let [revision, beat] = [1, 1];
   const beats = (regions: readonly string[]) =>

@@ -1,4 +1,4 @@
-/** LEASE-1: a renewal whose answer was not waited for stands, as the store tells later: the holder counts from when it was sent. */
+/** LEASE-1: if the watch confirms a renewal that timed out, the holder counts from when it sent that renewal. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command } from "../../../src/core/machine/command.ts";
@@ -13,7 +13,7 @@ const { stopMs } = leaseProfiles[plainShape.profile];
 const key = recordKeys.lease(storeName);
 const primary = leadingInspection();
 
-/** It leads; one renewal had no answer, and the next is on its way. */
+/** A holder with one renewal that timed out, and the next in flight. */
 function unanswered() {
   const agent = startAgent("west");
   const renewals: { readonly id: number; readonly sentAt: number; readonly record: LeaseRecord }[] = [];
@@ -44,7 +44,7 @@ test("the fencer's deadline is at most a stop span after the renewal was sent", 
   assert.deepEqual(deadlines(hear(first.record)), [first.sentAt + stopMs]);
 });
 
-test("the one that is on its way is not taken for it", () => {
+test("the renewal in flight is not confused with the one that timed out", () => {
   const { agent, first, second, hear } = unanswered();
   hear(first.record);
   const later = agent.tell({
@@ -55,7 +55,7 @@ test("the one that is on its way is not taken for it", () => {
   assert.deepEqual(deadlines(later), [second.sentAt + stopMs]);
 });
 
-test("what an agent of before wrote, or another one, renews nothing", () => {
+test("a write by an earlier process or another agent does not count as a renewal", () => {
   const { first, hear } = unanswered();
   assert.deepEqual(deadlines(hear({ ...first.record, stamp: "west-1/1" })), []);
 });

@@ -1,4 +1,4 @@
-/** Records of a newer version in the machine: their fields are carried on, and nobody acts on words that are not known (FORMAT-1, FORMAT-2). */
+/** The machine preserves unknown fields in a newer version's records, and never acts on unknown values (FORMAT-1, FORMAT-2). */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command } from "../../../src/core/machine/command.ts";
@@ -17,7 +17,7 @@ import { requestFor } from "../parts/request.ts";
 
 const { leaseMs } = topologyOf(plainShape).profile;
 
-/** What an agent orders in four leases' time, beside a member that looks like `seen`; its writes succeed. */
+/** An agent's commands over four leases, with the inspection `seen`. All writes succeed. */
 function orderedBy(region: string, lease: LeaseRecord, seen: MemberInspection, request?: RequestRecord) {
   const agent = startAgent(region);
   const ordered: Command[] = [];
@@ -49,7 +49,7 @@ function orderedBy(region: string, lease: LeaseRecord, seen: MemberInspection, r
   };
 }
 
-test("a holder that renews carries on what it does not know, at every depth", () => {
+test("a renewal preserves unknown fields at every depth", () => {
   const later = { later: { since: 7 } };
   const { primary, durable } = committedLease;
   const lease = {
@@ -69,12 +69,12 @@ test("a holder that renews carries on what it does not know, at every depth", ()
 
 const resting: LeaseRecord = { ...committedLease, phase: "unknown" };
 
-test("a lease in an unknown phase is never over: no vote, no seal, no claim", () => {
+test("a lease in an unknown phase never expires: no vote, no seal, no claim", () => {
   const { ops, leases, votes } = orderedBy("central", resting, inspectionOf("c#1"));
   assert.deepEqual([ops, leases, votes], [[], [], []]);
 });
 
-test("the holder's agent that does not know the phase ends its primary, and leaves the lease to others", () => {
+test("a holder that does not know the lease's phase kills its primary, and does not write the lease", () => {
   const { ops, leases } = orderedBy("west", resting, leadingInspection());
   assert.deepEqual([new Set(ops), leases], [new Set(["end"]), []]);
 });
@@ -84,7 +84,7 @@ for (const request of [
   requestFor("switchover", "east", { status: "unknown" }),
   requestFor("approve", null, { status: "unknown" }),
 ])
-  test(`a request of kind ${request.kind}, ${request.status}, is left to who knows it`, () => {
+  test(`a request of kind ${request.kind}, ${request.status}, is left to a newer agent`, () => {
     const { ops, answers } = orderedBy("west", committedLease, leadingInspection(), request);
     assert.deepEqual([ops.includes("prepare-stop"), answers], [false, []]);
   });

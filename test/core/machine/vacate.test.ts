@@ -1,4 +1,4 @@
-/** HOLDER-2: a holder that gives up while a renewal is on its way does not wait for what comes of it. */
+/** HOLDER-2: a holder vacates its lease without waiting for a renewal in flight. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command } from "../../../src/core/machine/command.ts";
@@ -17,7 +17,7 @@ type Write = Extract<Command, { kind: "write" }>;
 const leaseWrites = (commands: readonly Command[]): Write[] =>
   commands.filter((command): command is Write => command.kind === "write" && command.key === key);
 
-/** It leads, and its next renewal is on its way. */
+/** A holder with a renewal in flight. */
 function renewing() {
   const { tell, look } = startAgent("west");
   tell({ kind: "record-changed", key, revision: 9, record: committedLease });
@@ -27,7 +27,7 @@ function renewing() {
   return { tell, look, renewal };
 }
 
-/** PostgreSQL is gone, and its end is confirmed: what the agent wants then. */
+/** The agent's commands after PostgreSQL has crashed and is confirmed stopped. */
 function crashed() {
   const { tell, look, renewal } = renewing();
   const ending = look("pg-west", stopped).find(
@@ -48,7 +48,7 @@ function crashed() {
 const toldEnds = (commands: readonly Command[]) =>
   commands.flatMap((command) => (command.kind === "tell-seal" ? [command.told.ended] : []));
 
-test("the lease is vacated over a renewal that is on its way", () => {
+test("the vacating write supersedes a renewal in flight", () => {
   const { renewal, vacating } = crashed();
   assert.deepEqual(vacating.over, renewal.record);
   assert.equal(vacating.expect, renewal.expect);
@@ -56,7 +56,7 @@ test("the lease is vacated over a renewal that is on its way", () => {
   assert.ok("renewal" in renewal.record && vacating.record.renewal === renewal.record.renewal + 1);
 });
 
-test("what comes of the renewal afterwards changes nothing", () => {
+test("the late outcome of the superseded renewal is ignored", () => {
   for (const outcome of [
     { kind: "succeeded", revision: 10 },
     { kind: "conflict" },
@@ -67,7 +67,7 @@ test("what comes of the renewal afterwards changes nothing", () => {
   }
 });
 
-/** An earlier renewal, taken for lost, stands: neither what was known nor the last one. */
+/** An earlier renewal that timed out was applied, so the store has neither record that the vacating write expects. */
 function conflicting() {
   const { tell, vacating } = crashed();
   const standing = { ...committedLease, stamp: "west-1/77" };
@@ -75,14 +75,14 @@ function conflicting() {
   return { tell, reply, standing };
 }
 
-test("where the vacating write found neither, it is sent again at once, against what stands", () => {
+test("after a conflict, the vacating write is retried immediately against the new revision", () => {
   const { tell, reply, standing } = conflicting();
   tell({ kind: "record-changed", key, revision: 12, record: standing });
   const [again] = leaseWrites(reply());
   assert.deepEqual([again?.expect, again?.over], [12, undefined]);
 });
 
-test("where nothing new is known of what stands, it is sent again after a pause", () => {
+test("without a new revision, the vacating write is retried after a pause", () => {
   const { tell, reply } = conflicting();
   assert.deepEqual(leaseWrites(reply()), []);
   let turns = 0;
@@ -91,7 +91,7 @@ test("where nothing new is known of what stands, it is sent again after a pause"
   assert.ok(again && turns > 1, `${turns}`);
 });
 
-test("others are told of the end at once, by a number that is no revision and stays the same", () => {
+test("the stop is reported immediately, with a stable basis that is not a revision", () => {
   const { tell, vacating, toldOthers } = crashed();
   assert.deepEqual(toldOthers, [{ epoch: committedLease.epoch, basis: -9 }]);
   assert.equal("basis" in vacating.record && vacating.record.basis, -9);
@@ -107,7 +107,7 @@ test("others are told of the end at once, by a number that is no revision and st
   assert.deepEqual(toldEnds(after), toldOthers);
 });
 
-/** An agent has started, and ends PostgreSQL for what it sees there, although the lease says that its member leads. */
+/** Starts an agent whose member holds the lease, but which kills PostgreSQL because of the inspection `seen`. */
 function startedBeside(seen: MemberInspection, record = committedLease) {
   const agent = startAgent("west");
   agent.tell({ kind: "record-changed", key, revision: 9, record });
@@ -122,7 +122,7 @@ function startedBeside(seen: MemberInspection, record = committedLease) {
   return agent;
 }
 
-/** For how long it vacates nothing, at most `ms`; `each` is called every 10 ms. */
+/** The time until the agent vacates the lease, at most `ms`. Calls `each` every 10 ms. */
 function quietFor(agent: ToldAgent, ms: number, each: () => readonly Command[]): number {
   const from = agent.at;
   while (agent.at < from + ms) if (leaseWrites(each()).length > 0) break;
@@ -136,7 +136,7 @@ function heard(agent: ToldAgent): readonly Command[] {
 
 const { leaseMs, renewMs } = topologyOf(plainShape).profile;
 
-test("HOLDER-8: an agent that was started from a copy of its host never vacates the lease of the one that leads", () => {
+test("HOLDER-8: an agent on a cloned host never vacates the real primary's lease", () => {
   const agent = startedBeside(stopped);
   let renewal = committedLease.renewal;
   let renewedAt = agent.at;
@@ -149,20 +149,20 @@ test("HOLDER-8: an agent that was started from a copy of its host never vacates 
   assert.ok(4 * leaseMs <= quietFor(agent, 4 * leaseMs, each));
 });
 
-test("HOLDER-8: where nobody renews it for a whole lease, it is vacated", () => {
+test("HOLDER-8: a new agent vacates its lease after a full lease without renewals", () => {
   const agent = startedBeside(stopped);
   const quietMs = quietFor(agent, 4 * leaseMs, () => heard(agent));
   assert.ok(leaseMs <= quietMs + 20 && quietMs < 1.1 * leaseMs, `${quietMs}`);
 });
 
-test("HOLDER-8: a holder may go on without the store, so that time counts only while the store answers", () => {
+test("HOLDER-8: the wait counts only while the control store responds", () => {
   const agent = startedBeside(stopped);
   quietFor(agent, 2 * leaseMs, () => agent.tell({ kind: "woken" }));
   const quietMs = quietFor(agent, 4 * leaseMs, () => heard(agent));
   assert.ok(leaseMs <= quietMs + 20 && quietMs < 1.1 * leaseMs, `${quietMs}`);
 });
 
-test("HOLDER-9: a primary that lacks what a standby has from it gives up, and vacates no lease that another host renews", () => {
+test("HOLDER-9: a primary that lacks a standby's WAL stops, but does not vacate a lease that another host renews", () => {
   const [central, ...others] = committedLease.durable.standbys;
   assert.ok(central);
   const standbys = [{ ...central, flushed: 180 }, ...others];

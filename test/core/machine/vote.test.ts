@@ -1,4 +1,4 @@
-/** An agent whose member was never seen, because its disk is dead, is a region that only votes. */
+/** An agent that cannot inspect its member, for example because of a dead disk, still votes. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command } from "../../../src/core/machine/command.ts";

@@ -1,4 +1,4 @@
-/** The copy of the WAL beside members: when commits wait for it, and what a member gets from it before it leads. */
+/** When commits wait for a witness's WAL copy, and what a member fetches from it before a claim. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command, MemberOp } from "../../../src/core/machine/command.ts";
@@ -11,7 +11,7 @@ import { agentRecord, inspectionOf, reportOn } from "../parts/member.ts";
 
 const reads = ["wal-copies"];
 
-/** An agent whose writes all stand, among others that are heard. `reply`: what becomes of an operation on its member. */
+/** Starts an agent with live peers, whose writes all succeed. `reply` chooses the outcome of member operations. */
 function start(self: string, shape: Shape, lease: LeaseRecord, reply: (op: MemberOp) => object) {
   const agent = startAgent(self, shape);
   const ops: MemberOp[] = [];
@@ -62,14 +62,14 @@ function waitedFor(shape: Shape, streaming: readonly string[]): readonly string[
   return last?.standbys ?? committedLease.durable.standbys.map(({ member }) => member);
 }
 
-test("QUORUM-3: commits wait for the copy of the WAL only while one more lost member would make them wait", () => {
+test("QUORUM-3: commits wait for the WAL copy only while one more lost member would block them", () => {
   const shape = { ...plainShape, witnesses: 1, hasWalCopy: true };
   const all = ["pg-central", "pg-east", "wal-north"];
   assert.deepEqual(waitedFor(shape, all), ["pg-central", "pg-east"]);
   assert.ok(waitedFor(shape, ["pg-central", "wal-north"]).includes("wal-north"));
 });
 
-test("PROOF-8: a member that was away takes over the end of the WAL before it claims", () => {
+test("PROOF-8: a member that was disconnected fetches its missing WAL before it claims", () => {
   const shape = { ...plainShape, members: 2, witnesses: 1, hasWalCopy: true };
   const durable = { ...committedLease.durable, standbys: [{ member: "wal-east", incarnation: "e#1" }] };
   const vacant = { ...committedLease, phase: "vacant", basis: -4, durable } as const;
@@ -90,7 +90,7 @@ test("PROOF-8: a member that was away takes over the end of the WAL before it cl
   assert.equal(claims[0]?.holder, "pg-central");
 });
 
-test("WALCOPY-4: a copy that knows a later epoch asks the primary whether that was of another cluster", () => {
+test("WALCOPY-4: a WAL copy with a later epoch checks with the primary whether it belongs to another cluster", () => {
   const shape = { ...plainShape, witnesses: 1, hasWalCopy: true };
   const { agent, ops, tell } = start("north", shape, committedLease, () => ({}));
   tell({ kind: "store-loaded" });
@@ -100,7 +100,7 @@ test("WALCOPY-4: a copy that knows a later epoch asks the primary whether that w
   assert.equal(ops[0]?.kind, "rejoin");
 });
 
-test("new passwords become valid only once the witness has them too, whose copy of the WAL logs in", () => {
+test("new passwords take effect only once the witness has them for its WAL copy", () => {
   const isRenewed = (passwords: string) => {
     const shape = { ...plainShape, witnesses: 1, hasWalCopy: true };
     const { agent, tell, hear } = start("west", shape, committedLease, () => ({}));

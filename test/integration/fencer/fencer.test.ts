@@ -27,10 +27,7 @@ async function scene(t: TestContext) {
   return { member, fencer, client, all };
 }
 
-/**
- * Waits until no process of the member is left; resolves with the last instant at which one was seen. So a test that had
- * to wait for the processor itself blames nobody else.
- */
+/** Waits until the member has no process left. Returns when one was last seen, so that delays of the test itself do not count. */
 async function gone(member: FakeMember, withinMs: number): Promise<number> {
   let aliveAt = Number.NEGATIVE_INFINITY;
   const isGone = () => {
@@ -62,7 +59,7 @@ test("a member with keepalives lives past its first deadline, and is gone within
   t.diagnostic(`last seen ${(at - deadline).toFixed(1)} ms after the deadline`);
 });
 
-test("an agent that is stopped loses its member before deadline + 50 ms, and cannot renew when it goes on", async (t) => {
+test("a suspended agent loses its member before deadline + 50 ms, and cannot renew when it resumes", async (t) => {
   const { member, fencer, client } = await scene(t);
   const script = join(member.folder, "agent.mjs");
   const module = new URL("../../../src/adapters/fencer/fencer-client.ts", import.meta.url).href;
@@ -100,7 +97,7 @@ test("an agent that is stopped loses its member before deadline + 50 ms, and can
   }
 });
 
-test("late pets, earlier deadlines and lower epochs do nothing", async (t) => {
+test("late keepalives, earlier deadlines and lower epochs have no effect", async (t) => {
   const { member, client } = await scene(t);
   const deadline = now() + 400;
   assert.equal(await client.keepAlive({ epoch: 5, deadline }), true);
@@ -113,13 +110,13 @@ test("late pets, earlier deadlines and lower epochs do nothing", async (t) => {
   assertInTime(at, deadline);
 });
 
-test("once it has fired, only a higher epoch arms it, and a member started without a right is ended again", async (t) => {
+test("after firing, only a higher epoch arms the fencer, and it kills a member that restarts without one", async (t) => {
   const { member, client } = await scene(t);
   await client.keepAlive({ epoch: 2, deadline: now() + 50 });
   await gone(member, 3000);
   assert.equal(await client.keepAlive({ epoch: 2, deadline: now() + 5000 }), false);
   await until(async () => (await client.state(1000)).fired === 1, 1000, "the firing is on record");
-  member.launch(); // May be ended before it is complete, and what comes late is ended after it.
+  member.launch(); // The member may be killed while it starts, and its remaining processes after that.
   await until(async () => 2 <= (await client.state(1000)).fired, 10_000, "it was ended again");
   await gone(member, 10_000);
   assert.equal(await client.disarm({ epoch: 2 }), true);
@@ -129,12 +126,12 @@ test("once it has fired, only a higher epoch arms it, and a member started witho
   assert.equal(member.count(), 5);
 });
 
-test("frozen together with everything else, it ends the member when it wakes, before it accepts any keepalive", async (t) => {
+test("a fencer that resumes from a host freeze kills the member before it accepts any keepalive", async (t) => {
   const { member, fencer, client } = await scene(t);
   const deadline = now() + 200;
   await client.keepAlive({ epoch: 1, deadline });
   fencer.child.kill("SIGSTOP");
-  // In its socket before its deadline, and read after it.
+  // This keepalive is queued before the deadline, and read after it.
   const queued = client.keepAlive({ epoch: 1, deadline: deadline + 5000 });
   const higher = client.keepAlive({ epoch: 1, deadline: deadline + 6000 });
   await until(() => deadline + 50 < now(), 1000, "the deadline has passed");
@@ -147,12 +144,12 @@ test("frozen together with everything else, it ends the member when it wakes, be
   await until(async () => (await client.state(1000)).fired === 1, 1000, "the firing is on record");
 });
 
-test("killed and started again while armed, it keeps the very deadline of the last keepalive", async (t) => {
+test("an armed fencer that is killed and restarted keeps the deadline of the last keepalive", async (t) => {
   const { member, fencer, client, all } = await scene(t);
   await client.keepAlive({ epoch: 4, deadline: now() + 2000 });
   const deadline = now() + 3000;
   await client.keepAlive({ epoch: 4, deadline });
-  // A keepalive is answered before it is written (FENCERFILE-2): killed in between, it would come back with the earlier deadline.
+  // A keepalive is acknowledged before it is saved (FENCERFILE-2), so an earlier kill would restore the previous deadline.
   await until(
     () => readFileSync(fencer.stateFile).includes(String(deadline)),
     1000,
@@ -172,7 +169,7 @@ test("killed and started again while armed, it keeps the very deadline of the la
   assertInTime(at, deadline);
 });
 
-test("killed, and started again after the deadline, it fires at once and remembers that for its next life", async (t) => {
+test("a fencer that restarts after its deadline fires immediately, and persists that", async (t) => {
   const { member, fencer, client, all } = await scene(t);
   const deadline = now() + 400;
   await client.keepAlive({ epoch: 4, deadline });
@@ -189,7 +186,7 @@ test("killed, and started again after the deadline, it fires at once and remembe
   assert.equal((await client.state(1000)).fired, 1);
 });
 
-test("a state file that nobody can read is taken for the worst: it fires after the grace without a keepalive", async (t) => {
+test("with an unreadable state file, the fencer fires unless a keepalive arrives within the grace period", async (t) => {
   const { member, fencer, client, all } = await scene(t);
   await client.keepAlive({ epoch: 4, deadline: now() + 5000 });
   await fencer.end("SIGKILL");
@@ -204,7 +201,7 @@ test("a state file that nobody can read is taken for the worst: it fires after t
   assertInTime(at, deadline);
 });
 
-test("told to stop while armed, it ends the member first; told to stop while disarmed, it leaves it alone", async (t) => {
+test("a fencer that is asked to stop kills its member first, but only if it is armed", async (t) => {
   const { member, fencer, client, all } = await scene(t);
   await client.keepAlive({ epoch: 1, deadline: now() + 5000 });
   assert.equal(await client.disarm({ epoch: 1 }), true);
@@ -235,7 +232,7 @@ test("a second fencer on the same socket is refused, also while the first is fro
   assert.equal(await client.disarm({ epoch: 1 }), true);
 });
 
-test("a fencer whose log nobody reads still fires", async (t) => {
+test("a fencer with a blocked log pipe still fires", async (t) => {
   const { member, fencer, client } = await scene(t);
   fencer.child.stderr?.pause();
   fencer.child.stdout?.destroy();
@@ -248,7 +245,7 @@ test("a fencer whose log nobody reads still fires", async (t) => {
   await gone(member, 2000);
 });
 
-test("one fencer guards two members: each ends at its own deadline, and the other lives on", async (t) => {
+test("one fencer guards two members, and kills each only at its own deadline", async (t) => {
   const members = [createFakeMember(), createFakeMember()] as const;
   const place = (n: 0 | 1) => ({
     member: `pg-${n}`,
@@ -271,7 +268,7 @@ test("one fencer guards two members: each ends at its own deadline, and the othe
   assert.equal(await clients[1]?.keepAlive({ epoch: 1, deadline: now() + 14_000 }), true);
   assertInTime(await gone(members[0], 3000), deadline);
   assert.ok(5 <= members[1].count(), "the other lives");
-  // Told to stop it leaves no unguarded primary.
+  // Stopping the fencer leaves no primary unguarded.
   assert.equal(await fencer.end("SIGTERM"), 0);
   assert.equal(members[1].count(), 0);
 });
