@@ -4,7 +4,7 @@
  *     npm run bench -- continuity-suite --run 'pytest --test-dsn "" --junitxml edge.xml' --json FILE
  *     npm run bench -- continuity-suite --run 'pytest --test-dsn "" --junitxml direct.xml' --direct
  *
- * Needs Linux and PostgreSQL with `pg_walinspect`. The shell command gets a new server that trusts every role, in PGHOST, PGPORT, PGUSER and
+ * Needs Linux and PostgreSQL with `pg_stat_statements`. The shell command gets a new server that trusts every role, in PGHOST, PGPORT, PGUSER and
  * PGDATABASE. Compare the outcomes of both runs test by test. The number of commit tickets shows that session continuity was in use.
  */
 import { spawn } from "node:child_process";
@@ -25,13 +25,10 @@ const values = benchFlags(import.meta.url, {
 const command = values.run ?? refuse("--run takes the shell command that runs the tests");
 const [host, dataStore, member] = ["127.0.0.1", "orders-db", "only"];
 
-await using postgres = await startPostgres({ major: numberFlag("major", values.major) });
-const start = await query(
-  "alter system set fsync = off",
-  "alter system set wal_keep_size = '16GB'",
-  "select pg_reload_conf()",
-  "select pg_current_wal_flush_lsn()",
-);
+await using postgres = await startPostgres({
+  major: numberFlag("major", values.major),
+  more: ["fsync=off", "shared_preload_libraries=pg_stat_statements", "pg_stat_statements.max=100000"],
+});
 
 using state = folder();
 const anyPort = { host, port: 0 };
@@ -51,9 +48,8 @@ const [exitCode] = await once(spawn(command, { shell: true, stdio: "inherit", en
 await gate.close();
 
 const tickets = await query(
-  "create extension pg_walinspect",
-  `select sum(count) from pg_get_wal_stats('${start}', pg_current_wal_flush_lsn())
-   where "resource_manager/record_type" = 'LogicalMessage'`,
+  "create extension if not exists pg_stat_statements",
+  "select coalesce(sum(calls), 0) from pg_stat_statements where query ~ 'pg_current_xact_id_if_assigned.*pg_walfile_name'",
 );
 console.log(`the tests exited with ${exitCode}, after ${tickets} commit tickets`);
 writeResults(values.json, { command, isDirect: values.direct, exitCode, tickets: Number(tickets) });

@@ -37,6 +37,13 @@ export const serializationFailure = error(
   "Retry the transaction. The connection is still usable.",
   "40001",
 );
+/** CONTINUITY-14. Only a warning, because the outcome of the request is unknown. */
+export const backendExited = error(
+  "WARNING",
+  "the server process exited unexpectedly during this request",
+  "The log of PostgreSQL shows whether it has crashed.",
+  "08006",
+);
 /** SESSION-9. */
 export const noSequence = fatal(
   "the primary has changed since this session used the sequence: its last value is not known any more, and this connection ends",
@@ -73,12 +80,17 @@ export function fatal(message: string, hint: string, sqlState = "57P03"): Buffer
 }
 
 /** Source: PostgreSQL 18, "Error and Notice Message Fields". */
-function error(severity: "FATAL" | "ERROR", message: string, hint: string, sqlState: string): Buffer {
+function error(
+  severity: "FATAL" | "ERROR" | "WARNING",
+  message: string,
+  hint: string,
+  sqlState: string,
+): Buffer {
   const fields = { S: severity, V: severity, C: sqlState, M: message, H: hint };
   const text = Object.entries(fields)
     .map(([type, value]) => `${type}${value}\0`)
     .join("");
-  const head = Buffer.from("E\0\0\0\0");
+  const head = Buffer.from(`${severity === "WARNING" ? "N" : "E"}\0\0\0\0`);
   head.writeUInt32BE(4 + text.length + 1, 1);
   return Buffer.concat([head, Buffer.from(`${text}\0`)]);
 }
@@ -114,7 +126,7 @@ export function lossAt(chunk: Buffer): number {
   // Errors and notices end with a zero byte, and ReadyForQuery does not.
   if (chunk[chunk.length - 1] !== 0) return -1;
   // The gate's error may arrive together with the last response.
-  for (const last of [notExecuted, rolledBack])
+  for (const last of [notExecuted, rolledBack, backendExited])
     if (last.length <= chunk.length && last.equals(chunk.subarray(-last.length)))
       return chunk.length - last.length;
   return isLastWord(chunk) || isOrphaned(chunk) ? 0 : -1;

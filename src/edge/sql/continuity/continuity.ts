@@ -3,14 +3,15 @@
  * one is lost. Without sockets or timers: bytes come in as arguments, and the caller takes what is to be sent.
  */
 
-import type { TimelineFork } from "../../../core/model/record.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import type { Remake } from "../../../core/sql/move.ts";
 import { cancelled } from "../session-end.ts";
+import { crashWarning, type SessionLoss } from "./crash-evidence.ts";
 import { Execution } from "./execution.ts";
 import { assess, type Interruption, type Obstacle } from "./interruption.ts";
 import { PlainRead } from "./plain-read.ts";
 import { Recovery, type RecoveryEnd } from "./recovery.ts";
+import type { Failover } from "./replay-rules.ts";
 import { RequestQueue } from "./request.ts";
 import type { SequenceUse } from "./sequence-values.ts";
 import { type Restore, SessionState } from "./session-state.ts";
@@ -23,8 +24,6 @@ export interface ContinuityOwner {
   readonly sequenceUse: SequenceUse;
   /** Whether the session could go on at another primary. If not, tickets would be of no use. */
   isProtected(): boolean;
-  /** CONTINUITY-11. Absent: false. */
-  replaysAfterLocks?(): boolean;
   now(): InstantMs;
 }
 
@@ -50,6 +49,8 @@ export class Continuity {
   readonly #parameters = new Map<string, string>();
   /** Only a report has the defaults that the session began with, which may have changed by the time of a failover. */
   #needsFirstReport = true;
+  #isWarned = false;
+  #wasCutShort = false;
   #reportAt: InstantMs;
   #reportPauseMs = reportEveryMs;
 
@@ -77,6 +78,17 @@ export class Continuity {
   /** While it recovers: whether a transaction block was interrupted. */
   get hasOpenBlock(): boolean {
     return this.#lost?.transaction.isInBlock === true;
+  }
+
+  /** CONTINUITY-13. PostgreSQL has ended the session because the edge's commit was late. */
+  get hasExpired(): boolean {
+    return this.#tracker.guarded?.hasExpired === true;
+  }
+
+  /** CONTINUITY-14. What PostgreSQL's last messages show. A gate cannot report a backend's exit in the middle of a message. */
+  get loss(): SessionLoss {
+    if (this.#isWarned) return "warned";
+    return this.#wasCutShort ? "exited" : "other";
   }
 
   /** PostgreSQL has not been sent all that the client has sent. */
@@ -162,9 +174,6 @@ export class Continuity {
 
   #askIfIdle(): void {
     const tracker = this.#tracker;
-    const { asks, mayRecord } = this.#owner.sequenceUse;
-    if (asks !== null && mayRecord === null && tracker.isIdle && this.#owner.isProtected())
-      return tracker.testRecording();
     if ((tracker.execution.state.isKnown && !this.#needsFirstReport) || !tracker.isIdle) return;
     const now = this.#owner.now();
     if (now < this.#reportAt || !this.#owner.isProtected()) return;
@@ -188,9 +197,8 @@ export class Continuity {
     if (this.#tracker.pending.size > 0) this.#tracker.execution.transaction.isCancelled = true;
   }
 
-  /** The client cancels a statement that no PostgreSQL has. An autocommit write is completed, so that it can be refused as a whole. */
+  /** The client cancels a statement that no PostgreSQL has. A write behind a BEGIN is sent, so that the BEGIN is not refused alone. */
   completeRequest(): void {
-    this.#tracker.sendSync();
     this.#tracker.sendBehindBegin();
   }
 
@@ -210,6 +218,7 @@ export class Continuity {
   interrupt(): Restore | Obstacle {
     this.#trackRead();
     if (this.#lost === null) {
+      this.#wasCutShort = this.#tracker.isInServerMessage;
       const lost = assess(this.#tracker);
       if ("because" in lost) return lost;
       this.#lost = lost;
@@ -221,14 +230,14 @@ export class Continuity {
     return this.#tracker.execution.state.restore;
   }
 
-  /** A new session has taken over: in a planned change, or with what `interrupt` returned. `forks`: see `TicketFacts`. `parameters`: as it has reported them. */
-  resume(forks: readonly TimelineFork[] | null, parameters: ReadonlyMap<string, string>): void {
+  /** A new session has taken over: in a planned change, or with what `interrupt` returned. `parameters`: as it has reported them. */
+  resume(failover: Failover, parameters: ReadonlyMap<string, string>): void {
+    this.#isWarned = false;
     const { sequences } = this.#tracker.execution.state;
     if (sequences !== null) sequences.isCarried = true;
     if (this.#lost === null) return;
     for (const [name, value] of parameters)
       if ((this.#parameters.get(name) ?? value) !== value) this.#aside(wire("S", `${name}\0${value}\0`));
-    const failover = { forks, replayAfterLocks: this.#owner.replaysAfterLocks?.() === true };
     this.#recovery = new Recovery(this.#lost, this.#tracker, failover, (text) => {
       this.#toServer += text;
     });
@@ -271,6 +280,7 @@ export class Continuity {
 
   /** The client has already received the notices of a replay. */
   #aside(text: string): void {
+    this.#isWarned ||= text[0] === "N" && text.includes(crashWarning);
     const isParameter = text[0] === "S" && uint32At(text, 1) === text.length - 1;
     if (isParameter) {
       const name = stringAt(text, 5);

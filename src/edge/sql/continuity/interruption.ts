@@ -28,6 +28,10 @@ export interface Interruption {
   readonly coming: readonly Statement[];
   /** The statements of which the client has received a result, or a part of one; null: there were too many. */
   readonly seen: readonly Statement[] | null;
+  /** The client has a part of the response to the first pending request. */
+  readonly isMidResponse: boolean;
+  /** What the edge has withheld of the response to an autocommit write, without its last CommandComplete. */
+  readonly withheld: string;
   readonly commit: CommitInFlight;
   /** Of all statements of the transaction. */
   readonly words: readonly string[];
@@ -80,7 +84,8 @@ export function assess(tracker: Tracker): Interruption | Obstacle {
   const isMidResponse = pending.some(({ delivered }) => delivered.bytes > 0);
   const completed = transaction.statements?.slice(0, tracker.guarded?.statementsBefore);
   const seen = completed?.concat(isMidResponse ? coming : []) ?? null;
-  return { state, transaction, pending, coming, seen, commit, words, hasWork };
+  const withheld = tracker.guarded?.held ?? "";
+  return { state, transaction, pending, coming, seen, isMidResponse, withheld, commit, words, hasWork };
 }
 
 function mayCommit(predicted: readonly (Statement | "sync")[], isInBlock: boolean): boolean {
@@ -103,7 +108,7 @@ function commitOf(tracker: Tracker, coming: readonly Statement[]): CommitInFligh
   }
   const [request] = pending;
   if (pending.size !== 1 || request === undefined) return null;
-  if (guarded !== null) return { kind: "ticket", ticket, response: guarded.response };
+  if (guarded !== null) return { kind: "ticket", ticket, response: guarded.held + guarded.tag };
   const isCommit = coming.length === 1 && coming[0]?.kind === "commit" && request.delivered.bytes === 0;
   return isCommit ? { kind: "ticket", ticket, response: null } : null;
 }

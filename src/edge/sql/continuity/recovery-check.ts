@@ -69,15 +69,19 @@ reached (root, word) as (
   from reached r join objects c on ${isNamed}, lateral (select ${source} as body offset 0) s,
     regexp_split_to_table(body || case when body ~ $r$${writes}$r$ then ' ${anyWrite}' else '' end, '[^a-z0-9_+]+|(?<! )[+]|[+](?!$)') found),
 used as materialized (
-  select r.root, c.name, c.kind, ${source} as body, p.proname, p.provolatile, p.prorettype = 'trigger'::regtype as is_trigger,
+  select r.root, c.name, c.kind, c.id, ${source} as body, p.proname, p.provolatile, p.prorettype = 'trigger'::regtype as is_trigger,
     (select lanname from pg_language where oid = p.prolang) as language
   from reached r join objects c on ${isNamed} left join pg_proc p on c.kind = 'function' and p.oid = c.id)
 select 'state', name, null::text, null::text from used where root = 'session' and (body ~ $r$${changesSession}$r$
   or language not in ('sql', 'plpgsql', 'c', 'internal') or kind = 'function' and not is_trigger and body ~ $r$\\mexecute\\M$r$)
-union all select 'state', extname::text, null, null from pg_extension where ${unknownExtension}
+union all select 'state', extname::text, null, null from used, pg_depend, pg_extension e
+  where root = 'session' and kind = 'function' and classid = 'pg_proc'::regclass and objid = id and deptype = 'e' and refobjid = e.oid
+    and (name <> '${anyStatement}' or provolatile = 'v') and ${unknownExtension}
 union all select 'state', 'synchronous_commit', null, null where current_setting('synchronous_commit') not in ('on', 'remote_apply')
 union all select 'external', name, null, null from used where root = 'transaction' and kind = 'external'
-union all select 'advisory-lock', word, null, null from reached where root = 'transaction' and word ~ '^pg_(try_)?advisory_xact_lock'
+union all select 'instead-trigger', name, null, null from used
+  where root = 'transaction' and kind = 'view' and id in (select tgrelid from pg_trigger where tgtype & 64 <> 0)
+union all select 'advisory-lock', word, null, null from reached where root ~ '^seen' and word ~ '^pg_(try_)?advisory_xact_lock'
 union all select 'lock', coalesce(proname::text, name), null, null from used where root ~ '^seen'
   and (body ~ $r$${locks}$r$ or provolatile = 'v' and language not in ('sql', 'plpgsql') and name <> '${anyStatement}'
     and proname <> all('{${harmless.replaceAll(" ", ",")}}'))
@@ -89,10 +93,12 @@ union all select case root when 'reads' then 'write' else 'lock' end, word, null
     and oid < 16384 and provolatile = 'v' and word <> all('{${harmless.replaceAll(" ", ",")}}')
     and 'internal'::regtype <> all(proargtypes)`;
 
-/** CONTINUITY-5. */
+/** CONTINUITY-5. PostgreSQL checks the privileges for all functions in a query, so the one that writes is chosen as a text. */
 const verdict = (xid: string): string => `
 union all select 'ticket', case when '${xid}'::xid8 < pg_current_xact_id() then pg_xact_status('${xid}'::xid8) else 'future' end,
-  pg_walfile_name(pg_logical_emit_message(true, 'holdfast', ''::text)), null`;
+  pg_walfile_name('0/1'), null
+  from query_to_xml(case when (select bool_and(has_function_privilege(oid, 'execute')) from pg_proc where proname = 'pg_logical_emit_message')
+    then $w$select pg_logical_emit_message(true, 'holdfast', ''::text)$w$ else 'select lo_unlink(lo_create(0))' end, false, false, '')`;
 
 export function recoveryCheck({ state, words, seen, commit }: Interruption): Buffer {
   const roots = Object.entries({
@@ -115,12 +121,14 @@ export interface Findings {
   readonly state: string | null;
   /** A foreign or unlogged table that the transaction used: the WAL does not decide what became of that. */
   readonly external: string | null;
-  /** An advisory lock of the transaction: equal results do not show that no other session held it in between. */
+  /** An advisory lock that the client has seen granted: equal results do not show that no other session held it in between. */
   readonly advisoryLock: string | null;
   /** CONTINUITY-11. A function, view or trigger that may have taken a lock for a statement whose result the client has seen. */
   readonly lock: string | null;
   /** The commit of a transaction without a ticket can have had this effect. */
   readonly effect: string | null;
+  /** The transaction used a view whose command tags can count rows that left no WAL record (`ticket.ts`). */
+  readonly hasInsteadTrigger: boolean;
   readonly ticket: { readonly status: string; readonly timeline: number } | null;
 }
 
@@ -134,6 +142,7 @@ export function findingsIn(rows: readonly Holding[]): Findings {
     advisoryLock: nameOf("advisory-lock"),
     lock: nameOf("lock"),
     effect: nameOf("write") ?? nameOf("notify"),
+    hasInsteadTrigger: first("instead-trigger") !== undefined,
     ticket: ticket ? { status: ticket.name, timeline: timelineOf(ticket.value ?? "") } : null,
   };
 }

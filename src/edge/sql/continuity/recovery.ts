@@ -5,12 +5,17 @@
  *   without a response, such as the COMMIT, follow only after that. Otherwise the replay is rolled back, and the client gets SQLSTATE 40001.
  * - A recovery commits nothing of the client's and tells the client nothing, so it can begin again at another primary.
  */
-import type { TimelineFork } from "../../../core/model/record.ts";
 import { serializationFailure } from "../session-end.ts";
 import { SessionAnswer } from "../session-question.ts";
 import type { Interruption } from "./interruption.ts";
 import { type Findings, findingsIn, recoveryCheck } from "./recovery-check.ts";
-import { type RollbackCause, replayRefusal, summaryOf } from "./replay-rules.ts";
+import {
+  type Failover,
+  mayHaveCrashedServer,
+  type RollbackCause,
+  replayRefusal,
+  summaryOf,
+} from "./replay-rules.ts";
 import type { Request } from "./request.ts";
 import { ResponseDigest } from "./response-digest.ts";
 import { judgeTicket, type Verdict } from "./ticket.ts";
@@ -28,14 +33,6 @@ export type RecoveryEnd =
       /** Of `rolled-back`. */
       readonly cause?: RollbackCause;
     };
-
-/** What the edge knows of a failover from outside the session. */
-interface Failover {
-  /** See `TicketFacts`. */
-  readonly forks: readonly TimelineFork[] | null;
-  /** CONTINUITY-11. */
-  readonly replayAfterLocks: boolean;
-}
 
 /** Each `yield` waits for more from PostgreSQL. */
 type Waiting<T> = Generator<void, T, void>;
@@ -86,10 +83,13 @@ export class Recovery {
       const verdict: Verdict = findings.ticket
         ? judgeTicket(commit.ticket, { ...findings.ticket, forks: failover.forks })
         : "unknown";
-      if (verdict === "unknown") return closed("the outcome of its commit cannot be proven");
+      const mayLackRecord = verdict === "committed" && commit.response === null && findings.hasInsteadTrigger;
+      if (verdict === "unknown" || mayLackRecord) return closed("the outcome of its commit cannot be proven");
       if (verdict === "committed") return yield* this.#confirm(commit.response);
     }
-    const refusal = replayRefusal(this.#lost, findings, failover.replayAfterLocks);
+    if (mayHaveCrashedServer(this.#lost, failover))
+      return closed("its statement may have crashed the server");
+    const refusal = replayRefusal(this.#lost, findings, failover);
     return yield* refusal === null ? this.#replay(transaction.journal ?? []) : this.#rollBack(refusal);
   }
 
@@ -159,7 +159,7 @@ export class Recovery {
   }
 
   *#rollBack(cause: RollbackCause): Waiting<RecoveryEnd> {
-    const { transaction, pending, coming } = this.#lost;
+    const { transaction, pending, coming, isMidResponse, withheld } = this.#lost;
     // Without its block, the requests that a client has sent behind a failed BEGIN would commit one by one.
     const needsBlock = transaction.isInBlock || coming.some(({ kind }) => kind === "begin");
     const { execution } = this.#tracker;
@@ -171,9 +171,9 @@ export class Recovery {
     if (!this.#tracker.isIdle || (needsBlock && (yield* this.#ask(run("begin"))) === null))
       return closed("its replay could not be rolled back");
     execution.transaction.isRetry = true;
-    const isMidResponse = pending.some(({ delivered }) => delivered.bytes > 0);
     this.#tracker.abort(serializationFailure.toString("latin1"), isMidResponse);
-    return { kind: "rolled-back", toClient: "", requests: textOf(pending), cause };
+    // The client must learn which of its statements were prepared.
+    return { kind: "rolled-back", toClient: withheld, requests: textOf(pending), cause };
   }
 
   /** Prepared statements outlast a rollback. One that PostgreSQL refuses by now is left out, as in a planned change. */

@@ -3,30 +3,50 @@
  *
  * - CONTINUITY-11. A failover releases all locks, and equal results do not show that no other session held one in between. So a transaction
  *   is replayed only if its client has seen nothing but reads, plain inserts, settings and savepoints, unless `replayAfterLocks` is set.
+ * - CONTINUITY-14. A statement that may have crashed its server does not run again. Its connection closes, since 40001 would invite a retry.
  */
+import type { TimelineFork } from "../../../core/model/record.ts";
+import type { CrashRole } from "./crash-evidence.ts";
 import type { Interruption } from "./interruption.ts";
 import type { Findings } from "./recovery-check.ts";
 import type { Statement, StatementKind } from "./statement.ts";
 
 export interface RollbackCause {
-  readonly code: "differs" | "second-failover" | "advisory-lock" | "lock" | "not-recorded";
+  readonly code: "differs" | "second-failover" | "advisory-lock" | "lock" | "server-crash" | "not-recorded";
   readonly because: string;
+}
+
+/** What the edge knows of a failover from outside the session. */
+export interface Failover {
+  /** See `TicketFacts`. */
+  readonly forks: readonly TimelineFork[] | null;
+  readonly replayAfterLocks: boolean;
+  readonly crash: CrashRole;
 }
 
 const lockFreeKinds: readonly StatementKind[] = ["begin", "setting", "rollback-to", "deallocate", "unlisten"];
 const queryKinds: readonly StatementKind[] = ["read", "call", "write"];
 
+/** CONTINUITY-14. A commit runs deferred triggers, and a Bind runs the planner, but these count only if the crash is certain. */
+export function mayHaveCrashedServer({ pending, coming }: Interruption, { crash }: Failover): boolean {
+  if (crash === "culprit") return pending.length > 0;
+  return crash === "suspect" && coming.some(({ kind }) => queryKinds.includes(kind));
+}
+
 /** null: the transaction may be replayed. */
 export function replayRefusal(
   { transaction, coming, seen }: Interruption,
   findings: Findings,
-  replayAfterLocks: boolean,
+  { replayAfterLocks, crash }: Failover,
 ): RollbackCause | null {
   // A BEGIN alone has crashed no server, and may run any number of times.
   const isOnlyBegin =
     transaction.statements?.length === 0 && coming.map(({ kind }) => kind).join() === "begin";
   if (transaction.isRetry && !isOnlyBegin)
     return { code: "second-failover", because: "it was already replayed once" };
+  // PostgreSQL plans no parallel workers for a write.
+  if (crash === "bystander" && coming.some(({ kind }) => kind === "read" || kind === "call"))
+    return { code: "server-crash", because: "a parallel worker of its query may have crashed the server" };
   if (transaction.journal === null || seen === null)
     return {
       code: "not-recorded",

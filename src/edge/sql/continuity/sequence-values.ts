@@ -10,14 +10,12 @@ import { parseValueQuery } from "../text/value-query.ts";
 import { boundStatement, type ClientMessage, clientMessage, nameAt } from "./request.ts";
 import type { SequenceValues, SessionState } from "./session-state.ts";
 import { isValueQuery, type Statement } from "./statement.ts";
-import { closeStatement, ownName, ownStatement, stringAt, wire } from "./wire.ts";
+import { closeStatement, ownName, stringAt, wire } from "./wire.ts";
 
 /** What an edge has learned about the clients of one role and database. */
 export interface SequenceUse {
   /** `currval`: or both. null: no client has asked for a value. */
   asks: "lastval" | "currval" | null;
-  /** Whether the role may run PL/pgSQL; null: not tested yet. */
-  mayRecord: boolean | null;
 }
 
 /** Both functions fail if they have no value, which must not abort the client's transaction. A client always receives INFO. */
@@ -27,22 +25,19 @@ const tell = (oid: string, call: string): string =>
 const usedSequences =
   "select relation from pg_catalog.pg_lock_status() join pg_catalog.pg_sequence on seqrelid operator(pg_catalog.=) relation " +
   "where pid operator(pg_catalog.=) pg_catalog.pg_backend_pid()";
-const block = (body: string): readonly ClientMessage[] =>
-  ownStatement(`do /* holdfast sequence values */ $$ declare one pg_catalog.oid; begin ${body} end $$`).map(
-    (text) => clientMessage(text),
-  );
+const block = (body: string): string =>
+  `do /* holdfast sequence values */ $$ declare one pg_catalog.oid; begin ${body} end $$`;
 
-/** The messages that record the values, and those that test whether a role may. */
+/** The statements that record the values. */
 export const recording = {
   lastval: block(tell("0", "lastval()")),
   currval: block(
     `${tell("0", "lastval()")} for one in ${usedSequences} loop ${tell("one", "currval(one)")} end loop;`,
   ),
-  test: block(""),
 } as const;
 
 /** Adds the value in a notice of `recording`. False: it is another notice. */
-export function addValue({ values }: SequenceValues, notice: string): boolean {
+export function addValue(values: Map<string, string>, notice: string): boolean {
   const [, oid, value] = /\0Mholdfast sequence (\d+) (-?\d+)\0/.exec(notice) ?? [];
   if (oid !== undefined && value !== undefined) values.set(oid, value);
   return oid !== undefined;

@@ -42,6 +42,8 @@ export interface Statement {
 }
 
 export const opaque: Statement = { kind: "opaque", name: "", sql: "", words: [] };
+/** An opaque text that begins with a rollback, such as ROLLBACK AND CHAIN. */
+export const opaqueRollback: Statement = { ...opaque };
 
 /** Words that change the session in a way that the edge cannot repeat, or that run a text as SQL. */
 const opaqueWords = new Set(
@@ -79,14 +81,17 @@ export function isValueQuery({ kind, name }: Statement): boolean {
 }
 
 export function classify(sql: string): readonly Statement[] {
-  const statements = tokenize(sql)?.map((one) => {
+  const tokenized = tokenize(sql);
+  const statements = tokenized?.map((one) => {
     const statement = classifyOne(one.tokens);
     const asked = statement.kind === "call" ? parseValueQuery(one.tokens) : null;
     if (asked) return { ...statement, name: asked.sequence === null ? "lastval" : "currval", sql: one.sql };
     return statement.kind === "setting" ? { ...statement, sql: one.sql } : statement;
   }) ?? [opaque];
+  if (statements.every(({ kind }) => kind !== "opaque")) return statements;
   // The body of a function may contain semicolons and END, so nothing in such a text is trusted.
-  return statements.some(({ kind }) => kind === "opaque") ? [opaque] : statements;
+  const first = tokenized?.[0]?.tokens[0];
+  return [first === "rollback" || first === "abort" ? opaqueRollback : opaque];
 }
 
 function classifyOne(tokens: readonly string[]): Statement {

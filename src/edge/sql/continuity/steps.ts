@@ -3,10 +3,9 @@ import type { ClientMessage, Request } from "./request.ts";
 
 export type Role =
   | "client"
-  | "ticket"
-  /** Records the values of `lastval` and `currval`, or tests whether the role may. */
-  | "sequences"
-  | "sequences-test"
+  /** The statements of a `Guard`: its probe, and the commit or rollback after it. */
+  | "probe"
+  | "ending"
   /** Another message of the edge. */
   | "own"
   /** A message of the edge that fails. The client receives `error` instead of PostgreSQL's. */

@@ -2,8 +2,11 @@
  * A commit ticket identifies a transaction that has written, so that the next primary can tell whether it committed.
  *
  * `pg_xact_status` alone is wrong after a failover: the next primary gives the IDs that it has never seen to other transactions. So the
- * transaction writes an empty message to the WAL. If the next primary has replayed that record, it has seen the ID and never reuses it. If it
- * has not, it cannot have the commit record either, which comes later.
+ * ticket also has the WAL's insert position after a write. If the next primary has replayed the WAL up to there, it has seen the ID and never
+ * reuses it. If it has not, it cannot have the commit record either, which comes later.
+ *
+ * A transaction can have an ID and no WAL record yet. Its verdict is then arbitrary, which is harmless only if it writes nothing afterwards.
+ * So a ticket outlasts the next statement only if a command tag has reported a changed row before (`transaction.ts`).
  */
 import { type Lsn, parseLsn } from "../../../core/model/database/lsn.ts";
 import type { TimelineFork } from "../../../core/model/record.ts";
@@ -12,20 +15,21 @@ import { uint32At } from "./wire.ts";
 export interface Ticket {
   /** With its epoch, as a decimal number. */
   readonly xid: string;
-  /** The end of the message in the WAL. */
+  /** After the transaction's WAL records so far, and before its commit record. */
   readonly position: Lsn;
   readonly timeline: number;
 }
 
+/** It assigns no ID and writes nothing, so a transaction that changes no row stays read-only. */
 export const ticketQuery =
-  "select /* holdfast commit ticket */ pg_catalog.pg_current_xact_id(), " +
-  "pg_catalog.pg_logical_emit_message(true, 'holdfast', ''::pg_catalog.text), pg_catalog.pg_walfile_name('0/1')";
+  "select /* holdfast commit ticket */ pg_catalog.pg_current_xact_id_if_assigned(), " +
+  "pg_catalog.pg_current_wal_insert_lsn(), pg_catalog.pg_walfile_name('0/1')";
 
-/** Returns no row in a transaction that has not written: a message would make its commit wait for the standbys. */
-export const ticketQueryIfWritten = `${ticketQuery} where pg_catalog.pg_current_xact_id_if_assigned() is not null`;
+const nullLength = 0xffff_ffff;
 
-/** `row`: the DataRow of `ticketQuery`. */
-export function ticketIn(row: string): Ticket {
+/** `row`: the DataRow of `ticketQuery`. null: the transaction has not written. */
+export function ticketIn(row: string): Ticket | null {
+  if (uint32At(row, 7) === nullLength) return null;
   const values: string[] = [];
   for (let at = 7; at < row.length; at += 4 + uint32At(row, at))
     values.push(row.slice(at + 4, at + 4 + uint32At(row, at)));

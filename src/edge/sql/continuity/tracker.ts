@@ -1,10 +1,6 @@
 /**
  * Follows one session between a client and PostgreSQL, and takes a commit ticket before each commit of a write. Without sockets or timers.
  *
- * - CONTINUITY-1. A write in autocommit mode commits only after its ticket has reached the edge, and the client receives the response after
- *   the commit. In the extended protocol the edge withholds the Sync for this. Around a simple query it opens a block.
- * - CONTINUITY-2. In a transaction block the ticket is taken together with the first write. If that was not possible, it is taken before
- *   the COMMIT. The ticket query precedes a simple query: behind one that fails, it would add a second error to the server's log.
  * - CONTINUITY-3. A request is changed only while no other request is in flight, since only then is the transaction's state certain.
  *   Reads are never changed, except by CONTINUITY-7. A write that is sent right behind a BEGIN waits for its response: if the BEGIN failed,
  *   the write would commit.
@@ -14,22 +10,12 @@
  *   may ignore any other error. Meanwhile requests are sent one at a time, so that no COMMIT gets past in a pipeline.
  */
 import type { Execution } from "./execution.ts";
+import { Guard, type GuardMode } from "./guard.ts";
 import { type ClientMessage, clientMessage, type Request, RequestQueue } from "./request.ts";
-import { addValue, keepsValues, recording, substitute } from "./sequence-values.ts";
-import type { Statement } from "./statement.ts";
+import { keepsValues, substitute } from "./sequence-values.ts";
+import { opaqueRollback, type Statement } from "./statement.ts";
 import { type Role, type Step, Steps } from "./steps.ts";
-import { ticketIn, ticketQuery, ticketQueryIfWritten } from "./ticket.ts";
-import {
-  closeStatement,
-  Framer,
-  flush,
-  ownName,
-  ownStatement,
-  type Piece,
-  parse,
-  sync,
-  wire,
-} from "./wire.ts";
+import { closeStatement, Framer, flush, ownName, ownStatement, type Piece, parse, sync } from "./wire.ts";
 
 export interface TrackerOutput {
   toServer(text: string): void;
@@ -41,21 +27,8 @@ export interface TrackerOutput {
   takesTickets(): boolean;
 }
 
-/** An autocommit write and its response so far (CONTINUITY-1). */
-interface Guard {
-  readonly request: Request;
-  readonly isSimple: boolean;
-  readonly statementsBefore: number;
-  held: string;
-  /** The CommandComplete at the end of the response so far, which is always held. */
-  tag: string;
-  /** The response was too long to hold. */
-  isPassedOn: boolean;
-  isCommitSent: boolean;
-}
-
-/** A longer response is passed on before the commit, all but its end. */
-const heldMaxBytes = 64 * 1024;
+/** Each probe interrupts a pipeline. After so many writes that gave no lasting ticket, the next probe precedes the COMMIT. */
+const probesInBlockMax = 3;
 /** With more in flight, the rest of a pipeline waits. This exceeds what the buffers of a direct connection hold. */
 const pendingMaxBytes = 8 * 1024 * 1024;
 /** The gate reports the session's state after it has seen this text. An older gate ignores it. */
@@ -63,12 +36,9 @@ export const reportRequest = "holdfast: report the session";
 
 const own = (texts: readonly string[]) => texts.map((text) => clientMessage(text));
 const syncMessage = clientMessage(sync);
-const ticketIfWritten = own(ownStatement(ticketQueryIfWritten));
-const ticketInBlock = own([wire("Q", `${ticketQuery}\0`)]);
 /** In the extended protocol, so that PostgreSQL skips the client's query if one of them fails. */
-const beginWithTicket = own([...ownStatement("begin"), ...ownStatement(ticketQuery).slice(1)]);
+const beginMessages = own(ownStatement("begin"));
 const barrier = own([closeStatement(ownName), sync]);
-const commitMessage = clientMessage(wire("Q", "commit\0"));
 const rollbackMessages = own(ownStatement("rollback"));
 /** A syntax error. PostgreSQL aborts the transaction, and skips all messages up to the next Sync. */
 export const failingParse = parse(ownName, "holdfast: transaction aborted by a failover");
@@ -91,8 +61,6 @@ export class Tracker {
     (type) => type === "D" || type === "d",
   );
   #guard: Guard | null = null;
-  /** A COMMIT waits for the ticket query before it. */
-  #isChecking = false;
   /** A write waits for the response to the BEGIN before it. */
   #awaitsBegin = false;
   /** Where the rest of a long message goes. */
@@ -108,8 +76,7 @@ export class Tracker {
   /** False: responses can no longer be matched with requests, and bytes are only passed on. */
   #isInStep = true;
   #mayTakeTickets = true;
-  /** Of a ticket query that has failed the block: the true cause of the error that the client's query gets next. */
-  #ticketError: string | null = null;
+  #mayRecordValues = true;
   #pendingBytes = 0;
   /** The beginning of a long message of the client was not sent, so its rest is not either. */
   #dropsTail = false;
@@ -123,11 +90,15 @@ export class Tracker {
     this.#output = output;
   }
 
-  /** A request, or the Sync of one, waits for a response of PostgreSQL. */
+  /** The next request, or a commit of the edge, waits for a response of PostgreSQL. */
   get isWaiting(): boolean {
     if ((this.#awaitsBegin || this.#awaitsTurn) && this.#isInStep && this.pending.size > 0) return true;
     if (this.#isPipelineFull && this.#isInStep && pendingMaxBytes < this.#pendingBytes) return true;
-    return this.#isChecking || (this.#guard !== null && (this.#guard.isSimple || !this.#guard.isCommitSent));
+    return this.#guard !== null;
+  }
+
+  get isInServerMessage(): boolean {
+    return !this.#framer.isBetweenMessages;
   }
 
   get isInStep(): boolean {
@@ -139,20 +110,9 @@ export class Tracker {
     return this.#isInStep && !this.#hasFailed && !this.#framer.isInMessage && !this.queue.isInMessage;
   }
 
-  /** The part of an autocommit write's response that its client has not received; null: there is no such write. */
-  get guarded(): {
-    readonly response: string;
-    readonly isCommitSent: boolean;
-    readonly statementsBefore: number;
-  } | null {
-    const guard = this.#guard;
-    return (
-      guard && {
-        response: guard.held + guard.tag,
-        isCommitSent: guard.isCommitSent,
-        statementsBefore: guard.statementsBefore,
-      }
-    );
+  /** The autocommit write in flight; null: there is none. */
+  get guarded(): Readonly<Guard> | null {
+    return this.#guard?.mode === "autocommit" ? this.#guard : null;
   }
 
   /** No transaction is open, and no message is in flight. */
@@ -192,20 +152,6 @@ export class Tracker {
   /** Only while it is idle. */
   requestReport(): void {
     this.#send(reportMessages, "own", null);
-  }
-
-  /** Only while it is idle, where a failure harms no transaction of the client. */
-  testRecording(): void {
-    this.#send(recording.test, "sequences-test", null);
-    this.#send([syncMessage], "own", null);
-  }
-
-  /** Completes an autocommit write in the extended protocol, with or without its ticket. */
-  sendSync(): void {
-    const guard = this.#guard;
-    if (guard === null || guard.isSimple || guard.isCommitSent) return;
-    guard.isCommitSent = true;
-    this.#send([syncMessage], "client", guard.request);
   }
 
   /** Sends a write that waits behind a BEGIN. If the BEGIN alone were refused, the write would commit. */
@@ -268,29 +214,28 @@ export class Tracker {
     const last = messages.at(-1)?.type;
     const isComplete = last === "S" || (last === "Q" && messages.length === 1);
     const isOfUse =
-      transaction.ticket === null && !transaction.isAborted && !transaction.hasEnded && state.isKnown;
+      !transaction.hasLastingTicket && !transaction.isAborted && !transaction.hasEnded && state.isKnown;
     return isComplete && isRepeatable && isOfUse && this.#mayTakeTickets && this.#output.takesTickets();
   }
 
   /** CONTINUITY-2, CONTINUITY-7. True: the request is a COMMIT, and waits for queries of the edge. */
   #checkBeforeCommit(statements: readonly Statement[], takesTicket: boolean): boolean {
-    const { isInBlock, isAborted, unchecked, ticket, sequences } = this.execution.transaction;
-    if (!isInBlock || statements.length !== 1 || statements[0]?.kind !== "commit") return false;
-    const needsTicket = takesTicket && unchecked !== "read";
-    const mayHaveWritten = needsTicket || (ticket !== null && !isAborted && this.#abortError === null);
-    const needsValues = mayHaveWritten && sequences === null && this.#recording.length > 0;
-    if (!needsTicket && !needsValues) return false;
-    this.#isChecking = true;
-    if (needsTicket) this.#send(ticketIfWritten, "ticket", null);
-    if (needsValues) this.#send(this.#recording, "sequences", null);
-    this.#send([syncMessage], "own", null);
+    const { transaction } = this.execution;
+    if (!transaction.isInBlock || statements.length !== 1 || statements[0]?.kind !== "commit") return false;
+    if (transaction.isProbedForCommit || transaction.isAborted || this.isAborting) return false;
+    const isNeeded =
+      transaction.ticket === null
+        ? takesTicket && transaction.unchecked !== "read"
+        : transaction.sequences === null && this.#recordedValues !== "none";
+    if (!isNeeded) return false;
+    transaction.isProbedForCommit = true;
+    this.#sendGuarded("before-commit", null);
     return true;
   }
 
   /** CONTINUITY-7. */
-  get #recording(): readonly ClientMessage[] {
-    const { asks, mayRecord } = this.execution.sequenceUse;
-    return asks !== null && mayRecord ? recording[asks] : [];
+  get #recordedValues() {
+    return (this.#mayRecordValues ? this.execution.sequenceUse.asks : null) ?? "none";
   }
 
   /** False: the request is not a write that the ticket query can follow. */
@@ -305,30 +250,22 @@ export class Tracker {
     if (!isInBlock && this.queue.length > 0) return false;
     const isSimple = request.messages[0]?.type === "Q";
     if (isSimple && begins) return false;
-    if (!isInBlock)
-      this.#guard = {
-        request,
-        isSimple,
-        statementsBefore: this.execution.transaction.statements?.length ?? 0,
-        held: "",
-        tag: "",
-        isPassedOn: false,
-        isCommitSent: false,
-      };
-    if (isSimple) {
-      this.#send(isInBlock ? ticketInBlock : beginWithTicket, "ticket", isInBlock ? null : request);
-      this.#send(request.messages, "client", request);
-      if (!isInBlock) this.#send([syncMessage], "own", request);
-      return true;
-    }
-    this.#send(request.messages.slice(0, -1), "client", request);
-    this.#send(ticketIfWritten, "ticket", request);
-    if (isInBlock) this.#send([syncMessage], "client", request);
-    else {
-      this.#send(this.#recording, "sequences", request);
-      this.#output.toServer(flush);
-    }
+    if (isInBlock && probesInBlockMax <= this.execution.transaction.probes++) return false;
+    if (isSimple && !isInBlock) this.#send(beginMessages, "own", request);
+    this.#send(isSimple ? request.messages : request.messages.slice(0, -1), "client", request);
+    this.#sendGuarded(isInBlock ? "in-block" : "autocommit", request);
     return true;
+  }
+
+  #sendGuarded(mode: GuardMode, request: Request | null): void {
+    this.#guard = new Guard(mode, request, this.execution.transaction);
+    this.#sendBatch(this.#guard.probe(this.#recordedValues), "probe", request);
+  }
+
+  /** All responses up to the ReadyForQuery belong to one step. */
+  #sendBatch(text: string, role: "probe" | "ending", request: Request | null): void {
+    this.#output.toServer(text);
+    this.steps.add(syncMessage, role, request);
   }
 
   /** CONTINUITY-7. `statements`: none unless the request is alone. */
@@ -354,7 +291,7 @@ export class Tracker {
   /** CONTINUITY-10. PostgreSQL itself fails the request, so that its state and the client's agree. `first`: what the request executes first. */
   #sendAborted(request: Request, first: Statement | undefined, error: string): void {
     // The block has no savepoints, so only a rollback of all of it can succeed.
-    const isRollback = first?.kind === "rollback" || ["rollback", "abort"].includes(first?.words[0] ?? "");
+    const isRollback = first?.kind === "rollback" || first === opaqueRollback;
     const mayPass = !this.#mustFailNext && (first === undefined || isRollback);
     if (mayPass || request.messages[0]?.type === "X") return this.#sendAsItIs(request);
     this.#mustFailNext = false;
@@ -381,9 +318,10 @@ export class Tracker {
   #fromServer(type: string, text: string, piece: Piece): void {
     if (piece === "tail") return this.#tail?.(text);
     const step = this.steps.first;
-    if (step?.role === "sequences" && this.#isInStep && this.#record(type, text)) return;
+    if (type === "N" && step?.role === "probe" && this.#guard?.recordValue(text)) return;
     const isAside = type === "N" || type === "A" || type === "S" || this.#isSurplus(type, step);
     const isFatal = type === "E" && /\0V(?:FATAL|PANIC)\0/.test(text);
+    if (isFatal && this.#guard?.expires(text)) return;
     const isUnexpected = step === undefined || (type === "Z" && !"SQF".includes(step.message.type));
     if (!isAside && (isFatal || type === "W" || isUnexpected)) this.#isInStep = false;
     if (isAside || step === undefined || !this.#isInStep) {
@@ -394,14 +332,6 @@ export class Tracker {
     if (type === "E") this.#failed(step, text);
     else if (type === "Z") this.#ready(step, text);
     else this.#responded(step, type, text);
-  }
-
-  /** CONTINUITY-7. True: the message is a value. BindComplete precedes the values. */
-  #record(type: string, text: string): boolean {
-    const { transaction } = this.execution;
-    if (type === "2") transaction.sequences = { values: new Map(), isCarried: false };
-    const { sequences } = transaction;
-    return type === "N" && sequences !== null && sequences !== "unchanged" && addValue(sequences, text);
   }
 
   /** CONTINUITY-8. */
@@ -415,9 +345,14 @@ export class Tracker {
   #responded(step: Step, type: string, text: string): void {
     const { role, message } = step;
     const { execution } = this;
-    if (role === "client" && type === "C") this.#abortError = null;
+    if (role === "probe") return this.#guard?.probed(type, text);
+    if (role === "ending") return;
+    if (role === "client" && type === "C") {
+      // CONTINUITY-10. Only a ROLLBACK can have completed.
+      this.#abortError = null;
+      execution.transaction.completed(text);
+    }
     if (role === "client") this.#deliver(step, text, type === "C");
-    else if (role === "ticket" && type === "D") execution.transaction.ticket = ticketIn(text);
     if (type === "G") execution.transaction.dropJournal();
     if (message.type === "Q") {
       if (type === "C" && role === "client") execution.completedInQuery(message, text);
@@ -426,40 +361,25 @@ export class Tracker {
     if (type === "G") for (const request of this.steps.beginCopy()) this.#settle(request);
     if (!"123TnCIs".includes(type) || message.type === "F") return;
     if (role === "client") execution.completed(message, text);
-    else if (role === "ticket" && type === "C") execution.transaction.checked();
-    else if (role === "sequences-test" && type === "C") execution.sequenceUse.mayRecord = true;
     this.steps.endCopy();
     this.steps.shift();
-    if (this.steps.first === undefined) this.sendSync();
     this.#settle(step.request);
   }
 
   #failed(step: Step, text: string): void {
     const { role, request, message } = step;
+    const guard = request === this.#guard?.request ? this.#guard : null;
+    if (guard?.absorbs(text, role)) return;
     if (role === "client") this.execution.failed(message);
-    else if (role !== "own" && role !== "sequences-test") this.execution.transaction.hasUndone = true;
-    // Class 42: the role may not use PL/pgSQL, or the database does not have it.
-    if (role === "sequences-test" || (role === "sequences" && text.includes("\0C42")))
-      this.execution.sequenceUse.mayRecord = false;
+    else if (role !== "own" || guard !== null) this.execution.transaction.hasUndone = true;
     const hasIgnoredSync = this.steps.endCopy();
-    // The role may not call the functions of the ticket query.
-    if (role === "ticket" && text.includes("\0C42501\0")) this.#mayTakeTickets = false;
     if (request !== null) {
       this.#hasFailed = true;
       // A replay without the error would execute what was skipped, which may be a COMMIT.
       if (!this.#isSingleStatement(request)) this.execution.transaction.dropJournal();
-      const guard = this.#guard;
-      // A simple query whose commit fails has no CommandComplete.
-      if (guard?.isSimple && guard.isCommitSent) guard.tag = "";
-      this.#deliver(
-        step,
-        typeof role === "object" ? role.error : (this.#abortError ?? this.#ticketError ?? text),
-      );
-      this.#ticketError = null;
-    } else if (this.#isChecking) this.abort(text);
-    else if (role === "ticket") this.#ticketError = text;
+      this.#deliver(step, typeof role === "object" ? role.error : (this.#abortError ?? text));
+    } else if (guard !== null) this.abort(text);
     if (!"SQF".includes(message.type)) for (const skipped of this.steps.skipToSync()) this.#settle(skipped);
-    this.sendSync();
     if (!hasIgnoredSync) return;
     // CONTINUITY-8. It is too late for a barrier if the client has sent its next request.
     this.#surplus = "possible";
@@ -477,30 +397,30 @@ export class Tracker {
   #ready(step: Step, text: string): void {
     const { request, message } = step;
     const guard = this.#guard;
-    if (request === null) {
-      this.steps.shift();
-      // A report request is answered outside a block.
-      if (text[5] !== "I") this.#isChecking = false;
-      return;
-    }
-    if (guard?.isSimple && text[5] !== "I") {
-      this.steps.shift();
-      if (this.steps.first !== undefined) return;
-      // After an error this rolls the edge's block back.
-      guard.isCommitSent = true;
-      if (text[5] === "T" && this.#recording.length > 0) {
-        this.#send(this.#recording, "sequences", request);
-        this.#send([syncMessage], "own", request);
-      }
-      return this.#send([commitMessage], "own", request);
-    }
-    if (guard === null) this.#deliver(step, text);
-    else this.#output.toClient(guard.held + guard.tag + text);
-    this.#guard = null;
-    this.#hasFailed = false;
+    const status = text[5] ?? "";
     this.steps.shift();
+    if (guard !== null && !this.#finishGuard(guard, status)) return;
+    if (request === null) return;
+    this.#deliver(step, guard === null ? text : guard.held + guard.tag + text);
+    this.#hasFailed = false;
     this.#settle(request);
-    this.execution.ready(message, text[5] ?? "");
+    this.execution.ready((guard && request.messages.at(-1)) ?? message, status);
+  }
+
+  /** False: the exchange goes on. */
+  #finishGuard(guard: Guard, status: string): boolean {
+    if (this.steps.first !== undefined) return false;
+    const next = guard.next(status);
+    if (next !== null) {
+      this.#sendBatch(next, "ending", guard.request);
+      return false;
+    }
+    if (guard.denied === "ticket") this.#mayTakeTickets = false;
+    if (guard.denied === "sequences") this.#mayRecordValues = false;
+    // No replay follows, so its response needs no digest.
+    if (guard.mode === "autocommit") this.execution.transaction.dropJournal();
+    this.#guard = null;
+    return true;
   }
 
   #settle(request: Request | null): void {
@@ -510,19 +430,12 @@ export class Tracker {
   }
 
   #deliver({ request }: Step, text: string, isTag = false): void {
-    const guard = this.#guard;
-    const { transaction } = this.execution;
-    if (guard === null) {
-      if (request !== null) transaction.delivered(request, text);
-      return this.#output.toClient(text);
-    }
-    guard.held += isTag ? guard.tag : guard.tag + text;
-    guard.tag = isTag ? text : "";
-    guard.isPassedOn ||= guard.held.length > heldMaxBytes;
-    if (!guard.isPassedOn) return;
-    transaction.dropJournal();
-    this.#output.toClient(guard.held);
-    guard.held = "";
+    const passed = this.#guard?.hold(text, isTag) ?? text;
+    if (passed === "") return;
+    if (request !== null) this.execution.transaction.delivered(request, passed);
+    this.#output.toClient(passed);
+    const commit = this.#guard?.takeEarlyCommit();
+    if (commit) this.#sendBatch(commit, "ending", request);
   }
 }
 

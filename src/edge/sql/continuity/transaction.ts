@@ -17,12 +17,15 @@ const requestOverheadBytes = 1024;
 /** Hashing takes about 1 ms for each megabyte. */
 const comparedMaxBytes = 4 * 1024 * 1024;
 const statementsMax = 2000;
+const changingTags = ["INSERT ", "UPDATE ", "DELETE ", "MERGE "];
 
 export class Transaction {
   readonly #budget: JournalBudget;
   #journal: Request[] | null = [];
   #journalBytes = 0;
   #deliveredBytes = 0;
+  #hasChangedRows = false;
+  #hasLastingTicket = false;
   /** Inside BEGIN. Otherwise PostgreSQL commits at the next Sync, or at the end of a Query. */
   isInBlock = false;
   /** PostgreSQL has reported that the block has failed. */
@@ -37,6 +40,10 @@ export class Transaction {
   /** The client has asked to cancel one of its statements. */
   isCancelled = false;
   ticket: Ticket | null = null;
+  /** How many of its writes a probe has followed. */
+  probes = 0;
+  /** The probe before its COMMIT was sent, and is not repeated if it fails. */
+  isProbedForCommit = false;
   /** Since PostgreSQL last said that the transaction has not written: the strongest kind of statement, and the first index in `statements`. */
   unchecked: "read" | "call" | "write" = "read";
   uncheckedFrom = 0;
@@ -54,6 +61,11 @@ export class Transaction {
   /** Its requests with a complete response, in order; null: it cannot be replayed. */
   get journal(): readonly Request[] | null {
     return this.#journal;
+  }
+
+  /** The ticket stays valid whatever else the transaction runs. */
+  get hasLastingTicket(): boolean {
+    return this.#hasLastingTicket;
   }
 
   record(request: Request): void {
@@ -84,13 +96,25 @@ export class Transaction {
     const { kind } = statement;
     if (this.statements?.length === statementsMax) this.statements = null;
     this.statements?.push(statement);
+    if (this.ticket !== null && !this.#hasLastingTicket && kind !== "commit") {
+      this.ticket = null;
+      this.unchecked = "write";
+    }
     if (!keepsValues(statement)) this.sequences = null;
     if (kind === "write" || kind === "utility" || this.statements === null) this.unchecked = "write";
     else if (kind === "call" && this.unchecked === "read") this.unchecked = "call";
   }
 
+  /** `tag`: the CommandComplete message of one of its statements. */
+  completed(tag: string): void {
+    this.#hasChangedRows ||=
+      changingTags.some((command) => tag.startsWith(command, 5)) && !tag.endsWith(" 0\0");
+  }
+
   /** The ticket query has completed. Without a ticket, nothing was written so far. */
-  checked(): void {
+  checked(ticket: Ticket | null): void {
+    this.ticket = ticket;
+    this.#hasLastingTicket = ticket !== null && this.#hasChangedRows;
     this.unchecked = "read";
     this.uncheckedFrom = this.statements?.length ?? 0;
   }

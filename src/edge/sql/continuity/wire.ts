@@ -34,17 +34,18 @@ export const closeStatement = (name: string): string => wire("C", `S${name}\0`);
 /** Of the edge's own statement and portal. The unnamed ones belong to the client. */
 export const ownName = "holdfast.own";
 
-/** Runs a statement of the edge. The first Close removes what an earlier error has left. */
-export function ownStatement(sql: string): readonly string[] {
+/** Runs statements of the edge. The first messages remove what an earlier error has left. A portal outlasts its prepared statement. */
+export function ownStatement(...statements: readonly string[]): readonly string[] {
   const close = closeStatement(ownName);
-  return [
-    close,
+  const closePortal = wire("C", `P${ownName}\0`);
+  const run = (sql: string) => [
     parse(ownName, sql),
     bind(ownName, ownName),
-    execute(ownName),
-    wire("C", `P${ownName}\0`),
     close,
+    execute(ownName),
+    closePortal,
   ];
+  return [close, closePortal, ...statements.flatMap(run)];
 }
 
 /** A message that is longer is passed on in pieces. */

@@ -45,7 +45,7 @@ import { inPlainText, type SqlTls, takesTls } from "../protocol/sql-tls.ts";
 import { addressOf, type ClientPlace, introduced, placeIn, startOf } from "../protocol/startup-packet.ts";
 import { keptMaxBytes } from "../protocol/unanswered.ts";
 import { send } from "../send.ts";
-import { closeInOrder, lingerMs, noSequence } from "../session-end.ts";
+import { backendExited, closeInOrder, lingerMs, noSequence } from "../session-end.ts";
 import { namesAfter } from "../session-traces.ts";
 import { CommitProof, maySilence } from "./commit-proof.ts";
 import { afterWords, type GatePhase, isIn, lastWordIn, takesTurn } from "./gate-phase.ts";
@@ -189,6 +189,13 @@ export class GateSession implements Interviewed {
   #lastWord(): Buffer | null {
     if (this.#client.readableEnded || (this.#isClientBlocked && this.#keptForClient.length > 0)) return null;
     return lastWordIn(this.#phase, this.#follower);
+  }
+
+  /** CONTINUITY-14. For an edge, when PostgreSQL has closed the connection during a request, without an error. */
+  #exitNotice(): Buffer | null {
+    const { isBetweenAnswers, isAtEnd } = this.#follower;
+    const isEdgeWaiting = this.#interview !== null && this.#phase === "in" && !this.#client.readableEnded;
+    return isEdgeWaiting && isBetweenAnswers && !isAtEnd ? backendExited : null;
   }
 
   // --- what its interview needs ---
@@ -390,7 +397,7 @@ export class GateSession implements Interviewed {
         else if (this.#interview?.isOpen) this.endBy(this.#owner.tellsUntil());
         else this.#flushToClient();
       })
-      .on("error", () => this.endBy(this.#owner.tellsUntil()));
+      .on("error", () => this.mustEnd(this.#lastWord() ?? this.#exitNotice()));
   }
 
   #fromServer(chunk: Buffer): void {
@@ -573,7 +580,8 @@ export class GateSession implements Interviewed {
 
   /** PostgreSQL has said its last word, and it was passed on; or it ended without one. `hasMoved`: its edge took an offer instead. */
   #finish(hasMoved = false): void {
-    if (this.#lastWord() !== null) return this.endBy(this.#owner.tellsUntil());
+    const lastWord = this.#lastWord() ?? this.#exitNotice();
+    if (lastWord !== null) return this.mustEnd(lastWord);
     this.#end();
     this.#client.destroySoon();
     if (hasMoved && this.#server !== null) this.#owner.moved(this.#server);

@@ -5,9 +5,10 @@ import type { Remake } from "../../../core/sql/move.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import { announce } from "../../telemetry/own-log.ts";
 import { Continuity } from "../continuity/continuity.ts";
+import { type CrashRole, crashWarning, type SessionLoss } from "../continuity/crash-evidence.ts";
 import type { SequenceUse } from "../continuity/sequence-values.ts";
 import type { Restore } from "../continuity/session-state.ts";
-import { notExecuted, rolledBack } from "../session-end.ts";
+import { backendExited, notExecuted, rolledBack } from "../session-end.ts";
 import type { SessionHost } from "./session-host.ts";
 
 export interface LinkedSession {
@@ -33,6 +34,7 @@ interface Loss {
   readonly epoch: Epoch;
   /** For `close`, if the recovery fails. */
   readonly lastWord: Buffer | null;
+  readonly crashRole: () => CrashRole;
   readonly timer: NodeJS.Timeout;
 }
 
@@ -57,13 +59,16 @@ export class ContinuityLink {
       budget: host.journals,
       sequenceUse: session.sequenceUse,
       isProtected: () => host.hasContinuity && host.outlivesPrimary && session.mayLogInAgain(),
-      replaysAfterLocks: () => host.route?.replayAfterLocks === true,
       now: monotonicNow,
     });
   }
 
   get isRecovering(): boolean {
     return this.#loss !== null;
+  }
+
+  get hasExpired(): boolean {
+    return this.#continuity.hasExpired;
   }
 
   get isFollowing(): boolean {
@@ -119,6 +124,7 @@ export class ContinuityLink {
   interrupt(epoch: Epoch, lastWord: Buffer | null): Restore | null {
     const continuity = this.#continuity;
     const restore = continuity.interrupt();
+    const crashRole = this.#host.crashes.record(this.#lossAfter(lastWord), monotonicNow());
     if ("because" in restore) {
       this.#tellClosed(restore.because);
       return null;
@@ -126,15 +132,27 @@ export class ContinuityLink {
     const isProven = lastWord?.equals(notExecuted) || !continuity.mayHaveCommitted;
     this.#loss ??= {
       epoch,
+      crashRole,
       lastWord: isProven ? (continuity.hasOpenBlock ? rolledBack : notExecuted) : null,
       timer: setTimeout(() => this.giveUp("its recovery took too long"), this.#host.holdMaxMs),
     };
     return restore;
   }
 
+  #lossAfter(lastWord: Buffer | null): SessionLoss {
+    const { loss } = this.#continuity;
+    if (loss === "warned" || lastWord?.includes(crashWarning)) return "warned";
+    return lastWord?.equals(backendExited) ? "exited" : loss;
+  }
+
   /** A new session has taken the place of another. `parameters`: as it has reported them. */
   resume(parameters: ReadonlyMap<string, string>): void {
-    this.#continuity.resume(this.#loss && this.#host.forksSince(this.#loss.epoch), parameters);
+    const failover = {
+      forks: this.#loss && this.#host.forksSince(this.#loss.epoch),
+      replayAfterLocks: this.#host.route?.replayAfterLocks === true,
+      crash: this.#loss?.crashRole() ?? "none",
+    };
+    this.#continuity.resume(failover, parameters);
     if (this.#loss !== null) this.#flush();
   }
 
@@ -160,6 +178,8 @@ export class ContinuityLink {
       clearTimeout(this.#loss?.timer);
       this.#loss = null;
       this.#host.recovered(end.kind);
+      if (end.kind === "committed")
+        announce({ event: "commit-recovered", client: session.address, monotonicMs: monotonicNow() });
       if (end.cause) announce({ event: "transaction-rolled-back", client: session.address, ...end.cause });
     }
     if (received !== undefined || end !== null) this.#awaitRest();

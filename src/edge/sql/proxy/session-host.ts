@@ -4,6 +4,7 @@ import type { TimelineFork } from "../../../core/model/record.ts";
 import type { StoreRoute } from "../../../core/model/routing.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import type { Address } from "../../../core/model/topology.ts";
+import type { CrashEvidence } from "../continuity/crash-evidence.ts";
 import type { RecoveryEnd } from "../continuity/recovery.ts";
 import type { SequenceUse } from "../continuity/sequence-values.ts";
 import type { JournalBudget } from "../continuity/transaction.ts";
@@ -46,6 +47,7 @@ export interface SessionHost<Session> {
   /** Whether sessions are followed, so that they can go on after a failover in the middle of their work (ADR 0055). */
   readonly hasContinuity: boolean;
   readonly journals: JournalBudget;
+  readonly crashes: CrashEvidence;
   /** Shared by the sessions of a role and database that have logged in. */
   sequenceUseOf(role: string, database: string): SequenceUse;
   /** The promotions after `epoch` up to the route's, in order; null: not all are known. */

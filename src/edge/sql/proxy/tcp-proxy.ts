@@ -14,6 +14,7 @@ import type { Address } from "../../../core/model/topology.ts";
 import { reset } from "../../clients/reset.ts";
 import { listen } from "../../listen.ts";
 import type { Metrics } from "../../telemetry/metrics.ts";
+import { CrashEvidence } from "../continuity/crash-evidence.ts";
 import type { RecoveryEnd } from "../continuity/recovery.ts";
 import type { SequenceUse } from "../continuity/sequence-values.ts";
 import { journalsMaxBytes } from "../continuity/transaction.ts";
@@ -73,6 +74,7 @@ export class TcpProxy implements SessionHost<TcpSession> {
   #serverKeys: ReadonlyMap<string, Buffer> = new Map();
   outlivesPrimary = false;
   readonly journals = { freeBytes: journalsMaxBytes };
+  readonly crashes = new CrashEvidence();
   readonly #sequenceUses = new Map<string, SequenceUse>();
   /** Of the last epochs. */
   readonly #forks = new Map<Epoch, TimelineFork>();
@@ -197,7 +199,7 @@ export class TcpProxy implements SessionHost<TcpSession> {
 
   sequenceUseOf(role: string, database: string): SequenceUse {
     const key = `${role}\0${database}`;
-    const use = this.#sequenceUses.get(key) ?? { asks: null, mayRecord: null };
+    const use = this.#sequenceUses.get(key) ?? { asks: null };
     if (this.#sequenceUses.size < sequenceUsesMax) this.#sequenceUses.set(key, use);
     return use;
   }

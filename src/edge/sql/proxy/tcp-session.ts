@@ -538,7 +538,7 @@ export class TcpSession implements SqlClientOwner {
   /** False: `Continuity` cannot recover it, and nothing has changed. `lastWord`: of its gate. */
   #recover(continuity: ContinuityLink, epoch: Epoch, lastWord: Buffer | null): boolean {
     // An error that PostgreSQL has ended the session with is no failover.
-    if (this.#memory.isAtEnd && !this.#isRecovering) return false;
+    if (this.#memory.isAtEnd && !this.#isRecovering && !continuity.hasExpired) return false;
     const again = this.#memory.loginAgain(this.#start, this.#storedKeyOf);
     if (again === null && !this.#memory.isLeaving)
       this.#tellNotMoved("the edge cannot log in for its client");

@@ -3,6 +3,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { Continuity } from "../../../../src/edge/sql/continuity/continuity.ts";
+import { CrashEvidence } from "../../../../src/edge/sql/continuity/crash-evidence.ts";
+import { endings, probes } from "../../../../src/edge/sql/continuity/guard-queries.ts";
+import type { Failover } from "../../../../src/edge/sql/continuity/replay-rules.ts";
 import type { SequenceUse } from "../../../../src/edge/sql/continuity/sequence-values.ts";
 import {
   bind,
@@ -27,15 +30,23 @@ const ticketRow = wire(
   "D",
   `\0\x03${Buffer.concat(["750", "0/3E8", "000000010000000000000000"].map(sized)).toString("latin1")}`,
 );
-const ticketResponse = (row: string) =>
-  [wire("3"), wire("1"), wire("2"), row, complete("SELECT"), wire("3"), wire("3")].join("");
+const failure = (code: string) => wire("E", `SERROR\0VERROR\0C${code}\0\0`);
+/** To one statement of the edge. */
+const ownResponse = (tag: string) =>
+  [..."33123"].map((type) => wire(type)).join("") + complete(tag) + wire("3");
+/** To a probe, without the messages that the edge ignores. */
+const probed = complete("SAVEPOINT") + ticketRow + complete("SELECT 1");
+const committed = complete("COMMIT") + ready("I");
+const begun = complete("BEGIN") + ready("T");
+const noFindings = wire("V", sized("<held></held>").toString("latin1")) + ready("I");
+const failover: Failover = { forks: [], replayAfterLocks: false, crash: "none" };
 const insert = parse("", "insert into t values (1)") + bind("", "") + execute("") + sync;
 const inserted = wire("1") + wire("2") + complete("INSERT 0 1");
 
 function start({ freeBytes = 1_000_000, isProtected = true } = {}) {
   const budget = { freeBytes };
   const clock = { now: 0 };
-  const sequenceUse: SequenceUse = { asks: null, mayRecord: null };
+  const sequenceUse: SequenceUse = { asks: null };
   const session = new Continuity({
     budget,
     sequenceUse,
@@ -55,13 +66,13 @@ function start({ freeBytes = 1_000_000, isProtected = true } = {}) {
 test("CONTINUITY-1: an autocommit write commits after its ticket has arrived, and is acknowledged after its commit", () => {
   const { session } = start();
   session.fromClient(insert);
-  assert.equal(typesOf(session.takeForServer()), "PBECPBECCH");
+  assert.equal(session.takeForServer(), insert.slice(0, -sync.length) + probes.none.autocommit.extended);
   session.fromServer(inserted);
   assert.equal(session.takeForServer(), "");
-  session.fromServer(ticketResponse(ticketRow));
-  assert.equal(session.takeForServer(), sync);
+  session.fromServer(probed + ready("T"));
+  assert.equal(session.takeForServer(), endings.commit.extended);
   assert.equal(session.takeForClient(), "");
-  session.fromServer(ready("I"));
+  session.fromServer(committed);
   assert.equal(session.takeForClient(), inserted + ready("I"));
 });
 
@@ -69,12 +80,10 @@ test("CONTINUITY-1: a simple query is sent as it is, inside a block of the edge"
   const { session } = start();
   const write = query("insert into t values (1)");
   session.fromClient(write);
-  assert.ok(session.takeForServer().endsWith(write + sync));
-  session.fromServer(
-    ticketResponse("") + ticketResponse(ticketRow).slice(5) + complete("INSERT 0 1") + ready("T"),
-  );
+  assert.ok(session.takeForServer().endsWith(write + probes.none.autocommit.simple));
+  session.fromServer(ownResponse("BEGIN") + complete("INSERT 0 1") + ready("T"));
   assert.equal(session.takeForServer(), "");
-  session.fromServer(ready("T"));
+  session.fromServer(probed + ready("T"));
   assert.equal(session.takeForServer(), query("commit"));
   assert.equal(session.takeForClient(), "");
   session.fromServer(complete("COMMIT") + ready("I"));
@@ -83,7 +92,7 @@ test("CONTINUITY-1: a simple query is sent as it is, inside a block of the edge"
 
 test("a fatal error during the commit reaches the client without the write's CommandComplete", () => {
   const { session, exchange } = start();
-  exchange(insert, inserted + ticketResponse(ticketRow));
+  exchange(insert, inserted + probed + ready("T"));
   const fatal = wire("E", "SFATAL\0VFATAL\0C57P01\0\0");
   session.fromServer(fatal);
   assert.equal(session.takeForClient(), fatal);
@@ -103,7 +112,7 @@ test("CONTINUITY-2: a transaction block takes one ticket", () => {
   const { exchange } = start();
   exchange(query("begin"), complete("BEGIN") + ready("T"));
   const write = query("insert into t values (1)");
-  assert.equal(typesOf(exchange(insert, inserted + ticketResponse(ticketRow) + ready("T"))), "PBECPBECCS");
+  assert.ok(exchange(insert, inserted + probed + ready("T")).endsWith(probes.none["in-block"].extended));
   assert.equal(exchange(write, complete("INSERT 0 1") + ready("T")), write);
   assert.equal(exchange(query("commit"), ""), query("commit"));
 });
@@ -120,6 +129,7 @@ test("CONTINUITY-3: a write right behind a BEGIN waits for its response, so that
   assert.equal(answered.exchange(query("begin") + write, ""), query("begin"));
   assert.ok(answered.session.isWaiting);
   assert.ok(answered.exchange("", complete("BEGIN") + ready("T")).includes(write));
+  answered.exchange("", complete("INSERT 0 1") + ready("T") + probed + ready("T"));
   assert.ok(!answered.session.isWaiting);
   lost.exchange(query("begin") + write, "");
   assert.ok(!("because" in lost.session.interrupt()));
@@ -191,29 +201,26 @@ test("UNLISTEN leaves a session recoverable, unless its last report would make t
 });
 
 test("CONTINUITY-7: values are recorded only after a client has asked for one, and if its role may", () => {
-  for (const [response, mayRecord] of [
-    [ticketResponse(""), true],
-    [wire("3") + wire("1") + wire("2") + wire("E", "SERROR\0C42501\0\0"), false],
-  ] as const) {
-    const { session, exchange } = start();
-    assert.equal(typesOf(exchange(query("select lastval()"), complete("SELECT 1") + ready("I"))), "QCPBECCS");
-    session.fromServer(response + ready("I"));
-    assert.equal(session.takeForClient(), "");
-    assert.equal(exchange(insert, "").includes("lastval"), mayRecord);
-  }
+  const { exchange } = start();
+  const records = (response: string) =>
+    exchange(insert, inserted + probed + response + committed).includes("lastval");
+  assert.ok(!records(ready("T")));
+  exchange(query("select lastval()"), complete("SELECT 1") + ready("I"));
+  assert.ok(records(failure("42501") + ready("E")));
+  assert.ok(!records(ready("T")));
 });
 
 test("CONTINUITY-7: a recorded value replaces lastval only in a later session, and only until the next statement", () => {
   const { session, exchange, sequenceUse } = start();
-  Object.assign(sequenceUse, { asks: "lastval", mayRecord: true });
+  sequenceUse.asks = "lastval";
   const value = wire("N", "SINFO\0Mholdfast sequence 0 9007199254740993\0\0");
   session.fromClient(insert);
-  session.fromServer(inserted + ticketResponse(ticketRow) + ticketResponse(value) + ready("I"));
+  session.fromServer(inserted + probed + value + complete("DO") + ready("T") + committed);
   assert.equal(session.takeForClient(), inserted + ready("I"));
   session.takeForServer();
   const [asks, responds] = [query("select lastval()"), complete("SELECT 1") + ready("I")];
   assert.equal(exchange(asks, responds), asks);
-  session.resume(null, new Map());
+  session.resume(failover, new Map());
   assert.match(exchange(asks, responds), /9007199254740993/);
   exchange(query("table a_view"), responds);
   assert.equal(exchange(asks, responds), asks);
@@ -304,13 +311,10 @@ test("CONTINUITY-6: a rollback says whether a response differed, and names the s
     exchange(query("begin"), complete("BEGIN") + ready("T"));
     exchange(query("select 'secret' from stock"), complete("SELECT 0") + ready("T"));
     session.interrupt();
-    session.resume([], new Map());
-    const begun = complete("BEGIN") + ready("T");
-    const own = (tag: string, status: string) =>
-      [wire("3"), wire("1"), wire("2"), complete(tag), wire("3"), wire("3"), ready(status)].join("");
+    session.resume(failover, new Map());
+    const own = (tag: string, status: string) => ownResponse(tag) + ready(status);
     const replay = [begun, complete("SELECT 1") + ready("T"), wire("E", "SERROR\0C42601\0\0") + ready("E")];
     const responses = freeBytes === 0 ? [] : [...replay, own("ROLLBACK", "I")];
-    const noFindings = wire("V", sized("<held></held>").toString("latin1")) + ready("I");
     for (const response of [noFindings, ...responses, own("BEGIN", "T")]) session.fromServer(response);
     const end = session.takeEnd();
     return end?.kind === "rolled-back" ? end.cause : end;
@@ -320,4 +324,97 @@ test("CONTINUITY-6: a rollback says whether a response differed, and names the s
     because: 'the response to "select from stock" differs',
   });
   assert.partialDeepStrictEqual(causeWith(0), { code: "not-recorded" });
+});
+
+test("CONTINUITY-2: a ticket from before the first changed row is replaced if another statement follows", () => {
+  const { exchange } = start();
+  exchange(query("begin"), begun);
+  exchange(query("delete from t"), complete("DELETE 0") + ready("T") + probed + ready("T"));
+  exchange(query("select claim()"), complete("SELECT 1") + ready("T"));
+  assert.equal(exchange(query("commit"), ""), probes.none["before-commit"].extended);
+});
+
+/** Loses the session, and returns how its recovery ends after these responses. */
+function recover(session: Continuity, more: Partial<Failover>, ...responses: readonly string[]) {
+  session.interrupt();
+  session.resume({ ...failover, ...more }, new Map());
+  for (const response of [noFindings, ...responses]) session.fromServer(response);
+  session.takeForServer();
+  return session.takeEnd();
+}
+
+function startLocked() {
+  const started = start();
+  started.exchange(query("begin"), begun);
+  started.exchange(query("select from t for update"), complete("SELECT 1") + ready("T"));
+  return started;
+}
+
+test("CONTINUITY-10: no COMMIT of a lost transaction reaches PostgreSQL, even in a pipeline", () => {
+  const { session } = startLocked();
+  recover(session, {}, ownResponse("BEGIN") + ready("T"));
+  session.fromClient(query("deallocate s") + query("commit"));
+  session.fromServer(failure("42601") + ready("E"));
+  session.fromServer(ownResponse("ROLLBACK") + failure("42601") + ready("I"));
+  assert.ok(!session.takeForServer().includes("commit"));
+  const received = session.takeForClient();
+  assert.equal(typesOf(received), "EZEZ");
+  assert.equal(received.match(/C40001/g)?.length, 2);
+});
+
+test("CONTINUITY-10: a lost transaction ends with any rollback of all of it", () => {
+  for (const [sql, status] of [
+    ["abort", "I"],
+    ["rollback and chain", "T"],
+  ] as const) {
+    const { session, exchange } = startLocked();
+    recover(session, {}, ownResponse("BEGIN") + ready("T"));
+    assert.equal(exchange(query(sql), complete("ROLLBACK") + ready(status)), query(sql));
+    assert.equal(exchange(query("show x"), ""), query("show x"));
+  }
+});
+
+test("CONTINUITY-11: a transaction with a row lock is replayed only with replayAfterLocks", () => {
+  const refused = recover(startLocked().session, {}, ownResponse("BEGIN") + ready("T"));
+  assert.partialDeepStrictEqual(refused, { kind: "rolled-back", cause: { code: "lock" } });
+  const replay = [begun, complete("SELECT 1") + ready("T")];
+  assert.equal(recover(startLocked().session, { replayAfterLocks: true }, ...replay)?.kind, "replayed");
+});
+
+test("CONTINUITY-12: a failed probe is undone before the commit, and an error outside its savepoint fails the write", () => {
+  for (const [response, ending, types] of [
+    [complete("SAVEPOINT") + failure("42501"), endings.undoAndCommit, "12CZ"],
+    [failure("57014"), endings.rollback, "12CEZ"],
+  ] as const) {
+    const { session, exchange } = start();
+    assert.ok(exchange(insert, inserted + response + ready("E")).endsWith(ending.extended));
+    session.fromServer(ready("I"));
+    assert.equal(typesOf(session.takeForClient()), types);
+  }
+});
+
+test("CONTINUITY-13: the commit of a long response does not wait until the client has read it", () => {
+  const response = wire("1") + wire("2") + wire("D", "x".repeat(100_000));
+  assert.ok(start().exchange(insert, response).endsWith(endings.undoAndCommit.extended));
+});
+
+test("CONTINUITY-14: a statement runs again only if the other sessions show that it did not crash the server", () => {
+  const read = query("table t");
+  for (const [request, own, others, outcome] of [
+    [read, "exited", ["warned"], "closed"],
+    [insert, "other", ["warned"], "closed"],
+    [read, "exited", [], "closed"],
+    [read, "exited", ["other"], "replayed"],
+    [read, "other", [], "replayed"],
+    [read, "warned", [], "rolled-back"],
+    [insert, "warned", ["exited"], "replayed"],
+  ] as const) {
+    const evidence = new CrashEvidence();
+    evidence.record("other", 0);
+    const role = evidence.record(own, 60_000);
+    for (const loss of others) evidence.record(loss, 60_010);
+    const { session } = start();
+    session.fromClient(request);
+    assert.equal(recover(session, { crash: role() })?.kind, outcome, `${own} beside ${others}`);
+  }
 });

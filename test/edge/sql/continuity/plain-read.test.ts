@@ -44,7 +44,7 @@ type Event = readonly ["client" | "server", string];
 /** Returns all that the session does, up to the first step of a recovery. */
 function play(events: readonly Event[], onShortcut: (() => void) | null): unknown[] {
   const budget = { freeBytes: journalsMaxBytes };
-  const sequenceUse = { asks: null, mayRecord: null };
+  const sequenceUse = { asks: null };
   const session = new Continuity({ budget, sequenceUse, isProtected: () => true, now: () => 0 });
   const seen: unknown[] = events.map(([from, text]) => {
     if (from === "client" && onShortcut && session.beginRead(text)) {
@@ -60,7 +60,7 @@ function play(events: readonly Event[], onShortcut: (() => void) | null): unknow
     return [session.takeForServer(), (passed ?? "") + session.takeForClient()];
   });
   seen.push(session.interrupt(), session.mayHaveCommitted);
-  session.resume([], new Map());
+  session.resume({ forks: [], replayAfterLocks: false, crash: "none" }, new Map());
   seen.push(session.takeForServer(), session.takeEnd());
   session.close();
   assert.equal(budget.freeBytes, journalsMaxBytes);

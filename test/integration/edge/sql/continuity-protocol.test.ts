@@ -167,7 +167,8 @@ async function play(
       if (step.kind === "failed") assert.fail(step.because);
       if (step.kind === "goes-on") return void socket.write(step.say);
       successor = null;
-      if (through?.isRecovering) through.resume([], step.settings);
+      if (through?.isRecovering)
+        through.resume({ forks: [], replayAfterLocks: true, crash: "none" }, step.settings);
       else next();
       return send();
     }
@@ -190,7 +191,7 @@ async function play(
 
 const budget = { freeBytes: 1_000_000 };
 const continuity = (asks: "currval" | null = null) =>
-  new Continuity({ budget, sequenceUse: { asks, mayRecord: true }, isProtected: () => true, now: () => 0 });
+  new Continuity({ budget, sequenceUse: { asks }, isProtected: () => true, now: () => 0 });
 
 test("a conversation is the same through Continuity, with and without the loss of its connection", async () => {
   let survived = 0;

@@ -459,10 +459,45 @@ describe("without a failover", () => {
     const client = await world.connect();
     const nextId = "select pg_snapshot_xmax(pg_current_snapshot())::text";
     const first = await send(client, nextId);
-    for (const sql of ["select abs(-1)", "begin", "select abs(-1)", "commit"]) await send(client, sql);
+    for (const sql of ["select abs(-1)", "begin", "select abs(-1)", "commit", "delete from late"])
+      await send(client, sql);
     assert.equal(await send(client, ["delete from late where n = $1", [0]]), "DELETE");
     assert.equal(await send(client, nextId), first);
     await client.end();
+  });
+
+  test("CONTINUITY-12: a function that is revoked during a session fails no write", async () => {
+    const writes: readonly Sql[] = [note("revoked"), [note("revoked"), [], "add"], "select claim('revoked')"];
+    const scripts = writes.flatMap((write) => [[write], ["begin", write, "commit"]]);
+    const clients = await Promise.all(scripts.map(() => world.connect()));
+    for (const client of clients) await send(client, note("granted"));
+    await world.observer.query("revoke execute on function pg_walfile_name from public");
+    for (const [at, client] of clients.entries()) {
+      for (const sql of scripts[at] ?? []) await send(client, sql);
+      await client.end();
+    }
+    await world.observer.query("grant execute on function pg_walfile_name to public");
+    assert.equal(await send(world.observer, "select count(*) from notes where tag = 'revoked'"), "6");
+  });
+
+  test("CONTINUITY-13: a stalled edge keeps no locks, and its autocommit writes then commit once", async () => {
+    const [simple, extended] = [await world.connect(), await world.connect()];
+    const update = "update mutexes set n = n + 1 from pg_advisory_xact_lock_shared(13) where id =";
+    await world.observer.query("select pg_advisory_lock(13)");
+    const outcomes = [
+      send(simple, `${update} 13 returning n`),
+      send(extended, [`${update} $1 returning n`, [14]]),
+    ];
+    await world.untilTrue("select count(*) = 2 from pg_stat_activity where wait_event = 'advisory'");
+    // The edge runs in this process, and so stands still until the rival has got its lock.
+    const rival = world.observer.query(
+      "select pg_advisory_unlock(13); set local lock_timeout = '3s'; lock table mutexes",
+    );
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 3500);
+    await rival;
+    assert.deepEqual(await Promise.all(outcomes), ["1", "1"]);
+    assert.equal(await send(simple, "show idle_in_transaction_session_timeout"), "0");
+    await Promise.all([simple.end(), extended.end()]);
   });
 
   test("trap 7: the client's unnamed statement outlasts the ticket query", async () => {
@@ -587,6 +622,9 @@ test("a second failover during the recovery changes no outcome", async () => {
   const [kept, lost, open] = await Promise.all([world.connect(), world.connect(), world.connect()]);
   const waiting = (count: number) =>
     world.untilTrue(`select count(*) = ${count} from pg_stat_activity where wait_event = 'SyncRep'`);
+  // CONTINUITY-5 holds without this function too.
+  await world.observer.query(`do $$ begin execute (select format('revoke execute on function %s from public', string_agg(oid::regprocedure::text, ','))
+    from pg_proc where proname = 'pg_logical_emit_message'); end $$`);
   // With this setting the first failover replays the transaction despite its lock.
   world.replayAfterLocks = true;
   for (const sql of ["begin", "select acquire(1)", note("twice")]) await send(open, sql);
@@ -610,6 +648,23 @@ test("a second failover during the recovery changes no outcome", async () => {
   assert.equal(await send(open, "commit"), "40001", "a transaction is replayed only once");
   assert.equal(await send(open, "select count(*) from notes where tag = 'twice'"), "2");
   await Promise.all([kept, lost, open].map((client) => client.end()));
+});
+
+test("CONTINUITY-14: a statement whose backend was killed does not run again, and another session continues", async () => {
+  const [crashing, bystander] = [await world.connect(), await world.connect()];
+  const pid = Number(await send(crashing, "select pg_backend_pid()"));
+  await world.observer.query("alter system set restart_after_crash = off");
+  await world.observer.query("select pg_reload_conf()");
+  const outcome = send(crashing, "select pg_sleep(30)");
+  await world.untilTrue("select count(*) = 1 from pg_stat_activity where wait_event = 'PgSleep'");
+  const crashed = once(world.observer, "error");
+  process.kill(pid, "SIGKILL");
+  await crashed;
+  await world.failOver();
+  await world.addStandby();
+  assert.equal(await outcome, "closed");
+  assert.equal(await send(bystander, "select 1"), "1");
+  await bystander.end();
 });
 
 test("after accepted data loss an open transaction is not replayed", async () => {

@@ -1,0 +1,49 @@
+/** The statements that the edge sends around a guarded write (`guard.ts`). */
+import { recording, type SequenceUse } from "./sequence-values.ts";
+import { ticketQuery } from "./ticket.ts";
+import { ownStatement, sync, wire } from "./wire.ts";
+
+/** The same statements in both protocols, each with one ReadyForQuery. A Query is cheaper, but removes the client's unnamed statement. */
+export interface Batch {
+  readonly simple: string;
+  readonly extended: string;
+}
+
+/** CONTINUITY-13. Lower: a few lost packets between regions would end sessions. */
+const commitWithinMs = 1800;
+
+const idleTimeout = `set local idle_in_transaction_session_timeout = ${commitWithinMs}`;
+const savepoint = "savepoint holdfast_ticket";
+const release = "release holdfast_ticket";
+const undo = "rollback to holdfast_ticket";
+
+function batch(...statements: readonly string[]): Batch {
+  return {
+    simple: wire("Q", `${statements.join("; ")}\0`),
+    extended: ownStatement(...statements).join("") + sync,
+  };
+}
+
+function probesWith(...values: readonly string[]) {
+  const autocommit = [idleTimeout, savepoint, ticketQuery, ...values];
+  return {
+    // A BEGIN precedes a simple query. If that fails, PostgreSQL skips all messages up to a Sync.
+    autocommit: { simple: batch(...autocommit).extended, extended: batch("begin", ...autocommit).extended },
+    "in-block": batch(savepoint, ticketQuery, release),
+    "before-commit": batch(savepoint, ticketQuery, ...values, release),
+  };
+}
+
+/** By the sequence values that they record. */
+export const probes = {
+  none: probesWith(),
+  lastval: probesWith(recording.lastval),
+  currval: probesWith(recording.currval),
+} satisfies Record<NonNullable<SequenceUse["asks"]> | "none", unknown>;
+
+export const endings = {
+  commit: batch("commit"),
+  rollback: batch("rollback"),
+  undo: batch(undo, release),
+  undoAndCommit: batch(undo, "commit"),
+};

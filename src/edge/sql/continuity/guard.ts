@@ -1,0 +1,137 @@
+/**
+ * One exchange in which the edge probes a transaction for its commit ticket and its sequence values. No other request is sent meanwhile.
+ *
+ * - CONTINUITY-1. An autocommit write runs in a block of the edge. It commits only after its ticket has reached the edge, and the client
+ *   receives the response after the commit.
+ * - CONTINUITY-2. In the client's own block the probe follows the first write. If that gave no lasting ticket, one precedes the COMMIT.
+ * - CONTINUITY-12. The probe runs in a savepoint. If it fails, as for a revoked function, it is undone and the transaction goes on.
+ * - CONTINUITY-13. PostgreSQL itself ends the edge's block if the commit does not arrive in time, so a stalled edge keeps no locks. The edge
+ *   then recovers the session as after a failover.
+ */
+import { type Batch, endings, probes } from "./guard-queries.ts";
+import type { Request } from "./request.ts";
+import { addValue } from "./sequence-values.ts";
+import type { Role } from "./steps.ts";
+import { type Ticket, ticketIn } from "./ticket.ts";
+import type { Transaction } from "./transaction.ts";
+
+export type GuardMode = "autocommit" | "in-block" | "before-commit";
+
+/** A longer response is passed on before the commit, all but its end. */
+const heldMaxBytes = 64 * 1024;
+
+export class Guard {
+  readonly mode: GuardMode;
+  /** null: it precedes a COMMIT, which is still queued. */
+  readonly request: Request | null;
+  readonly isSimple: boolean;
+  /** How many statements of the transaction had run before. */
+  readonly statementsBefore: number;
+  /** The part of the response that the client has not received, without `tag`. */
+  held = "";
+  /** The CommandComplete at the end of the response so far. */
+  tag = "";
+  isCommitSent = false;
+  /** CONTINUITY-13. */
+  hasExpired = false;
+  /** The part of the probe that the role may not run. */
+  denied: "ticket" | "sequences" | null = null;
+  readonly #transaction: Transaction;
+  /** What PostgreSQL is executing inside the savepoint; null: there is no savepoint. */
+  #running: "ticket" | "sequences" | null = null;
+  #ticket: Ticket | null = null;
+  #values: Map<string, string> | undefined;
+  #isStreaming = false;
+  #needsUndo = false;
+  #hasFailed = false;
+
+  constructor(mode: GuardMode, request: Request | null, transaction: Transaction) {
+    this.mode = mode;
+    this.request = request;
+    this.isSimple = request?.messages[0]?.type === "Q";
+    this.statementsBefore = transaction.statements?.length ?? 0;
+    this.#transaction = transaction;
+  }
+
+  probe(values: keyof typeof probes): string {
+    return this.#textOf(probes[values][this.mode]);
+  }
+
+  /** Takes a part of the client's response. Returns what the client receives now. */
+  hold(text: string, isTag: boolean): string {
+    if (isTag && this.mode !== "autocommit" && !this.isSimple) return text;
+    this.held += isTag ? this.tag : this.tag + text;
+    this.tag = isTag ? text : "";
+    if (this.mode === "autocommit") {
+      this.#isStreaming ||= heldMaxBytes < this.held.length;
+      if (!this.#isStreaming) return "";
+      this.#transaction.dropJournal();
+    }
+    const { held } = this;
+    this.held = "";
+    return held;
+  }
+
+  /** A client may take longer to read a long response than CONTINUITY-13 allows, so its commit does not wait for the ticket. */
+  takeEarlyCommit(): string | null {
+    if (!this.#isStreaming || this.isCommitSent || this.#hasFailed) return null;
+    this.isCommitSent = true;
+    return this.#textOf(endings.undoAndCommit);
+  }
+
+  /** Takes a message of the response to the probe. */
+  probed(type: string, text: string): void {
+    if (type === "D") this.#ticket = ticketIn(text);
+    if (type !== "C") return;
+    if (text.startsWith("SAVEPOINT", 5)) this.#running = "ticket";
+    else if (text.startsWith("SELECT", 5)) {
+      this.#transaction.checked(this.#ticket);
+      this.#running = "sequences";
+    } else if (text.startsWith("DO", 5))
+      this.#transaction.sequences = { values: this.#values ?? new Map(), isCarried: false };
+  }
+
+  /** CONTINUITY-7. False: the notice carries no sequence value. */
+  recordValue(notice: string): boolean {
+    this.#values ??= new Map();
+    return addValue(this.#values, notice);
+  }
+
+  /** CONTINUITY-12. True: the client does not get this error, because it can be undone or only follows from an earlier one. */
+  absorbs(error: string, source: Role): boolean {
+    if (this.#hasFailed) return true;
+    if (source === "probe" && this.#running !== null) {
+      this.#needsUndo = true;
+      // Class 42: the role lacks a privilege, or the database lacks PL/pgSQL.
+      if (error.includes("\0C42")) this.denied = this.#running;
+      return true;
+    }
+    this.#hasFailed = true;
+    // A simple query whose commit fails has no CommandComplete.
+    if (this.isSimple && source !== "client") this.tag = "";
+    return false;
+  }
+
+  /** PostgreSQL has responded to all that was sent, with this transaction status. Returns what it is sent next; null: the exchange is over. */
+  next(status: string): string | null {
+    const needsUndo = this.#needsUndo;
+    this.#needsUndo = false;
+    if (this.mode !== "autocommit") return needsUndo ? this.#textOf(endings.undo) : null;
+    if (status === "I") return null;
+    if (this.#hasFailed) return this.#textOf(endings.rollback);
+    this.isCommitSent = true;
+    return this.#textOf(needsUndo ? endings.undoAndCommit : endings.commit);
+  }
+
+  /** CONTINUITY-13. True: this fatal error says that PostgreSQL has rolled the edge's block back before it read the commit. */
+  expires(error: string): boolean {
+    if (this.mode !== "autocommit" || !error.includes("\0C25P03\0")) return false;
+    this.hasExpired = true;
+    this.isCommitSent = false;
+    return true;
+  }
+
+  #textOf(batch: Batch): string {
+    return this.isSimple ? batch.simple : batch.extended;
+  }
+}
