@@ -1,4 +1,5 @@
 /** Generates and shrinks the scripts of SQL sessions. A script goes on after every error, like a driver that ignores responses. */
+import { hash } from "node:crypto";
 import fc from "fast-check";
 import { basics, copyIn, groups, migrations, probes } from "./statements.ts";
 
@@ -47,10 +48,8 @@ const ending = [
 ];
 
 export function generateScripts(seed: number, count: number): Script[] {
-  const [ofBatch = []] = fc.sample(fc.subarray([...groups], { minLength: 5, maxLength: 5 }), {
-    seed,
-    numRuns: 1,
-  });
+  const rank = (group: readonly string[]) => hash("sha1", `${seed} ${group[0]}`);
+  const ofBatch = groups.toSorted((a, b) => rank(a).localeCompare(rank(b))).slice(0, 5);
   const chosen = fc.subarray(ofBatch, { minLength: 1, maxLength: 3 });
   const script = fc.tuple(chosen, fc.nat(2)).chain(([some, style]) => scriptOf(some.flat(), style === 0));
   return fc.sample(script, { seed, numRuns: count, unbiased: true });
