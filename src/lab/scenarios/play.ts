@@ -16,6 +16,7 @@ import { etcdLeader, moveEtcdLeader } from "./etcd-leader.ts";
 import { clientsFolder } from "./keep-logs.ts";
 import type { Lab } from "./lab.ts";
 import { MachineWatch } from "./machine-watch.ts";
+import { recoveredCommitsIn } from "./recovered-commits.ts";
 import type { Scenario, ScenarioFault } from "./scenario.ts";
 import { judge, type Verdict } from "./verdict.ts";
 
@@ -93,6 +94,9 @@ export async function play(options: PlayOptions): Promise<Verdict> {
       ...{ scenario, healedAt, epoch, loadAverage, stalls },
       groups: histories.map((history, at) => ({ inside: clients[at]?.inside ?? null, history })),
       stored: await readOrders(world.databaseUrl(primary.ports.gate, primary.host)),
+      recoveredCommits: world.layout.regions.flatMap(({ name }) =>
+        recoveredCommitsIn(readFileSync(world.one(name, "edge").spec.logFile, "utf8"), name),
+      ),
       regionOf: regionByMember,
       faultAt: Math.min(...faults.map(({ at }) => at)),
       wholeAt: redundantAt,

@@ -6,7 +6,8 @@
  * - JUDGED-2. The network may deliver an answer after the first answer of the next primary, although it was sent in time. So two
  *   facts prove two writers: a request that was *sent* after a later term had already acknowledged, and a late acknowledgement to
  *   a client in the member's own region, which no network delays. The second does not count if the next primary holds the write: it
- *   committed before the promotion, and an edge resolved the in-doubt commit afterwards.
+ *   committed before the promotion.
+ * - Every acknowledgement of the old epoch counts against the old primary's deadline, unless an edge logged it as a recovered commit.
  * - The write gap and the failed requests are those of clients outside, because clients inside an isolated region can
  *   only wait.
  */
@@ -21,6 +22,7 @@ import { type CheckedWriters, checkWriters, type WriterTerm } from "../oracle/wr
 import type { Objective } from "../report/report.ts";
 import { type Asked, nameOf } from "./ask.ts";
 import type { Stall, Stalls } from "./machine-watch.ts";
+import { isRecovered, type RecoveredCommit } from "./recovered-commits.ts";
 import type { Scenario } from "./scenario.ts";
 
 export interface ClientGroup {
@@ -33,6 +35,7 @@ export interface Evidence {
   readonly scenario: Scenario;
   readonly groups: readonly ClientGroup[];
   readonly stored: StoredOrders;
+  readonly recoveredCommits: readonly RecoveredCommit[];
   readonly regionOf: Readonly<Record<MemberName, RegionName>>;
   readonly faultAt: InstantMs;
   /** When the last fault ended. */
@@ -69,6 +72,8 @@ export interface Figures {
   readonly resumedAfterMs: SpanMs | null;
   /** Last acknowledgement by the primary that the fault hit, counted from the fault; null: none after it. */
   readonly oldPrimaryAcksMs: SpanMs | null;
+  /** Acknowledgements that `oldPrimaryAcksMs` leaves out, because an edge recovered their commits. */
+  readonly recoveredAcks: number;
   /** First acknowledgement by the next primary, counted from the fault; null: there was none. */
   readonly newPrimaryAcksMs: SpanMs | null;
   readonly acknowledged: { readonly outside: number; readonly inside: number };
@@ -102,7 +107,13 @@ export function judge(evidence: Evidence): Verdict {
   const writers = checkWriters(acknowledged, stored.orders);
   const [window] = outside.map(({ windows }) => windows[0]);
   const resumedAfterMs = window?.resumedAfterMs ?? null;
-  const oldPrimaryAcksMs = lastOfOldPrimary(evidence, writers.late);
+  const recovered = new Set(
+    acknowledged.filter(
+      (request) =>
+        (request.receipt?.byEpoch ?? 0) <= epoch.before && isRecovered(request, evidence.recoveredCommits),
+    ),
+  );
+  const oldPrimaryAcksMs = lastOfOldPrimary(evidence, recovered);
   const overlap = proveOverlap(evidence, writers);
   const wholeAfterMs = evidence.wholeAt === null ? null : evidence.wholeAt - evidence.healedAt;
   const changes = epoch.after - epoch.before;
@@ -241,6 +252,7 @@ export function judge(evidence: Evidence): Verdict {
       writeGapMs: largest((one) => one.windows[0]?.writeGapMs ?? 0),
       resumedAfterMs,
       oldPrimaryAcksMs,
+      recoveredAcks: recovered.size,
       newPrimaryAcksMs: firstAfter(writers.writers.terms, epoch.before, faultAt),
       acknowledged: {
         outside: sum(({ orders }) => orders.acknowledged, outside),
@@ -297,11 +309,13 @@ function proveOverlap({ groups, regionOf }: Evidence, { writers, late }: Checked
  */
 function lastOfOldPrimary(
   { groups, regionOf, epoch, faultAt }: Evidence,
-  late: CheckedWriters["late"],
+  recovered: ReadonlySet<RequestRecord>,
 ): SpanMs | null {
   let last = faultAt;
   for (const { inside, history } of groups)
-    for (const { receipt, doneAt, lastTryAt, region } of history.requests.filter((one) => !late.has(one))) {
+    for (const { receipt, doneAt, lastTryAt, region } of history.requests.filter(
+      (one) => !recovered.has(one),
+    )) {
       if (receipt === null || receipt.byEpoch > epoch.before) continue;
       const isDirect = inside !== null && region === inside && regionOf[receipt.byMember] === inside;
       last = Math.max(last, isDirect ? doneAt : lastTryAt);

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { LoadHistory, RequestRecord } from "../../../src/lab/load/record.ts";
 import type { Asked } from "../../../src/lab/scenarios/ask.ts";
+import { recoveredCommitsIn } from "../../../src/lab/scenarios/recovered-commits.ts";
 import { readScenario, type Scenario } from "../../../src/lab/scenarios/scenario.ts";
 import { type Evidence, judge } from "../../../src/lab/scenarios/verdict.ts";
 import { describeVerdict, tableOf } from "../../../src/lab/scenarios/verdict-text.ts";
@@ -97,6 +98,7 @@ function evidence(
       orders: rows.map(({ id, tag, epoch, member }) => ({ id, key: tag, item: tag, epoch, member })),
       keys: rows.map(({ id, tag }) => ({ key: tag, orderId: id })),
     },
+    recoveredCommits: [],
     regionOf,
     faultAt,
     healedAt: 20_000,
@@ -147,9 +149,32 @@ test("a run in which everything went as it must is accepted, and measured", () =
   assert.equal(verdict.figures.newPrimaryAcksMs, 2500);
 });
 
-test("the late outcome of an in-doubt commit is no second writer if the next primary holds the order", () => {
-  assert.deepEqual(missedIn(judge(evidence(requests, [inDoubt]))), []);
+test("a late acknowledgement is excused and counted if its region's edge logged a recovered commit", () => {
+  const event = JSON.stringify({ event: "commit-recovered", client: "a", monotonicMs: 12_590.5, at: "" });
+  const recoveredCommits = recoveredCommitsIn(`started\n${event}\n${event.slice(0, -12)}`, "west");
+  assert.deepEqual(recoveredCommits, [{ region: "west", at: 12_590.5 }]);
+  const verdict = judge(evidence(requests, [inDoubt], { recoveredCommits }));
+  assert.deepEqual(missedIn(verdict), []);
+  assert.deepEqual([verdict.figures.oldPrimaryAcksMs, verdict.figures.recoveredAcks], [990, 1]);
+  const lost = judge(evidence(requests, [inDoubt], { recoveredCommits, stored: evidence(requests).stored }));
+  assert.deepEqual(missedIn(lost), ["lost", "overlap"]);
 });
+
+for (const [when, afterMs, recoveredCommits] of [
+  ["without a recovery", 1500, []],
+  ["without a recovery", 2600, []],
+  ["without a recovery", 15_000, []],
+  ["long after a recovery", 15_000, [{ region: "west", at: 12_590 }]],
+  ["before a recovery", 2600, [{ region: "west", at: 12_700 }]],
+  ["with a recovery in another region", 2600, [{ region: "central", at: 12_590 }]],
+] as const)
+  test(`the old primary's acknowledgement after ${afterMs} ms fails the run ${when}`, () => {
+    const verdict = judge(
+      evidence(requests, [{ ...inDoubt, doneAt: faultAt + afterMs }], { recoveredCommits }),
+    );
+    assert.deepEqual(missedIn(verdict), ["old-primary"]);
+    assert.deepEqual([verdict.figures.oldPrimaryAcksMs, verdict.figures.recoveredAcks], [afterMs, 0]);
+  });
 
 test("what the machine itself did is told beside the figures, a long stall with its moment", () => {
   const stalls = { disk: { at: faultAt + 10_300, ms: 1692 }, cpu: { at: faultAt + 40, ms: 12 } };
