@@ -1,18 +1,18 @@
-/** What the situation means for a person who was woken: the same words in `status`, in the console and in messages. */
+/** The on-call summary of the current situation, shared by `status`, the console and notifications. */
 
 import type { Urgency } from "./notice.ts";
 
 export interface AccountView {
   readonly customers: Verdict;
-  /** Who takes the writes, and who would: a sentence each, without its full stop. Absent: an older agent says this. */
+  /** Sentences, without full stops, that name the primary and its successor. Absent from older agents. */
   readonly writes?: readonly string[];
-  /** `act`: a person has to do something now. `wait`: it is on its way, see it through. `rest`: nothing needs anybody before morning. */
+  /** `act`: an operator must act now. `wait`: recovery is in progress. `rest`: no action is needed before morning. */
   readonly you: "act" | "wait" | "rest";
   readonly now: readonly Todo[];
-  /** What happens without anybody: a sentence each. */
+  /** What Holdfast will do automatically, one sentence each. */
   readonly byItself: readonly string[];
   readonly byMorning: readonly Todo[];
-  /** Absent: an older agent says this. */
+  /** Tasks without a deadline. Absent from older agents. */
   readonly whenYouLike?: readonly Todo[];
   /** What the loss of one more region would mean; empty: no more than a pause. */
   readonly until: string;
@@ -23,17 +23,17 @@ export interface Verdict {
   readonly text: string;
   /** Whether customers are served. */
   readonly served: "yes" | "no" | "unknown";
-  /** With `yes`: whether a request succeeded at this region's edges in the last minute. Absent: an older agent says this. */
+  /** With `yes`: `requests` if one succeeded at this region's edges in the last minute. Absent from older agents. */
   readonly basis?: "requests" | "health-checks";
 }
 
 export interface Todo {
-  /** Of its condition. */
+  /** The key of the underlying diagnostic. */
   readonly key: string;
   readonly text: string;
   /** What to do, and where; empty: the text says it. */
   readonly advice: string;
-  /** Absent: an older agent says this. */
+  /** Absent from older agents. */
   readonly urgency?: Urgency;
   /** Conditions that follow from it. Absent: none. */
   readonly effects?: readonly {

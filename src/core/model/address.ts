@@ -6,12 +6,12 @@ export function urlOf({ host, port }: Address): string {
   return `http://${host.includes(":") ? `[${host}]` : host}:${port}`;
 }
 
-/** Of the URL of an agent; empty: it has none. */
+/** The host part of an agent's URL, or an empty string if there is no URL. */
 export function hostIn(url = ""): string {
   return url.replace(/^https?:\/\//, "").replace(/:\d+$/, "");
 }
 
-/** For people who may read what it is, and not the password in it. */
+/** Removes the credentials from a URL, so that it can be displayed. */
 export function withoutLogin(url: string): string {
   return url.replace(/^(https?:\/\/)[^/?#]*@/i, "$1");
 }

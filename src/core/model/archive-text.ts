@@ -1,4 +1,4 @@
-/** How a place of an archive stands, in the words of `status` and of the console. */
+/** Describes the state of an archive destination for `status` and the console. */
 import type { ArchiveView } from "./archive.ts";
 import { describeSpan, formatDuration } from "./primitives/describe.ts";
 import type { WallMs } from "./time.ts";
@@ -32,11 +32,6 @@ export function describeArchive(
   }
   const ago = describeSpan(Math.round(behindMs / 1000) * 1000);
   const objective = restoreWithinMs === null ? "" : `, objective ${formatDuration(restoreWithinMs)}`;
-  const proven = !proof
-    ? "not proven yet"
-    : proof.problem !== ""
-      ? `a trial restore failed: ${proof.problem}`
-      : `proven ${describeSpan(Math.max(0, now - proof.at))} ago`;
   return [
     {
       text: `archive ${place}: restorable from ${second(Math.ceil(from / 1000) * 1000)} to ${ago} ago`,
@@ -47,8 +42,14 @@ export function describeArchive(
       text: `${(restoreMs ?? 0) < briefMs ? "some seconds" : describeSpan(restoreMs ?? 0)} to restore${objective}`,
       isBad: (restoreWithinMs ?? Number.POSITIVE_INFINITY) < (restoreMs ?? 0),
     },
-    { text: proven, isBad: Boolean(proof?.problem) },
+    { text: describeRestoreTest(proof, now), isBad: Boolean(proof?.problem) },
     ...(undone ? [{ text: undone.text, isBad: undone.kind === "back-up" }] : []),
     ...keys,
   ];
+}
+
+function describeRestoreTest(proof: ArchiveView["proof"], now: WallMs): string {
+  if (!proof) return "not proven yet";
+  if (proof.problem !== "") return `a trial restore failed: ${proof.problem}`;
+  return `proven ${describeSpan(Math.max(0, now - proof.at))} ago`;
 }

@@ -1,67 +1,67 @@
-/** What regions share of an archive, and what is written down in it. */
+/** Types of the WAL archive: its state in the control store, and its stored metadata. A `place` is an archive destination. */
 
 import type { Lsn } from "./database/lsn.ts";
 import type { Epoch, Incarnation, MemberName, RegionName, StoreName } from "./id.ts";
 import type { SpanMs, WallMs } from "./time.ts";
 
-/** Up to where a place has the WAL of a data store. */
+/** The end of the archived WAL at a destination. */
 export interface ArchivedUpTo {
   /** Id of the timeline: see `core/archive/layout.ts`. */
   readonly timeline: string;
   readonly position: Lsn;
-  /** This timeline and the last ones before it, the oldest first, for a place whose records cannot be read. Absent: none is known. */
+  /** This timeline and its latest ancestors, oldest first, for a destination whose metadata cannot be read. */
   readonly lineage?: readonly { readonly id: string; readonly begin: Lsn }[] | undefined;
 }
 
 export interface Shipped {
   readonly upTo: ArchivedUpTo;
-  /** Whether the place has everything up to `end`. False: call again. */
+  /** Whether the destination has all requested WAL. If not, the caller repeats the call. */
   readonly isComplete: boolean;
-  /** WAL that no member has any more, and that the place lacks for good. */
+  /** WAL that is permanently missing from the destination, because no member has it any more. */
   readonly gap: { readonly from: Lsn; readonly to: Lsn } | null;
-  /** Where the place begins anew; null: it went on. */
+  /** The position at which archiving started over, or null if it continued. */
   readonly begins: Lsn | null;
 }
 
 /**
- * How one place of an archive stands, in the control store. The agent that writes there rewrites it every few seconds: a record that
- * stands still is an agent that is silent, and another one goes on.
+ * The state of one destination in the control store. The archiving agent rewrites it every few seconds; if it stops, another
+ * agent takes over.
  */
 export interface ArchiveRecord {
   readonly schema: 1;
-  /** Whose agent writes there. */
+  /** The archiving agent. */
   readonly by: RegionName;
-  /** Address of the folder or bucket that all this is true of: a place may get another one. Absent: an older version wrote this. */
+  /** The directory or bucket that this record describes, since a destination can be reconfigured. Absent from older agents. */
   readonly of?: string | undefined;
-  /** Rises with each writing. */
+  /** Increases with each write. */
   readonly beat: number;
-  /** null: nothing is there yet. */
+  /** Null until WAL has been archived. */
   readonly upTo: ArchivedUpTo | null;
-  /** Since which position there is no gap. Absent: nothing is there yet. */
+  /** The position from which the archived WAL has no gap. */
   readonly walFrom?: Lsn | undefined;
-  /** When the WAL of the data store ended there; null: never yet. */
+  /** When the archive last had all of the data store's WAL, or null if never. */
   readonly completeAt: WallMs | null;
-  /** Why nothing more arrives; empty: it does. */
+  /** Why archiving is stalled, or empty. */
   readonly problem: string;
-  /** The folder or bucket is the cause of `problem`. Absent: a member is, as during a failover, or it is not known. */
+  /** Set if the destination causes `problem`, rather than a member or an unknown cause. */
   readonly isPlaceFault?: true | undefined;
-  /** Why the last base backup or trial restore could not be made. Absent: it could. */
+  /** Why the last base backup or restore test could not run. */
   readonly undone?: Undone | undefined;
-  /** The place replaces what is there, although it is told not to. Absent: it does not, or nobody has looked. */
+  /** Set if the destination ignores conditional writes, and overwrites existing objects. */
   readonly replaces?: true | undefined;
-  /** WAL that was removed before it was archived, or from the place: nothing before `completeAt` of that time can be restored beyond it. */
+  /** WAL that was removed before or after it was archived. Recovery from an earlier backup cannot pass this gap. */
   readonly gap?: { readonly at: WallMs; readonly from: Lsn; readonly to: Lsn } | undefined;
   /** The oldest base backup and the newest. Absent: none is known. */
   readonly backups?: { readonly first: BackupSight; readonly last: BackupSight } | undefined;
   /** What could be restored before each of the last changes of the major version, the oldest first. */
   readonly earlier?: readonly RestoreRange[] | undefined;
-  /** The oldest first. Absent: none was made. */
+  /** Marker transactions, oldest first. */
   readonly marks?: readonly ArchiveMark[] | undefined;
-  /** Absent: it was never tried. */
+  /** The result of the last restore test. */
   readonly proof?: ArchiveProof | undefined;
   /** Absent: nothing was encrypted, or only by 0.3.0. */
   readonly keys?: KeyHistory | undefined;
-  /** The agent that is taking a base backup, which goes on when another agent takes the turn. Absent: none is known to. */
+  /** The agent that is taking a base backup. The backup continues if another agent takes over archiving. */
   readonly backingUp?: { readonly by: RegionName; readonly since: WallMs } | undefined;
 }
 
@@ -74,7 +74,7 @@ export interface RestoreRange {
 export interface ArchiveKeys {
   /** New objects are encrypted to these. */
   readonly recipients: readonly string[];
-  /** Of all its keys, including those that only decrypt. */
+  /** All public keys of the file, including those used only for decryption. */
   readonly listed: readonly string[];
   /** Whether it has a secret key. */
   readonly canDecrypt: boolean;
@@ -92,22 +92,22 @@ export interface KeyHistory extends Pick<ArchiveKeys, "recipients" | "listed"> {
 
 export type BackupSight = Pick<ArchivedBackup, "name" | "takenAt" | "endedAt" | "bytes" | "end">;
 
-/** A transaction by which a trial restore is judged. */
+/** A marker transaction, by which a restore test verifies its recovery point. */
 export interface ArchiveMark {
   readonly xid: string;
-  /** Before it was begun, and after it was acknowledged. */
+  /** Times taken before the transaction began, and after it was acknowledged. */
   readonly begunAt: WallMs;
   readonly doneAt: WallMs;
 }
 
-/** What came of the last trial restore. */
+/** The result of a restore test. */
 export interface ArchiveProof {
   readonly at: WallMs;
-  /** The moment that was restored. */
+  /** The recovery target time. */
   readonly to: WallMs;
-  /** What was wrong; empty: nothing. */
+  /** Why the test failed, or empty. */
   readonly problem: string;
-  /** Bytes of the base backup, and of WAL, in a second. */
+  /** Bytes per second for restoring the base backup, and for replaying WAL. */
   readonly copyRate: number;
   readonly replayRate: number;
   readonly tables: number;
@@ -120,20 +120,20 @@ export interface Undone {
 }
 
 export interface RestoreRates {
-  /** Of the base backup, in bytes a second: fetched, unpacked, written. */
+  /** Bytes per second for fetching, unpacking and writing the base backup. */
   readonly copy: number;
-  /** Of WAL. */
+  /** Bytes of WAL replayed per second. */
   readonly replay: number;
 }
 
-/** A base backup in an archive, written down when all of it is there. */
+/** The metadata of an archived base backup, written after all its files. */
 export interface ArchivedBackup {
   readonly schema: 1;
   /** UTC, such as `20261122T023000Z`: names are in the order of time. */
   readonly name: string;
   readonly store: StoreName;
   readonly systemId: string;
-  /** Whom it was copied from. */
+  /** The source of the backup. */
   readonly member: MemberName;
   /** Number of the timeline in which it began. */
   readonly timeline: number;
@@ -147,59 +147,59 @@ export interface ArchivedBackup {
   /** Version of Holdfast that took it. */
   readonly by: string;
   readonly pieceBytes: number;
-  /** `base.tar`, then a tablespace each, then `backup_manifest`; with the SHA-256 of each piece before it was packed. */
+  /** `base.tar`, one file per tablespace, then `backup_manifest`, with the SHA-256 of each piece before compression. */
   readonly files: readonly { readonly name: string; readonly sums: readonly string[] }[];
 }
 
-/** What is kept of the WAL of a timeline, written down before it. */
+/** The metadata of an archived timeline, written before its WAL. */
 export interface ArchivedTimeline {
   readonly schema: 1;
   readonly store: StoreName;
   readonly systemId: string;
   readonly timeline: number;
-  /** Of the primary that wrote it. */
+  /** The incarnation of the primary that wrote the timeline. */
   readonly incarnation: Incarnation;
   readonly member: MemberName;
   readonly epoch: Epoch;
-  /** Id of the timeline from which the archive went on to this one; null: it begins here. */
+  /** The ID of the previous timeline in the archive, or null if the archive starts here. */
   readonly parent: string | null;
-  /** As PostgreSQL's own file has it; empty: the first timeline has none. */
+  /** The content of the timeline history file; empty for the first timeline. */
   readonly history: string;
   readonly segmentBytes: number;
   readonly major: number;
   readonly startedAt: WallMs;
 }
 
-/** One place of an archive, as an agent shows it. */
+/** An archive destination in the status. */
 export interface ArchiveView {
   readonly dataStore: StoreName;
   readonly place: string;
-  /** Whose agent writes there; empty: none does. */
+  /** The archiving agent, or empty. */
   readonly by: RegionName;
-  /** Since when it can be restored; null: there is no base backup yet. */
+  /** The earliest recovery point, or null without a base backup. */
   readonly from: WallMs | null;
-  /** What can also be restored, with the programs of another major version. Absent: nothing. */
+  /** Earlier recovery ranges, which need the binaries of another major version. */
   readonly earlier?: readonly RestoreRange[];
-  /** Up to when everything is there; null: nothing is yet. */
+  /** The latest recovery point, or null if nothing is archived. */
   readonly completeAt: WallMs | null;
-  /** Since `completeAt`: what a loss of all members would lose now; null: nothing is there yet. */
+  /** The age of `completeAt`: the writes that a loss of all members would cost now. */
   readonly behindMs: SpanMs | null;
-  /** Why it stands still, and what follows; empty: it does not. */
+  /** Why archiving is stalled and what that means, or empty. */
   readonly problem: string;
   /** See `ArchiveRecord`. */
   readonly isPlaceFault?: true;
-  /** Why the last base backup or trial restore could not be made. Absent: it was. */
+  /** Why the last base backup or restore test could not run. */
   readonly undone?: Undone;
   /** Which part of the archive no listed key opens, and the fix. Absent: none. */
   readonly keyless?: string;
-  /** What people should know of the place itself. Absent: nothing. */
+  /** A note for operators about the destination itself. */
   readonly note?: string;
-  /** What a restore of everything would take now; null: nothing can be restored yet. */
+  /** The estimated duration of a full restore, or null if none is possible yet. */
   readonly restoreMs: SpanMs | null;
-  /** Of the last trial restore. Absent: none was made. */
+  /** Measured in the last restore test. */
   readonly rates?: RestoreRates;
-  /** What it may take; null: any time. */
+  /** The restore time objective, or null. */
   readonly restoreWithinMs: SpanMs | null;
-  /** The last trial restore; null: none was made. */
+  /** The last restore test, or null. */
   readonly proof: Pick<ArchiveProof, "at" | "problem"> | null;
 }

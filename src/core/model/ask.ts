@@ -1,9 +1,9 @@
-/** What only a person can decide while a data store has no primary. */
+/** The operator decision that a data store without a primary is waiting for. */
 import type { RegionName } from "./id.ts";
 
 export interface Ask {
-  /** To let a copy that has every acknowledged write take over, or one that may lack some. */
+  /** `approval` allows a lossless failover. `loss` allows one that may lose acknowledged writes. */
   readonly kind: "approval" | "loss";
-  /** Regions that hold such a copy too: once they are back, nothing has to be lost. */
+  /** Regions whose return would allow a failover without loss. */
   readonly awaits: readonly RegionName[];
 }

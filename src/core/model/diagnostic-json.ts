@@ -10,9 +10,16 @@ export const severityNames = {
 
 /** The reverse of `severityNames`, for an urgency, a fit or a grade. */
 export const severityOf = {
-  ...{ page: "error", look: "warning", note: "notice" },
-  ...{ problem: "error", warning: "warning", ok: "info" },
-  ...{ down: "error", weak: "warning", unproven: "notice", proven: "info" },
+  page: "error",
+  look: "warning",
+  note: "notice",
+  problem: "error",
+  warning: "warning",
+  ok: "info",
+  down: "error",
+  weak: "warning",
+  unproven: "notice",
+  proven: "info",
 } as const satisfies Record<string, Severity>;
 
 /** In the status, in alerts and in notifications. */

@@ -3,9 +3,9 @@
 export interface ErrorMeaning {
   /** What happened, in one sentence. */
   readonly means: string;
-  /** Whether the same call may succeed later without a person's help. */
+  /** Whether the same call may succeed later without an operator's help. */
   readonly retryable: boolean;
-  /** What a person can do. */
+  /** What an operator can do. */
   readonly advice: string;
 }
 

@@ -43,7 +43,7 @@ export function hostOf({ region, hostName }: Placed): HostName {
   return hostName ?? region;
 }
 
-/** The host of a member, or of the copy of the WAL; undefined: it is not in the topology. */
+/** The host of a member or WAL copy, or undefined if the topology lacks it. */
 export function hostOfCopy(
   dataStore: Pick<DataStore, "members" | "walCopy">,
   name: MemberName,
@@ -58,7 +58,7 @@ export function separationOf(topology: Regions, a: Placed, b: Placed): "host" | 
   return hostNamed(topology, hostOf(a))?.zone === hostNamed(topology, hostOf(b))?.zone ? "host" : "zone";
 }
 
-/** The place of something, without its other fields. */
+/** Extracts only the location fields. */
 export function placeOf({ region, hostName }: Placed): Placed {
   return hostName === undefined || hostName === region ? { region } : { region, hostName };
 }

@@ -1,4 +1,4 @@
-/** The names that things bear: plain strings, one alias a meaning, so that signatures read themselves. */
+/** Aliases for identifiers, so that a signature shows what each string or number means. */
 
 /** A region of the topology, such as `eu-west`. */
 export type RegionName = string;
@@ -17,15 +17,15 @@ export type EdgeName = string;
 export type NotifierName = string;
 
 /**
- * One life of a member's data, new at each seed (`initdb`, base backup, rewind keeps it).
- * A member that was wiped and rebuilt bears the old name and a new incarnation, and is not trusted by its name.
+ * Identifies a member's data directory. `initdb` and a base backup create a new incarnation; a rewind keeps it. A rebuilt
+ * member has its old name but a new incarnation, so it is not mistaken for the data that it once had.
  */
 export type Incarnation = string;
 
-/** Numbered leadership of a data store: 1, 2, 3, ... Only rises (SAFE-3). It is also the fencing token. */
+/** A primary's term: 1, 2, 3, ... It only increases (SAFE-3), and serves as the fencing token. */
 export type Epoch = number;
 
-/** Number of a routing table or a topology. Only rises at every sink (TABLE-1). */
+/** The version of a routing table or topology. No receiver accepts a lower one (TABLE-1). */
 export type Generation = number;
 
 /** Revision of the control store at which a record was last written: 1 or more; 0 means "does not exist". */

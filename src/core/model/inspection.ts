@@ -1,4 +1,4 @@
-/** What an agent finds when it inspects the PostgreSQL member beside it. */
+/** The result of an agent's inspection of its local PostgreSQL member. */
 
 import type { Lsn } from "./database/lsn.ts";
 import type { StorageSample } from "./database/storage.ts";
@@ -10,7 +10,7 @@ export interface MemberInspection extends MemberFacts {
   readonly inserted: Lsn;
   /** Whether a freeze is in force. */
   readonly frozen: boolean;
-  /** Revision that `seal` was called with, also from disk; 0 once the member follows a primary again. */
+  /** The revision that the member is sealed against, which survives restarts; 0 once it follows a primary again. */
   readonly sealedBasis: Revision;
   readonly sealedPosition: Lsn;
   /** Primary: standbys that stream from it. */
@@ -23,20 +23,20 @@ export interface MemberInspection extends MemberFacts {
   readonly freePercent?: number | null;
   /** Absent: the member does not run, or its storage is not measured. */
   readonly storage?: StorageSample | undefined;
-  /** The database has other passwords than the agent. Checked now and then. */
+  /** Set if the database's passwords differ from the agent's. Checked periodically. */
   readonly outdated?: true | undefined;
-  /** Restored data beside its own, and the request for it. Absent: there is none. */
+  /** Restored data that is staged beside the member's own, and the request for it. */
   readonly restored?:
-    | { readonly request: string; readonly isReady: boolean /** For people. */; readonly what: string }
+    | { readonly request: string; readonly isReady: boolean /** A description. */; readonly what: string }
     | undefined;
-  /** Problem of the member, for people; empty if there is none. */
+  /** The member's problem, for operators, or empty. */
   readonly problem: string;
 }
 
 export interface ReplicaInspection {
   readonly member: MemberName;
   readonly streaming: boolean;
-  /** It has confirmed nothing yet, so no commit returns by it: a connection that reads ahead for a standby, for example. */
+  /** The connection has confirmed no position, so it cannot acknowledge commits. It may be prefetching WAL for a standby. */
   readonly isMute?: true;
   /** End of the last whole record that is flushed there: what the replica still has after a restart. */
   readonly flushed: Lsn;

@@ -1,4 +1,4 @@
-/** Where synthetic checks enter, and which of them may be repeated freely. */
+/** Chooses the edge through which synthetic checks run, and identifies checks that are safe to repeat. */
 
 import { urlOf } from "./address.ts";
 import { hostOf, regionOfHost } from "./hosts.ts";
@@ -7,7 +7,7 @@ import type { Edge, Journey, Topology } from "./topology.ts";
 
 type Entrance = { readonly edge: Edge; readonly url: string } | null;
 
-/** Where clients enter on this host; null: it has no edge for HTTP. */
+/** The HTTP endpoint of this host's edge, or null if it has none. */
 export function entranceOf({ edges }: Topology, host: HostName): Entrance {
   const edge = edges.find((one) => one.http !== null && hostOf(one) === host);
   if (!edge?.http) return null;
@@ -16,7 +16,7 @@ export function entranceOf({ edges }: Topology, host: HostName): Entrance {
   return { edge, url: urlOf(isAny ? { ...edge.http, host: edge.admin.host } : edge.http) };
 }
 
-/** A host without an edge, such as a witness, uses that of a neighbour, or else of the first region that has one. */
+/** A host without an edge, such as a witness, uses one in its region, or else in the first region that has one. */
 export function nearestEntrance(topology: Topology, host: HostName): Entrance {
   const regions = [regionOfHost(topology, host), ...topology.regions.map(({ name }) => name)];
   const others = regions.flatMap((name) =>
@@ -25,7 +25,7 @@ export function nearestEntrance(topology: Topology, host: HostName): Entrance {
   return [host, ...others].map((name) => entranceOf(topology, name)).find(Boolean) ?? null;
 }
 
-/** It only reads. */
+/** Whether the check uses only safe HTTP methods. */
 export function isHarmless({ steps }: Journey): boolean {
   return steps.every(({ method }) => ["GET", "HEAD", "OPTIONS"].includes(method.toUpperCase()));
 }

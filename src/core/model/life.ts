@@ -1,18 +1,21 @@
-/** What can be known of a region's agent now: one answer for all who speak of it. */
+/** Classifies the liveness of a region's agent, in the same way for the status, alerts and the console. */
 import type { RegionName } from "./id.ts";
 import type { RegionView } from "./status.ts";
 
 /**
- * - `heard`: what it says is of now.
- * - `late`: its next word is overdue, so that what it said last may be over.
- * - `silent`: people hear of it. A failover waits until its lease has ended.
- * - `hidden`: the control store is silent, through which agents hear of one another.
- * - `new`: it was never heard.
+ * - `heard`: its reports are current.
+ * - `late`: its next heartbeat is overdue, so its last report may be stale.
+ * - `silent`: it is reported as down. A failover still waits for its lease to expire.
+ * - `hidden`: its state is unknown, because the control store, which carries heartbeats, is unreachable.
+ * - `new`: it has never sent a heartbeat.
  * - `none`: the region serves without an agent.
  */
 export type Life = "heard" | "late" | "silent" | "hidden" | "new" | "none";
 
-/** Regions whose agent counts as running. `agentAlive` alone lasts until the lease ends, long after people hear of the silence. */
+/**
+ * Regions whose agent counts as running. `agentAlive` alone stays true until the lease expires, long after the agent is
+ * reported down.
+ */
 export function livingOf(regions: readonly RegionView[]): readonly RegionName[] {
   return regions.flatMap((one) => (one.agentAlive && lifeOf(one) !== "silent" ? [one.name] : []));
 }

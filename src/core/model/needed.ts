@@ -1,9 +1,9 @@
 /**
- * Why a host, or all hosts of a region, may not be switched off now, from what an agent says.
+ * Decides from the status whether a host or region can be shut down safely for maintenance.
  *
- * - Without them every data store has a primary, and as many streaming standbys as commits wait for; one at least.
- * - Without them a majority of the regions votes, since no member takes over without one.
- * - Other hosts in maintenance count as switched off: they may be at any moment.
+ * - Every data store must keep a primary, and as many streaming standbys as commits wait for, but at least one.
+ * - A majority of regions must still vote, because no failover is possible otherwise.
+ * - Other hosts in maintenance count as shut down, because they may be at any moment.
  */
 
 import { hostOf } from "./hosts.ts";
@@ -15,9 +15,9 @@ import { countVotes, majorityOf } from "./voters.ts";
 
 export interface Need {
   readonly because: string;
-  /** True: it does not pass by itself. The topology has too few members. */
+  /** True if waiting does not help, because the topology has too few members. */
   readonly isLasting: boolean;
-  /** True: a primary would go on without a copy, if a person allows that. */
+  /** Set if an operator can waive this need by letting the primary run without a standby. */
   readonly isCopy?: true;
   /** The data store whose primary is in the scope: a switchover removes this need. */
   readonly primaryOf?: string;
@@ -25,7 +25,7 @@ export interface Need {
 
 type Known = Pick<StatusView, "dataStores" | "regions">;
 
-/** Empty: nothing needs it. Requests are not looked at: see `servedThere`. */
+/** Lists what prevents a shutdown of the scope. Traffic is checked separately, by `servedThere`. */
 export function needsFor(view: Known, scope: Scope): readonly Need[] {
   const worked = scopesInMaintenance(view).filter((other) => other !== scope);
   const away = new Set([scope, ...worked]);
@@ -73,7 +73,7 @@ export function maintenanceOf(view: Pick<StatusView, "regions">, scope: Scope) {
   return scopeView(view, scope)?.drains?.find(({ maintenance }) => maintenance);
 }
 
-/** Nobody takes its writes; of data that every region writes: no region does. */
+/** Whether the data store has no primary. For an active-active store: whether no region has one. */
 export function isUnserved(store: DataStoreView, { dataStores }: Pick<StatusView, "dataStores">): boolean {
   const parts =
     store.partOf === undefined ? [store] : dataStores.filter(({ partOf }) => partOf === store.partOf);
@@ -87,7 +87,7 @@ export function ledIn({ dataStores }: Pick<StatusView, "dataStores">, scope: Sco
   );
 }
 
-/** Why a primary that is in the scope has no place to go; empty: all have, or the topology has none, which the switchover tells. */
+/** Returns why maintenance elsewhere leaves a primary in the scope without a switchover target, or an empty string. */
 export function whyNowhere({ dataStores, regions }: Known, scope: Scope): string {
   const worked = scopesInMaintenance({ regions });
   for (const { name, primary, members } of dataStores) {
@@ -115,7 +115,7 @@ function needOf(
   meanwhile: string,
 ): readonly Need[] {
   const { name, primary, durable, members, walCopy, partOf } = store;
-  // The other regions take its writes.
+  // The other active-active regions accept its writes.
   if (partOf !== undefined) return [];
   if (primary === null) return [{ because: `${name} has no primary`, isLasting: false }];
   if (isInScope(scope, primary))
@@ -130,7 +130,7 @@ function needOf(
     ];
   const isAwaited = walCopy && isInScope(scope, walCopy) && durable.standbys.includes(walCopy.name);
   if (!isAwaited && !members.some((member) => isInScope(scope, member))) return [];
-  // SURVIVE-1: neighbours of the primary and standbys in other regions do not replace each other.
+  // SURVIVE-1: standbys in the primary's region and those in other regions do not replace each other.
   const awaited = copiesOf(store).filter(
     (copy) => durable.acknowledgements > 0 && durable.standbys.includes(copy.name),
   );
@@ -160,9 +160,9 @@ function needOf(
   ];
 }
 
-/** Copies in the scope that commits still wait for: without them nobody could take over for a moment. */
+/** Standbys in the scope that are still in the commit quorum. Shutting them down would briefly prevent a failover. */
 export function awaitedThere({ dataStores }: Pick<StatusView, "dataStores">, scope: Scope): readonly Need[] {
-  // Asynchronous copies stay published while they are away.
+  // Asynchronous standbys stay published while they are down.
   const waiting = dataStores.filter(({ durable }) => durable.acknowledgements > 0);
   return waiting.flatMap((store) =>
     copiesOf(store)
@@ -171,7 +171,7 @@ export function awaitedThere({ dataStores }: Pick<StatusView, "dataStores">, sco
   );
 }
 
-/** Why a region whose hosts were off cannot take part again; empty: it can. */
+/** Returns why the scope is not ready to leave maintenance, or an empty string. */
 export function whyNotBack(view: StatusView, scope: Scope): string {
   if (!isAlive(view, scope)) return `the agent of ${scope} is silent`;
   const still = new Set(scopesInMaintenance(view).filter((other) => other !== scope && isHostScope(other)));
@@ -182,7 +182,7 @@ export function whyNotBack(view: StatusView, scope: Scope): string {
   return down.length === 0 ? "" : `${down.map(({ name }) => name).join(", ")} does not answer there`;
 }
 
-/** A region without an agent is never heard. */
+/** A region without an agent sends no heartbeats, and counts as alive. */
 export function isAlive(view: Pick<StatusView, "regions">, scope: Scope): boolean {
   const found = scopeView(view, scope);
   return found?.hasAgent === false || found?.agentAlive === true;

@@ -1,14 +1,14 @@
-/** Messages to people about faults: whom they go to, what they say, and the record that keeps them from being sent twice. */
+/** Alerts (`AlarmRecord`) and notifications (`Notice`): their receivers, their content, and the state that deduplicates them. */
 import type { NotifierName, RegionName } from "./id.ts";
 import type { WallMs } from "./time.ts";
 
-/** `page`: customers are hurt, or the next fault would hurt them, and a person must act. `look`: within working hours. */
+/** `page`: clients are affected, or the next fault would affect them, and an operator must act. `look`: act within working hours. */
 export type Urgency = "page" | "look" | "note";
 
 /** Kind `Notification` of the topology. Secrets are in files on the agents' machines. */
 export interface Notifier {
   readonly name: NotifierName;
-  /** The least urgent condition that is worth a message. */
+  /** The lowest urgency that triggers a notification. */
   readonly urgency: Urgency;
   readonly to: Channel;
 }
@@ -34,21 +34,21 @@ export type Channel =
     };
 
 /**
- * One trouble from its first sign until all has been calm for a while, with all that went wrong meanwhile. Key `alarm`; the next one
- * overwrites it.
+ * One alert, which groups all conditions from the first symptom until the system has been healthy for a while. It is stored
+ * under the key `alarm`, and the next alert overwrites it.
  */
 export interface AlarmRecord {
   readonly schema: 1;
   readonly id: string;
   readonly openedAt: WallMs;
-  /** Condition -> what it says, and when it was over; null: it stands. */
+  /** The alert's conditions by key. `until` is null while a condition is active. */
   readonly conditions: Readonly<Record<string, AlarmCondition>>;
   readonly acknowledged: Acknowledgement | null;
-  /** The first acknowledgement, if something has joined since that it does not cover. Absent: none has ended. */
+  /** The first acknowledgement, if a later condition has invalidated it. */
   readonly lapsed?: Acknowledgement;
   /** null: it is open. */
   readonly closedAt: WallMs | null;
-  /** The last message to each notifier. */
+  /** The last notification to each notifier. */
   readonly told: Readonly<Record<NotifierName, ToldNotice>>;
 }
 
@@ -60,20 +60,20 @@ export interface Acknowledgement {
 export interface AlarmCondition {
   readonly urgency: Urgency;
   readonly text: string;
-  /** What `text` has become, which stays: PagerDuty knows an alarm by its first title. Absent: the same. */
+  /** The current text, if it differs. `text` never changes, because PagerDuty identifies an alert by its first title. */
   readonly latest?: string | undefined;
   readonly since: WallMs;
   readonly until: WallMs | null;
-  /** When it became worth a message. Absent: an agent of an earlier version wrote this. */
+  /** When the condition first warranted a notification. Absent from older agents. */
   readonly joinedAt?: WallMs;
-  /** It hurts customers, and was over in between: the times before, and when it came back last. */
+  /** For a recurring condition that affects clients: when it last returned, and its earlier periods. */
   readonly returned?:
     | { readonly at: WallMs; readonly after: readonly (readonly [WallMs, WallMs])[] }
     | undefined;
 }
 
 export interface ToldNotice {
-  /** Of this alarm to this notifier, from 1: part of the id by which receivers recognise a repetition. */
+  /** Counts this alert's notifications to this notifier, from 1. It is part of the ID by which receivers deduplicate. */
   readonly number: number;
   readonly about: Notice["about"];
   readonly by: RegionName;
@@ -82,35 +82,35 @@ export interface ToldNotice {
   readonly isDone: boolean;
   /** Regions that could not deliver it. Absent: none. */
   readonly failedBy?: readonly RegionName[];
-  /** As in the notice. */
+  /** See `Notice.alert`. */
   readonly alert?: number;
-  /** Of an acknowledgement: when the message before it was sent, which said what is wrong. */
+  /** For an acknowledgement: when the preceding notification about the problem was sent. */
   readonly newsAt?: WallMs;
-  /** It could not say that customers are served. */
+  /** Whether the notification was unable to confirm that clients are served. */
   readonly wasUnserved?: boolean;
 }
 
 export interface Notice {
-  /** The same for every repetition. */
+  /** Stays the same across retries. */
   readonly id: string;
   readonly alarm: string;
-  /** `worse`: something new has joined an open alarm, or customers are served again while it stays open. */
+  /** `worse`: an open alert has a new condition, or clients are served again while it stays open. */
   readonly about: "opened" | "worse" | "acknowledged" | "over";
   readonly urgency: Urgency;
   /** One line. */
   readonly title: string;
-  /** Who serves, and what stands or has ended: a line each. */
+  /** The serving regions, and one line per active or resolved condition. */
   readonly lines: readonly string[];
   readonly topology: string;
   readonly region: RegionName;
   readonly at: WallMs;
-  /** Where the console is; empty: not known. */
+  /** The console's URL, or empty if unknown. */
   readonly link: string;
-  /** Pages on which its receiver acknowledges it, one a region. Absent: there is nothing to acknowledge. */
+  /** One acknowledgement link per region. Absent if there is nothing to acknowledge. */
   readonly acknowledge?: readonly AlarmLink[];
-  /** A trouble that grows is another alert for a pager. This is the newest, counted from 1. Absent: it is the first. */
+  /** An alert that worsens pages again. This numbers those pages from 1, and is absent for the first. */
   readonly alert?: number;
-  /** With `worse`, the one form for news of an open alarm: customers are served, so it may be good news. */
+  /** With `worse`, which covers all updates of an open alert: clients are served, so the update may be good news. */
   readonly isServed?: true;
 }
 
@@ -119,7 +119,7 @@ export interface AlarmLink {
   readonly url: string;
 }
 
-/** One condition, for systems that group and repeat by themselves. */
+/** One condition, for systems such as Alertmanager that group and repeat alerts themselves. */
 export interface Alert {
   /** CONDITION-1. */
   readonly key: string;
@@ -128,6 +128,6 @@ export interface Alert {
   /** What to do; empty: wait, or the text says it. */
   readonly advice: string;
   readonly since: WallMs;
-  /** null: it stands. */
+  /** Null while the condition is active. */
   readonly until: WallMs | null;
 }

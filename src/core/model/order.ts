@@ -1,4 +1,4 @@
-/** What people order for a while, such as a degradation level or a drained region: who, why, and until when. */
+/** Temporary operator orders, such as a degradation level or a drain, with their author, reason and duration. */
 import type { SpanMs, WallMs } from "./time.ts";
 
 export interface TimedOrder {
@@ -6,21 +6,21 @@ export interface TimedOrder {
   readonly number: number;
   readonly by: string;
   readonly why: string;
-  /** For people. */
+  /** Only for display. */
   readonly at: WallMs;
   /**
-   * How long it stands; 0: until the next. Every agent counts from when it saw the order, by its own monotonic clock; the
-   * first to reach the end writes it.
+   * The order's duration, or 0 if it lasts until the next order. Each agent counts on its monotonic clock from when it saw
+   * the order, and the first to reach the end records it.
    */
   readonly forMs: SpanMs;
-  /** null: it stands. */
+  /** Null while the order is active. */
   readonly ended: { readonly at: WallMs; readonly because: string } | null;
 }
 
-/** The orders for one thing, as they stand in the control store. Changed by compare-and-swap only. */
+/** The stored orders for one subject. Changed only by compare-and-swap. */
 export interface OrderRecord<T extends TimedOrder> {
   readonly schema: 1;
-  /** The order that stands last, or stood. */
+  /** The latest order, which may have ended. */
   readonly order: T;
   /** Orders before that, the newest first; at most `ordersKept`. */
   readonly before: readonly T[];
@@ -28,7 +28,7 @@ export interface OrderRecord<T extends TimedOrder> {
 
 export const ordersKept = 50;
 
-/** The record with `order` as the newest. The one before ends, if it has not: `because`. */
+/** Adds `order` to the record. If the previous order is still active, it ends with the reason `because`. */
 export function withOrder<T extends TimedOrder, R extends OrderRecord<T>>(
   record: R,
   order: T,

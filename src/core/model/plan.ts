@@ -1,16 +1,16 @@
-/** Plans: what is done when a region is left or comes back, or what people have written down, step by step. */
+/** Plans are executable runbooks: built-in ones that evacuate a region or return to it, and those that users write. */
 
 import type { Role } from "./access/users.ts";
 import type { RegionName, ServiceName, StoreName } from "./id.ts";
 import type { SpanMs, WallMs } from "./time.ts";
 
-/** `planned`: the region answers, and can hand over. `unplanned`: it does not. */
+/** `planned`: the region is up and can switch over. `unplanned`: it is down. */
 export type PlanCase = "planned" | "unplanned";
 
 /** What a step does. */
 export type StepAct =
   | DrainAct
-  /** `from`: where the primary must not be afterwards; null: anywhere but `toRegion`. `toRegion` null: the agents choose. */
+  /** `from` is the region that the primary must leave, or null for any but `toRegion`. If `toRegion` is null, the agents choose. */
   | {
       readonly kind: "switchover";
       readonly dataStore: StoreName;
@@ -27,18 +27,18 @@ export type StepAct =
     }
   | { readonly kind: "degrade"; readonly service: ServiceName; readonly level: number }
   | OutsideAct
-  /** Somebody says yes who may approve. */
+  /** Waits for a user with permission to approve. */
   | { readonly kind: "approval"; readonly text: string }
   | { readonly kind: "wait"; readonly for: Condition };
 
 export interface DrainAct {
   readonly kind: "drain" | "undrain";
   readonly region: RegionName;
-  /** Absent: all of the region. */
+  /** Default: all services of the region. */
   readonly service?: ServiceName;
-  /** Of the requests, 1 to 100. Absent: 100. */
+  /** The percentage of requests to move, 1 to 100. Default: 100. */
   readonly percent?: number;
-  /** They go to this version of the service in the same region. Absent: to other regions. */
+  /** Moves requests to this version of the service in the same region, instead of to other regions. */
   readonly version?: string;
   /** It begins or finishes maintenance. Absent: an ordinary drain. */
   readonly maintenance?: { readonly alone: boolean };
@@ -52,17 +52,17 @@ export interface MaintenanceOptions {
   readonly keepPrimaries?: boolean | undefined;
 }
 
-/** What Holdfast cannot do by itself. */
+/** A step that acts outside Holdfast. */
 export type OutsideAct =
-  /** One that the host allows by this name. */
+  /** A command from a host's allow list. */
   | {
       readonly kind: "command";
       readonly run: string;
-      /** Whose host runs it; null: any that allows it, but those of the region that is left. */
+      /** The region that runs the command. If null, any host that allows it, outside the region being evacuated. */
       readonly region: RegionName | null;
-      /** The region that its plan within the plan is about. Absent: that of the run. */
+      /** The target region of the nested plan that contains this step. Default: the run's region. */
       readonly about?: RegionName;
-      /** It may run twice. */
+      /** Whether the command is idempotent. */
       readonly repeatable: boolean;
     }
   | {
@@ -77,34 +77,34 @@ export type OutsideAct =
       readonly tokenFile: string | null;
       readonly repeatable: boolean;
     }
-  /** By hand. */
+  /** A manual step. */
   | { readonly kind: "person"; readonly text: string };
 
 /** What agents can measure. */
 export type Condition =
   /** Another region has taken over. */
   | { readonly kind: "led-elsewhere"; readonly dataStore: StoreName; readonly from: RegionName }
-  /** The region can take part again. */
+  /** The region is ready to serve again. */
   | { readonly kind: "back"; readonly region: RegionName }
   /** Customers are served. */
   | { readonly kind: "served" }
   | { readonly kind: "journey"; readonly service: ServiceName; readonly name: string }
-  /** Every region answers, and no other is drained. */
+  /** Every region is up, and none except `besides` is drained. */
   | { readonly kind: "whole"; readonly besides: RegionName }
   /** The service fails no more often in the region than in others, by what its edges count. */
   | {
       readonly kind: "sound";
       readonly service: ServiceName;
       readonly region: RegionName;
-      /** Answers that it takes. */
+      /** The number of responses needed for the comparison. */
       readonly requests: number;
-      /** Share of failures that does not matter, 0 to 1. */
+      /** The tolerated excess error rate, 0 to 1. */
       readonly worseBy: number;
       readonly forMs: SpanMs;
     }
   /** Every standby streams. `lagBytesMax` null: however far behind. */
   | { readonly kind: "copies"; readonly dataStore: StoreName; readonly lagBytesMax: number | null }
-  /** The answer of a Prometheus lies within these bounds. */
+  /** The result of a Prometheus query lies within these bounds. */
   | {
       readonly kind: "prometheus";
       readonly url: string;
@@ -114,44 +114,44 @@ export type Condition =
     }
   | ({ readonly kind: "rows"; readonly dataStore: StoreName } & DataCheck);
 
-/** A query of one value gives this text. */
+/** A query for a single value, and the expected result as text. */
 export interface DataCheck {
-  /** null: the only one, or the first that the topology names. */
+  /** If null, the first database of the topology. */
   readonly database: string | null;
   readonly query: string;
   readonly expect: string;
 }
 
 export interface PlanStep {
-  /** Unique in its plan: `requests`; of a plan within it: `move/requests`. */
+  /** Unique within the plan, such as `requests`, or `move/requests` in a nested plan. */
   readonly id: string;
   readonly act: StepAct;
-  /** Steps that are over before this one begins. */
+  /** Steps that must finish before this one starts. */
   readonly after: readonly string[];
   /** Absent: in both cases. */
   readonly only?: PlanCase;
-  /** After that a person is asked. Absent: that of its kind (`features/plans/decisions/run.ts`). */
+  /** The timeout, after which an operator must decide. The default depends on the kind (`features/plans/decisions/run.ts`). */
   readonly withinMs?: SpanMs;
-  /** What must be true when it is done, besides what its act says. */
+  /** A postcondition, in addition to the action's own. */
   readonly until?: Condition;
-  /** What takes it back, besides what is known of its act. */
+  /** A rollback action, in addition to the action's built-in one. */
   readonly undo?: OutsideAct;
   /** When it fails, the whole run is rolled back, or stopped. Absent: an operator is asked. */
   readonly otherwise?: "undo" | "stop";
 }
 
-/** What people write: `kind: Plan` of the topology. `region` null: the one that the plan is run for. */
+/** A `kind: Plan` document of the topology. A null `region` in a step means the run's region. */
 export interface WrittenPlan {
   readonly name: string;
   readonly about: string;
-  /** It also begins by itself, for the region that has lost a primary. Absent: only people start it. */
+  /** Also starts the plan automatically for a region that has lost a primary. */
   readonly afterFailover?: true;
   readonly steps: readonly WrittenStep[];
 }
 
 export interface WrittenStep extends Pick<PlanStep, "only" | "withinMs" | "undo" | "otherwise"> {
   readonly name: string;
-  /** It begins with the step before it. */
+  /** Runs in parallel with the previous step. */
   readonly together: boolean;
   readonly do: WrittenAct;
   readonly until?: WrittenCondition;
@@ -167,7 +167,7 @@ export type WrittenAct =
       readonly toVersion: string | null;
     }
   | { readonly kind: "undrain"; readonly region: RegionName | null; readonly service: ServiceName | null }
-  /** All steps of another one. */
+  /** Includes all steps of another plan. */
   | { readonly kind: "plan"; readonly name: string; readonly region: RegionName | null }
   | {
       readonly kind: "switchover" | "failback";
@@ -191,25 +191,25 @@ export type WrittenCondition =
       readonly during: SpanMs;
     };
 
-/** For people. */
+/** A step as operators see it. */
 export interface PlanStepView extends Pick<PlanStep, "id" | "after" | "only"> {
   readonly text: string;
-  /** The same by hand; empty: the text says it. */
+  /** The equivalent manual command, or empty if `text` is the instruction. */
   readonly command: string;
   /** What is true when it is done. */
   readonly until: string;
-  /** How it is taken back; null: there is nothing to take back. */
+  /** How the step is rolled back, or null if it needs no rollback. */
   readonly undo: string | null;
   readonly who: readonly Role[];
   /** null: it was not timed yet. */
   readonly took: PastTime | null;
   /** Why it would not succeed now; empty: it would, or it is done. */
   readonly problem: string;
-  /** It is so already. */
+  /** Whether the step's postcondition already holds. */
   readonly isDone: boolean;
 }
 
-/** How long something took before. */
+/** The median duration of earlier runs, and their number. */
 export interface PastTime {
   readonly medianMs: SpanMs;
   readonly of: number;
@@ -218,34 +218,33 @@ export interface PastTime {
 export interface PlanView {
   /** `leave eu-west` */
   readonly name: string;
-  /** What is the case now. */
+  /** The case that applies now. */
   readonly now: PlanCase;
   /** What changes for customers and data: sentences. */
   readonly effects: readonly string[];
-  /** In their order. */
   readonly steps: readonly PlanStepView[];
 }
 
 /** Every plan, as one agent computes it. */
 export interface PlansView {
-  /** Whose agent says this. */
+  /** The region of the reporting agent. */
   readonly region: RegionName;
   readonly at: WallMs;
   readonly topology: string;
   readonly plans: readonly PlanView[];
-  /** For the day on which no command answers. */
+  /** Addresses and paths for manual recovery when no agent responds. */
   readonly places: readonly PlanPlace[];
-  /** So many agents decide on a failover, of all that vote. */
+  /** The number of votes that a failover needs. */
   readonly majority: number;
-  /** Why the steps may lead nowhere now, such as a control store that is lost: a sentence. Absent: nothing is known against them. */
+  /** Why plans may be unable to run now, such as an unreachable control store. */
   readonly stuck?: string;
 }
 
-/** What one host says of a step, without doing it. */
+/** One host's dry-run result for a step. */
 export interface PlanCheck {
   readonly plan: string;
   readonly step: string;
-  /** Whose word counts: `all`, `any`, or a region. */
+  /** Whose result counts: `all`, `any`, or a region. */
   readonly by: string;
   /** Why it would fail now; empty: it would not. */
   readonly because: string;
@@ -264,7 +263,7 @@ export interface PlanChecksView {
   readonly steps: readonly PlanCheck[];
 }
 
-/** The page of a plan, in the folder of its host: `leave-eu-west.md`. */
+/** The file name of a plan's runbook on each host, such as `leave-eu-west.md`. */
 export function pageOf({ name }: Pick<PlanView, "name">): string {
   return `${name.replaceAll(" ", "-")}.md`;
 }

@@ -1,4 +1,4 @@
-/** What a planned change of primary costs besides a pause. */
+/** Lists what a switchover would lose, such as logical replication slots. */
 import { memberDiagnostics } from "./remark.ts";
 import type { DataStoreView } from "./status.ts";
 

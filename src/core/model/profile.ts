@@ -4,8 +4,8 @@ import type { SpanMs } from "./time.ts";
 export type ProfileName = "fitted" | "fast" | "balanced" | "cautious";
 
 /**
- * The timing of a lease. Always `renewMs < freezeMs < stopMs < leaseMs`.
- * Longer: fewer false alarms, longer outage. Shorter: the reverse.
+ * The timing of a lease, with `renewMs < freezeMs < stopMs < leaseMs`. A longer lease means fewer needless failovers, but
+ * longer outages.
  */
 export interface LeaseProfile {
   readonly name: ProfileName;
@@ -13,25 +13,25 @@ export interface LeaseProfile {
   readonly leaseMs: SpanMs;
   /** The holder renews this often. */
   readonly renewMs: SpanMs;
-  /** Without a renewal since this long, counted from before the last one was sent, nothing is acknowledged (LEASE-5, reversible). */
+  /** Writes are frozen this long after the last confirmed renewal was sent (LEASE-5). This is reversible. */
   readonly freezeMs: SpanMs;
-  /** ... and the fencer ends the member (LEASE-5, final). */
+  /** The fencer kills the member this long after that renewal was sent (LEASE-5). */
   readonly stopMs: SpanMs;
-  /** Share by which two monotonic clocks may run apart (SAFE-7): observers wait `leaseMs * (1 + this)`. */
+  /** The tolerated drift between two monotonic clocks (SAFE-7): observers wait `leaseMs * (1 + this)`. */
   readonly maxClockDriftRatio: number;
 }
 
-/** 1 %: five hundred times what a quartz is off by (20 ppm). SAFE-7 demands it; at 1.5 s it costs 15 ms. */
+/** 1 % is 500 times the drift of a quartz clock (20 ppm). SAFE-7 needs this margin, which costs 15 ms of a 1.5 s lease. */
 const maxClockDriftRatio = 0.01;
 
 const fast = { leaseMs: 1500, renewMs: 250, freezeMs: 1100, stopMs: 1400, maxClockDriftRatio };
 const balanced = { leaseMs: 5000, renewMs: 1000, freezeMs: 3500, stopMs: 4800, maxClockDriftRatio };
 
-/** The longest that a fitted lease gets. While the store answers late, each renewal that is sent earlier saves some leases. */
+/** The longest fitted lease. It renews earlier than `balanced`, so that fewer leases expire while the store is slow. */
 const longestFitted = { ...balanced, renewMs: 700 };
 
 export const leaseProfiles: Readonly<Record<ProfileName, LeaseProfile>> = {
-  /** Its length in force is between `shortestFittedMs` and this (FIT-1 in `lease/fit.ts`). */
+  /** The actual length is between `shortestFittedMs` and this one (FIT-1 in `lease/fit.ts`). */
   fitted: { name: "fitted", ...longestFitted },
   fast: { name: "fast", ...fast },
   balanced: { name: "balanced", ...balanced },
@@ -45,10 +45,10 @@ export const leaseProfiles: Readonly<Record<ProfileName, LeaseProfile>> = {
   },
 };
 
-/** A fitted lease is never shorter (FIT-4 in `lease/fit.ts`). Who wants that chooses `fast`. */
+/** The minimum length of a fitted lease (FIT-4 in `lease/fit.ts`). The profile `fast` is shorter. */
 export const shortestFittedMs: SpanMs = 1900;
 
-/** The timing of a fitted lease of this length: all its spans lie between those of `fast` and of the longest, in proportion. */
+/** The timing of a fitted lease of this length, interpolated between `fast` and the longest fitted lease. */
 export function fittedTo(leaseMs: SpanMs): LeaseProfile {
   const share = Math.min(1, Math.max(0, (leaseMs - fast.leaseMs) / (longestFitted.leaseMs - fast.leaseMs)));
   const between = (span: "leaseMs" | "renewMs" | "freezeMs" | "stopMs") =>
@@ -64,12 +64,12 @@ export function fittedTo(leaseMs: SpanMs): LeaseProfile {
 }
 
 /**
- * What one endpoint of etcd gets of a try: what members 80 ms apart need for a commit in `fast` (some 200 ms of 276), and a
- * third is left for an attempt at another one. Never less than an election of neighbours takes to be noticed.
+ * The part of a call's timeout that one etcd endpoint gets, leaving a third for another endpoint. In `fast` that is 276 ms,
+ * of which members 80 ms apart need about 200 ms to commit. The minimum allows for noticing an election among nearby members.
  */
 export function etcdAttemptMs(tryMs: SpanMs): SpanMs {
   return Math.max(150, Math.floor(tryMs * 0.65));
 }
 
-/** Between two looks of an agent at its PostgreSQL: a crash is seen within this and the time of one connection refused. */
+/** The interval between an agent's inspections of PostgreSQL, which bounds the time to detect a crash. */
 export const lookEveryMs: SpanMs = 100;

@@ -22,7 +22,7 @@ export interface Candidate {
   readonly replayBytes: number | undefined;
   /** See `placeRank`. */
   readonly place: number;
-  /** It may lack acknowledged writes, so more WAL matters more than its place. */
+  /** Whether the standby may lack acknowledged writes. Its WAL position then matters more than its region. */
   readonly mayLose: boolean;
   readonly position: number;
   /** How long a write to the control store takes from its region. A claim and a commit each wait for one. */

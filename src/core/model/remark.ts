@@ -12,14 +12,11 @@ export interface Remark {
   readonly urgency: Urgency | null;
   /** Includes the advice. */
   readonly text: string;
-  /** A planned change of primary loses what it is about. */
+  /** Set if a switchover would lose the diagnostic's subject. */
   readonly isLostByChange?: true | undefined;
 }
 
-/**
- * Remarks that have a field of their own in the status, because programs of 0.2.0 read it, in the order in which they are shown.
- * Further remarks need none.
- */
+/** Diagnostics that also have their own status field, for clients of 0.2.0, in display order. New diagnostics need no field. */
 const withField = {
   "old-primary": { field: "oldPrimary", urgency: "page" },
   damaged: { field: "damaged", urgency: "page" },
@@ -38,10 +35,10 @@ export type RemarkFields = { readonly [K in KnownRemark as (typeof withField)[K]
 
 const known = Object.keys(withField) as readonly KnownRemark[];
 
-/** Key of the remark on unlogged tables: the promise of a takeover leaves their rows out. */
+/** The key of the diagnostic about unlogged tables, whose rows do not survive a failover. */
 export const unloggedKey = "unlogged";
 
-/** Key of the remark on a gate that does not answer: no client reaches its member. */
+/** The key of the diagnostic about an unresponsive gate, which cuts its member off from clients. */
 export const gateKey = "gate";
 
 export function lacksGate(
@@ -56,7 +53,7 @@ export function lacksGateText(member: string): string {
 
 type ByRemark = Readonly<Partial<Record<KnownRemark, string | undefined>>>;
 
-/** `texts`: of those that stand. */
+/** `texts` holds the text of each active diagnostic. */
 export function remarksFrom(texts: ByRemark, codes: ByRemark = {}): readonly Remark[] {
   return known.flatMap((key) => {
     const { field: _, ...kind } = withField[key];

@@ -1,4 +1,4 @@
-/** How a new topology reaches all regions: the record `topology` of the control store, and what people see of it. */
+/** Topology rollouts: the `topology` record of the control store, and its API types. */
 import type { RegionName } from "./id.ts";
 import type { SpanMs, WallMs } from "./time.ts";
 
@@ -6,13 +6,13 @@ import type { SpanMs, WallMs } from "./time.ts";
 export interface StoredTopology {
   /** Rises with each `holdfast apply`. 0: a file that was never applied. */
   readonly number: number;
-  /** That of the compiled topology, as agents report it. */
+  /** The digest of the compiled topology, as agents report it. */
   readonly digest: string;
   /** Name of its lease profile: `fitted` and `balanced` have the same digest. Absent: written by an agent before 0.3.0. */
   readonly profile?: string | undefined;
   /** Text of the file, deflated, in base64. */
   readonly packed: string;
-  /** Of the agent that wrote it, over all of this: write access to the control store is not enough to configure hosts. */
+  /** The writing agent signs all these fields, so that write access to the control store is not enough to configure hosts. */
   readonly keyId: string;
   readonly signature: string;
 }
@@ -20,31 +20,31 @@ export interface StoredTopology {
 export interface RolloutRecord {
   readonly schema: 1;
   readonly next: StoredTopology;
-  /** The one that regions go back to. */
+  /** The topology that a rollback restores. */
   readonly before: StoredTopology;
   readonly by: string;
   readonly why: string;
   readonly at: WallMs;
-  /** In the order in which they take it. A region whose agent was silent at the start is not among them, and takes it when it returns. */
+  /** The rollout order. A region whose agent was down at the start is omitted, and applies the topology when it returns. */
   readonly regions: readonly RegionName[];
-  /** How many of them, from the first, have it or are about to take it. */
+  /** How many of those regions have applied the topology, or are about to. */
   readonly reached: number;
-  /** Whether all of them are well with it, and only a person's word is missing. */
+  /** Whether all regions are healthy with it, and only an operator's confirmation is missing. */
   readonly isWell: boolean;
-  /** Troubles that were there before (`features/rollout/decisions/progress.ts`). */
+  /** Problems that predate the rollout (`features/rollout/decisions/progress.ts`). */
   readonly known: readonly string[];
   /**
-   * How long a region must have run it without a new trouble before the next one takes it; a trouble that lasts as long ends the rollout.
-   * More than an endpoint that failed for a moment needs to count as up again.
+   * How long a region must stay free of new problems before the next region starts. A problem that lasts this long aborts the
+   * rollout. It exceeds the time that a briefly failed endpoint needs to count as healthy again.
    */
   readonly wellForMs: SpanMs;
-  /** After this silence an agent is in trouble. Enough for the longer lease profile of the two topologies. */
+  /** An agent without a heartbeat for this long counts as a problem. It covers the longer lease profile of the two topologies. */
   readonly silentMs: SpanMs;
-  /** How long a person has to confirm it after the last region is well; 0: nobody needs to. */
+  /** The time for an operator to confirm after the last region is healthy; 0 if no confirmation is required. */
   readonly confirmWithinMs: SpanMs;
-  /** Empty: nobody has confirmed it yet. */
+  /** Empty until an operator confirms. */
   readonly confirmedBy: string;
-  /** null: it is on its way. */
+  /** Null while the rollout is in progress. */
   readonly ended: RolloutEnd | null;
 }
 
@@ -54,26 +54,26 @@ export interface RolloutEnd {
   readonly at: WallMs;
 }
 
-/** What an agent says of its topology. */
+/** The topology that an agent runs. */
 export interface TopologyView {
   readonly region: RegionName;
   readonly digest: string;
   /** `applied`: by `holdfast apply`. `file`: it comes from the file of the agent's host. */
   readonly source: "applied" | "file";
-  /** Of the `holdfast apply` that it came with; 0: none. */
+  /** The number of the `holdfast apply` that delivered it, or 0. */
   readonly number: number;
   readonly text: string;
-  /** The last one, without its texts; null: there was none. */
+  /** The last rollout, without its topology texts, or null. */
   readonly rollout: RolloutView | null;
-  /** The answer to `try`. */
+  /** The result of the action `try`. */
   readonly lacks?: HostLacks;
 }
 
-/** What the host of an agent cannot give to its members, each a sentence. */
+/** Requirements of a topology that a host does not meet, one sentence each. */
 export interface HostLacks {
   /** Settings that its PostgreSQL refuses. */
   readonly refused: readonly string[];
-  /** Packages, and folders of archives. A member goes on without them. */
+  /** Missing packages and archive directories. Members keep running without them. */
   readonly missing: readonly string[];
 }
 
@@ -84,17 +84,17 @@ export type RolloutView = Omit<RolloutRecord, "schema" | "next" | "before"> & {
   readonly problem: string;
 };
 
-/** In the status: which topology is in force in the region of the agent that says this. */
+/** The topology of the reporting agent's region, for the status. */
 export interface InForceView {
   readonly source: TopologyView["source"];
   readonly number: number;
-  /** Regions of living agents that run another one. */
+  /** Regions whose live agents run a different topology. */
   readonly others: readonly RegionName[];
-  /** How far the next one is: a sentence. Absent: none is on its way. */
+  /** A sentence about the progress of a running rollout. */
   readonly onItsWay?: string;
 }
 
-/** What a person asks for. */
+/** An operator's request to change the topology. */
 export type TopologyBody =
   | {
       readonly act: "apply";
@@ -106,13 +106,13 @@ export type TopologyBody =
       readonly why: string;
     }
   | {
-      /** Changes nothing: what the agent's host lacks for it. */
+      /** A dry run, which reports the requirements that the agent's host does not meet. */
       readonly act: "try";
       readonly text: string;
     }
   | {
       readonly act: "confirm" | "take-back";
-      /** Of the rollout that is meant. */
+      /** The number of the rollout to confirm or roll back. */
       readonly number: number;
       readonly by: string;
       readonly why: string;

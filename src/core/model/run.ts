@@ -1,15 +1,15 @@
-/** Plans that are carried out: the record that agents carry on, and what people see and answer. */
+/** Runs of plans: the record that agents advance, and the views and responses of operators. */
 import type { RegionName } from "./id.ts";
 import type { MaintenanceOptions, PlanCase, PlanStep, PlanStepView } from "./plan.ts";
 import type { WallMs } from "./time.ts";
 
-/** A run as agents think of it. In the control store, key `run/ID`, it is signed (`features/plans/record.ts`). */
+/** A decoded run. The control store holds it signed, under the key `run/ID` (`features/plans/record.ts`). */
 export interface Run {
   readonly schema: 1;
   readonly id: string;
-  /** By which a repeated request is known. */
+  /** Identifies retries of the request that started the run. */
   readonly request: string;
-  /** Of times that it was written: the last one counts (RUN-5). */
+  /** Counts the writes of this record. The version with the highest count is valid (RUN-5). */
   readonly writes: number;
   /** `leave eu-west` */
   readonly plan: string;
@@ -19,18 +19,18 @@ export interface Run {
   readonly by: string;
   readonly why: string;
   readonly at: WallMs;
-  /** As they were when it began, and what takes them back. */
+  /** The plan's steps when the run started, and their rollback steps. */
   readonly steps: readonly PlanStep[];
   /** By id of a step. Absent: it has not begun. */
   readonly progress: Readonly<Record<string, StepProgress>>;
-  /** What people have said, the newest last. */
+  /** Operators' responses, oldest first. */
   readonly answers: readonly GivenAnswer[];
-  /** Its steps are being taken back. */
+  /** Whether the run is rolling back. */
   readonly isBack: boolean;
   readonly ended: RunEnd | null;
 }
 
-/** `with-exceptions`: a person has skipped something. */
+/** `with-exceptions`: an operator skipped a step. */
 export interface RunEnd {
   readonly how: "done" | "with-exceptions" | "taken-back" | "stopped" | "unknown";
   readonly at: WallMs;
@@ -39,29 +39,29 @@ export interface RunEnd {
 
 export interface StepProgress {
   /**
-   * `ready`: a person wants it to begin, or a rollout waits. `begun`: an agent does it. `ordered`: that was done, and what it is for must
-   * come true. `asks`: a person decides. `unknown`: a word of a newer version.
+   * `ready`: an operator has released the step, or a rollout waits. `begun`: an agent is performing it. `ordered`: the action
+   * is done, and its postcondition is awaited. `asks`: an operator must decide. `unknown`: a value from a newer version.
    */
   readonly state: "ready" | "begun" | "ordered" | "asks" | "done" | "skipped" | "unknown";
   /** `REGION/BOOT` of the agent that does it, or did. */
   readonly by: string;
-  /** From 1; a repetition of what may have happened has the same number, and so the same key. */
+  /** The attempt number, from 1. A retry after an unknown outcome keeps its number, and so its idempotency key. */
   readonly tries: number;
   readonly at: WallMs;
   /** Absent: it is not over. */
   readonly endedAt?: WallMs | undefined;
-  /** What came of it, or what is asked. */
+  /** The step's result, or the question for the operator. */
   readonly because: string;
   /** `already-done`: the step changed nothing, so a rollback skips it. Agents before 0.4.0 write no code. */
   readonly code?: string | undefined;
-  /** Of an `ordered` step: why it is not done yet, and when that was written. Absent: no agent has said so. */
+  /** Why an `ordered` step is not done yet, and when that was recorded. */
   readonly waitsFor?: { readonly because: string; readonly at: WallMs } | undefined;
-  /** Absent: nobody is asked. `unknown`: nobody knows whether it was done. */
+  /** Why an operator must respond. `unknown` means that the step's outcome is unknown. */
   readonly question?: "person" | "approval" | "failed" | "unknown" | undefined;
 }
 
 export const runAnswers = ["done", "approve", "again", "skip", "undo", "stop"] as const;
-/** `undo`: takes all steps back, the last first. `stop`: leaves everything as it is. */
+/** `undo` rolls back all steps in reverse order. `stop` leaves everything as it is. */
 export type RunAnswer = (typeof runAnswers)[number];
 
 export interface GivenAnswer {
@@ -72,10 +72,10 @@ export interface GivenAnswer {
   readonly at: WallMs;
 }
 
-/** What a person sends. */
+/** A request to start a run. */
 export interface RunBody {
   readonly plan: string;
-  /** Absent: what is the case now. */
+  /** Default: the case that applies now. */
   readonly now?: PlanCase | undefined;
   /** Turns `leave` and `return` into the plans that begin and finish maintenance. */
   readonly maintenance?: MaintenanceOptions | undefined;
@@ -84,7 +84,7 @@ export interface RunBody {
 }
 
 export interface AnswerBody {
-  /** Absent: the only one that asks; `undo` and `stop` are about all. */
+  /** Default: the only step that awaits a response. `undo` and `stop` apply to the whole run. */
   readonly step?: string | undefined;
   readonly answer: RunAnswer;
   readonly by: string;
@@ -98,23 +98,23 @@ export interface RunView extends Omit<Run, "schema" | "request" | "writes" | "st
 
 export interface RunStepView extends Pick<PlanStepView, "id" | "after" | "text" | "command" | "until"> {
   readonly state: "open" | StepProgress["state"];
-  /** Whose agent did it; empty: nobody has. */
+  /** The region whose agent performed the step, or empty. */
   readonly region: string;
   readonly tries: number;
   readonly at: WallMs | null;
   readonly endedAt: WallMs | null;
   readonly because: string;
-  /** What a person may answer now. */
+  /** The responses that are valid now. */
   readonly answers: readonly RunAnswer[];
 }
 
-/** Of an open run, for everybody who looks at the status. */
+/** The summary of an active run in the status. */
 export interface RunBrief {
   readonly id: string;
   readonly plan: string;
   readonly by: string;
   readonly at: WallMs;
   readonly now: PlanCase;
-  /** Steps that wait for a person: sentences. */
+  /** One sentence for each step that awaits an operator. */
   readonly asks: readonly string[];
 }

@@ -1,8 +1,8 @@
-/** Secrets that all regions share, by the names that people know them by. Nothing in here ever holds one of them in clear text. */
+/** The secrets that all regions share, and their rotation. Records and API responses never hold a secret in clear text. */
 import type { MemberName, RegionName, StoreName } from "./id.ts";
 import type { WallMs } from "./time.ts";
 
-/** `holdfast`: of the superuser, which only agents use. */
+/** `holdfast` is the password of the superuser, which only agents use. `authority` is the CA. */
 export const secretNames = ["app", "replicator", "holdfast", "token", "signing-key", "authority"] as const;
 /** The password of a role that the topology names. */
 export type RoleSecret = `role:${string}`;
@@ -13,20 +13,20 @@ export const roleOf = (name: SecretName): string | null =>
 /** Each role that logs in can have a second login, as the application has. */
 export const secondOf = (role: string): string => `${role}_b`;
 
-/** Those that others must accept before anybody uses them. */
+/** Secrets whose new value must be accepted everywhere before any process uses it. */
 export const stagedNames = ["token", "signing-key", "authority"] as const;
 export type StagedName = (typeof stagedNames)[number];
 
-/** Secrets whose previous value stays valid until a person retires it. */
+/** Secrets whose previous value stays valid until an operator retires it. */
 export const retiredByPeople = ["app", ...stagedNames] as const satisfies readonly SecretName[];
 
 /**
- * The application has two login roles with the same rights, and one password each: while services go over to the one, the other
- * is let in. The second is a member of the first, and acts as it.
+ * The application has two login roles with equal privileges, so that one password stays valid while services switch to the
+ * other. The second role is a member of the first, and acts as it.
  */
 export type AppLogin = "app" | "app_b";
 
-/** The secrets folder of all regions as it was changed last, for the agents that did not change it. */
+/** The last change to the secrets directory, from which the other agents update theirs. */
 export interface SecretsRecord {
   readonly schema: 1;
   /** Rises with each change. */
@@ -35,34 +35,34 @@ export interface SecretsRecord {
   readonly did: string;
   readonly by: string;
   readonly at: WallMs;
-  /** The folder's files, encrypted with a key that is made from the signing key, which never travels in clear text. */
+  /** The directory's files, encrypted with a key derived from the signing key, which is never sent in clear text. */
   readonly sealed: string;
 }
 
-/** A certificate that is refused before its end, since somebody else may have its key. */
+/** A certificate that is rejected before its expiry, because its key may be compromised. */
 export interface RevokedCertificate {
   /** Hexadecimal, upper case. */
   readonly serial: string;
-  /** Whose it is: `edge edge-west`. */
+  /** The certificate's subject, such as `edge edge-west`. */
   readonly process: string;
 }
 
-/** What a person asks for. */
+/** An operator's request to change a secret. */
 export interface SecretsBody {
   readonly act: "rotate" | "retire" | "revoke";
-  /** To revoke: `authority`, which signs the list. */
+  /** For `revoke` this is `authority`, the CA that signs the revocation list. */
   readonly name: SecretName;
-  /** To revoke. */
+  /** Only for `revoke`. */
   readonly certificates?: readonly RevokedCertificate[] | undefined;
-  /** Refused unless this is the number of the last change: of two people at once one gets an error. */
+  /** Must equal the number of the last change, so that one of two concurrent requests fails. */
   readonly after: number;
   readonly by: string;
 }
 
-/** One secret as an agent has it. */
+/** The metadata of one secret on an agent's host. */
 export interface SecretSight {
   readonly name: SecretName;
-  /** The same in two regions: they have the same secret. */
+  /** Lets regions compare the secret without revealing it. */
   readonly digest: string;
   /** When it was changed last, or its file written; null: not known. */
   readonly changedAt: WallMs | null;
@@ -73,27 +73,27 @@ export interface MemberLogins {
   readonly member: MemberName;
   readonly dataStore: StoreName;
   readonly isPrimary: boolean;
-  /** The database has the passwords of this agent's folder; null: it did not say. */
+  /** Whether the database has the passwords from this agent's secrets directory, or null if unknown. */
   readonly isInForce: boolean | null;
-  /** Open sessions of the application by the role that they logged in as; null: the roles came with the cluster, and are not ours. */
+  /** Open application sessions by login role. Null if the roles belong to an adopted cluster. */
   readonly sessions: Readonly<Partial<Record<AppLogin, number>>> | null;
-  /** The same for roles that the topology names and that have a password. Absent: the member did not say. */
+  /** The same for the topology's roles that have a password. Absent if unknown. */
   readonly roleSessions?: Readonly<Record<string, number>>;
 }
 
 /** The secrets of one region, as its agent has them. */
 export interface SecretsView {
   readonly region: RegionName;
-  /** Number of the last change that its folder has; 0: none was made by a command. */
+  /** The number of the last change applied to this host's directory, or 0. */
   readonly number: number;
-  /** The last change that it has heard of; null: none. */
+  /** The last change that the agent has read from the control store, or null. */
   readonly last: Omit<SecretsRecord, "schema"> | null;
-  /** Why it does not have that one; empty: it has. */
+  /** Why that change is not applied here, or empty. */
   readonly problem: string;
-  /** Where they are, on its host. */
+  /** The path of the secrets directory. */
   readonly folder: string;
   readonly secrets: readonly SecretSight[];
-  /** As whom services should log in. */
+  /** The login role that services should use. */
   readonly login: AppLogin;
   /** Role of the topology -> the login that services should use. Absent: the agent has a version that does not rotate them. */
   readonly roles?: Readonly<Record<string, string>>;
@@ -102,20 +102,20 @@ export interface SecretsView {
   /** Secrets whose next value is already accepted but not yet used. */
   readonly staged: readonly SecretName[];
   readonly members: readonly MemberLogins[];
-  /** Who asked came with a token that is accepted beside the one in use. Absent: not so. */
+  /** Set if the request used a token that is still accepted, but is not the current one. */
   readonly isTokenOld?: boolean;
-  /** What in this region does not accept its secrets yet, or still needs those of before: one sentence each. */
+  /** One sentence for each component in this region that does not accept the new secrets yet, or still needs the old ones. */
   readonly waitsFor: readonly string[];
 }
 
 /**
- * What an edge accepts, from an agent: the key that signs it must be accepted already, so that who has only the token gives
- * nobody the right to sign tables.
+ * The tokens and keys that an agent tells an edge to accept. It must be signed with a key that the edge already trusts, so
+ * that the token alone cannot grant the right to sign tables.
  */
 export interface TrustNotice {
-  /** Of the change that this comes from: an edge takes no older one. */
+  /** The number of the secrets change. An edge rejects older ones. */
   readonly number: number;
-  /** SHA-256 of each token, hexadecimal: an edge uses none itself. */
+  /** The hexadecimal SHA-256 of each token. An edge only verifies tokens, so it needs no clear text. */
   readonly tokens: readonly string[];
   /** Key id -> public key (SPKI, DER, base64). */
   readonly keys: Readonly<Record<string, string>>;
@@ -128,14 +128,14 @@ export interface SignedTrust {
   readonly signature: string;
 }
 
-/** What the secrets folder holds. It stays on its host. */
+/** The contents of the secrets directory, which stay on their host. */
 export interface SecretsContents {
   readonly postgres: {
     readonly admin: string;
     readonly replicator: string;
-    /** Of the role `app`. */
+    /** The password of the role `app`. */
     readonly app: string;
-    /** Of the role `app_b`. Absent: there is no such role yet. */
+    /** The password of the role `app_b`, once that role exists. */
     readonly app_b?: string | undefined;
   };
   /** Login -> password, of roles that the topology names. */
@@ -143,26 +143,26 @@ export interface SecretsContents {
   readonly token: string;
   /** Private, PEM. */
   readonly signingKey: string;
-  /** Which issues the certificates of processes: private key and certificate, PEM. Empty: there is none. */
+  /** The private key and certificate (PEM) of the CA for Holdfast's processes, or empty. */
   readonly authority: string;
   readonly rotation: Rotation;
 }
 
-/** Beside the secrets themselves: which of two is in use, and since when. */
+/** The rotation state: which value of each secret is in use, and since when. */
 export interface Rotation {
-  /** Of the last change by a command that is in this folder. */
+  /** The number of the last change applied to this directory. */
   readonly number: number;
-  /** Absent: never by a command. */
+  /** When a command last changed each secret. */
   readonly changedAt: Readonly<Partial<Record<SecretName, WallMs>>>;
   readonly login: AppLogin;
   /** Role of the topology -> the login in use. Absent: the role itself. */
   readonly logins: Readonly<Record<string, string>>;
   readonly alsoBefore: readonly SecretName[];
-  /** Accepted everywhere before anybody uses it. */
+  /** New values that are accepted, but not used yet. */
   readonly next: Readonly<Partial<Record<StagedName, string>>>;
-  /** Still accepted. Of a signing key only the public half, of an authority its certificate. */
+  /** Previous values that are still accepted: only the public half of a signing key, and only the certificate of a CA. */
   readonly before: Readonly<Partial<Record<StagedName, string>>>;
-  /** Issued by the authority in use. */
+  /** Revoked certificates of the current CA. */
   readonly revoked: readonly (RevokedCertificate & { readonly at: WallMs })[];
 }
 
@@ -178,7 +178,7 @@ export const firstRotation: Rotation = {
 };
 
 export interface Makers {
-  /** A password that nobody can guess. */
+  /** Generates a random password. */
   readonly password: () => string;
   readonly token: () => string;
   /** Private, PEM. */
@@ -191,5 +191,5 @@ export interface Makers {
 
 export type Rotated =
   | { readonly kind: "changed"; readonly contents: SecretsContents }
-  /** What is in use must not be taken away, or there is nothing to retire. */
+  /** The value is still in use, or there is nothing to retire. */
   | { readonly kind: "unchanged"; readonly because: string };

@@ -1,4 +1,4 @@
-/** Clients of PostgreSQL as the gates beside its members see them: PostgreSQL itself sees the gate's address for all. */
+/** SQL sessions as gates report them. PostgreSQL itself sees only the gate's address for every client. */
 import type { MemberName, RegionName } from "./id.ts";
 import type { SpanMs } from "./time.ts";
 import type { Address } from "./topology.ts";
@@ -6,20 +6,20 @@ import type { Address } from "./topology.ts";
 export interface SessionSight {
   /** `host:port` of the client. */
   readonly address: string;
-  /** Of the edge through which it came; null: it came without one that tells it. */
+  /** The region of the edge that forwarded the session, or null if unknown. */
   readonly region: RegionName | null;
-  /** As in `pg_stat_activity.pid`; null: PostgreSQL has not let it in yet. */
+  /** As in `pg_stat_activity.pid`; null before authentication. */
   readonly backendPid: number | null;
   /** Inside a transaction, or a statement is under way. */
   readonly busy: boolean;
   readonly forMs: SpanMs;
-  /** It has let its commits wait for no standby. Absent: it has not, or its gate is of an older version. */
+  /** Set if the session has turned off synchronous commits. Absent from older gates. */
   readonly isEarly?: true;
 }
 
 export interface MemberSessions {
   readonly member: MemberName;
-  /** null: its gate does not tell, see `because`. */
+  /** Null if the gate did not report its sessions; `because` says why. */
   readonly sessions: readonly SessionSight[] | null;
   readonly because: string;
 }
@@ -32,14 +32,14 @@ export interface NextPrimary {
 }
 
 export interface RoleKeys {
-  /** Role -> what PostgreSQL keeps of its password (RFC 5802: StoredKey), in base64. */
+  /** Each role's SCRAM StoredKey (RFC 5802), in base64. */
   readonly storedKeys: Readonly<Record<string, string>>;
   /** Role -> its ServerKey, in base64. Agents before 0.4.0 send none. */
   readonly serverKeys?: Readonly<Record<string, string>>;
 }
 
-/** By what edges may move the sessions of a data store. */
+/** What edges need to move a data store's sessions to a new primary. */
 export interface MoveTerms extends RoleKeys {
-  /** What was acknowledged is there after the loss of a primary as well: sessions may outlive it. */
+  /** Whether acknowledged writes survive a failover, so that sessions may continue across it. */
   readonly isSynchronous: boolean;
 }

@@ -1,8 +1,9 @@
 /**
- * What a commit must survive, and so which standbys it waits for.
+ * Decides which standbys a commit waits for, from the failure that it must survive.
  *
- * SURVIVE-1. To survive a region, commits wait for standbys in other regions; to survive a zone, for other zones of the primary's region,
- *     and never for another region. A nearer standby never counts beside those. Commits wait for it only instead of waiting for none.
+ * SURVIVE-1. To survive the loss of a region, commits wait for standbys in other regions. To survive the loss of a zone, they
+ *   wait for other zones of the primary's region, and never for another region. A nearer standby is only a fallback, used if
+ *   commits would otherwise wait for none.
  */
 
 import type { Regions } from "./hosts.ts";

@@ -1,4 +1,4 @@
-/** Instants and spans: a monotonic clock for deciding, a wall clock only for telling people when. */
+/** Instants and durations. Leases use the monotonic clock; the wall clock is for display. */
 
 /** Milliseconds on one host's monotonic clock (CLOCK_MONOTONIC, fractions allowed). Never compared between hosts. */
 export type InstantMs = number;

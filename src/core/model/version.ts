@@ -1,17 +1,17 @@
-/** Of the product: what `--version` prints, and what each process says of itself. The same as in package.json. */
+/** The Holdfast version, which `--version` prints and each process reports. It must match package.json. */
 export const version = "0.5.0";
 
-/** What a process says of itself: its version, and which forms it reads beyond those of 0.1.0 (`formats.ts`). */
+/** What a process reports about itself: its version, and the formats that it reads beyond those of 0.1.0 (`formats.ts`). */
 export interface Speaks {
   readonly version: string;
   readonly reads: readonly string[];
-  /** Of an edge: fields of the topology that have changed since it started, and that it reads only then. Absent: none. */
+  /** Edges only: changed topology fields that take effect at the next restart. */
   readonly awaits?: readonly string[];
-  /** Of an edge: file of each certificate for clients -> when it ends, since 1970. Absent: it has none. */
+  /** Edges only: the expiry time of each client-facing certificate, by file. */
   readonly certificates?: Readonly<Record<string, number>>;
 }
 
-/** Of a process, a record or a journal that names none. */
+/** Assumed for a process, record or journal that states no version. */
 export const firstVersion = "0.1.0";
 
 /** Compares major, minor and patch. A prerelease counts as its release. */

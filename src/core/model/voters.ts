@@ -1,19 +1,21 @@
 /**
- * Which regions vote, and how many of them decide: those with an agent. Whatever a majority decides is counted here.
+ * Determines which regions vote, and counts all majorities. Only regions with an agent vote.
  *
- * VOTER-1. A holder without the control store goes on with the promises of a majority, and a successor needs the votes of a majority. Two
- *     majorities of the same regions share one, which has either promised or voted, never both (PROMISE-2). So only one of the two leads.
- * VOTER-2. So the regions that the lease record names vote on the lease, even if an agent's topology file names others. The holder counts
- *     promises from the same regions, once the record names them. If several of its writes may be in the store, it needs a majority for each.
- * VOTER-3. A region that comes into the topology of a running system gets its vote when its agent is heard: until its host has joined, a
- *     failover needs as many of the other regions as before. Beside an agent of 0.1.0, which counts every region of its file, it has its
- *     vote at once. So have all regions of the file if most of those that voted before are not in it: they were renamed, and the one
- *     that writes first would otherwise decide alone, or nobody after its loss.
- * VOTER-4. On the lease of one region's part of data that every region writes, one region votes alone: that of the standby that commits wait
- *     for, and without one that of the holder. So the part goes on while it is cut off from everybody else, and the standby takes over by its
- *     own vote.
- * VOTER-5. A region counts once, however many hosts it has. It votes when at least half of its hosts do, and promises when more than half
- *     do. So the region that two majorities share (VOTER-1) has a host in both, even if the region is split inside.
+ * VOTER-1. A holder without the control store needs promises from a majority, and a successor needs votes from a majority.
+ *   Two majorities share a region, which has either promised or voted, never both (PROMISE-2). So only one of the two is
+ *   primary.
+ * VOTER-2. Both must count the same regions, so the lease record lists its voters, and overrides an agent's topology. If
+ *   several of the holder's writes may be in the store, it needs a majority of the voters of each.
+ * VOTER-3. A region added to a running system becomes a voter once its agent sends heartbeats, so the required majority does
+ *   not grow before its host joins. There are two exceptions, in which all regions of the topology vote immediately: if an
+ *   agent runs 0.1.0, which always counts them; and if most former voters were renamed, because the first writer would then
+ *   be the only voter.
+ * VOTER-4. The lease of an active-active part has a single voter: the region of its synchronous standby, or else the
+ *   holder's. So the part keeps running while it is cut off from all other regions, and the standby takes over by its own
+ *   vote.
+ * VOTER-5. A region counts once, however many hosts it has. It votes when at least half of its hosts do, and promises when
+ *   more than half do. So the region that two majorities share (VOTER-1) has a host in both, even if it is partitioned
+ *   internally.
  */
 
 import type { Regions } from "./hosts.ts";
@@ -23,7 +25,6 @@ import { groupBy } from "./primitives/group-by.ts";
 import type { LeaseRecord } from "./record.ts";
 import type { DataStore, Edge, Host, Region, Topology } from "./topology.ts";
 
-/** As much of a region as tells whether it votes. */
 type Voter = Pick<Region, "name" | "agent">;
 
 export type VotingRegion<R extends Voter = Region> = R & Required<Pick<Voter, "agent">>;
@@ -69,7 +70,7 @@ export function electorateOf(topology: Regions): Electorate {
   return electorateFrom(hostsOf(topology).map(seatOf));
 }
 
-/** VOTER-2. A record of 0.1.0 names none: in its files every region votes, and this agent's file is taken to be the same. */
+/** VOTER-2. A lease written by 0.1.0 lists no voters, so all regions of this agent's topology vote. */
 export function votersOn({ voters }: Pick<LeaseRecord, "voters">, topology: Regions): Electorate {
   return voters ? electorateFrom(voters) : electorateOf(topology);
 }
@@ -101,7 +102,7 @@ export function loneVoterOf(
   return voter ? hostOf(voter) : null;
 }
 
-/** VOTER-3. `standing`: the lease that the next write replaces. */
+/** The voters for the next lease write (VOTER-3). `standing` is the lease that it replaces. */
 export function votersNext(
   standing: Pick<LeaseRecord, "voters"> | undefined,
   topology: Regions,
@@ -114,7 +115,7 @@ export function votersNext(
   return all.filter((seat) => named.includes(seat) || isHeard(hostAt(seat)));
 }
 
-/** Edges that the agent of `host` hands tables to: its own, and those where no agent is, which every agent tends. */
+/** The edges to which this host's agent sends tables: its own, and those of regions without an agent. */
 export function edgesTendedIn({ regions, edges }: Topology, host: HostName): readonly Edge[] {
   const alone = new Set(regions.filter((one) => !hasAgent(one)).map(({ name }) => name));
   return edges.filter((edge) => hostOf(edge) === host || alone.has(edge.region));

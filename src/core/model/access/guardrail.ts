@@ -1,7 +1,7 @@
-/** Rules that planned changes must pass, besides the role of the person who wants them. */
+/** Guardrails: policies that a planned change must pass in addition to the user's role, such as a change freeze. */
 import type { RegionName, ServiceName, StoreName } from "../id.ts";
 
-/** Acts of `core/auth/rules.ts` that change what runs, and can wait. What ends an outage is not among them. */
+/** The actions of `core/auth/rules.ts` that change production and can wait. Actions that end an outage are never guarded. */
 export const guardedActs = [
   "switchover",
   "failback",
@@ -18,24 +18,24 @@ export type GuardedAct = (typeof guardedActs)[number];
 
 export interface Guardrail {
   readonly name: string;
-  /** Why it is there. */
+  /** The reason for the guardrail. */
   readonly about: string;
   /** Empty: all. */
   readonly acts: readonly GuardedAct[];
-  /** Empty: any. An act that names none is about all. */
+  /** Empty matches any region. An action that names no region affects all of them. */
   readonly regions: readonly RegionName[];
   readonly services: readonly ServiceName[];
   readonly dataStores: readonly StoreName[];
   readonly refuse: Refusal;
-  /** Who may let one act pass, as its second person. */
+  /** The role that may override the guardrail for one action, as its second user. */
   readonly liftedBy: "approver" | "admin" | "nobody";
 }
 
 export type Refusal =
   | { readonly kind: "always" }
-  /** Days, or minutes, in UTC: `2026-12-20`, `2026-12-20T18:00Z`. `until` is the first that is free again. */
+  /** Dates or minutes in UTC, such as `2026-12-20` or `2026-12-20T18:00Z`. `until` is exclusive. */
   | { readonly kind: "between"; readonly from: string; readonly until: string }
-  /** If fewer regions than that could take a data store over afterwards. */
+  /** Refuses an action after which fewer regions than this could take over a data store. */
   | { readonly kind: "fewerRegions"; readonly than: number }
-  /** If it leads data or requests out of them. */
+  /** Refuses an action that moves data or requests out of these jurisdictions. */
   | { readonly kind: "outside"; readonly jurisdictions: readonly string[] };

@@ -1,21 +1,21 @@
-/** People and service accounts: what they may do, and how an agent recognises them. Shared by all regions in one record. */
+/** Users and service accounts, with their permissions and credentials. All regions share them in one record. */
 import type { RegionName, ServiceName } from "../id.ts";
 import type { SpanMs, WallMs } from "../time.ts";
 
-/** What each may do: `core/auth/rules.ts`. */
+/** `core/auth/rules.ts` defines the permissions of each role. */
 export const roles = ["viewer", "operator", "approver", "admin"] as const;
 export type Role = (typeof roles)[number];
 
 export interface Grant {
   readonly role: Role;
-  /** Only acts on these services, and on data stores of these services alone; empty: all. */
+  /** Limits the grant to these services, and to data stores that only they use. Empty means no limit. */
   readonly services: readonly ServiceName[];
-  /** Only acts that name one of these regions; empty: all. */
+  /** Limits the grant to actions that name one of these regions. Empty means no limit. */
   readonly regions: readonly RegionName[];
 }
 
 export interface Account extends Grant {
-  /** As it stands in records. With an identity provider: the value of its claim, such as an email address. */
+  /** The name in the audit log. With an identity provider it is the value of the name claim, such as an email address. */
   readonly name: string;
   readonly kind: "person" | "service";
   readonly by: string;
@@ -37,19 +37,19 @@ export interface IdentityProvider {
   /** Such as `https://login.example.com/realms/ops`. */
   readonly issuer: string;
   readonly clientId: string;
-  /** Claim that names a person. */
+  /** The claim that holds the user's name. */
   readonly claim: string;
-  /** Value of the claim `groups` -> role, for people without an account here. */
+  /** Roles by value of the `groups` claim, for users without an account. */
   readonly groups: Readonly<Record<string, Role>>;
 }
 
-/** What everybody may know of it. */
+/** The provider's public settings. */
 export interface LoginPlace extends Pick<IdentityProvider, "issuer" | "clientId"> {
-  /** Only agents can exchange the provider's answer. Absent: the agent is of a version that knows no secret. */
+  /** Whether the client has a secret, so that only agents can exchange the authorization code. Absent from older agents. */
   readonly hasSecret?: boolean;
 }
 
-/** An act that waits for a second person. The agent that hears the confirmation performs it. */
+/** An action that awaits a second user. The agent that receives the confirmation performs it. */
 export interface Proposal {
   readonly id: string;
   readonly act: string;
@@ -60,7 +60,7 @@ export interface Proposal {
   readonly why: string;
   readonly at: WallMs;
   readonly until: WallMs;
-  /** Roles that may confirm it. Absent: whoever may confirm. */
+  /** Roles that may confirm the action. If absent, any role with the permission to confirm. */
   readonly needs?: readonly Role[];
   readonly request: {
     readonly method: string;
@@ -76,9 +76,9 @@ export interface PeopleRecord {
   readonly number: number;
   readonly accounts: readonly Account[];
   readonly provider: IdentityProvider | null;
-  /** What people may do with the regions' shared token. `admin`: everything, as in 0.1.0. `processes`: read, and open an emergency access. */
+  /** What the shared token permits a user: everything (`admin`), or only reading and break-glass access (`processes`). */
   readonly sharedToken: "admin" | "processes";
-  /** Sessions from before are over. */
+  /** Sessions created before this time are invalid. */
   readonly sessionsSince: WallMs;
   readonly proposals: readonly Proposal[];
 }
@@ -93,31 +93,31 @@ export const nobody: PeopleRecord = {
   proposals: [],
 };
 
-/** Who sends a request, as the agent found out. */
+/** The authenticated sender of a request. */
 export interface Actor {
   readonly name: string;
   /**
-   * `shared-token`: of the regions' secrets folder. `token`: of an account. `session`: after a login at the identity provider.
-   * `break-glass`: an admin for an hour, without a second person.
+   * `shared-token`: the token in the secrets directory. `token`: an account's token. `session`: a login at the identity
+   * provider. `break-glass`: one hour of admin access that needs no second user.
    */
   readonly how: "shared-token" | "token" | "session" | "break-glass";
   readonly grant: Grant;
-  /** Who confirmed the act, for one that needs a second person. */
+  /** The second user who confirmed the action, if it needs one. */
   readonly confirmedBy?: string;
-  /** In which role. */
+  /** That user's role. */
   readonly confirmedAs?: Role;
 }
 
-/** What an act is about. Absent: it names none. */
+/** The objects that an action names. */
 export interface Subject {
   readonly dataStore?: string;
   readonly service?: ServiceName;
   readonly region?: RegionName;
 }
 
-/** A change of the people's record, as a person asks for it. */
+/** A requested change to users, tokens or the identity provider. */
 export type PeopleChange =
-  /** `tokenForMs`: makes a token too; 0: none. */
+  /** A `tokenForMs` above 0 also creates a token with that lifetime. */
   | ({
       readonly act: "add";
       readonly name: string;
@@ -130,10 +130,10 @@ export type PeopleChange =
   | ({ readonly act: "provider" } & IdentityProvider)
   | { readonly act: "no-provider" }
   | { readonly act: "shared-token"; readonly for: PeopleRecord["sharedToken"] }
-  /** Ends all sessions and emergency accesses. Tokens of accounts stay. */
+  /** Revokes all sessions and break-glass access. Account tokens stay valid. */
   | { readonly act: "sign-out" };
 
-/** What is shown of people: no hash of a token. */
+/** The record as the API returns it, without token hashes. */
 export interface PeopleView extends Omit<PeopleRecord, "accounts" | "proposals" | "schema"> {
   readonly accounts: readonly (Omit<Account, "tokens"> & {
     readonly tokens: readonly Omit<AccountToken, "hash">[];
@@ -143,7 +143,7 @@ export interface PeopleView extends Omit<PeopleRecord, "accounts" | "proposals" 
 
 export type ProposalView = Omit<Proposal, "request" | "grant" | "how">;
 
-/** Emergency access that is open now. */
+/** An active break-glass access. */
 export interface OpenGlass {
   readonly id: string;
   readonly by: string;
@@ -155,9 +155,9 @@ export interface OpenGlass {
 export interface Me extends Grant {
   readonly name: string;
   readonly how: Actor["how"];
-  /** When this token or session ends; null: never. */
+  /** When this token or session expires, or null if it never does. */
   readonly until: WallMs | null;
-  /** Names of rules; some of them with a second person. */
+  /** The permitted actions, including those that need a second user. */
   readonly may: readonly string[];
 }
 

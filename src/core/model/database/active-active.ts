@@ -1,58 +1,58 @@
-/** Data that every region writes: how the writes of several regions to one row are joined. */
+/** Types of active-active replication, mainly the rules that resolve concurrent writes to one row. */
 import type { MemberName, RegionName, StoreName } from "../id.ts";
 import type { SpanMs, WallMs } from "../time.ts";
 import { defaultDatabase, type PostgresWishes } from "./postgres.ts";
 
 /**
- * `last-writer`: of the row, or of each column. `home-region`: only the region that a column names writes the row. `keep-both`: as
- * `last-writer`, and each version that lost waits for a decision.
+ * `last-writer`: the latest write wins, per row or per column. `home-region`: only the region named in a column writes the
+ * row. `keep-both`: like `last-writer`, but each losing version awaits a decision.
  */
 export interface TableRule {
   readonly row: "last-writer" | "last-writer-per-column" | "home-region" | "keep-both";
-  /** Column with the name of the region; of `home-region` alone. */
+  /** For `home-region`: the column with the region's name. */
   readonly home?: string;
-  /** Columns with a rule of their own. `counter`: all steps add up. `set`: all elements stay that nobody removed. `larger`: it never falls. */
+  /** Column overrides. `counter` sums all increments, `set` keeps every element that was not removed, `larger` keeps the maximum. */
   readonly columns: Readonly<Record<string, ColumnRule>>;
-  /** Function of the database that decides about versions that lost; of `keep-both` alone. Absent: a person does. */
+  /** For `keep-both`: the database function that resolves conflicts. Without one, an operator does. */
   readonly decide?: string;
-  /** Address that gets each changed row as a CloudEvent; absent: nobody does. */
+  /** A URL that receives each changed row as a CloudEvent. */
   readonly events?: string;
 }
 
 export type ColumnRule = "counter" | "set" | "larger";
 
-/** How far a region has joined what the others wrote. */
+/** A region's progress in applying the other regions' writes. */
 export interface SharedReport {
-  /** Region -> age of the newest write there that is not here yet; 0: all is here. */
+  /** Replication lag by source region; 0 if all its writes are applied. */
   readonly behindMs: Readonly<Record<RegionName, SpanMs>>;
-  /** Table -> versions that lost against another one here, and are kept. */
+  /** The number of stored losing row versions, by table. */
   readonly lost: Readonly<Record<string, number>>;
 }
 
-/** Key of a member's remark that no rows arrive from a region. */
+/** The key of the member diagnostic that reports stalled replication from a region. */
 export const noRowsKey = (region: RegionName) => `from ${region}`;
 
-/** A version of a row that lost against another region's, and is kept. */
+/** A stored row version that lost a conflict with another region's. */
 export interface LostVersion {
   /** The same in all regions that have it. */
   readonly id: string;
   readonly dataStore: StoreName;
   readonly table: string;
   readonly key: readonly string[];
-  /** Column -> text of PostgreSQL; null: it was a removal. */
+  /** Column values in PostgreSQL's text format, or null for a delete. */
   readonly values: Readonly<Record<string, string | null>> | null;
-  /** The same of the version that counts. */
+  /** The values of the winning version. */
   readonly instead: Readonly<Record<string, string | null>> | null;
   /** Where it was written, and when by the clock there. */
   readonly from: RegionName;
   readonly at: WallMs;
   readonly winner: RegionName;
   readonly rule: TableRule["row"];
-  /** What a person decided; empty: nothing. */
+  /** The operator's resolution, or empty. */
   readonly settled: string;
 }
 
-/** The database whose tables are shared. */
+/** The database whose tables are replicated. */
 export const databaseOf = ({ databases }: Pick<PostgresWishes, "databases">): string =>
   databases?.[0]?.name ?? defaultDatabase;
 
@@ -61,7 +61,7 @@ interface Paired {
   readonly standbyOf?: MemberName;
 }
 
-/** Each of them has a part, which is named after its region. */
+/** The members that accept writes. Each forms a *part*: a data store of its own, named after its region. */
 export const writersOf = <M extends Paired>(all: readonly M[]): readonly M[] =>
   all.filter(({ standbyOf }) => standbyOf === undefined);
 

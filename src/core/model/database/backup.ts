@@ -1,4 +1,4 @@
-/** What is written down beside a base backup: how it was taken, and what its last restore test found. */
+/** The metadata of a local base backup: how it was taken, and the result of its last restore test. */
 import type { Epoch, MemberName, RegionName, StoreName } from "../id.ts";
 import type { SpanMs, WallMs } from "../time.ts";
 
@@ -7,17 +7,17 @@ export interface BackupRecord {
   readonly schema: 1;
   readonly topology: string;
   readonly store: StoreName;
-  /** Whom it was copied from. */
+  /** The source of the backup. */
   readonly member: MemberName;
   readonly region: RegionName;
   readonly role: "primary" | "standby";
   readonly epoch: Epoch;
   readonly systemId: string;
-  /** When the copy began: what was acknowledged before is in it, but for what a standby lagged behind. */
+  /** When the backup began. It contains all earlier commits, except for the replication lag of a standby source. */
   readonly takenAt: WallMs;
   readonly tookMs: SpanMs;
   readonly bytes: number;
-  /** Of PostgreSQL, such as 15. */
+  /** The PostgreSQL major version, such as 15. */
   readonly major: number;
   /** Version of Holdfast that took it. */
   readonly by: string;
@@ -26,7 +26,7 @@ export interface BackupRecord {
 }
 
 export interface ListedFile {
-  /** From the data folder on, such as `base/5/1259`. */
+  /** Relative to the data directory, such as `base/5/1259`. */
   readonly path: string;
   readonly bytes: number;
   readonly algorithm: ChecksumAlgorithm;
@@ -36,7 +36,7 @@ export interface ListedFile {
 
 export type ChecksumAlgorithm = "NONE" | "CRC32C" | "SHA224" | "SHA256" | "SHA384" | "SHA512";
 
-/** `test.json`: the last restore test of the backup that it lies beside. */
+/** `test.json`: the result of the backup's last restore test. */
 export interface BackupTest {
   readonly schema: 1;
   readonly backup: string;
@@ -47,35 +47,35 @@ export interface BackupTest {
   readonly testedAt: WallMs;
   /** Version of Holdfast that tested it. */
   readonly by: string;
-  /** Version of the PostgreSQL that it was started with, such as `15.18`; empty: it did not come to that. */
+  /** The PostgreSQL version used, such as `15.18`. Empty if the test failed before starting it. */
   readonly postgres: string;
-  /** From nothing to a server that takes connections, on this host: read, checked, copied, recovered; null: it never did. */
+  /** The time to verify, copy and recover the backup until it accepted connections, or null if it never did. */
   readonly restoreMs: SpanMs | null;
   readonly tookMs: SpanMs;
   readonly bytes: number;
-  /** null: the cluster has no data checksums, pages of an unusual size, or it did not come to that. */
+  /** Null without data checksums, with a non-default page size, or if the test failed earlier. */
   readonly pagesChecked: number | null;
   readonly tables: number;
   readonly rows: number;
-  /** The first 1000 by name. */
+  /** Row counts of the first 1000 tables by name. */
   readonly rowsOf: Readonly<Record<string, number>>;
-  /** ISO 8601, of the last transaction that committed while the copy was made; null: none did. */
+  /** The time of the last commit during the backup (ISO 8601), or null if there was none. */
   readonly lastCommitAt: string | null;
 }
 
 export interface Damage {
-  /** From the backup's folder on; empty: it cannot be said of one file. */
+  /** Relative to the backup directory. Empty if no single file is at fault. */
   readonly file: string;
   readonly because: string;
 }
 
-/** A folder that bears a backup's name, with what could be read of it. */
+/** A backup directory, with the metadata that could be read. */
 export interface KeptBackup {
   /** UTC, such as `20261122T023000Z`: names are in the order of time. */
   readonly name: string;
   readonly folder: string;
   /** null: `backup.json` cannot be read. */
   readonly record: BackupRecord | null;
-  /** null: it was never tested, or what was written of it cannot be read. */
+  /** Null if the backup was never tested, or the result is unreadable. */
   readonly test: BackupTest | null;
 }

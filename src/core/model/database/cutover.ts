@@ -3,7 +3,7 @@ import type { Epoch, Incarnation, MemberName } from "../id.ts";
 import type { SpanMs } from "../time.ts";
 import type { Lsn } from "./lsn.ts";
 
-/** Data directories that lie ready beside the members' own. All are stopped at the same position. */
+/** The staged data directories of all members, shut down at the same position. */
 export interface DataCopies {
   readonly incarnations: Readonly<Record<MemberName, Incarnation>>;
   readonly position: Lsn;

@@ -1,36 +1,36 @@
-/** Writes that a returned member had and its new primary has not. They are kept in a folder beside its data. */
+/** Writes that a failover lost. When the old primary rejoins, they are saved in a directory beside its data. */
 import type { Epoch, MemberName, RegionName } from "../id.ts";
 import type { WallMs } from "../time.ts";
 
 export interface WritesAside {
-  /** Name of the folder. */
+  /** The directory's name. */
   readonly id: string;
-  /** The epoch that the member led, or the highest that it knew. */
+  /** The epoch in which the member was primary, or else its highest epoch. */
   readonly epoch: Epoch;
   readonly transactions: number;
-  /** Commits of the first and the last, ISO 8601. */
+  /** Commit times of the first and the last transaction, in ISO 8601. */
   readonly from: string;
   readonly to: string;
-  /** `orders.public.paid`, ten at most; empty: none, or not known. */
+  /** Up to ten affected tables, such as `orders.public.paid`. Empty if unknown. */
   readonly tables: readonly string[];
-  /** On the host of the member. */
+  /** The directory's path on the member's host. */
   readonly folder: string;
-  /** SQL files in it that enter the rows again. Absent: none could be saved, or an older agent says this. */
+  /** SQL files that reapply the rows. Absent if none could be saved, and from older agents. */
   readonly rows?: readonly string[] | undefined;
-  /** Some commits of that primary waited for no standby, by the choice of a person. */
+  /** Set if some commits on that primary were configured not to wait for a standby. */
   readonly early?: true | undefined;
 }
 
 /**
- * Acknowledged writes may be among them, and no person has settled that yet. Without `transactions` and what belongs to them: the member
- * has not come back since a person accepted the loss.
+ * A loss that may include acknowledged writes, and that no operator has settled. `transactions` and the related fields are
+ * absent until the member rejoins.
  */
 export interface LossView extends Partial<WritesAside> {
   readonly id: string;
   readonly epoch: Epoch;
   readonly member: MemberName;
   readonly region: RegionName;
-  /** What was set aside, and where it is: a sentence. */
+  /** A sentence that says what was saved, and where. */
   readonly text: string;
 }
 
@@ -42,12 +42,12 @@ export function howToSettle(loss: Pick<LossView, "id" | "member" | "folder" | "r
   return `${first === undefined ? "" : `${enterRows(first)} enters their rows again; `}when you have dealt with them: ${order}`;
 }
 
-/** As a role that may write these tables. */
+/** The command that reapplies saved rows. It needs a role that may write their tables. */
 export function enterRows(file: string): string {
   return `psql "$DATABASE_URL" -f ${file}`;
 }
 
-/** Which losses people have settled. Key `losses`; read by `agent/history/losses.ts` alone. */
+/** The losses that operators have settled, under the key `losses`. Only `agent/history/losses.ts` reads it. */
 export interface LossesRecord {
   readonly schema: 1;
   /** The newest 100. */

@@ -1,18 +1,18 @@
-/** What a topology may say of the PostgreSQL of a data store, and which of its settings are not anybody's to choose. */
+/** The PostgreSQL configuration of a data store, and the settings that Holdfast reserves for itself. */
 
-/** Each is absent where nothing is said. */
+/** The desired configuration. A field is absent if the topology omits it. */
 export interface PostgresWishes {
-  /** On every member: name in small letters -> value as PostgreSQL reads it. */
+  /** Settings for every member, by lower-case name. */
   readonly settings?: Readonly<Record<string, string>>;
   /** Libraries that PostgreSQL loads at its start, besides those of Holdfast. */
   readonly preload?: readonly string[];
-  /** Lines of `pg_hba.conf`, which stand behind those of Holdfast. */
+  /** Lines of `pg_hba.conf`, placed after Holdfast's own. */
   readonly hba?: readonly string[];
-  /** Made where they are missing, as are roles and extensions; what exists is left as it is. Absent: `orders`. */
+  /** Missing databases, roles and extensions are created; existing ones are not changed. Default: `orders`. */
   readonly databases?: readonly DatabaseWish[];
   /** Absent: `app`. */
   readonly roles?: readonly RoleWish[];
-  /** Of clusters that are made from now on. Absent: see `initialize.ts`. */
+  /** Applies only to new clusters. `initialize.ts` chooses the default. */
   readonly locale?: LocaleWish;
 }
 
@@ -22,13 +22,13 @@ export interface DatabaseWish {
   readonly extensions: readonly string[];
 }
 
-/** Its password is in the secrets folder. */
+/** A role to create. Its password is in the secrets directory. */
 export interface RoleWish {
   readonly name: string;
   readonly login: boolean;
-  /** Of which roles it has the rights. */
+  /** Roles whose privileges it inherits. */
   readonly memberOf: readonly string[];
-  /** At a time. Absent: whatever the role has. */
+  /** The role's connection limit. If absent, the current limit stays. */
   readonly connectionsMax?: number;
 }
 
@@ -53,18 +53,18 @@ export function defaultsOf({ databases, roles }: PostgresWishes): {
     hasRole: isOwner || roles === undefined || roles.some(({ name }) => name === defaultRole),
   };
 }
-/** Asks what people's plans want to know of their data, and may do nothing else. Made when the first one asks. */
+/** A restricted role for the data checks of plans, created on first use. */
 export const readerRole = "holdfast_reader";
 
-/** Reads and joins tables that every region writes, and may do nothing else. */
+/** A restricted role for active-active replication. */
 export const sharingRole = "holdfast_shared";
 
 /** Roles that are Holdfast's own. */
 export const ownRoles: readonly string[] = ["holdfast", "replicator", readerRole, sharingRole];
 
 /**
- * Settings of which a standby needs as much as its primary has: with less its replay pauses, and it cannot be promoted before it is
- * started again ("Administrator's Overview" in the chapter on hot standby).
+ * The *coupled* settings, which must be at least as high on a standby as on its primary. Otherwise its replay pauses, and it
+ * cannot be promoted without a restart ("Administrator's Overview" in PostgreSQL's chapter on hot standby).
  */
 export const coupledNames = [
   "max_connections",
@@ -74,23 +74,23 @@ export const coupledNames = [
   "max_locks_per_transaction",
 ] as const;
 
-/** How much of them a server that runs has, and how much it would start with as a primary. Name -> number. */
+/** A server's current values of the coupled settings, and those that it would start with as a primary. */
 export interface CoupledReport {
   readonly has: Readonly<Record<string, number>>;
   /** Only those that differ from `has`. */
   readonly wants?: Readonly<Record<string, number>> | undefined;
 }
 
-/** A setting that says something else than the server that runs: a start brings it in. */
+/** A changed setting that takes effect at the next restart. */
 export interface PendingSetting {
   readonly name: string;
-  /** As the server has it. */
+  /** The running value. */
   readonly is: string;
-  /** As its configuration says; null: nothing any more, so that it becomes PostgreSQL's own default. */
+  /** The configured value, or null if the setting returns to PostgreSQL's default. */
   readonly will: string | null;
 }
 
-/** Settings that Holdfast's promises rest on, or that follow from the topology: name -> why nobody else sets it. */
+/** Settings that users may not change, each with the reason: safety depends on them, or the topology determines them. */
 const owned: Readonly<Record<string, string>> = {
   listen_addresses: "it follows from the member's address in the topology",
   port: "it follows from the member's address in the topology",
@@ -121,7 +121,7 @@ const owned: Readonly<Record<string, string>> = {
   ),
 };
 
-/** Empty: it is the user's. PostgreSQL reads names without regard to case. */
+/** Returns why a user may not choose this setting, or an empty string. Names are case-insensitive. */
 export function whyOwned(name: string, value = ""): string {
   const plain = name.toLowerCase();
   if (Object.hasOwn(owned, plain)) return `Holdfast sets it: ${owned[plain]}`;
@@ -130,7 +130,7 @@ export function whyOwned(name: string, value = ""): string {
     : "";
 }
 
-/** What would break the file that it is written to; empty: nothing. */
+/** Returns why the setting would break the configuration file's syntax, or an empty string. */
 export function whyUnwritable(name: string, value: string): string {
   if (/\p{Cc}/u.test(value)) return "its value holds a control character, such as a line feed";
   if (/^[a-z_][\w$]*(\.[a-z_][\w$]*)*$/i.test(name)) return "";
@@ -157,7 +157,7 @@ const hbaMethods = [
   "oauth",
 ];
 
-/** What is wrong with a line of `pg_hba.conf`, which would keep PostgreSQL from its start; empty: nothing that can be seen. */
+/** Returns the syntax error in a `pg_hba.conf` line, which would prevent startup, or an empty string. */
 export function whyNoHbaRule(line: string): string {
   if (/\p{Cc}/u.test(line.replaceAll("\t", " "))) return "it holds a control character, such as a line feed";
   if ((line.match(/"/g)?.length ?? 0) % 2 !== 0) return "a quote is never closed";
@@ -171,10 +171,11 @@ export function whyNoHbaRule(line: string): string {
   if (!hbaTypes.includes(type))
     return `it begins with ${type || "nothing"}, and not with ${hbaTypes.join(", ")}`;
   const isLocal = type === "local";
-  // An address may have its mask behind it, in a field of its own.
+  // The netmask may be a separate field after the address.
   const hasMask =
     !isLocal && /^[0-9a-f.:]+$/i.test(fields[3] ?? "") && /^[0-9a-f.:]+$/i.test(fields[4] ?? "");
-  const method = fields[isLocal ? 3 : hasMask ? 5 : 4];
+  const addressFields = hasMask ? 2 : 1;
+  const method = fields[isLocal ? 3 : 3 + addressFields];
   if (user === undefined || method === undefined)
     return `it is short of a field: ${type} DATABASE USER ${isLocal ? "" : "ADDRESS "}METHOD`;
   if (!hbaMethods.includes(method)) return `${method} is no method: write one of ${hbaMethods.join(", ")}`;
@@ -184,20 +185,20 @@ export function whyNoHbaRule(line: string): string {
   return "";
 }
 
-/** Commits that are confirmed before another region has them, by the choice of a person. */
+/** Commits that a user has configured to be acknowledged before a standby has them. */
 export interface EarlyCommits {
   /** `role app`, `database orders`, `subscription stock in database orders` */
   readonly who: string;
-  /** What lets them wait again: a statement, or what to do. */
+  /** The statement or action that makes them synchronous again. */
   readonly mend: string;
   /** Absent: `synchronous_commit`. */
   readonly cause?: string | undefined;
 }
 
-/** Of one PostgreSQL server. */
+/** The connection usage of one PostgreSQL server. */
 export interface ConnectionCount {
   readonly taken: number;
-  /** For clients; superusers have some more. */
+  /** The limit for ordinary clients, without the slots reserved for superusers. */
   readonly max: number;
 }
 

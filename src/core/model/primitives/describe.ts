@@ -1,4 +1,4 @@
-/** Durations and sizes as people read them. */
+/** Formats durations, sizes and lists for display. */
 import type { SpanMs } from "../time.ts";
 
 /** 90000 -> `90s`: the largest unit without a fraction, as `holdfast.yaml` takes it. */
@@ -25,12 +25,13 @@ function digits(value: number): string {
 /** `today`, `yesterday`, `12 days ago` */
 export function describeDaysAgo(ms: SpanMs): string {
   const days = Math.floor(ms / 86_400_000);
-  return days <= 0 ? "today" : days === 1 ? "yesterday" : `${days} days ago`;
+  if (days <= 0) return "today";
+  return days === 1 ? "yesterday" : `${days} days ago`;
 }
 
 const namedMax = 3;
 
-/** `eu-west, eu-central and eu-north`; of a longer list the first, and how many there are besides. */
+/** `eu-west, eu-central and eu-north`. A longer list is cut off with "and N more". */
 export function describeNames(names: readonly string[]): string {
   const more = names.length - namedMax;
   if (more > 0) return `${names.slice(0, namedMax).join(", ")} and ${more} more`;
@@ -43,7 +44,7 @@ export function describeSize(bytes: number): string {
   return mebibytes < 10_240 ? `${mebibytes} MiB` : `${Math.ceil(mebibytes / 1024)} GiB`;
 }
 
-/** Where a button does the same, or it is over, nobody needs the command that a sentence ends with. */
+/** Removes the trailing command from a message, for resolved problems and for pages that offer a button instead. */
 export function withoutCommand(text: string): string {
   return text.replace(
     /[:;] (?:(?:if that is impossible, )?to accept the loss of writes, )?(?:run: )?holdfast [a-z]+ [\w.-]+(?: --allow-data-loss)?$/,

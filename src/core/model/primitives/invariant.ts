@@ -1,4 +1,4 @@
-/** Asserts what cannot happen: a failed invariant is a bug, the agent stops, its lease ends, another takes over. */
+/** Assertions for impossible states. A violation is a bug: the agent exits, its lease expires, and another agent takes over. */
 
 export class InvariantViolation extends Error {
   override readonly name = "InvariantViolation";

@@ -41,7 +41,7 @@ export class Random {
     return least + this.below(most - least + 1);
   }
 
-  /** Between the two, small ones more often: as waiting times and lengths of faults are. */
+  /** A log-uniform value between the bounds, which suits delays and fault durations. */
   skewed(least: number, most: number): number {
     return Math.floor(least * (most / least) ** this.fraction());
   }

@@ -1,4 +1,4 @@
-/** What an agent looks at again and again, and how it went in the last day. */
+/** The results of an agent's synthetic checks and dependency checks over the last day. */
 import type { ServiceName } from "../id.ts";
 import type { SpanMs, WallMs } from "../time.ts";
 
@@ -7,7 +7,7 @@ export interface ChecksView {
 }
 
 export interface CheckView {
-  /** `journey`: as customers of the service. `dependency`: something of others that the service needs. */
+  /** `journey` is a synthetic check of the service; `dependency` checks an external service that it needs. */
   readonly kind: "journey" | "dependency";
   readonly service: ServiceName;
   readonly name: string;
@@ -15,7 +15,7 @@ export interface CheckView {
   readonly slots: readonly CheckSlot[];
 }
 
-/** Five minutes. */
+/** The results of a five-minute interval. */
 export interface CheckSlot {
   readonly at: WallMs;
   readonly runs: number;
@@ -23,16 +23,16 @@ export interface CheckSlot {
   readonly slowestMs: SpanMs;
 }
 
-/** The last look at something that a service needs. */
+/** The latest check of an external dependency. */
 export interface DependencyView {
   readonly service: ServiceName;
   readonly name: string;
   readonly url: string;
   readonly at: WallMs;
   readonly tookMs: SpanMs;
-  /** How often in a row it has failed; 0: it answers. */
+  /** The number of consecutive failures. */
   readonly failed: number;
   readonly problem: string;
-  /** Of its certificate; null: it has none, or it was not seen yet. */
+  /** When the dependency's certificate expires, or null if none was seen. */
   readonly certificateEndsAt: WallMs | null;
 }

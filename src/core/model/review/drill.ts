@@ -1,4 +1,4 @@
-/** Rehearsals as all regions remember them: which failure, when, and whether its objectives were met. */
+/** Stored drill results: the failure that was tested, and whether the objectives were met. */
 import type { SpanMs, WallMs } from "../time.ts";
 
 /** Key `drill/ID`. */
@@ -20,8 +20,8 @@ export interface DrillBody {
   /** The fault in one sentence. */
   readonly text: string;
   /**
-   * `met`, `missed`: of its objectives. `done`: it had none but to become whole again. `unproven`: the run proves nothing, such as on a busy
-   * machine.
+   * `met` and `missed` refer to the objectives. `done`: the only objective was to recover. `unproven`: the run is
+   * inconclusive, for example because the machine was overloaded.
    */
   readonly outcome: "met" | "missed" | "done" | "unproven";
   /** Why it was missed or proves nothing, a sentence each. */
@@ -30,11 +30,11 @@ export interface DrillBody {
   /** From the fault; null: not reached, or not measured. */
   readonly detectedMs: SpanMs | null;
   readonly recoveredMs: SpanMs | null;
-  /** The most telling moments, counted from the fault. */
+  /** The key events, timed from the fault. */
   readonly events: readonly { readonly atMs: SpanMs; readonly who: string; readonly what: string }[];
-  /** Version of Holdfast that was rehearsed. */
+  /** The Holdfast version under test. */
   readonly version: string;
-  /** Address of the whole report; empty: nobody has published it. */
+  /** The URL of the full report, or empty if it is not published. */
   readonly report: string;
 }
 
@@ -57,7 +57,7 @@ export function isSimulated(drill: Pick<DrillBody, "isSimulated" | "failure" | "
   );
 }
 
-/** The same run has the same id, so that it is remembered once, however often it is filed. */
+/** The ID is deterministic, so that filing a run twice stores it once. */
 export function drillId({ at, failure }: Pick<DrillBody, "at" | "failure">): string {
   return `drill-${Math.round(at / 1000)}-${failure}`;
 }

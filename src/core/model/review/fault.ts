@@ -18,7 +18,7 @@ export interface CrashFault {
 export interface RequestFault {
   readonly kind: "region-errors" | "region-slow";
   readonly service: ServiceName;
-  /** Of those requests, 1 to 100. */
+  /** The percentage of those requests that is affected, 1 to 100. */
   readonly percent: number;
   /** Only `region-slow` uses it. */
   readonly delayMs: SpanMs;
@@ -40,9 +40,9 @@ export interface FaultBody {
 export interface FaultOrder extends FaultBody, TimedOrder {
   /** The host that injects the fault. Absent: the one with the name of the region. */
   readonly hostName?: HostName;
-  /** The start of the region's agent that may inject the fault. */
+  /** Identifies the agent process that may inject the fault. */
   readonly boot: string;
-  /** Of the strictest service that the fault affects; null: there is none. */
+  /** The strictest RTO of the affected services, or null. */
   readonly rtoMs: SpanMs | null;
   /** Written before the fault is injected. */
   readonly injectedAt: WallMs | null;

@@ -14,7 +14,7 @@ const gradeTexts: Readonly<Record<Grade, string>> = {
   down: "Not ready: one more failure could stop customers until an operator acts.",
 };
 
-/** For people. Findings of what a loss would bring have the key of that loss in theirs. */
+/** Summarizes the grade. Findings under `outlook/` and `names/` concern a hypothetical loss, not a current failure. */
 export function gradeText({ grade, findings }: Pick<ReadinessView, "grade" | "findings">): string {
   const isNow = findings.some((one) => one.grade === "down" && !/^(outlook|names)\//.test(one.key));
   return isNow ? "Not ready: something that customers need fails now." : gradeTexts[grade];
@@ -22,24 +22,24 @@ export function gradeText({ grade, findings }: Pick<ReadinessView, "grade" | "fi
 
 export interface ReadinessView {
   readonly at: WallMs;
-  /** The lowest of all: there is no average. */
+  /** The worst of all grades, not an average. */
   readonly grade: Grade;
   readonly forecasts: readonly Forecast[];
-  /** What lowers the grade. What is wrong now first, then the worst, and of each grade what is mended with the least effort. */
+  /** What lowers the grade: current problems first, then by severity, then by the effort to fix them. */
   readonly findings: readonly ReturnType<typeof readinessJson>[];
-  /** What the topology takes for granted, as far as it was measured. */
+  /** The topology's assumptions, compared with measurements. */
   readonly assumptions: readonly Assumption[];
   readonly standbys: readonly StandbyView[];
-  /** What no grade covers. Absent: an agent before 0.4.0 says this. */
+  /** What no grade covers. Absent from agents before 0.4.0. */
   readonly unprotected?: readonly Unprotected[];
-  /** What all of it was judged for. */
+  /** The conditions under which readiness was assessed. */
   readonly basis: {
     readonly version: string;
-    /** Its digest. */
+    /** The topology's digest. */
     readonly topology: string;
     /** At all edges, in the busiest hour of the last week. */
     readonly peakRps: number;
-    /** Of all data stores. */
+    /** The total size of all data stores. */
     readonly bytes: number;
   };
 }
@@ -57,7 +57,7 @@ export interface StandbyView {
   readonly mode: "active" | "hot" | "warm" | "pilot-light" | "archive" | "witness";
   /** null: not declared. */
   readonly pricePerMonth: number | null;
-  /** After the loss of the region that leads. null: a part of it was never measured. */
+  /** The time until the region serves after the loss of the primary's region, or null if a step was never measured. */
   readonly servesAfterMs: SpanMs | null;
   readonly provenAt: WallMs | null;
   readonly text: string;
@@ -65,32 +65,32 @@ export interface StandbyView {
 
 export interface Assumption {
   readonly what: string;
-  /** By the topology. */
+  /** The value in the topology. */
   readonly says: string;
-  /** As measured. */
+  /** The measured value. */
   readonly is: string;
   readonly holds: boolean;
-  /** If it does not hold. */
+  /** What to do if the assumption does not hold. */
   readonly advice: string;
 }
 
-/** The end of a forecast for a region that is gone, which has no grade for people. */
+/** The suffix of the forecast for a region that is already down. Such a forecast is displayed without a grade. */
 export const lostAlready = "is lost already";
 
-/** What one failure would bring now. */
+/** The predicted effect of one failure. */
 export interface Forecast {
   /** `region/eu-west`, `power/grid-north`, `crash/orders-db`, `switchover/orders-db`, `control-store` */
   readonly key: string;
   readonly grade: Grade;
   /** "eu-west lost now: writes back after 2.3 s, nothing lost, the others at 71 % of what they have carried, proven 12 days ago" */
   readonly text: string;
-  /** How long writes would pause; 0: they go on; null: until a person acts, or not known. */
+  /** The write pause: 0 if writes continue, null if it is unknown or lasts until an operator acts. */
   readonly pauseMs: SpanMs | null;
-  /** Changes of primary that the pause is the median of; 0: it is the worst case, computed. */
+  /** The number of measured pauses behind that median; 0 if `pauseMs` is the computed worst case. */
   readonly measured: number;
   /** Requests a second that are left to the other regions, at the peak of the last week. null: not counted. */
   readonly loadRps: number | null;
-  /** That, as a share of what they have carried in the last weeks. null: not counted. */
+  /** `loadRps` as a share of the load that those regions have carried in recent weeks, or null if unmeasured. */
   readonly load: number | null;
   readonly provenAt: WallMs | null;
   /** The last drill of this failure; a real one is preferred. Absent: there is none. */

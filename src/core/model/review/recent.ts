@@ -3,7 +3,7 @@ import type { Epoch, MemberName, RegionName, StoreName } from "../id.ts";
 import type { SpanMs, WallMs } from "../time.ts";
 
 export interface RecentView {
-  /** When the agent began to look; what was before is not in here. */
+  /** When the agent started collecting this history. */
   readonly since: WallMs;
   /** The oldest first. */
   readonly changes: readonly {
@@ -21,7 +21,7 @@ export interface RecentView {
         {
           readonly epoch: Epoch;
           readonly primary: MemberName | null;
-          /** Standby -> received behind the primary (null: not known), and age of what it has replayed. */
+          /** Each standby's receive lag in bytes (null if unknown) and its replay lag. */
           readonly behind: Readonly<
             Record<MemberName, { readonly bytes: number | null; readonly replayMs: SpanMs }>
           >;
@@ -41,11 +41,11 @@ export interface RegionOutlook {
   readonly needsApproval?: true;
   readonly region: RegionName;
   /**
-   * `fine`: nobody would notice. `pause`: writes wait for seconds. `worse`: something is given up. `down`: something ends. `gone`: it has
-   * died, and nothing depends on it now.
+   * `fine`: no effect on clients. `pause`: writes wait for seconds. `worse`: service is degraded. `down`: an outage. `gone`:
+   * the region is already down, and nothing depends on it.
    */
   readonly severity: "fine" | "pause" | "worse" | "down" | "gone";
-  /** Until writes succeed again, at worst; null: they go on, or do not come back by themselves. */
+  /** The worst-case write pause. Null if writes continue, or would not resume automatically. */
   readonly writesWithinMs: SpanMs | null;
   /** A sentence each. */
   readonly effects: readonly string[];

@@ -1,10 +1,10 @@
-/** What is learnt from a trouble: the evidence of all regions, and what people add to it. */
+/** Post-incident reviews: the evidence from all regions, and the notes and action items that operators add. */
 import type { RegionName } from "../id.ts";
 import type { AlarmRecord } from "../notice.ts";
 import type { SpanMs, WallMs } from "../time.ts";
 import type { RecentView } from "./recent.ts";
 
-/** What one region saw of an alarm. Key `evidence/ALARM/REGION`, written when the alarm is over. */
+/** One region's observations during an alert, written to `evidence/ALARM/REGION` when the alert closes. */
 export interface EvidenceRecord {
   readonly schema: 1;
   readonly region: RegionName;
@@ -18,20 +18,20 @@ export interface RequestCounts {
   readonly answered: number;
   readonly failed: number;
   readonly held: number;
-  /** Answers later than the latency target of their class. Absent: an older agent wrote this. */
+  /** Responses slower than their class's latency target. Absent from older agents. */
   readonly late?: number;
 }
 
-/** What people add, under the id of an alarm or of a change of primary. Key `review/ID`. */
+/** Operators' additions, stored at `review/ID` under the ID of an alert or a change of primary. */
 export interface ReviewRecord {
   readonly schema: 1;
   readonly notes: readonly { readonly at: WallMs; readonly by: string; readonly text: string }[];
   readonly actions: readonly ReviewAction[];
-  /** Who got which role, the oldest first. Absent: nobody. */
+  /** Role assignments, oldest first. */
   readonly roles?: readonly ReviewRole[];
 }
 
-/** What somebody does while an incident lasts, such as `lead`. */
+/** An incident response role, such as `lead`. */
 export interface ReviewRole {
   readonly role: string;
   readonly person: string;
@@ -57,17 +57,17 @@ export type ReviewBody =
   | { readonly add: "note"; readonly text: string }
   | { readonly add: "action"; readonly text: string; readonly owner: string; readonly due: string }
   | { readonly add: "done"; readonly number: number; readonly how: string }
-  /** `person` absent: the one who asks. */
+  /** `person` defaults to the requesting user. */
   | { readonly add: "role"; readonly role: string; readonly person?: string | undefined };
 
 /** `roles`: who has each role now. */
 export interface ReviewView extends Omit<ReviewRecord, "schema"> {
   readonly id: string;
   readonly title: string;
-  /** A sentence each. Absent: an older agent says this. */
+  /** One sentence per item. Absent from older agents. */
   readonly summary?: readonly string[];
   readonly beganAt: WallMs;
-  /** When the last trouble had ended; null: it is not over. */
+  /** When the last condition was resolved, or null while the incident is open. */
   readonly endedAt: WallMs | null;
   /** Since the beginning; null: not known, or not yet. */
   readonly acknowledgedAfterMs: SpanMs | null;
@@ -86,7 +86,7 @@ export interface ReviewView extends Omit<ReviewRecord, "schema"> {
   readonly silent: readonly RegionName[];
 }
 
-/** `regions`: the `silent` ones of a review. Steps of a change that they recorded are there all the same. */
+/** Explains missing evidence from a review's `silent` regions. Failover steps that they recorded are still included. */
 export function unfiledText(regions: readonly string[]): string {
   return `No report on this alert was filed by ${regions.join(", ")}: what only they saw is missing.`;
 }

@@ -1,10 +1,10 @@
-/** Figures over months: what went wrong, what was rehearsed, and how long it took. */
+/** Monthly statistics of incidents and drills. */
 import type { SpanMs } from "../time.ts";
 
 export interface TrendsView {
-  /** The newest first; a month without incidents and drills is there too, up to the first that had one. */
+  /** Newest first, including empty months, back to the first month with an incident or drill. */
   readonly months: readonly TrendMonth[];
-  /** The strictest of all services, 0 to 1; null: there is no service. The budget is measured by it. */
+  /** The strictest availability objective, 0 to 1, which defines the error budget. Null without services. */
   readonly availability: number | null;
 }
 
@@ -12,10 +12,10 @@ export interface TrendMonth {
   /** `2026-12`, in UTC. */
   readonly month: string;
   readonly incidents: TrendFigures & {
-    /** Until a person acknowledged it. */
+    /** The time to acknowledge. */
     readonly acknowledged: Spread | null;
     readonly failedRequests: number;
-    /** How long customers were hurt, all together. */
+    /** The total time for which clients were affected. */
     readonly hurtMs: SpanMs;
     /** Share of the month's error budget, by time: 1 is all of it; null: there is no service. */
     readonly budget: number | null;
@@ -29,7 +29,7 @@ export interface TrendFigures {
   readonly recovered: Spread | null;
 }
 
-/** Of those that were measured; a median of one or two says little, so their number is here too. */
+/** Statistics of measured durations, with the sample size in `of`. */
 export interface Spread {
   readonly of: number;
   readonly medianMs: SpanMs;

@@ -1,4 +1,4 @@
-/** What is left out when capacity is short: classes of requests, and levels that say what becomes of each. */
+/** Graceful degradation: request classes, and the levels that define how each class is treated when capacity is short. */
 import type { RegionName } from "../id.ts";
 import type { OrderRecord, TimedOrder } from "../order.ts";
 import type { SpanMs } from "../time.ts";
@@ -13,25 +13,25 @@ export interface TrafficClass {
   readonly name: ClassName;
   readonly priority: Priority;
   readonly methods?: readonly string[];
-  /** Of the path as it came, without its query; `*` stands for any characters, also for none. */
+  /** Patterns for the raw path without its query. `*` matches zero or more characters. */
   readonly paths?: readonly string[];
-  /** `value` null: it is enough that the field is there. Names in lower case. */
+  /** The name is in lower case. A null `value` matches whenever the header is present. */
   readonly header?: { readonly name: string; readonly value: string | null };
-  /** Answers later than this are counted, and a request that waited so long for room waits no longer. */
+  /** Slower responses are counted as late, and a request waits at most this long for capacity. */
   readonly latencyTargetMs?: SpanMs;
   /** Where `divert` sends it. */
   readonly divertTo?: readonly RegionName[];
 }
 
 /**
- * `serve`: as always. `queue`: what cannot be done now waits, as long as the service's rules let it. `refuse`: 503.
- * `stale`: a kept answer where there is one, else as always. `divert`: only in the regions that the class names.
+ * `serve`: no change. `queue`: wait for capacity, within the service's limits. `refuse`: respond with 503. `stale`: use a
+ * cached response if there is one. `divert`: serve only in the regions that the class names.
  */
 export type Treatment = "serve" | "queue" | "refuse" | "stale" | "divert";
 
 export type LevelMode = "rw" | "ro" | "static";
 
-/** What holds at one level, whole: what it has from the levels below is written out. */
+/** A fully resolved level, including what it inherits from lower levels. */
 export interface Level {
   readonly name: string;
   readonly mode: LevelMode;
@@ -39,16 +39,16 @@ export interface Level {
   readonly flags: Readonly<Record<string, boolean>>;
   /** A class that is not named is served. */
   readonly classes: Readonly<Record<ClassName, Treatment>>;
-  /** Share of the load at level 0 that is saved, as estimated by who wrote it: 0 to 1. */
+  /** The author's estimate of the share of normal load that this level saves, 0 to 1. */
   readonly saves: number;
 }
 
 export interface Levels {
-  /** The highest level that an edge takes by itself; 0: none. */
+  /** The highest level that an edge may enter automatically; 0 disables that. */
   readonly automatic: number;
   /** The features at level 0. */
   readonly flags: Readonly<Record<string, boolean>>;
-  /** What `static` answers where nothing is kept; null: 503. */
+  /** The response in mode `static` if nothing is cached. Null means 503. */
   readonly page: Page | null;
   /** Level 1, 2, ... */
   readonly steps: readonly Level[];
@@ -60,7 +60,7 @@ export interface Page {
   readonly body: string;
 }
 
-/** What a person ordered for a service, as it stands in the control store. */
+/** The stored degradation orders of a service. */
 export interface LevelRecord extends OrderRecord<LevelOrder> {
   readonly service: string;
 }
@@ -69,7 +69,7 @@ export interface LevelOrder extends TimedOrder {
   readonly level: number;
 }
 
-/** An order as it stands among the incidents. */
+/** A degradation order as an entry in the list of incidents. */
 export interface Degradation extends LevelOrder {
   readonly kind: "degradation";
   readonly id: string;

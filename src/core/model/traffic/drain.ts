@@ -1,10 +1,10 @@
-/** Regions out of which people have led requests for a while: whole regions, or one service there. */
+/** Drains, which temporarily move requests out of a region, for all its services or for one. */
 
 import type { RegionName, ServiceName, StoreName } from "../id.ts";
 import type { OrderRecord, TimedOrder } from "../order.ts";
 import type { AutomaticDrain } from "./traffic-failover.ts";
 
-/** One for each region, and one for each service of it that was drained by itself. */
+/** There is one record per drained region, and one per individually drained service. */
 export interface DrainRecord extends OrderRecord<DrainOrder> {
   readonly region: RegionName;
   /** null: all services of the region. */
@@ -12,41 +12,41 @@ export interface DrainRecord extends OrderRecord<DrainOrder> {
 }
 
 export interface DrainOrder extends TimedOrder {
-  /** Of the requests that the region would get, whole: 1 to 100 go elsewhere; 0: none, the drain is over. */
+  /** The whole percentage of the region's requests that goes elsewhere; 0 ends the drain. */
   readonly percent: number;
-  /** Set while its hosts are worked on. Absent: only requests leave. */
+  /** Set while the region's hosts are in maintenance. Otherwise only requests move. */
   readonly maintenance?: Maintenance | undefined;
-  /** They go to this version of the service in the same region. Absent: to other regions. */
+  /** Moves requests to this version of the service in the same region, instead of to other regions. */
   readonly version?: string | undefined;
   /** Absent: an operator or a plan gave the order. */
   readonly automatic?: AutomaticDrain | undefined;
 }
 
 export interface Maintenance {
-  /** Data stores whose primary was in the region when it began, and goes back there at the end. */
+  /** Data stores whose primary was in the region when maintenance began, and returns there afterwards. */
   readonly led: readonly StoreName[];
   /**
-   * A person has confirmed that a primary elsewhere may go on without a copy meanwhile. Absent: its commits wait for a copy in the region
-   * if there is no other.
+   * An operator allows primaries elsewhere to run without a standby. Otherwise commits keep waiting for a last standby in
+   * this region.
    */
   readonly alone?: true | undefined;
 }
 
-/** What its record is called in the control store: `REGION` or `REGION/SERVICE`. */
+/** The record's name in the control store: `REGION` or `REGION/SERVICE`. */
 export function drainName({ region, service }: Pick<DrainRecord, "region" | "service">): string {
   return service === null ? region : `${region}/${service}`;
 }
 
-/** A drain that stands. */
+/** An active drain. */
 export interface Drain {
   readonly region: RegionName;
   readonly service: ServiceName | null;
   readonly percent: number;
-  /** Of the order. */
+  /** The number of the order. */
   readonly number: number;
 }
 
-/** null: nothing is drained by it now. */
+/** The record's active drain, or null. */
 export function standingDrain({ region, service, order }: DrainRecord): Drain | null {
   const { number, percent, version } = order;
   return isStanding(order) && version === undefined ? { region, service, percent, number } : null;
@@ -56,13 +56,13 @@ export function isStanding({ percent, ended }: DrainOrder): boolean {
   return ended === null && percent > 0;
 }
 
-/** A part of a region's requests that goes to another version of a service there, not out of it. */
+/** A canary trial: a share of a region's requests goes to another version of a service in the same region. */
 export interface Trial extends Drain {
   readonly service: ServiceName;
   readonly version: string;
 }
 
-/** null: nothing is led to another version by it now. */
+/** The record's active canary trial, or null. */
 export function standingTrial({ region, service, order }: DrainRecord): Trial | null {
   const { number, percent, version } = order;
   if (!isStanding(order) || version === undefined || service === null) return null;

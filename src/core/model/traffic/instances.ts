@@ -4,9 +4,9 @@
 export interface InstanceSource {
   readonly url: string;
   readonly healthPath: string;
-  /** Of each instance, relative to the others of the endpoint; 0: it gets no requests. */
+  /** The weight of each instance, relative to the endpoint's others; 0 means no requests. */
   readonly weight: number;
-  /** Absent: `url` is the instance. `unknown`: a word of a newer version (FORMAT-2). */
+  /** If absent, `url` is the instance. `unknown` is a value from a newer version (FORMAT-2). */
   readonly discover?: "addresses" | "srv" | "unknown" | undefined;
   /** `address:port` of DNS servers. Absent: the host's resolver. */
   readonly nameservers?: readonly string[] | undefined;

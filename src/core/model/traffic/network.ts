@@ -1,22 +1,22 @@
-/** Networks of clients: `10.0.0.0/8` and `2001:db8::/32` in, whether an address lies in one out. */
+/** Parses IP addresses and CIDR networks, such as `10.0.0.0/8` and `2001:db8::/32`, and tests membership. */
 
 export interface Network {
   /** Eight words of 16 bits; IPv4 as `::ffff:a.b.c.d` (RFC 4291 section 2.5.5.2). */
   readonly words: readonly number[];
-  /** How many of the 128 bits count. */
+  /** The prefix length, out of 128 bits. */
   readonly bits: number;
 }
 
-/** null: not a network. An address alone is a network of one. */
+/** Returns null for invalid input. An address without a prefix length matches only itself. */
 export function parseNetwork(cidr: string): Network | null {
   const [address = "", length, ...more] = cidr.split("/");
   const words = parseIp(address);
   if (words === null || more.length > 0) return null;
-  const isOld = !address.includes(":");
-  const most = isOld ? 32 : 128;
+  const isIpv4 = !address.includes(":");
+  const most = isIpv4 ? 32 : 128;
   if (length !== undefined && !/^\d{1,3}$/.test(length)) return null;
   const bits = length === undefined ? most : Number(length);
-  return bits <= most ? { words, bits: isOld ? bits + 96 : bits } : null;
+  return bits <= most ? { words, bits: isIpv4 ? bits + 96 : bits } : null;
 }
 
 export function inNetwork(network: Network, address: string): boolean {

@@ -1,11 +1,11 @@
-/** A data plane as its agent sees it: what it can do of what a table asks for, which table it uses, and how far it drifted. */
+/** A data plane as its agent sees it: its capabilities, its current routing table, and any drift from that table. */
 import type { EdgeName, Epoch, Generation, RegionName, ServiceName } from "../id.ts";
 import type { SpanMs } from "../time.ts";
 import type { Speaks } from "../version.ts";
 
 export type PlaneKind = "edge" | "haproxy";
 
-/** What a routing table can ask of a data plane, in the order in which people are shown it. */
+/** The capabilities that a routing table may need, in display order. */
 export const abilityNames = [
   "shift",
   "restart",
@@ -40,45 +40,45 @@ export interface TableMark {
 }
 
 export interface PlaneSight {
-  /** Of a process of ours: its version, and which forms of tables it reads (`formats.ts`). */
+  /** For a Holdfast edge: its version and supported table formats (`formats.ts`). */
   readonly speaks?: Speaks;
-  /** The table that it keeps; null: none yet. */
+  /** The stored table, or null. */
   readonly table: TableMark | null;
-  /** What it does otherwise than that table says, a sentence each; empty: nothing. */
+  /** One sentence for each difference between the table and the plane's actual configuration. */
   readonly drift: readonly string[];
 }
 
 export interface VersionCounts {
   readonly service: ServiceName;
   readonly region: RegionName;
-  /** Empty: it has no name. */
+  /** Empty for an unnamed version. */
   readonly version: string;
   readonly answered: number;
   readonly failed: number;
-  /** With a status 4xx, and 3xx other than 304. Absent: none. */
+  /** `rejected` counts 4xx responses, and `redirected` 3xx responses other than 304. */
   readonly rejected?: number;
   readonly redirected?: number;
-  /** How many took at most so many seconds, from the shortest time on. */
+  /** A cumulative latency histogram, in ascending order. */
   readonly within: readonly (readonly [seconds: number, count: number])[];
 }
 
 /** What a data plane has done since it started. */
 export interface TrafficCounts {
-  /** `region`: the one that answered; `none`: the plane itself. `failed`: with a status of 500 or more. */
+  /** `region` is the region that responded, or `none` for the plane itself. `failed` counts 5xx responses. */
   readonly requests: readonly {
     readonly service: ServiceName;
     readonly region: RegionName;
     readonly answered: number;
     readonly failed: number;
   }[];
-  /** Tries at versions of a service that share the requests of a region. Absent: there are none. */
+  /** Attempts by version, where several versions share a region's requests. */
   readonly versions?: readonly VersionCounts[];
   /** Requests that it holds now, and that it has ever held. */
   readonly holding: number;
   readonly held: number;
-  /** Answers that took longer than the latency target of their class. Absent: not counted. */
+  /** Responses slower than their class's latency target, if the plane counts them. */
   readonly late?: number;
-  /** Why requests failed -> how many: a code of the edge, or the status that the service answered. Absent: not counted. */
+  /** Failed requests by edge error code or upstream status, if the plane counts them. */
   readonly errors?: Readonly<Record<string, number>>;
 }
 
@@ -86,32 +86,32 @@ export interface PlaneView {
   readonly name: EdgeName;
   readonly kind: PlaneKind;
   /**
-   * `current`: uses the newest table. `behind`: by an older one, or none. `drifted`: it has the table and does otherwise.
-   * `refused`: it does not take the table, see `because`. `unreachable`: it did not say; it goes on with what it has.
+   * `current`: uses the newest table. `behind`: uses an older one, or none. `drifted`: its configuration differs from its
+   * table. `refused`: rejects the table. `unreachable`: does not respond to its agent, but may keep serving.
    */
   readonly state: "current" | "behind" | "drifted" | "refused" | "unreachable";
-  /** As it says; null: none, or not known. */
+  /** The table that the plane reports, or null. */
   readonly table: TableMark | null;
   readonly drift: readonly string[];
   /** Why it is not `current`; empty when it is. */
   readonly because: string;
-  /** How often its agent has put it right since it started, and what was wrong the last time. */
+  /** How often the agent has corrected the plane since it started, and the last problem. */
   readonly mended: number;
   readonly mendedLast: string;
   readonly abilities: Abilities;
-  /** Absent: it counts nothing, or did not say. */
+  /** Absent if the plane reported no counters. */
   readonly counts?: TrafficCounts;
 }
 
 /** The data planes of one region, as its agent sees them. */
 export interface RoutersView {
   readonly region: RegionName;
-  /** What they were given last; null: no table yet. */
+  /** The last table sent to the planes, or null. */
   readonly wanted: TableMark | null;
-  /** How long the agent looked. */
+  /** How long the inspection took. */
   readonly tookMs: SpanMs;
   readonly planes: readonly PlaneView[];
 }
 
-/** What a gate lets through to its member: all, log-ins only, nothing for now, or nobody any more (`core/sql/gate.ts`). */
+/** Whether a gate passes everything, passes only logins, pauses traffic, or rejects all sessions (`core/sql/gate.ts`). */
 export type GateMode = "open" | "login" | "hold" | "closed";

@@ -1,4 +1,4 @@
-/** How edges treat the requests of a service while something is changing: hold, try, repeat, serve stale. */
+/** A service's limits for holding, retrying and timing out requests, and for serving stale responses. */
 import type { SpanMs } from "../time.ts";
 
 export interface ServiceRules {
@@ -6,11 +6,11 @@ export interface ServiceRules {
   readonly holdMaxMs: SpanMs;
   /** Requests held at once by one edge, at most. */
   readonly holdMaxCount: number;
-  /** How long a target may be silent, to this request and to all others, before the edge leaves it. */
+  /** The edge abandons an attempt after its target has sent nothing, on any request, for this long. */
   readonly tryTimeoutMs: SpanMs;
-  /** How long an answer may take to begin, while its target lives. Absent: 60 s, or `tryTimeoutMs` if that is longer. */
+  /** The time limit for a live target to start its response. Default: 60 s, or `tryTimeoutMs` if that is longer. */
   readonly answerTimeoutMs?: SpanMs;
-  /** Repeats as a share of the requests, 0 to 1 (Envoy: 0.2, at least 3 at once). */
+  /** Retries as a share of requests, 0 to 1 (Envoy: 0.2, at least 3 at once). */
   readonly retryBudget: number;
   /** How old content may be that is served when all targets are bad; 0: none. */
   readonly staleMaxMs: SpanMs;
@@ -18,7 +18,7 @@ export interface ServiceRules {
   readonly ttlMs: SpanMs;
 }
 
-/** As nginx and most balancers. */
+/** The default of nginx and most load balancers. */
 const answerTimeoutMs: SpanMs = 60_000;
 
 export function answerWithinMs(rules: Pick<ServiceRules, "tryTimeoutMs" | "answerTimeoutMs">): SpanMs {
