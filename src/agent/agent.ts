@@ -22,6 +22,7 @@ import { createLiveDrills, type LiveDrills } from "../features/drills/live-drill
 import { createRehearsals, type Rehearsals } from "../features/drills/record.ts";
 import { startFeatureLevel } from "../features/feature-level/controller.ts";
 import { type MajorUpgrades, startMajorUpgrades } from "../features/major-upgrade/controller.ts";
+import { startPackageUpdates } from "../features/package-updates/controller.ts";
 import { startRestoring } from "../features/restore/controller.ts";
 import { type SecretsKeeper, startSecrets } from "../features/secrets/controller.ts";
 import { startSingletons } from "../features/singletons/singletons.ts";
@@ -284,7 +285,8 @@ export function startAgent(options: AgentOptions): Agent {
       name,
       unit,
       { everyMs: lookEveryMs, calmEveryMs: isSynchronous(topology, name) ? calmEveryMs : lookEveryMs },
-      (event) => controller.tell(withRemarks(event, singletons.remarksOn(name))),
+      (event) =>
+        controller.tell(withRemarks(event, [...singletons.remarksOn(name), ...updateRemarksOn(name)])),
       runtime,
     );
     loops.set(name, loop);
@@ -322,6 +324,14 @@ export function startAgent(options: AgentOptions): Agent {
   every("recording the demand", countEveryMs, demand.look);
   if (topology.services.length > 0) every("traffic failover", trafficEveryMs, trafficFailover.look);
   const planning = startPlanning(runtime, { ...options, view, state: controller.state });
+  const updateRemarksOn = startPackageUpdates(runtime, {
+    state: controller.state,
+    view,
+    isUpgrading: (name) =>
+      majorUpgrades.all().some(({ dataStore, phase }) => dataStore === name && phase !== "done"),
+    refusal: (dataStore) => planning.guard.against([{ act: "restart", on: { dataStore } }])?.because,
+    submit: planning.ordering.submit,
+  });
 
   return {
     state: controller.state,

@@ -119,10 +119,13 @@ export async function onlyStore(named: string | undefined, connection: Connectio
 
 /** Resolves with the last known record: of a request that is over, or that has taken too long. */
 export async function follow(connection: Connection, asked: RequestRecord): Promise<RequestRecord> {
-  const until = Date.now() + waitOf(asked);
+  const startedAt = Date.now();
   let record = asked;
   const tell = progress();
-  while ((record.status === "pending" || record.status === "running") && Date.now() < until) {
+  while (
+    (record.status === "pending" || record.status === "running") &&
+    Date.now() < startedAt + waitOf(record)
+  ) {
     await sleep(100);
     if (isShown(record)) tell(record.detail);
     record = (await orNotYet(connection.ask((client) => client.request(asked.id)))) ?? record;
@@ -136,7 +139,9 @@ function isShown({ kind, status }: RequestRecord): boolean {
   return kind === "restore" || status === "pending";
 }
 
-function waitOf({ kind }: RequestRecord): number {
+function waitOf({ kind, status }: RequestRecord): number {
+  // The primary writes its dirty buffers first.
+  if ((kind === "switchover" || kind === "failback") && status === "running") return restartWaitMaxMs;
   if (kind === "restore") return restoreWaitMaxMs;
   return kind === "restart" ? restartWaitMaxMs : waitMaxMs;
 }

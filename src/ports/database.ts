@@ -181,6 +181,8 @@ export interface Database {
   roleKeys(timeoutMs: SpanMs): Promise<RoleKeys>;
   /** The value that one statement gives, as text; empty: null, or no row. It can change nothing. Rejects when it fails. */
   answer(question: Question, timeoutMs: SpanMs): Promise<string>;
+  /** Absent: the member has no buffers to write. */
+  readonly checkpoints?: Checkpoints;
   /** Runs a checkpoint, so that the following orderly stop is quick. */
   prepareStop(signal: AbortSignal): Promise<Outcome<object>>;
   /**
@@ -193,11 +195,18 @@ export interface Database {
     signal: AbortSignal,
   ): Promise<Outcome<object>>;
   /**
-   * Stops a primary without clients after all connected standbys have received its WAL. `position` is the end of that WAL. If the
-   * signal aborts, kills the member with `end` and resolves with `unknown`.
+   * Stops a primary without clients after all connected standbys have received its WAL, or have had some seconds to. `position` is
+   * the end of that WAL. If the signal aborts, kills the member with `end` and resolves with `unknown`.
    */
   stopInOrder(signal: AbortSignal): Promise<Outcome<{ readonly position: Lsn }>>;
   /** Kills the whole process tree (SIGKILL) and resolves when no process is left: this is the fence. Idempotent. */
   end(signal: AbortSignal): Promise<Outcome<object>>;
   close(): Promise<void>;
+}
+
+export interface Checkpoints {
+  /** Repeats checkpoints in the background until one is short. Resolves within about a second: call it again until `isDone`. */
+  flush(): Promise<Outcome<{ readonly isDone: boolean }>>;
+  /** A value that changes while a checkpoint makes progress, including the checkpoint of a shutdown. */
+  progress(): string;
 }

@@ -1,11 +1,12 @@
 /** Inspection of a member: one query on a connection of its own, and /proc when PostgreSQL does not answer. */
+
 import { join } from "node:path";
 import { type Lsn, parseLsn } from "../../core/model/database/lsn.ts";
 import { syncOverdueMs } from "../../core/model/database/storage.ts";
 import type { MemberInspection, ReplicaInspection } from "../../core/model/inspection.ts";
 import type { Remark } from "../../core/model/remark.ts";
-import type { WallMs } from "../../core/model/time.ts";
 import { copiesIn } from "../../core/model/topology.ts";
+import type { ClockReadings } from "../../ports/clock.ts";
 import { restoredBeside } from "./archive/restored.ts";
 import { KeptTails } from "./changes/kept-tails.ts";
 import { KeptWal } from "./replication/kept-wal.ts";
@@ -16,6 +17,7 @@ import { Slots } from "./replication/slots.ts";
 import { lastRecordEnd, RecordEnds } from "./replication/wal-files.ts";
 import { CommitProbe } from "./server/checks/commit-probe.ts";
 import { ConnectionsWatch } from "./server/checks/connections.ts";
+import { ReplacedPrograms } from "./server/checks/replaced-programs.ts";
 import { SettingsWatch } from "./server/checks/settings-watch.ts";
 import { UnloggedTables, unloggedRemark } from "./server/checks/unlogged-tables.ts";
 import { readControlFile } from "./server/coupled-settings.ts";
@@ -106,6 +108,8 @@ export class Inspector {
   readonly #file: MemberFile;
   readonly #timeline: LocalTimeline;
   readonly #damage: DamageWatch;
+  readonly #programs: ReplacedPrograms;
+  #replaced: Remark | null = null;
   readonly slots: Slots;
   readonly keptWal: KeptWal;
   readonly #leftWal: LeftWal;
@@ -130,12 +134,13 @@ export class Inspector {
   /** Settings for which this standby has to restart; empty: none. */
   toRaise = "";
 
-  constructor(server: Server, file: MemberFile, wall: () => WallMs) {
+  constructor(server: Server, file: MemberFile, clock: ClockReadings) {
     this.#server = server;
     this.#file = file;
-    this.#damage = new DamageWatch(file, wall);
+    this.#damage = new DamageWatch(file, () => clock.wall());
+    this.#programs = new ReplacedPrograms(server, () => clock.now());
     this.slots = new Slots(server);
-    this.keptWal = new KeptWal(server);
+    this.keptWal = new KeptWal(server, () => clock.now());
     this.#leftWal = new LeftWal(server);
     this.settings = new SettingsWatch(server);
     this.#connections = new ConnectionsWatch(server);
@@ -218,6 +223,7 @@ export class Inspector {
       };
     }
     const postmaster = this.#postmaster.find();
+    this.#replaced = typeof postmaster === "string" ? null : this.#programs.remarkOn(postmaster.pid);
     if (typeof postmaster === "string")
       return { ...this.#stopped(activity), problem: activity || postmaster };
     if (isStopped(postmaster.pid))
@@ -263,14 +269,13 @@ export class Inspector {
     this.#lastTimeline = row.timeline ?? this.#timeline.at(this.#lastPosition);
     const isFrozen = !row.standby && row.names === frozenNames;
     const replicas = (row.replicas ?? []).flatMap((each) => this.#replica(each));
-    const ends = replicas.map(({ flushed }) => flushed).filter((end) => 0 < end);
     const following = `${memory.incarnation} ${memory.epoch} ${memory.sealedBasis}`;
     const streaming =
       row.standby &&
       row.receiver_status === "streaming" &&
       (row.is_heard === true || this.#lostStream !== following);
     this.#lostStream = streaming || activity !== "" ? "" : following;
-    if (!row.standby) this.keptWal.look(inserted - Math.min(inserted, ...ends));
+    this.keptWal.look(row.standby ? null : { inserted, replicas });
     return {
       ...this.#blank(),
       state: activity !== "" && row.standby ? "rejoining" : row.standby ? "standby" : "primary",
@@ -397,7 +402,9 @@ export class Inspector {
 
   get #remarks(): readonly Remark[] {
     const unread = this.#file.memory.role === "primary" ? this.slots.unread : null;
-    return [this.tails.beforeRestore, this.tails.otherVersion, unread].filter((remark) => remark !== null);
+    return [this.tails.beforeRestore, this.tails.otherVersion, unread, this.#replaced].filter(
+      (remark) => remark !== null,
+    );
   }
 
   #blank(): MemberInspection {

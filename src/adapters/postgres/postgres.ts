@@ -1,5 +1,6 @@
 /** The port `database` for one PostgreSQL member on this host. */
 
+import { hostOf } from "../../core/model/hosts.ts";
 import type { Epoch, MemberName } from "../../core/model/id.ts";
 import type { MemberInspection } from "../../core/model/inspection.ts";
 import type { RoleKeys } from "../../core/model/session.ts";
@@ -12,6 +13,7 @@ import { CopyOfOld } from "./adopt/copy-of-old.ts";
 import { OldPrimaryWatch } from "./adopt/old-watch.ts";
 import { takeOver } from "./adopt/take-over.ts";
 import { takeWrites } from "./adopt/take-writes.ts";
+import { ArchiveCatchUp } from "./archive/catch-up.ts";
 import { findArchivedCopy, placesNear } from "./archive/copy-archived.ts";
 import { findLoss } from "./archive/find-loss.ts";
 import { beginWithRestoredBeside, returnKept } from "./archive/restored.ts";
@@ -35,6 +37,7 @@ import { Operations } from "./operations.ts";
 import { Ownership } from "./ownership.ts";
 import { Commits } from "./replication/commits.ts";
 import { WarmReplicationPool } from "./replication/warm-replication-pool.ts";
+import { MemberCheckpoints } from "./server/checkpoints.ts";
 import { oneValue } from "./server/checks/user-query.ts";
 import { DeclaredObjects } from "./server/declared.ts";
 import { initializeMember } from "./server/initialize.ts";
@@ -63,6 +66,7 @@ export class PostgresMember implements Database {
   readonly #disk: DiskTrouble;
   readonly #copyPace: CopyPace;
   readonly #archive: SeedingArchive;
+  readonly #missingWal: ArchiveCatchUp;
   readonly #declared: DeclaredObjects;
   readonly #copyOfOld: CopyOfOld;
   readonly #oldPrimary: OldPrimaryWatch;
@@ -70,6 +74,7 @@ export class PostgresMember implements Database {
   readonly #ownership: Ownership;
   readonly #upkeep: Upkeep;
   readonly wal: MemberWal;
+  readonly checkpoints: MemberCheckpoints;
   readonly majorUpgrade: PostgresUpgrade;
   readonly kept: LostVersions | undefined;
   /** null: its tables are its own. */
@@ -80,7 +85,7 @@ export class PostgresMember implements Database {
     this.#file = file;
     this.#request = request;
     this.#commits = new Commits(server, file);
-    this.#inspector = new Inspector(server, file, () => request.clock.wall());
+    this.#inspector = new Inspector(server, file, request.clock);
     this.#forerunners = new WarmReplicationPool(server);
     this.#declared = new DeclaredObjects(server, request.rolePasswords ?? (() => ({})));
     this.#copyOfOld = new CopyOfOld(server, file);
@@ -94,12 +99,18 @@ export class PostgresMember implements Database {
       mark: (primary, signal) => markPrimary(server, primary, signal),
       keepFrom: (position) => keepFrom(server, position),
     };
+    this.checkpoints = new MemberCheckpoints(server);
     this.majorUpgrade = new PostgresUpgrade(server, file);
     this.kept = request.store.shared && new LostVersions(server);
     this.#sharedTables = request.store.shared ? new SharedTables(server) : null;
     this.#copyPace = new CopyPace(() => request.clock.now());
     const { member, store, openPlace } = request;
-    const places = openPlace ? placesNear(store.archive?.places ?? [], member.region, openPlace) : [];
+    const places = openPlace ? placesNear(store.archive?.places ?? [], hostOf(member), openPlace) : [];
+    // Another host's directory may be a mount that this host shares.
+    this.#missingWal = new ArchiveCatchUp(
+      server,
+      store.archive?.places.flatMap((place) => openPlace?.(place) ?? []) ?? [],
+    );
     this.#archive = {
       find: (source, isOnly, signal) => findArchivedCopy(places, source, isOnly, signal),
       isOutdated: false,
@@ -199,6 +210,7 @@ export class PostgresMember implements Database {
           wall: () => clock.wall(),
           pace: this.#copyPace,
           archive: this.#archive,
+          missingWal: this.#missingWal,
           // A list that cannot be read keeps no member from coming back.
           showKept: () => this.#inspector.tails.lookNow().catch(() => undefined),
         };
@@ -422,6 +434,7 @@ export class PostgresMember implements Database {
     await this.#operations.over;
     await this.majorUpgrade.close();
     this.#forerunners.close();
+    this.checkpoints.close();
     this.#commits.close();
     this.#inspector.close();
     this.#server.close();

@@ -55,6 +55,7 @@ export class Upkeep {
     if (this.#inspector.settings.changed !== null) this.#restoreSettings();
     if (this.#inspector.slots.wanted !== null) this.#setSlots();
     if (this.#inspector.keptWal.wanted !== null) this.#keepWal();
+    if (this.#inspector.keptWal.isLimitOutdated) this.renewSettings();
     if (this.#inspector.slots.toCopy !== null) this.#copySlots();
     // This standby may be the next primary, and a promotion waits until it has replayed everything.
     if (seen.sealedBasis !== 0 && seen.replay && seen.replay.heldBy !== "") this.#letReplayGo();
@@ -62,6 +63,7 @@ export class Upkeep {
 
   /** Brings the settings and certificates of now into a server that runs. */
   renewSettings(): void {
+    this.#inspector.keptWal.isLimitOutdated = false;
     if (this.#file.memory.unfinished !== "" || !this.#server.hasProcesses()) return;
     void this.#operations.run("renew settings", AbortSignal.timeout(renewWithinMs), async () => {
       await this.#server.renewSettings();
@@ -151,7 +153,7 @@ export class Upkeep {
     keptWal.wanted = null;
     void this.#operations.run("keep WAL", AbortSignal.timeout(setWithinMs), async () => {
       const { role } = this.#file.memory;
-      this.#server.files.keptWalBytes = role === "primary" ? (wanted ?? 0) : 0;
+      this.#server.files.keptWalMb = role === "primary" ? (wanted ?? 0) : 0;
       if (role === "primary" && this.#server.hasProcesses())
         await this.#server.files.setRole(this.#server.files.role());
       return {};

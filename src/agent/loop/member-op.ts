@@ -2,41 +2,87 @@
 
 import type { MemberOp } from "../../core/machine/command.ts";
 import type { MemberOutcome } from "../../core/machine/event.ts";
+import { messageOf } from "../../core/model/error-code.ts";
 import type { MemberName } from "../../core/model/id.ts";
 import type { Clock } from "../../ports/clock.ts";
-import type { Outcome } from "../../ports/database.ts";
+import type { Checkpoints, Outcome } from "../../ports/database.ts";
 import type { ReadWalTail } from "../../ports/wal-tail.ts";
 import type { AgentParts, MemberParts } from "../parts.ts";
 
 /** Time that an operation has after its deadline to report how it ended. */
-export const graceMs = 1000;
+const graceMs = 1000;
+const progressEveryMs = 1000;
+/** Progress extends an operation by at most this. */
+const extensionMaxMs = 3_600_000;
+/** These operations write all dirty buffers, so their time limit counts from the last progress. */
+const checkpointing: readonly MemberOp["kind"][] = ["prepare-stop", "stop-in-order", "restart"];
+
+interface Limits {
+  readonly timeoutMs: number;
+  readonly overtaken: AbortSignal;
+  readonly stopping: AbortSignal;
+  readonly checkpoints: Pick<Checkpoints, "progress"> | undefined;
+}
 
 /**
- * Waits for the outcome of an operation until `limitMs`. Later the outcome is `unknown`, and the next inspection shows it: an
+ * Runs an operation within its time limit. Later the outcome is `unknown`, and the next inspection shows it: an
  * operation without an end would block all further ones on the member for ever.
  */
 export function inTime(
   clock: Clock,
-  work: Promise<MemberOutcome>,
   op: MemberOp,
-  limitMs: number,
-  overtaken: AbortSignal,
+  { timeoutMs, overtaken, stopping, checkpoints }: Limits,
+  work: (signal: AbortSignal) => Promise<MemberOutcome>,
 ): Promise<MemberOutcome> {
-  return new Promise((resolve) => {
-    const giveUp = (because: string) => resolve({ kind: "unknown", op: op.kind, because });
-    let cancel = clock.after(limitMs, () => giveUp(`no answer within ${Math.round(limitMs)} ms`));
-    const hurry = () => {
-      cancel();
-      cancel = clock.after(graceMs, () => giveUp("it was overtaken, and did not say how it ended"));
-    };
-    overtaken.addEventListener("abort", hurry, { once: true });
+  const expired = new AbortController();
+  const expire = () => expired.abort(new Error(`no progress for ${Math.round(timeoutMs)} ms`));
+  const stopWatching =
+    checkpoints && checkpointing.includes(op.kind)
+      ? onStall(clock, timeoutMs, checkpoints, expire)
+      : undefined;
+  const limitMs = stopWatching ? timeoutMs + extensionMaxMs : timeoutMs;
+  const interrupted = AbortSignal.any([overtaken, expired.signal]);
+  const running = work(clock.timeout(limitMs, stopping, interrupted));
+  return new Promise<MemberOutcome>((resolve) => {
     const settle = (outcome: MemberOutcome) => {
-      overtaken.removeEventListener("abort", hurry);
+      interrupted.removeEventListener("abort", hurry);
       cancel();
+      stopWatching?.();
       resolve(outcome);
     };
-    work.then(settle, (error: unknown) => settle({ kind: "unknown", op: op.kind, because: String(error) }));
+    const giveUp = (because: string) => settle({ kind: "unknown", op: op.kind, because });
+    let cancel = clock.after(limitMs + graceMs, () =>
+      giveUp(`no answer within ${Math.round(limitMs + graceMs)} ms`),
+    );
+    const hurry = () => {
+      cancel();
+      cancel = clock.after(graceMs, () =>
+        giveUp(`it did not report how it ended: ${messageOf(interrupted.reason)}`),
+      );
+    };
+    interrupted.addEventListener("abort", hurry, { once: true });
+    running.then(settle, (error: unknown) => giveUp(String(error)));
   });
+}
+
+/** Calls `expire` when `progress` has not changed for `stallMs`. Returns the function that cancels this. */
+function onStall(
+  clock: Clock,
+  stallMs: number,
+  source: Pick<Checkpoints, "progress">,
+  expire: () => void,
+): () => void {
+  let last: string | undefined;
+  let changedAt = clock.now();
+  const check = () => {
+    const progress = source.progress();
+    if (progress !== (last ?? progress)) changedAt = clock.now();
+    last = progress;
+    if (changedAt + stallMs <= clock.now()) expire();
+    else cancel = clock.after(progressEveryMs, check);
+  };
+  let cancel = clock.after(progressEveryMs, check);
+  return () => cancel();
 }
 
 /** Runs one operation on the member, and translates the outcome for the machine. */

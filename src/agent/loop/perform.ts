@@ -8,7 +8,7 @@ import type { Topology } from "../../core/model/topology.ts";
 import type { Supervisor } from "../../features/singletons/supervisor.ts";
 import type { AgentParts, MemberParts } from "../parts.ts";
 import type { Readers } from "../readers.ts";
-import { graceMs, inTime, runOp } from "./member-op.ts";
+import { inTime, runOp } from "./member-op.ts";
 import { createStoreWrites } from "./store-writes.ts";
 
 export interface Performer {
@@ -70,8 +70,13 @@ export function createPerformer(options: PerformerOptions): Performer {
     name: MemberName,
     op: MemberOp,
     signal: AbortSignal,
-  ) => {
+  ): Promise<MemberOutcome> => {
     const supervisor = singletons.get(name);
+    if (op.kind === "prepare-stop" && unit.database.checkpoints) {
+      const flushed = await unit.database.checkpoints.flush();
+      if (flushed.kind !== "succeeded") return { ...flushed, op: op.kind };
+      if (!flushed.isDone) return { kind: "succeeded", op: op.kind, isPartial: true };
+    }
     // Before writes are held, so that a worker can finish its job.
     if (op.kind === "prepare-stop") await supervisor?.stop();
     const [outcome] = await Promise.all([
@@ -115,10 +120,14 @@ export function createPerformer(options: PerformerOptions): Performer {
         else
           outcome = await inTime(
             parts.clock,
-            runWithSingletons(unit, name, op, within(timeoutMs, lane.signal)),
             op,
-            timeoutMs + graceMs,
-            lane.signal,
+            {
+              timeoutMs,
+              overtaken: lane.signal,
+              stopping: stopping.signal,
+              checkpoints: unit.database.checkpoints,
+            },
+            (signal) => runWithSingletons(unit, name, op, signal),
           );
       } catch (error) {
         outcome = { kind: "unknown", op: op.kind, because: String(error) };

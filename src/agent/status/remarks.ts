@@ -108,7 +108,7 @@ const farBytes = 256 * 2 ** 20;
 /** Until when a standby that is far behind can go on. */
 function keptText({ dataStore: { settings }, report, head }: MemberFacts): string {
   if (!report?.streaming || head - report.position < farBytes) return "";
-  return `its primary keeps WAL for it, up to ${settings?.max_slot_wal_keep_size ?? "10GB"}: if it needs more, it is copied again`;
+  return `its primary keeps WAL for it, up to ${settings?.max_slot_wal_keep_size ?? "half of the free disk space"}: if it needs more, it catches up from the archive or is cloned again`;
 }
 
 function adoptionText(report: MemberReport | undefined): string {

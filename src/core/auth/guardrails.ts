@@ -3,7 +3,8 @@
  *
  * - GUARD-1. Guardrails are judged where roles are, for everything that a request does: a plan is judged by its steps before it begins, and
  *     before they are taken back or tried again.
- * - GUARD-2. They never delay an approval of a failover, the end of a drain, or what agents do by themselves, except a rehearsal.
+ * - GUARD-2. They never delay an approval of a failover, the end of a drain, or what agents do by themselves, except a drill
+ *     and a restart after a package update.
  * - GUARD-3. A refusal names the guardrail, what is against the act, and who may lift it.
  */
 import { type GuardedAct, type Guardrail, guardedActs } from "../model/access/guardrail.ts";

@@ -117,6 +117,7 @@ function dataStore(
     seeding,
     sessionContinuity,
     replayAfterLocks,
+    restartAfterUpdate,
     readLagMax,
     backups,
     archive,
@@ -148,6 +149,7 @@ function dataStore(
     ...(seeding.megabytesPerSecondMax > 0 && { seedMegabytesPerSecondMax: seeding.megabytesPerSecondMax }),
     ...(sessionContinuity === false && { sessionContinuity }),
     ...(replayAfterLocks === true && { replayAfterLocks }),
+    ...(restartAfterUpdate === false && { restartAfterUpdate }),
     ...(readLagMax !== null && { readLagMaxMs: readLagMax }),
     ...(backups && {
       backups: {

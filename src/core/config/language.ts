@@ -263,6 +263,10 @@ const dataStoreKind = object({
     flag,
     "Whether session continuity also replays a transaction that has locked a table or an existing row, as `UPDATE` does. Risk: another session can take the lock in between, so an application that uses it as a mutex can lose updates. Absent: `false`, and such a transaction fails with SQLSTATE 40001.",
   ),
+  restartAfterUpdate: optional(
+    flag,
+    "Whether agents in mode `auto` restart members, standbys first, after a package update has replaced PostgreSQL or one of its libraries. `false`: they only raise an alert. Absent: `true`.",
+  ),
   readLagMax: optional(
     duration("15s", 2000),
     "How old the data may be that clients read from a standby (`tcpReads` of an Edge). An older standby sends them to the next one, or to the primary. Absent: 15 seconds.",

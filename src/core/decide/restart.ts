@@ -8,10 +8,13 @@
  * RESTART-3. The request records the progress, so that the next primary's agent can continue.
  * RESTART-4. A member that is not running, or whose agent is silent, is skipped and named in the result. A member that fails
  *   to start aborts the rolling restart: the new settings may be the cause, and would stop the next member too.
+ * RESTART-5. After a package update only the updated members restart, and the primary restarts in place: no operator has asked to move it,
+ *     and a switchover would empty its unlogged tables.
  */
 
 import { coupledNames, type PendingSetting } from "../model/database/postgres.ts";
 import type { MemberName } from "../model/id.ts";
+import { updateStateOf } from "../model/package-update.ts";
 import type { LeaseRecord, MemberReport, RestartProgress, RestartTurn } from "../model/record.ts";
 import { publishedCopies } from "../model/survival.ts";
 import { copiesIn, type DataStore } from "../model/topology.ts";
@@ -30,6 +33,8 @@ export interface RestartFacts {
   readonly canHandOver: boolean;
   /** Whether enough time has passed since the last member's restart that all reports reflect it. */
   readonly isSettled?: boolean;
+  /** RESTART-5 */
+  readonly isAfterUpdate?: boolean;
 }
 
 export type RestartDecision =
@@ -43,10 +48,15 @@ export type RestartDecision =
 const turnsMax = 2;
 
 /** RESTART-4: a stopped member applies its settings at its next start. */
-export function membersToRestart({ dataStore, reports }: Pick<RestartFacts, "dataStore" | "reports">) {
+export function membersToRestart({
+  dataStore,
+  reports,
+  isAfterUpdate,
+}: Pick<RestartFacts, "dataStore" | "reports" | "isAfterUpdate">) {
   return dataStore.members
     .map(({ name }) => name)
-    .filter((name) => ["standby", "primary"].includes(reports.get(name)?.state ?? ""));
+    .filter((name) => ["standby", "primary"].includes(reports.get(name)?.state ?? ""))
+    .filter((name) => !isAfterUpdate || updateStateOf(reports.get(name)) === "installed");
 }
 
 export function decideRestart(facts: RestartFacts): RestartDecision {
@@ -76,7 +86,7 @@ export function decideRestart(facts: RestartFacts): RestartDecision {
   if (because !== "") return { kind: "wait", because };
   if (next !== holder) return { kind: "turn", turn: { member: next, how: "start" } };
   if (tooLittle !== null) return { kind: "wait", because: tooLittle.because };
-  const how = isLowered || !facts.canHandOver ? "in-place" : "hand-over";
+  const how = isLowered || facts.isAfterUpdate || !facts.canHandOver ? "in-place" : "hand-over";
   return { kind: "turn", turn: { member: next, how } };
 }
 

@@ -126,6 +126,8 @@ export type MemberOutcome =
       readonly timeline?: number;
       readonly fork?: TimelineFork;
       readonly detail?: string;
+      /** `prepare-stop`: a checkpoint is still running, so the operation must be repeated. */
+      readonly isPartial?: true;
     }
   | {
       readonly kind: "failed";

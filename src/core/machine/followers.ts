@@ -14,7 +14,7 @@ import type { DurableSet, LeaseRecord, RpoBound } from "../model/record.ts";
 import { hasNeighbours, publishedCopies } from "../model/survival.ts";
 import type { Member } from "../model/topology.ts";
 import { regionOf, whyNotPermitted } from "../model/topology.ts";
-import { orderGate, rpoBoundOf } from "./guards.ts";
+import { orderGate, rpoBoundOf, suspendsQuorum } from "./guards.ts";
 import { writeLease } from "./lease-write.ts";
 import { nextPublication } from "./publication.ts";
 import { enforceRpo, rpoDueAt } from "./rpo.ts";
@@ -53,7 +53,7 @@ export function advanceRemote(turn: Transition, draft: DataStoreDraft, record: L
     tenure.remote && position <= tenure.remote.position ? tenure.remote : { position, since: turn.at };
   patchTenure(draft, { remote });
   const isMoving = turn.at < remote.since + dataStore.rpoMs / 4;
-  if (!draft.write && !tenure.change) {
+  if (!draft.write && !suspendsQuorum(tenure)) {
     const behindBytes = local.sight.position - position;
     const isFollowed = 0 < position && behindBytes <= (isMoving ? caughtUpBytes : 0);
     const isDue = rpoDueAt(draft) - dataStore.rpoMs / 8 <= turn.at;

@@ -11,7 +11,7 @@ import type { LeaseProfile } from "../model/profile.ts";
 import type { RpoBound } from "../model/record.ts";
 import type { InstantMs } from "../model/time.ts";
 import type { GateMode } from "../model/traffic/plane.ts";
-import type { Tenure } from "./state.ts";
+import type { PlannedChange, Tenure } from "./state.ts";
 import { type DataStoreDraft, note, patchTenure, runOp, type Transition, wakeBy } from "./turn.ts";
 
 /** The instant from which the holder's deadlines count (HOLDER-4). */
@@ -137,4 +137,19 @@ export function rpoHoldAt(draft: DataStoreDraft): InstantMs {
     return Number.POSITIVE_INFINITY;
   const beyond = tenure.track.find(([, lsn]) => lsn > bound.position);
   return (beyond?.[0] ?? tenure.trackedAt) + bound.maxMs / 2;
+}
+
+/** In the first step of a planned change, the primary writes its dirty buffers. It can last minutes, and the gate stays open. */
+export function isPreparing({ log }: PlannedChange): boolean {
+  return log.every(({ step, event }) => step === "prepare" && event !== "succeeded");
+}
+
+/** Whether the preparation needs more than one operation. */
+export function awaitsCheckpoint(change: PlannedChange): boolean {
+  return isPreparing(change) && change.log[0]?.event === "unknown";
+}
+
+/** A planned change suspends changes of the commit quorum and of the RPO bound, except during a long checkpoint. */
+export function suspendsQuorum({ change }: Tenure): boolean {
+  return change !== null && !awaitsCheckpoint(change);
 }

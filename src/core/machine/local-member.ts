@@ -15,7 +15,7 @@ import { endReseed } from "./reseed.ts";
 import { endRestart } from "./restart.ts";
 import { failRestore } from "./restore.ts";
 import type { Local } from "./state.ts";
-import { takeRestart, takeStepReply } from "./switchover.ts";
+import { repeatPreparation, takeRestart, takeStepReply } from "./switchover.ts";
 import { type DataStoreDraft, isAlive, note, patchLocal, patchTenure, type Transition } from "./turn.ts";
 
 export function takeSight(
@@ -224,6 +224,7 @@ function takeOpEffect(
     case "thaw":
       return see({ frozen: !ok });
     case "prepare-stop":
+      if (ok && outcome.isPartial) return repeatPreparation(turn, draft);
       return takeStepReply(turn, draft, "prepare", outcome.kind, because);
     case "drain":
       return takeStepReply(turn, draft, "drain", outcome.kind, because);

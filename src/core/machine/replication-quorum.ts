@@ -19,6 +19,7 @@ import { NEVER } from "../model/time.ts";
 import { copiesIn, type Member, regionOf, whyNotPermitted } from "../model/topology.ts";
 import { regionsGivenUp, regionsInMaintenance } from "./drains.ts";
 import { advanceRemote, withFollowers } from "./followers.ts";
+import { suspendsQuorum } from "./guards.ts";
 import { isDoubtful, writeLease } from "./lease-write.ts";
 import { isOutdated, nextPublication } from "./publication.ts";
 import { isReseedWished } from "./reseed.ts";
@@ -31,7 +32,7 @@ export function advanceQuorum(turn: Transition, draft: DataStoreDraft, record: L
   if (!tenure || tenure.over || sight?.state !== "primary") return;
   if (draft.dataStore.replication === "asynchronous") return advanceAsynchronous(turn, draft, record);
   advanceRemote(turn, draft, record);
-  if (tenure.change || tenure.frozen || draft.local.guard || sight.frozen) return;
+  if (suspendsQuorum(tenure) || tenure.frozen || draft.local.guard || sight.frozen) return;
   const real = sight.waitsFor;
   // If PostgreSQL refuses the agent's connection, its standbys are unknown. They may all stream, so leave them published.
   if (real === null) return;
@@ -305,7 +306,7 @@ function advanceAsynchronous(turn: Transition, draft: DataStoreDraft, record: Le
   const standbys = copiesOf(turn, draft, record);
   const wanted: QuorumSet = { acknowledgements: 0, standbys };
   const isNew = !sameSet(record.durable, wanted) || isOutdated(turn, draft, record);
-  if (isNew && !draft.write && !tenure.change)
+  if (isNew && !draft.write && !suspendsQuorum(tenure))
     writeLease(turn, draft, "publish", {
       ...record,
       renewal: record.renewal + 1,

@@ -5,7 +5,9 @@
  * The primary's agent writes the next member into the request, and that member's agent records when it is done. After a
  * failover the next holder continues from the request. Restarting a member twice is harmless.
  */
+
 import { decideRestart, describeMember, membersToRestart, whoWasPassedOver } from "../decide/restart.ts";
+import { isUpdateRestart } from "../model/package-update.ts";
 import type { LeaseRecord, RequestRecord, RestartProgress, RestartTurn } from "../model/record.ts";
 import type { SpanMs } from "../model/time.ts";
 import type { MemberOutcome } from "./event.ts";
@@ -100,7 +102,9 @@ function begin(turn: Transition, draft: DataStoreDraft, seen: SeenRequest, lease
   if (request.ifEpoch !== 0 && request.ifEpoch !== lease.epoch)
     return refuse(`requested for epoch ${request.ifEpoch}, but ${dataStore.name} is at epoch ${lease.epoch}`);
   const reports = reportsNow(turn, draft);
+  const isAfterUpdate = isUpdateRestart(request);
   const decision = decideRestart({
+    isAfterUpdate,
     dataStore,
     lease,
     reports,
@@ -112,8 +116,9 @@ function begin(turn: Transition, draft: DataStoreDraft, seen: SeenRequest, lease
     if (waitFor(turn, draft, seen, decision.because, beginWithinMs)) return;
     return refuse(`${decision.because}; ask again when "holdfast status" no longer shows that`);
   }
-  if (decision.kind === "finished") return refuse("no member runs");
-  const members = membersToRestart({ dataStore, reports });
+  if (decision.kind === "finished")
+    return refuse(isAfterUpdate ? "no member needs a restart" : "no member runs");
+  const members = membersToRestart({ dataStore, reports, isAfterUpdate });
   giveTurn(turn, seen, { members, done: [], turn: null }, decision.turn, lease);
   note(
     turn,
@@ -137,6 +142,7 @@ function goOn(
     progress,
     spares: draft.dataStore.members.filter((one) => isSpare(turn, draft, one)).map(({ name }) => name),
     canHandOver: canHandOver(turn, draft, seen.record, lease),
+    isAfterUpdate: isUpdateRestart(seen.record),
     isSettled: isSettled(turn, draft, seen),
   };
   const decision = decideRestart(facts);
@@ -147,7 +153,7 @@ function goOn(
   if (decision.kind === "wait" || decision.kind === "refuse")
     return patiently(turn, draft, seen, decision.because);
   const { done } = progress;
-  const passedOver = whoWasPassedOver(facts, done);
+  const passedOver = facts.isAfterUpdate ? "" : whoWasPassedOver(facts, done);
   const restarted = `${done.join(", ")} ${done.length === 1 ? "has" : "have"} restarted`;
   const detail = `${restarted}; ${lease.holder} is the primary of epoch ${lease.epoch}${passedOver && `; ${passedOver}`}`;
   writeRequest(turn, seen.record, seen.revision, "succeeded", detail);

@@ -2,7 +2,7 @@
 
 import type { Lsn } from "../model/database/lsn.ts";
 import type { InstantMs } from "../model/time.ts";
-import { freeze, gateModeOf, orderGate, rpoBoundOf } from "./guards.ts";
+import { freeze, gateModeOf, orderGate, rpoBoundOf, suspendsQuorum } from "./guards.ts";
 import type { Tenure } from "./state.ts";
 import type { DataStoreDraft, Transition } from "./turn.ts";
 import { patchTenure, runOp, wakeBy } from "./turn.ts";
@@ -55,7 +55,7 @@ export function enforceRpo(turn: Transition, draft: DataStoreDraft, copied: Lsn)
     wakeBy(draft, turn.at);
   }
   // A planned change holds writes itself. Until it does, only the gate enforces the RPO.
-  if (tenure.change) return;
+  if (suspendsQuorum(tenure)) return;
   if (holdAt <= turn.at) freeze(turn, draft, "rpo");
   else wakeBy(draft, holdAt);
   const { guard, guardRetryAt } = draft.local;

@@ -11,7 +11,7 @@ import type { NextPrimary } from "../model/session.ts";
 import { regionOf } from "../model/topology.ts";
 import type { MemberOutcome } from "./event.ts";
 import { dueFailback } from "./failback.ts";
-import { orderGate } from "./guards.ts";
+import { awaitsCheckpoint, isPreparing, orderGate } from "./guards.ts";
 import { writeLease } from "./lease-write.ts";
 import { awaitReadiness, judgeChange, wantedRegion } from "./planned-change.ts";
 import { endApprovals, writeRequest } from "./requests.ts";
@@ -44,6 +44,8 @@ export function advanceChange(turn: Transition, draft: DataStoreDraft, record: L
   if (!tenure || tenure.over || tenure.frozen === "lease") return;
   if (!tenure.change) return takeUpRequest(turn, draft, record);
 
+  if (awaitsCheckpoint(tenure.change))
+    draft.holding = `${draft.member} writes its dirty buffers before it stops, and serves clients meanwhile`;
   const next = nextSagaStep(steps, tenure.change.log);
   switch (next.kind) {
     case "run":
@@ -240,16 +242,17 @@ function runStep(turn: Transition, draft: DataStoreDraft, record: LeaseRecord, s
           { kind: "restart", as: "primary", request: change.request },
           timing.promoteWithinMs,
         );
-      return runOp(turn, draft, { kind: "stop-in-order" }, timing.stopWithinMs);
+      return runOp(turn, draft, { kind: "stop-in-order" }, timing.shutdownStallMs);
   }
 }
 
 /** Returns why the target can no longer take over, or an empty string. Other candidates and clients would wait for it in vain. */
 function whyGone(
   turn: Transition,
-  { dataStore, local: { sight } }: DataStoreDraft,
-  { to, inPlace }: PlannedChange,
+  { dataStore, cutover, local: { sight } }: DataStoreDraft,
+  { to, inPlace, request }: PlannedChange,
 ): string {
+  if (inPlace === "cutover" && cutover?.id !== request) return "the upgrade was cancelled";
   // If the primary refuses the agent's connection, its list of streaming standbys is unknown.
   if (inPlace || !sight?.waitsFor) return "";
   const host = hostOfCopy(dataStore, to);
@@ -300,6 +303,15 @@ function undoStep(turn: Transition, draft: DataStoreDraft, record: LeaseRecord, 
       logStep(turn, draft, step, "undo-started");
       return withdraw(turn, draft, record);
   }
+}
+
+/** A long checkpoint is awaited in short operations, so that the commit quorum can change in between. */
+export function repeatPreparation(turn: Transition, draft: DataStoreDraft): void {
+  const change = draft.tenure?.change;
+  if (!change || !isPreparing(change)) return;
+  patchTenure(draft, { change: { ...change, log: [] } });
+  logStep(turn, draft, "prepare", "unknown");
+  wakeBy(draft, turn.at);
 }
 
 /** Records the reply of an operation or a write as the result of its step. */

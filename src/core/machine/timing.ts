@@ -44,6 +44,8 @@ export interface Timing {
   readonly drainWithinMs: SpanMs;
   readonly stopWithinMs: SpanMs;
   readonly endWithinMs: SpanMs;
+  /** A primary whose shutdown makes no progress for this long counts as hung, and is killed. */
+  readonly shutdownStallMs: SpanMs;
   readonly seedWithinMs: SpanMs;
   /** Timeout of one `take-wal`. Meanwhile the member does nothing else, even if its primary returns. */
   readonly takeWalWithinMs: SpanMs;
@@ -86,6 +88,8 @@ export function timing(profile: LeaseProfile, storeTimeoutMs?: SpanMs): Timing {
     drainWithinMs: 1000,
     stopWithinMs: 3000,
     endWithinMs: 2000,
+    // A shutdown may wait 2 s for logical consumers and 3 s for standbys.
+    shutdownStallMs: Math.max(3 * leaseMs, 7000),
     // Enough for terabytes over a slow link. A base backup that makes no progress fails earlier.
     seedWithinMs: 7 * 24 * 3_600_000,
     // A standby writes its memory to disk when it stops, and replays from its last checkpoint when it starts.

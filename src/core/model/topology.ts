@@ -146,6 +146,8 @@ export interface DataStore extends PostgresWishes {
   readonly sessionContinuity?: false;
   /** Absent: a transaction is not replayed once its client has seen it lock a table or an existing row. */
   readonly replayAfterLocks?: true;
+  /** Absent: in mode `auto`, agents restart members whose programs were replaced. */
+  readonly restartAfterUpdate?: false;
   /** Absent: none are asked for. */
   readonly backups?: BackupPolicy;
   /** Absent: none. */

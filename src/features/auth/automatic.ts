@@ -1,13 +1,42 @@
 /** What an agent did by itself, for the audit: read from its state after each event, so that no decision depends on it. */
+
 import type { AgentState, DataStoreState } from "../../core/machine/state.ts";
+import { isUpdateRestart } from "../../core/model/package-update.ts";
 import type { AuditNote } from "../../ports/audit.ts";
 
 /** Acts of this agent between two states. `before` null: it has just started, and may have acted before. */
 export function automaticActs(before: AgentState | null, after: AgentState): readonly AuditNote[] {
-  if (before?.dataStores === after.dataStores) return [];
-  return Object.values(after.dataStores).flatMap((now) => {
+  const restarts = before && before.requests !== after.requests ? updateRestarts(before, after) : [];
+  if (before?.dataStores === after.dataStores) return restarts;
+  const acts = Object.values(after.dataStores).flatMap((now) => {
     const then = before?.dataStores[now.dataStore.name];
     return then === now ? [] : actsOn(after.self, then, now);
+  });
+  return [...restarts, ...acts];
+}
+
+/** Restarts after package updates that this agent has just begun. */
+function updateRestarts(
+  before: AgentState,
+  { self, requests, dataStores }: AgentState,
+): readonly AuditNote[] {
+  return Object.values(requests).flatMap(({ record }) => {
+    const { id, status, why } = record;
+    const on = record.dataStore ?? "";
+    const epoch = dataStores[on]?.tenure?.epoch;
+    const hasBegun = status === "running" && before.requests[id]?.record.status !== "running";
+    if (!hasBegun || !isUpdateRestart(record) || epoch === undefined) return [];
+    return {
+      id,
+      who: `agent ${self}`,
+      how: "rule",
+      outcome: "done",
+      act: "restart",
+      on,
+      epoch,
+      why,
+      evidence: { request: id },
+    };
   });
 }
 

@@ -27,13 +27,13 @@ const killedWithinMs = 30_000;
  * `canBeSlow`: puts the file on a second disk of this kind, which can be frozen. Then the layer below the file system waits, and
  * not the writers themselves. It costs a second journal.
  */
-export function makeDisk(mountPoint: string, canBeSlow = false): void {
+export function makeDisk(mountPoint: string, canBeSlow = false, sizeMb = diskMb): void {
   const under = underOf(mountPoint);
   mkdirSync(mountPoint, { recursive: true });
   mkdirSync(under, { recursive: true });
   // Large enough for a copy of the disk in use.
-  if (canBeSlow) mountNew(`${under}.img`, 3 * diskMb, under);
-  mountNew(join(under, "img"), diskMb, mountPoint);
+  if (canBeSlow) mountNew(`${under}.img`, 3 * sizeMb, under);
+  mountNew(join(under, "img"), sizeMb, mountPoint);
 }
 
 function mountNew(image: string, sizeMb: number, mountPoint: string): void {
@@ -67,6 +67,8 @@ export type DiskFault =
 export interface LabDisks {
   readonly of: "members" | "regions";
   readonly canBeSlow: boolean;
+  /** Absent: small enough to fill in a moment. */
+  readonly sizeMb?: number;
 }
 
 /** null: the faults need no disk. A power cut hits everything that a region stores, so it needs one disk per region. */

@@ -117,7 +117,7 @@ export async function startLab(options: LabOptions): Promise<Lab> {
       if (wanted?.of === "regions") return dir;
       return wanted && member ? dirname(member.dataDir) : [];
     });
-    for (const disk of disks) makeDisk(disk, wanted?.canBeSlow);
+    for (const disk of disks) makeDisk(disk, wanted?.canBeSlow, wanted?.sizeMb);
     const topology = (options.compile ?? compileLayout)(layout.topologyText, layout.topologyFile);
     const secrets = loadOrMakeSecrets(layout.secretsDir);
     world = new World({

@@ -44,6 +44,12 @@ const rows: readonly (readonly [
   hint: RegExp,
 ])[] = [
   [
+    edit(three, "  members:", '  hba: ["hostssl orders analyst samehost cert"]\n  members:'),
+    "warning",
+    /matches no client of an edge/,
+    /write host with a password method/,
+  ],
+  [
     edit(three, "  members:", '  hba: ["host orders analyst 10.2.0.0/16 scram-sha-256"]\n  members:'),
     "warning",
     /fits no client of an edge while the primary is at 127\.0\.0\.1$/,

@@ -47,10 +47,10 @@ function leadingAgent(agent: ToldAgent, answer: (key: string) => WriteOutcome["k
       for (let n = 0; n < times; n++) settle(agent.look(member, seen));
     },
     /** Completes the last member operation. */
-    done: () => {
+    done: (more: { readonly isPartial?: true } = {}) => {
       const last = ordered.findLast(({ command }) => command.kind === "member")?.command;
       if (last?.kind !== "member") throw new Error("nothing was ordered");
-      const outcome = { kind: "succeeded", op: last.op.kind } as const;
+      const outcome = { kind: "succeeded", op: last.op.kind, ...more } as const;
       settle(agent.tell({ kind: "member-replied", member: last.member, id: last.id, outcome }));
     },
     ops: () => ordered.flatMap(({ command }) => (command.kind === "member" ? [command.op] : [])),
@@ -106,6 +106,19 @@ function changingAgent() {
 
 test("a switchover that resumes after an agent crash does not wait for early logins", () => {
   assert.deepEqual(changingAgent().ops(), [{ kind: "prepare-stop" }]);
+});
+
+test("a change waits for a long checkpoint, during which the commit quorum is still corrected", () => {
+  const agent = changingAgent();
+  agent.done({ isPartial: true });
+  agent.look(2, "pg-west", leadingInspection({ waitsFor: { acknowledgements: 0, standbys: [] } }));
+  agent.done({ isPartial: true });
+  agent.done();
+  assert.deepEqual(
+    agent.ops().map(({ kind }) => kind),
+    ["prepare-stop", "prepare-stop", "set-quorum", "prepare-stop"],
+  );
+  assert.deepEqual(agent.answers(), []);
 });
 
 test("a switchover is cancelled if its target is lost before the primary stops", () => {

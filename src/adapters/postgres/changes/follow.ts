@@ -172,7 +172,7 @@ export async function startFollowing(
   const role = { conninfo: info, syncNames: frozenNames };
   await server.files.prepare({ role: "standby", ...role, attaches: true });
   await startStandby(server, signal);
-  // A rewound member counts as a copy from here on: it has at least all the WAL that it needs.
+  // A rewound or cloned member counts as a copy from here on: it has at least all the WAL that it needs.
   if (file.memory.unfinished !== "") await file.update({ unfinished: "" });
   await awaitStreaming(server, upstream, goal, signal);
   await server.files.setRole(role);

@@ -22,7 +22,7 @@ import { readLostWrites } from "./lost-writes.ts";
 import { rewindMember } from "./rewind.ts";
 import { endOfStandby, startSealedStandby } from "./sealed.ts";
 import { type ArchivedCopy, seedMember } from "./seed.ts";
-import { type Relation, relate } from "./upstream.ts";
+import { type Relation, relate, type WalTail } from "./upstream.ts";
 
 export interface RejoinDeps {
   readonly server: Server;
@@ -30,8 +30,18 @@ export interface RejoinDeps {
   readonly wall: () => WallMs;
   readonly pace: CopyPace;
   readonly archive: SeedingArchive;
+  readonly missingWal: MissingWal;
   /** Makes inspections show what was set aside. Once the member follows a new epoch, nothing else tells of the loss. */
   readonly showKept: () => Promise<void>;
+}
+
+/** A source of WAL that the upstream has removed. */
+export interface MissingWal {
+  isAvailable(upstream: Upstream, signal: AbortSignal): Promise<boolean>;
+  /** Whether it has all WAL between the member's and the upstream's. */
+  continues(upstream: Upstream, tail: WalTail, signal: AbortSignal): Promise<boolean>;
+  /** Supplies such WAL to the member while `follow` runs. */
+  supply(upstream: Upstream, onProgress: (text: string) => void, follow: () => Promise<void>): Promise<void>;
 }
 
 export interface SeedingArchive {
@@ -41,7 +51,7 @@ export interface SeedingArchive {
     isOnly: boolean,
     signal: AbortSignal,
   ): Promise<ArchivedCopy | null>;
-  /** The last copy out of it could not follow its primary. */
+  /** The last copy that relied on it could not follow its primary. */
   isOutdated: boolean;
 }
 
@@ -114,8 +124,13 @@ export async function rejoinMember(
       return await seed(deps, request, await keepAside(deps, ledEpoch), signal);
     }
     const relation = await relate(server, connection, start.end);
-    if (relation.kind === "joins") {
-      await followUpstream(server, file, upstream, relation.goal, signal);
+    if (
+      relation.kind === "joins" ||
+      (relation.kind === "too-old" && (await deps.missingWal.continues(upstream, relation.tail, signal)))
+    ) {
+      await deps.missingWal.supply(upstream, onProgress, () =>
+        followUpstream(server, file, upstream, relation.goal, signal),
+      );
       return { how: start.kind === "running" ? "followed" : "started", divergence: null };
     }
     onProgress(relation.because);
@@ -219,7 +234,9 @@ async function returnDiverged(
   try {
     const goal = await connection.identify();
     await rewindMember(server, file, { ...request, connection }, signal);
-    await startFollowing(server, file, upstream, goal, signal);
+    await deps.missingWal.supply(upstream, onProgress, () =>
+      startFollowing(server, file, upstream, goal, signal),
+    );
     return { how: "rewound", divergence };
   } catch (error) {
     signal.throwIfAborted();
@@ -254,7 +271,9 @@ async function seed(
     // A person who requests a new copy has removed the cause of earlier failures.
     if (request.replace) deps.pace.reset();
     const { archive, pace } = deps;
-    const isCopied = await copyNeighbour(deps, { ...request, systemId }, signal);
+    // A base backup that includes its WAL fails at the very end if the source has removed some of it.
+    const withoutWal = !archive.isOutdated && (await deps.missingWal.isAvailable(upstream, signal));
+    const isCopied = await copyNeighbour(deps, { ...request, systemId, withoutWal }, signal);
     // Damaged pages may be in the archive too.
     const isUsed = !isCopied && !request.replace && !archive.isOutdated;
     const archived = isUsed ? await archive.find(source, pace.hasFailed, signal) : null;
@@ -262,10 +281,15 @@ async function seed(
       archive.isOutdated = true;
       await seedMember(server, file, { ...request, systemId, archived }, signal);
     } else if (!isCopied)
-      await pace.run(upstream, signal, () => seedMember(server, file, { ...request, systemId }, signal));
+      await pace.run(upstream, signal, () =>
+        seedMember(server, file, { ...request, systemId, withoutWal }, signal),
+      );
+    archive.isOutdated ||= withoutWal;
     const connection = await openUpstream(server, upstream, signal);
     const goal = await connection.identify().finally(() => connection.close());
-    await startFollowing(server, file, upstream, goal, signal);
+    await deps.missingWal.supply(upstream, onProgress, () =>
+      startFollowing(server, file, upstream, goal, signal),
+    );
     archive.isOutdated = false;
     pace.hasTriedNeighbour = false;
   } finally {
@@ -277,7 +301,7 @@ async function seed(
 /** One attempt: if the copy fails, or cannot follow the upstream afterwards, the next one has another source. */
 async function copyNeighbour(
   { server, file, pace }: RejoinDeps,
-  request: RejoinRequest & { readonly systemId: string },
+  request: RejoinRequest & { readonly systemId: string; readonly withoutWal: boolean },
   signal: AbortSignal,
 ): Promise<boolean> {
   const { neighbour } = request;

@@ -51,6 +51,8 @@ export async function seedMember(
     readonly onProgress: (text: string) => void;
     /** Absent: the upstream is copied. */
     readonly archived?: ArchivedCopy;
+    /** The copy gets its WAL when it starts, and stays unfinished until then. */
+    readonly withoutWal?: boolean;
   },
   signal: AbortSignal,
 ): Promise<void> {
@@ -81,10 +83,10 @@ export async function seedMember(
     timeoutMs: 3000,
     ...(request.login ?? { tls: server.files.replicationTls }),
   };
-  const { maxBytesPerSecond } = request;
+  const { maxBytesPerSecond, withoutWal = false } = request;
   const copied = archived
     ? archived.copy(into, signal)
-    : takeBaseBackup({ ...into, from, maxBytesPerSecond, withManifest: false }, signal);
+    : takeBaseBackup({ ...into, from, maxBytesPerSecond, withManifest: false, withWal: !withoutWal }, signal);
   await copied.catch(async (error: unknown) => {
     await closeWork(dataDir);
     throw error;
@@ -96,7 +98,13 @@ export async function seedMember(
   await file.update({ unfinished: "seed", sealedBasis: 0, sealedPosition: 0 });
   await exchange(dataDir, work, signal);
   const isMounted = await isMountPoint(dataDir);
-  await file.update({ incarnation, role: "standby", epoch: 0, unfinished: "", isMounted });
+  await file.update({
+    incarnation,
+    role: "standby",
+    epoch: 0,
+    unfinished: withoutWal ? "seed" : "",
+    isMounted,
+  });
   await closeWork(dataDir);
   await clearTablespaces(dataDir, server.place.stateDir, incarnation);
   const problem = whyNoBaseBackup(await targetsIn(dataDir));

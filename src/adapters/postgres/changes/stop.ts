@@ -42,8 +42,7 @@ export async function stopInOrder(server: Server, file: MemberFile, signal: Abor
 
 /**
  * The end of the record of the shutdown checkpoint. A WAL sender exits only when its standby has flushed all WAL, including
- * this record (WalSndDone in walsender.c), and the postmaster exits last. So its exit proves that each connected standby has
- * everything.
+ * this record (WalSndDone in walsender.c). A standby that was too slow for that lacks this position, and so cannot claim the lease.
  */
 function readShutdown(server: Server, file: MemberFile): Lsn {
   const control = readControlFile(server.dataDir);

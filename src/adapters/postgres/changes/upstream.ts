@@ -14,11 +14,17 @@ import { readControlFile } from "../server/coupled-settings.ts";
 import type { Server } from "../server/server.ts";
 import type { Goal } from "./follow.ts";
 
+/** The last bytes of a member's WAL, which lie in one segment. */
+export interface WalTail {
+  readonly from: Lsn;
+  readonly bytes: Buffer;
+}
+
 export type Relation =
   /** The member can continue from where it is. */
   | { readonly kind: "joins"; readonly goal: Goal }
   /** The member could continue, but the upstream has removed the WAL in between. */
-  | { readonly kind: "too-old"; readonly because: string }
+  | { readonly kind: "too-old"; readonly goal: Goal; readonly tail: WalTail; readonly because: string }
   | {
       readonly kind: "diverged";
       readonly forkedAt: Lsn;
@@ -95,7 +101,8 @@ async function compareBytes(
   } catch (error) {
     // The file of that WAL is missing. The text may be in any language.
     const { code, message } = error as { code?: unknown; message?: string };
-    if (code === "58P01") return { kind: "too-old", because: `the upstream: ${message}` };
+    if (code === "58P01")
+      return { kind: "too-old", goal, tail: { from, bytes: mine }, because: `the upstream: ${message}` };
     throw error;
   }
   if (mine.equals(theirs)) return { kind: "joins", goal };

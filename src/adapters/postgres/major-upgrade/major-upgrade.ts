@@ -1,4 +1,5 @@
 /** The port `major-upgrade` for a PostgreSQL member. The caller runs one step at a time. */
+
 import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -12,6 +13,7 @@ import { readControlFile } from "../server/coupled-settings.ts";
 import { majorOf } from "../server/process/binaries.ts";
 import { runTool } from "../server/process/postmaster.ts";
 import type { Server } from "../server/server.ts";
+import { defaultsFile } from "../server/settings/settings.ts";
 import { adoptedFile } from "../server/storage/adopted-settings.ts";
 import { syncTree, writeUnsynced } from "../server/storage/durable-file.ts";
 import { type MemberFile, newIncarnation } from "../server/storage/member-file.ts";
@@ -119,9 +121,11 @@ export class PostgresUpgrade implements MajorUpgrade {
     const { workspace } = this.#requireCopy();
     if (!this.#cluster) throw new Error("it was not the primary when the upgrade began");
     await runPgUpgrade(this.#server, this.#cluster, "link", signal);
-    const adopted = join(this.#server.dataDir, adoptedFile);
-    if (existsSync(adopted))
-      await writeUnsynced(join(workspace.newData, adoptedFile), await readFile(adopted), this.#file.account);
+    for (const name of [adoptedFile, defaultsFile]) {
+      const path = join(this.#server.dataDir, name);
+      if (existsSync(path))
+        await writeUnsynced(join(workspace.newData, name), await readFile(path), this.#file.account);
+    }
     await Promise.all([writePieces(workspace, signal), this.#sync(workspace, signal)]);
     return { position: endOfWal(workspace.newData) };
   }

@@ -26,6 +26,8 @@ export interface BackupRequest {
   readonly maxBytesPerSecond: number;
   /** Whether to store PostgreSQL's own list of files and checksums as `backup_manifest`. */
   readonly withManifest: boolean;
+  /** See `BackupStream`. Default: true. */
+  readonly withWal?: boolean;
   readonly onProgress: (doneBytes: number, totalBytes: number) => void;
 }
 
@@ -64,7 +66,7 @@ export async function takeBaseBackup(request: BackupRequest, signal: AbortSignal
   const sink = new FolderSink(folder, request.tablespaces, request.account, request.withManifest);
   try {
     await sink.begin();
-    await streamBaseBackup({ ...request, withWal: true }, sink, signal);
+    await streamBaseBackup({ withWal: true, ...request }, sink, signal);
     await sink.finish(signal);
   } catch (error) {
     await sink.abandon();

@@ -1,70 +1,97 @@
 /**
- * How much WAL a primary keeps for standbys that stream and are behind, as over a slow link. PostgreSQL removes it after `wal_keep_size`,
- * and the whole database would be copied again over the same link.
+ * Retains WAL within the budget of the disk (`wal-budget.ts`). While a standby is absent or behind, its primary raises `wal_keep_size` to
+ * that budget, so that the standby needs no new clone.
  *
  * A physical slot for each standby would keep it too. But a standby whose slot is missing on a new primary does not connect, and a
  * primary with slots needs a full shutdown at each planned change (`stop.ts`).
  */
 
-import { statfs } from "node:fs/promises";
-import { join } from "node:path";
+import type { Lsn } from "../../../core/model/database/lsn.ts";
+import type { MemberInspection } from "../../../core/model/inspection.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import { Beside } from "../beside.ts";
 import type { Server } from "../server/server.ts";
-import { walLimits } from "../server/settings/settings.ts";
+import { alteredFile } from "../server/settings/configuration.ts";
+import { givenIn } from "../server/settings/settings.ts";
+import { measureWal, slotLimitMb } from "../server/settings/wal-budget.ts";
 
-/** Less is kept in any case. */
-const behindMinBytes = 32 * 1024 * 1024;
-const lookEveryMs: SpanMs = 500;
-/** A standby that has caught up, or is away, has this long before what it needed is removed. */
+/** Far below the default `wal_keep_size`, so that the setting is raised in time. */
+const behindMinBytes = 32 * 2 ** 20;
+const measureEveryMs: SpanMs = 10_000;
+/** The WAL is released when all standbys have been current for this long. */
 const keptForMs: SpanMs = 60_000;
-
-interface Limits {
-  /** In bytes, as is `most`. */
-  readonly always: number;
-  /** Below 0: no limit. */
-  readonly most: number;
-}
-
-/**
- * In bytes. Four times as much as a standby misses: PostgreSQL decides at a checkpoint, and more is written until the next look. Never more
- * than half of the space that is left.
- */
-export function keptFor(behindBytes: number, { always, most }: Limits, freeBytes: number): number {
-  const limit = Math.min(most < 0 ? Number.POSITIVE_INFINITY : most, behindBytes + freeBytes / 2);
-  return Math.max(always, Math.min(4 * behindBytes, limit));
-}
 
 export class KeptWal {
   readonly #server: Server;
-  readonly #beside = new Beside();
-  #neededAt: InstantMs = 0;
-  /** What the role file should say, in bytes; null: it is right. */
+  readonly #now: () => InstantMs;
+  readonly #beside: Beside;
+  /** The primary's position when all standbys were last current. */
+  #currentAt: Lsn | null = null;
+  #laggedAt: InstantMs;
+  #isNeeded: boolean;
+  /** What the role file should say, in MB; null: it is right. */
   wanted: number | null = null;
+  /** The default `max_slot_wal_keep_size` no longer fits the free space. */
+  isLimitOutdated = false;
 
-  constructor(server: Server) {
+  constructor(server: Server, now: () => InstantMs) {
     this.#server = server;
+    this.#now = now;
+    this.#beside = new Beside(now);
+    this.#beside.waitFor(measureEveryMs);
+    this.#laggedAt = now();
+    this.#isNeeded = server.files.keptWalMb > 0;
   }
 
-  /** Runs beside the inspection of a primary. `behindBytes`: of the standby that is farthest behind. */
-  look(behindBytes: number): void {
-    const now = performance.now();
-    const isNeeded = behindMinBytes < behindBytes;
-    if (isNeeded) this.#neededAt = now;
-    if (!isNeeded && 0 < this.#server.files.keptWalBytes && this.#neededAt + keptForMs < now) this.wanted = 0;
-    if (isNeeded) this.#beside.run(lookEveryMs, () => this.#decide(behindBytes));
-  }
-
-  async #decide(behindBytes: number): Promise<void> {
-    const [limits] = await this.#server.query<{ always: string; most: string }>(
-      "select pg_size_bytes($1)::text as always, pg_size_bytes($2)::text as most",
-      walLimits(this.#server.place.conf),
+  /** Runs beside each inspection. `primary`: null on a standby. */
+  look(primary: Pick<MemberInspection, "inserted" | "replicas"> | null): void {
+    const isNeeded = primary !== null && this.#needsWal(primary);
+    if (primary === null) this.#currentAt = null;
+    if (isNeeded !== this.#isNeeded) this.#beside.waitFor(0);
+    this.#isNeeded = isNeeded;
+    if (!isNeeded && this.#server.files.keptWalMb > 0) this.wanted = 0;
+    this.#beside.run(isNeeded && this.#server.files.keptWalMb === 0 ? 1000 : measureEveryMs, () =>
+      this.#measure(),
     );
-    const { bavail, bsize } = await statfs(join(this.#server.dataDir, "pg_wal"));
-    const [always, most] = [Number(limits?.always), Number(limits?.most)];
-    const bytes = keptFor(behindBytes, { always, most }, bavail * bsize);
-    const kept = Math.max(always, this.#server.files.keptWalBytes);
-    // Each change reaches every process of the server.
-    if (kept < 2 * behindBytes ? kept < bytes : bytes < behindBytes) this.wanted = bytes;
   }
+
+  #needsWal({ inserted, replicas }: Pick<MemberInspection, "inserted" | "replicas">): boolean {
+    const { store, member: own } = this.#server.place.conf;
+    const confirming = replicas.filter(({ isMute }) => !isMute);
+    const isAbsent = store.members.some(
+      ({ name }) => name !== own.name && confirming.every(({ member }) => member !== name),
+    );
+    // A position of 0 is older than all that the inspections remember.
+    const isLagging = isAbsent || confirming.some(({ flushed }) => flushed + behindMinBytes < inserted);
+    if (isLagging) this.#laggedAt = this.#now();
+    else this.#currentAt = Math.min(inserted, ...confirming.map(({ flushed }) => flushed));
+    this.#currentAt ??= inserted;
+    return this.#isNeeded
+      ? this.#now() < this.#laggedAt + keptForMs
+      : this.#currentAt + behindMinBytes < inserted;
+  }
+
+  async #measure(): Promise<void> {
+    const { dataDir, place, files } = this.#server;
+    const { usedMb, budgetMb } = await measureWal(dataDir);
+    // Far below every limit, there is no reason to query or reload the server.
+    if (this.#server.isStopping || (!this.#isNeeded && usedMb < slotLimitMb(0) / 2)) return;
+    const { wal_keep_size: minimum = "256MB", max_slot_wal_keep_size: configured } = givenIn(place.conf);
+    const [row] = await this.#server.query<{ limit_mb: number; minimum_mb: number; is_altered: boolean }>(
+      `select setting::int as limit_mb, (pg_size_bytes($1) >> 20)::int as minimum_mb, sourcefile like '%/${alteredFile}' as is_altered
+       from pg_settings where name = 'max_slot_wal_keep_size'`,
+      [/\d$/.test(minimum) ? `${minimum}MB` : minimum],
+    );
+    if (!row) return;
+    const isDefault = configured === undefined && !row.is_altered;
+    this.isLimitOutdated = isDefault && differs(row.limit_mb, slotLimitMb(budgetMb));
+    const limitMb = isDefault || row.limit_mb < 0 ? budgetMb : Math.min(budgetMb, row.limit_mb);
+    const keptMb = Math.max(row.minimum_mb, limitMb);
+    if (this.#isNeeded && differs(files.keptWalMb, keptMb)) this.wanted = keptMb;
+  }
+}
+
+/** Each change makes every process of the server reload its settings, so small ones are skipped. */
+function differs(currentMb: number, wantedMb: number): boolean {
+  return wantedMb / 5 < Math.abs(currentMb - wantedMb);
 }

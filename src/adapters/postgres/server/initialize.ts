@@ -1,14 +1,16 @@
 /** Creates the first primary of an empty data store: initdb, start, roles, database, canary. */
-import { rm } from "node:fs/promises";
+
+import { readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { defaultsOf, type LocaleWish } from "../../../core/model/database/postgres.ts";
 import type { Epoch, Incarnation } from "../../../core/model/id.ts";
 import { DatabaseError } from "../database-error.ts";
 import { canarySchema, writeCanary } from "./canary.ts";
+import type { OsUser } from "./os-user.ts";
 import { runTool } from "./process/postmaster.ts";
 import { quoteBody, quoteIdentifier, quoteText } from "./quote.ts";
 import type { Server } from "./server.ts";
-import { type ConfPlace, frozenNames } from "./settings/settings.ts";
+import { type ConfPlace, defaultsFile, frozenNames } from "./settings/settings.ts";
 import { type AdoptedSettings, adoptedDatabase, adoptedFile } from "./storage/adopted-settings.ts";
 import { closeWork, dropUnfinished, exchange, isMountPoint, openWork } from "./storage/data-directory.ts";
 import { makePrivateFolder, writeDurable } from "./storage/durable-file.ts";
@@ -60,16 +62,20 @@ export async function initializeMember(
         cwd: stateDir,
         signal,
       });
-    await initdb(localeArguments(locale, binaries.major)).catch(async (error: Error) => {
-      if (locale !== undefined || !/invalid locale name/.test(error.message)) throw error;
+    const wanted = localeArguments(locale, binaries.major);
+    await initdb(wanted).catch(async (error: Error) => {
+      const isRequired = locale?.provider === "builtin" && binaries.major < 17;
+      if (isRequired || !wanted.includes(unicodeCtype) || !/invalid locale name/.test(error.message))
+        throw error;
       server.note(
-        "this system has no locale C.UTF-8, so PostgreSQL knows upper and lower case only of ASCII letters",
+        "this system has no locale C.UTF-8, so text search and case conversion may handle only ASCII letters",
       );
-      await initdb(plainLocale);
+      await initdb(wanted.filter((word) => word !== unicodeCtype));
     });
   } finally {
     await rm(passwordFile, { force: true });
   }
+  await keepSearchDefault(work.made, account);
   const own = ownPlace(conf);
   if (own) await writeDurable(join(work.made, adoptedFile), `${JSON.stringify(own, null, 2)}\n`, account);
   const incarnation = newIncarnation();
@@ -90,6 +96,13 @@ export async function initializeMember(
     isMounted: await isMountPoint(dataDir),
   });
   return incarnation;
+}
+
+/** initdb chooses a text search configuration by the locale, and writes it to the file that Holdfast replaces. */
+async function keepSearchDefault(dataDir: string, account: OsUser): Promise<void> {
+  const written = await readFile(join(dataDir, "postgresql.conf"), "utf8");
+  const defaults = { default_text_search_config: /^default_text_search_config = '(.+)'/m.exec(written)?.[1] };
+  await writeDurable(join(dataDir, defaultsFile), `${JSON.stringify(defaults)}\n`, account);
 }
 
 /** null: the cluster gets the default database and role, because the topology names no others. */
@@ -160,7 +173,8 @@ async function createRoles(server: Server): Promise<void> {
   }
 }
 
-/** Arguments of `initdb` for the locale of a new cluster. */
+/** Text search and pg_trgm classify letters by LC_CTYPE with every provider. With `C` they know only ASCII. */
+const unicodeCtype = "--lc-ctype=C.UTF-8";
 
 /**
  * By default, text is sorted by code point, and upper and lower case are known for all letters: `'KÖLN' ilike 'köln'`. This
@@ -171,8 +185,9 @@ async function createRoles(server: Server): Promise<void> {
 export function localeArguments(wish: LocaleWish | undefined, major: number): readonly string[] {
   const { provider, name } = wish ?? { provider: "builtin", name: "C.UTF-8" };
   if (provider === "libc") return [`--locale=${name}`];
-  if (provider === "icu") return ["--locale=C", "--locale-provider=icu", `--icu-locale=${name}`];
-  if (name === "C") return plainLocale;
+  if (provider === "icu")
+    return ["--locale=C", unicodeCtype, "--locale-provider=icu", `--icu-locale=${name}`];
+  if (name === "C") return ["--no-locale"];
   const needs = name === "C.UTF-8" ? 15 : 18;
   if (major < needs)
     throw new DatabaseError(
@@ -180,9 +195,6 @@ export function localeArguments(wish: LocaleWish | undefined, major: number): re
       `PostgreSQL ${major} has no builtin locale ${name}: it came with ${needs}; take C.UTF-8`,
     );
   return major < 17
-    ? ["--locale=C", "--lc-ctype=C.UTF-8"]
-    : ["--locale=C", "--locale-provider=builtin", `--builtin-locale=${name}`];
+    ? ["--locale=C", unicodeCtype]
+    : ["--locale=C", unicodeCtype, "--locale-provider=builtin", `--builtin-locale=${name}`];
 }
-
-/** For a system without C.UTF-8: upper and lower case are known for ASCII letters only. */
-export const plainLocale: readonly string[] = ["--no-locale"];

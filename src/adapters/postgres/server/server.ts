@@ -26,6 +26,8 @@ const distrustingTries = 12;
 const distrustingEveryMs: SpanMs = 5000;
 /** One administrative statement; a healthy server answers in a millisecond. */
 const statementTimeoutMs = 2000;
+/** Enough for 64 GB of dirty buffers at 20 MB/s. Callers give up earlier if there is no progress. */
+const checkpointWithinMs: SpanMs = 3_600_000;
 /** An inspection query that has no answer by then will get none. */
 const lateLookMs: SpanMs = 1000;
 
@@ -259,14 +261,14 @@ export class Server {
     this.onLost();
   }
 
-  /** Runs in its own session: it may take seconds, and must not delay a freeze. */
+  /** Runs in its own session: it may take minutes, and must not delay a freeze. */
   async checkpoint(signal: AbortSignal): Promise<void> {
     const session = this.openSession("holdfast-checkpoint");
     const abort = () => session.drop();
     signal.addEventListener("abort", abort);
     try {
       signal.throwIfAborted();
-      await session.query("checkpoint", [], 120_000);
+      await session.query("checkpoint", [], checkpointWithinMs);
     } finally {
       signal.removeEventListener("abort", abort);
       session.close();

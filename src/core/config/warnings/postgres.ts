@@ -16,6 +16,7 @@ export function doubtfulPostgres({ DataStore }: Drafts): readonly Doubt[] {
       ...wrongUnits(draft),
       ...notPreloaded(draft),
       ...rulesForClients(draft),
+      ...encryptedRules(draft),
     ];
     const { locale, roles } = draft.spec;
     const name = locale?.name;
@@ -110,6 +111,32 @@ function rulesForClients(draft: Draft<"DataStore">): readonly Doubt[] {
         path: ["spec", "hba", at],
         message: `this rule fits no client of an edge while the primary is at ${[...new Set(outside)].join(" or ")}`,
         hint: `PostgreSQL sees the address of its gate, and not the client's: write samehost for ${cidr}, and keep networks out with a firewall`,
+      },
+    ];
+  });
+}
+
+/** A gate connects to its member in plain text. Only a warning, for the same reason. */
+function encryptedRules(draft: Draft<"DataStore">): readonly Doubt[] {
+  return (draft.spec.hba ?? []).flatMap((line = "", at): readonly Doubt[] => {
+    const [type = "", database, ...rest] = line.replace(/#.*/, "").trim().split(/\s+/);
+    const needsCertificate = rest.slice(2).some((field) => /^(cert$|clientcert=)/.test(field));
+    if (
+      database === "replication" ||
+      !(needsCertificate || ["hostssl", "hostgssenc", "hostnossl"].includes(type))
+    )
+      return [];
+    return [
+      {
+        severity: "warning",
+        cause: `hba ${type}`,
+        draft,
+        path: ["spec", "hba", at],
+        message:
+          type === "hostnossl"
+            ? "this rule also matches clients that connect to an edge with TLS"
+            : "this rule matches no client of an edge",
+        hint: "PostgreSQL sees a plain connection from its gate: write host with a password method, and configure TLS for clients on the Edge",
       },
     ];
   });

@@ -5,8 +5,10 @@
  *     sees the process. The fencer kills it at the member's deadline.
  * SINGLETON-2. The agent vacates a lease, or disarms the fencer, only after the member's singletons are gone.
  */
+
 import type { Epoch } from "../../model/id.ts";
 import type { Member } from "../../model/topology.ts";
+import { isPreparing } from "../guards.ts";
 import type { DataStoreState } from "../state.ts";
 
 type Facts = Pick<DataStoreState, "dataStore" | "member" | "lease" | "tenure" | "local">;
@@ -19,7 +21,9 @@ export type SingletonOrder =
 
 export function singletonOrder({ lease, tenure, local }: Facts): SingletonOrder {
   if (lease === null) return { kind: "keep" };
-  if (!tenure || tenure.over || tenure.change || lease.record.phase !== "committed") return { kind: "stop" };
+  if (!tenure || tenure.over || lease.record.phase !== "committed") return { kind: "stop" };
+  // The preparation stops them itself, after its checkpoints.
+  if (tenure.change) return { kind: isPreparing(tenure.change) ? "keep" : "stop" };
   if (local.sight?.state !== "primary" || tenure.frozen === "lease") return { kind: "keep" };
   return { kind: "run", epoch: tenure.epoch };
 }

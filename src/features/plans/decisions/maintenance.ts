@@ -20,8 +20,8 @@ export type MaintenanceStep = PlanStep & { readonly act: MaintenanceAct };
 
 /** A table is published and applied in milliseconds; a control store that elects a leader takes a second or two. */
 export const routedWithinMs = 15_000;
-/** Agents wait for a standby for a minute, and the change takes a second or two. */
-export const movedWithinMs = 90_000;
+/** Agents wait for a standby for a minute, and a large primary may write its dirty buffers for several more. */
+export const movedWithinMs = 600_000;
 
 /** No plan of the topology can have these names. */
 export function maintenanceNames(region: string) {

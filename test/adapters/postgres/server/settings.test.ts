@@ -64,7 +64,7 @@ test("addresses stand before names in pg_hba.conf, and PostgreSQL listens on one
 
 test("libraries that a user preloads are loaded beside our own", () => {
   const overrides = { shared_preload_libraries: "auto_explain, pg_stat_statements" };
-  const line = /^shared_preload_libraries = 'libpqwalreceiver, auto_explain, pg_stat_statements'$/m;
+  const line = /^shared_preload_libraries = 'libpqwalreceiver, plpgsql, auto_explain, pg_stat_statements'$/m;
   assert.match(staticConf({ ...place, overrides }), line);
 });
 

@@ -1,5 +1,7 @@
 /** Shuts a server down in order, and waits for no process that only refuses connections. */
+
 import type { SpanMs } from "../../../../core/model/time.ts";
+import { signalTo } from "../../../../host/signal.ts";
 import { until } from "../../until.ts";
 import { readControlFile } from "../coupled-settings.ts";
 import { findPostmaster, treePlace } from "./postmaster.ts";
@@ -11,6 +13,13 @@ import { findTree, isLeft, titleOf } from "./process-tree.ts";
  */
 const archiveWithinMs: SpanMs = 1000;
 
+/**
+ * PostgreSQL waits without limit for a logical consumer to confirm the last change, and for a standby to receive it. Both continue from
+ * the next primary, so clients wait no longer than this for them.
+ */
+const consumersWithinMs: SpanMs = 2000;
+const standbysWithinMs: SpanMs = 3000;
+
 /** Fast shutdown; resolves when the data is shut down. The caller has to end what is left. */
 export async function shutDownData(dataDir: string, signal: AbortSignal): Promise<void> {
   const postmaster = findPostmaster(dataDir);
@@ -18,13 +27,19 @@ export async function shutDownData(dataDir: string, signal: AbortSignal): Promis
   process.kill(postmaster.pid, "SIGINT");
   // From now on the postmaster starts only processes that refuse connections.
   const others = findTree(treePlace(dataDir)).filter(({ pid }) => pid !== postmaster.pid);
-  let giveUpAt = Number.POSITIVE_INFINITY;
+  let disconnectAt = performance.now() + consumersWithinMs;
+  let downAt = Number.POSITIVE_INFINITY;
   const isOver = () => {
     if (!isLeft(postmaster)) return true;
-    const left = others.filter(isLeft);
-    if (left.some(({ pid }) => mayStillSend(pid)) || !isDown(dataDir)) return undefined;
-    giveUpAt = Math.min(giveUpAt, performance.now() + archiveWithinMs);
-    return left.length === 0 || giveUpAt < performance.now() || undefined;
+    const [left, now] = [others.filter(isLeft), performance.now()];
+    if (disconnectAt < now) {
+      disconnectAt = now + 100;
+      for (const { pid } of left) if (servesConsumer(pid)) signalTo(pid, "SIGTERM");
+    }
+    if (!isDown(dataDir)) return undefined;
+    downAt = Math.min(downAt, now);
+    const withinMs = left.some(({ pid }) => mayStillSend(pid)) ? standbysWithinMs : archiveWithinMs;
+    return left.length === 0 || downAt + withinMs < now || undefined;
   };
   // The postmaster itself would wait for each connection that still arrives.
   await until(isOver, 1, signal);
@@ -40,4 +55,9 @@ function isDown(dataDir: string): boolean {
 function mayStillSend(pid: number): boolean {
   const title = titleOf(pid);
   return title === "" || title.includes(" walsender ");
+}
+
+/** Standbys log in as `replicator`. */
+function servesConsumer(pid: number): boolean {
+  return /: walsender (?!replicator )/.test(titleOf(pid));
 }

@@ -6,10 +6,21 @@ import { isIP } from "node:net";
 import { userInfo } from "node:os";
 import { join } from "node:path";
 import { whyOwned } from "../../../../core/model/database/postgres.ts";
+import { jsonIfAny } from "../../../../host/files/json.ts";
 import { highest, readNeeded, tooLow } from "../coupled-settings.ts";
 import type { OsUser } from "../os-user.ts";
 import { writeDurable } from "../storage/durable-file.ts";
-import { type ConfPlace, coupledOf, hbaConf, hostsOfMembers, identConf, staticConf } from "./settings.ts";
+import {
+  type ConfPlace,
+  coupledOf,
+  defaultsFile,
+  hbaConf,
+  hostsOfMembers,
+  identConf,
+  type Settings,
+  staticConf,
+} from "./settings.ts";
+import { measureWal, withWalBudget } from "./wal-budget.ts";
 
 interface Configured {
   readonly conf: ConfPlace;
@@ -39,7 +50,18 @@ export async function configurationFor(place: Configured, role: "standby" | "pri
       `${conf.member.name} starts with ${name} = ${value}, as its primary has or will have, and not with ${is}: with less its replay would stop`,
     );
   const found = await foundByHost(hostsOfMembers(conf.store));
-  return { "postgresql.conf": staticConf(conf, found, low), ...accessFiles(place, found) };
+  const sized = await defaultsFor(conf);
+  return { "postgresql.conf": staticConf({ ...conf, sized }, found, low), ...accessFiles(place, found) };
+}
+
+/** The defaults of this cluster, and those that fit this host's memory and disk. */
+async function defaultsFor({ member: { dataDir }, sized }: ConfPlace): Promise<Settings> {
+  const stored = await readFile(join(dataDir, defaultsFile), "utf8").catch(() => "{}");
+  const space = await measureWal(dataDir).catch(() => null);
+  return {
+    ...(jsonIfAny(stored) as Settings | null),
+    ...(space ? withWalBudget(sized, space.budgetMb) : sized),
+  };
 }
 
 /** The files that say who may log in. */

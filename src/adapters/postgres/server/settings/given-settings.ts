@@ -179,7 +179,7 @@ async function explain(
  * Libraries of `value` that are missing. Their folder is compiled in, and the program that prints it may not be installed. So
  * this looks for the folder of a library that every server has; if it finds none, the result is empty.
  */
-function missingLibraries({ binDir }: Binaries, value: string): readonly string[] {
+export function missingLibraries({ binDir }: Binaries, value: string): readonly string[] {
   const places = ["../lib", "../lib/postgresql", "../lib64", "../lib/pgsql", "../lib64/pgsql"].map((place) =>
     join(binDir, place),
   );

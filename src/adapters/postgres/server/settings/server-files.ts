@@ -1,7 +1,9 @@
 /** The files of one member's server: its settings, its role, who may log in. They are written for each start, and while it runs. */
+
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { chmod, rm } from "node:fs/promises";
 import { join } from "node:path";
+import { textIn } from "../../../../host/files/best-effort.ts";
 import type { Credentials } from "../../../../host/trust/credentials.ts";
 import type { LiveTrust } from "../../../../host/trust/live-trust.ts";
 import { DatabaseError } from "../../database-error.ts";
@@ -76,14 +78,18 @@ export class ServerFiles {
   #judged: { readonly asked: string; readonly overrides: Settings } | null = null;
   /** Physical slots of its standbys that hold back consumers: see `slot-settings.ts`. */
   standbySlots: ReadonlySet<string> = new Set();
-  /** What a primary keeps for standbys that are behind (`kept-wal.ts`); 0: no more than its settings say. */
-  keptWalBytes = 0;
+  /** What a primary keeps for standbys that are absent or behind (`kept-wal.ts`); 0: no more than its settings say. */
+  keptWalMb: number;
 
   constructor(place: ServerPlace) {
     this.#place = place;
     this.#made = place.conf;
     this.dataDir = place.conf.member.dataDir;
     this.#takeUpAdopted();
+    // A restart of the agent must not release the WAL.
+    this.keptWalMb = Number(
+      /^wal_keep_size = (\d+)MB$/m.exec(textIn(join(this.dataDir, roleFile)))?.[1] ?? 0,
+    );
     this.passFile = join(place.stateDir, "pgpass");
     this.replicatorPassword = readPassFile(this.passFile) ?? place.secrets.replicator;
   }
@@ -273,7 +279,7 @@ export class ServerFiles {
   }
 
   #roleText(role: RoleSettings): string {
-    const kept = role.conninfo === "" ? Math.floor(this.keptWalBytes / 2 ** 20) : 0;
+    const kept = role.conninfo === "" ? this.keptWalMb : 0;
     const keeps = kept === 0 ? "" : `wal_keep_size = ${kept}MB\n`;
     // LEFTWAL-3
     const recycles = hasWalIn(unarchivedIn(this.#place.stateDir)) ? "wal_recycle = off\n" : "";

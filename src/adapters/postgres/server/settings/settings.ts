@@ -55,10 +55,10 @@ const defaults: Settings = {
   max_connections: "100",
   shared_buffers: "32MB",
   max_wal_senders: "16",
-  // How much WAL a standby may miss before it has to be seeded again. It also limits the disk space for WAL.
+  // The minimum. A primary keeps more while a standby is absent or behind (`kept-wal.ts`).
   wal_keep_size: "256MB",
   max_wal_size: "512MB",
-  // How much WAL a slot may hold back, such as that of a new copy. A primary with a full disk is no use.
+  // How much WAL a slot may hold back, if the free space is unknown (`wal-budget.ts`).
   max_slot_wal_keep_size: "10GB",
   // Replies release waiting commits, and a standby without news replies this often.
   wal_receiver_status_interval: "1s",
@@ -84,10 +84,10 @@ const defaults: Settings = {
 };
 
 /**
- * Loaded in advance for the WAL receiver, with libpq and all that libpq needs. Linking it cost each receiver half of the CPU
- * time until it streamed, just when commits wait for it.
+ * The libraries that Holdfast depends on. After a package update, a running server may be unable to load the new files. Loading
+ * libpqwalreceiver late would also cost each WAL receiver half of its start, just when commits wait for it.
  */
-const receiverLibrary = "libpqwalreceiver";
+const ownLibraries = ["libpqwalreceiver", "plpgsql"];
 
 export interface ConfPlace {
   readonly member: Member;
@@ -115,6 +115,9 @@ export type FoundAddresses = ReadonlyMap<string, readonly string[]>;
 /** The file with the settings that depend on the role. It is included last. */
 export const roleFile = "holdfast.role.conf";
 
+/** Defaults that were chosen when the cluster was created. Clones and backups carry the file along; clusters from before 0.5 have none. */
+export const defaultsFile = "holdfast.defaults.json";
+
 /** `low`: the coupled settings that a standby has to raise. */
 export function staticConf(
   place: ConfPlace,
@@ -123,7 +126,7 @@ export function staticConf(
 ): string {
   const own = fixed(place, found);
   const given = givenIn(place);
-  const preloaded = [receiverLibrary, given.shared_preload_libraries].filter(Boolean).join(", ");
+  const preloaded = [...ownLibraries, given.shared_preload_libraries].filter(Boolean).join(", ");
   const raised: Settings = Object.fromEntries(low.map((each) => [each.name, String(each.needed)]));
   const all = {
     ...defaults,
@@ -144,13 +147,6 @@ export function coupledOf(place: {
   readonly binaries: { readonly major: number };
 }): CoupledSettings {
   return configured({ ...defaults, ...givenIn(place.conf) }, place.binaries.major);
-}
-
-/** `wal_keep_size` and `max_slot_wal_keep_size` with their units, for which PostgreSQL has a default. */
-export function walLimits(place: ConfPlace): readonly [always: string, most: string] {
-  const { wal_keep_size = "", max_slot_wal_keep_size = "" } = { ...defaults, ...givenIn(place) };
-  const withUnit = (size: string) => (/\d$/.test(size) ? `${size}MB` : size);
-  return [withUnit(wal_keep_size), withUnit(max_slot_wal_keep_size)];
 }
 
 /**

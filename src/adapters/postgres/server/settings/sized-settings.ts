@@ -9,14 +9,20 @@ const mebibyte = 1024 ** 2;
 
 /**
  * PostgreSQL's documentation advises a quarter of the memory for `shared_buffers`. This takes the next lower power of two, so that a
- * new kernel, which keeps some more for itself, changes nothing. Beyond 8 GB a planned change would wait longer for its checkpoint.
- * With less WAL between two checkpoints than that, busy servers write most pages twice.
+ * new kernel, which keeps some more for itself, changes nothing. With less WAL between two checkpoints than that, busy servers write
+ * most pages twice. The other two settings never fall below PostgreSQL's defaults.
  */
 export function sizedFor(memoryBytes: number): Settings {
+  const clamp = (value: number, min: number, max: number) => Math.min(Math.max(value, min), max);
   const quarter = (memoryBytes * 1.1) / 4 / mebibyte;
-  const buffers = 2 ** Math.floor(Math.log2(Math.min(Math.max(quarter, 32), 8192)));
-  const wal = Math.min(Math.max(buffers, 512), 4096);
-  return { shared_buffers: `${buffers}MB`, max_wal_size: `${wal}MB` };
+  const buffers = 2 ** Math.floor(Math.log2(clamp(quarter, 32, 65_536)));
+  return {
+    shared_buffers: `${buffers}MB`,
+    max_wal_size: `${Math.max(buffers, 512)}MB`,
+    effective_cache_size: `${Math.max(3 * 2 ** Math.floor(Math.log2(quarter)), 4096)}MB`,
+    // Each autovacuum worker may use as much.
+    maintenance_work_mem: `${clamp(buffers / 8, 64, 2048)}MB`,
+  };
 }
 
 /** This member's share of what the host or its unit allows: with the embedded store, all members are on one host. */

@@ -34,6 +34,7 @@ const files = new Set([
   "backup_manifest",
   "current_logfiles",
   "holdfast.adopted.json",
+  "holdfast.defaults.json",
   "holdfast.member.json",
   "holdfast.role.conf",
   "pg_hba.conf",

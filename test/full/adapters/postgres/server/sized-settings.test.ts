@@ -13,15 +13,20 @@ import { ok, within } from "../../../../contract/database.ts";
 const gibibyte = 1024 ** 3;
 
 test("shared_buffers is about a quarter of the memory, and the same with a kernel that keeps more", () => {
-  for (const [gibibytes, buffers, wal] of [
-    [0.1, "32MB", "512MB"],
-    [1.9, "512MB", "512MB"],
-    [7.6, "2048MB", "2048MB"],
-    [15.3, "4096MB", "4096MB"],
-    [15.7, "4096MB", "4096MB"],
-    [500, "8192MB", "4096MB"],
+  for (const [gibibytes, buffers, wal, cache, maintenance] of [
+    [0.1, "32MB", "512MB", "4096MB", "64MB"],
+    [1.9, "512MB", "512MB", "4096MB", "64MB"],
+    [7.6, "2048MB", "2048MB", "6144MB", "256MB"],
+    [15.3, "4096MB", "4096MB", "12288MB", "512MB"],
+    [15.7, "4096MB", "4096MB", "12288MB", "512MB"],
+    [500, "65536MB", "65536MB", "393216MB", "2048MB"],
   ] as const)
-    assert.deepEqual(sizedFor(gibibytes * gibibyte), { shared_buffers: buffers, max_wal_size: wal });
+    assert.deepEqual(sizedFor(gibibytes * gibibyte), {
+      shared_buffers: buffers,
+      max_wal_size: wal,
+      effective_cache_size: cache,
+      maintenance_work_mem: maintenance,
+    });
 });
 
 test("members on one host share its memory", () => {

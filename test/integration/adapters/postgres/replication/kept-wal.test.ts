@@ -4,23 +4,11 @@ import { readFileSync } from "node:fs";
 import { createServer, connect as dial, type Socket } from "node:net";
 import { join } from "node:path";
 import { test } from "node:test";
-import { keptFor } from "../../../../../src/adapters/postgres/replication/kept-wal.ts";
 import { until } from "../../../../../src/adapters/postgres/until.ts";
 import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
 import { ok, within } from "../../../../contract/database.ts";
 
 const MB = 2 ** 20;
-const GB = 2 ** 30;
-
-test("a primary keeps four times what a standby misses, within its limit and half of its free space", () => {
-  const limits = { always: 256 * MB, most: 10 * GB };
-  assert.equal(keptFor(10 * MB, limits, 100 * GB), 256 * MB);
-  assert.equal(keptFor(GB, limits, 100 * GB), 4 * GB);
-  assert.equal(keptFor(5 * GB, limits, 100 * GB), 10 * GB);
-  assert.equal(keptFor(5 * GB, { ...limits, most: -1 }, 100 * GB), 20 * GB);
-  assert.equal(keptFor(GB, limits, 2 * GB), 2 * GB);
-  assert.equal(keptFor(0, limits, 0), 256 * MB);
-});
 
 test("a standby behind a slow link goes on streaming while more than wal_keep_size is loaded", async () => {
   const [installation] = await installations();

@@ -1,0 +1,92 @@
+/** Writes a primary's dirty buffers before a planned stop, so that little is left to write while clients wait. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { messageOf } from "../../../core/model/error-code.ts";
+import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
+import type { Checkpoints } from "../../../ports/database.ts";
+import { AuxiliaryProcess } from "./process/activity.ts";
+import { StallDetector } from "./process/starting.ts";
+import type { Server } from "./server.ts";
+
+/** The agent runs no other operation during one call, such as a change of the commit quorum. */
+const callMs: SpanMs = 1000;
+const stalledAfterMs: SpanMs = 30_000;
+/** An older result belongs to a change that was cancelled. */
+const resultKeptMs: SpanMs = 10_000;
+const shortMs: SpanMs = 1000;
+/** The duration of a smaller checkpoint is the disk's latency, which another one would not reduce. */
+const smallBytes = 16 * 2 ** 20;
+/** If a checkpoint takes more than this share of the previous one, clients dirty buffers about as fast as the disk writes them. */
+const shrinkRatio = 0.8;
+const roundsMax = 10;
+
+type Result = Awaited<ReturnType<Checkpoints["flush"]>>;
+
+interface Run {
+  readonly result: Promise<Result>;
+  readonly stall: StallDetector;
+  readonly control: AbortController;
+  polledAt: InstantMs;
+}
+
+export class MemberCheckpoints implements Checkpoints {
+  readonly #server: Server;
+  readonly #process: AuxiliaryProcess;
+  #run: Run | null = null;
+
+  constructor(server: Server) {
+    this.#server = server;
+    this.#process = new AuxiliaryProcess(server.dataDir, "checkpointer");
+  }
+
+  async flush(): Promise<Result> {
+    if (this.#run && this.#run.polledAt + resultKeptMs < performance.now()) this.close();
+    this.#run ??= this.#start();
+    const run = this.#run;
+    run.polledAt = performance.now();
+    const result = await Promise.race([run.result, sleep(callMs, null, { ref: false })]);
+    if (result === null && !run.stall.isOver()) return { kind: "succeeded", isDone: false };
+    this.close();
+    return (
+      result ?? { kind: "failed", because: `the checkpoint made no progress for ${stalledAfterMs / 1000} s` }
+    );
+  }
+
+  progress(): string {
+    // A long fsync writes no bytes, but wakes up whenever the disk completes a request. Other wake-ups are no progress.
+    const wakeUps = /^State:\s+D.*^voluntary_ctxt_switches:\s+(\d+)/ms.exec(
+      this.#process.read("status"),
+    )?.[1];
+    return `${this.#writtenBytes()} ${wakeUps ?? ""}`;
+  }
+
+  close(): void {
+    this.#run?.control.abort();
+    this.#run = null;
+  }
+
+  #start(): Run {
+    const control = new AbortController();
+    const result = this.#repeat(control.signal).then<Result, Result>(
+      () => ({ kind: "succeeded", isDone: true }),
+      (error) => ({ kind: "failed", because: `checkpoint: ${messageOf(error)}` }),
+    );
+    return { result, control, stall: new StallDetector(stalledAfterMs, () => this.progress()), polledAt: 0 };
+  }
+
+  async #repeat(signal: AbortSignal): Promise<void> {
+    let previousMs = Number.POSITIVE_INFINITY;
+    for (let round = 0; round < roundsMax; round++) {
+      const [startedAt, before] = [performance.now(), this.#writtenBytes()];
+      await this.#server.checkpoint(signal);
+      const tookMs = performance.now() - startedAt;
+      if (tookMs < shortMs || this.#writtenBytes() - before < smallBytes || shrinkRatio * previousMs < tookMs)
+        return;
+      previousMs = tookMs;
+    }
+  }
+
+  /** NaN: unknown. */
+  #writtenBytes(): number {
+    return Number(/^wchar: (\d+)/m.exec(this.#process.read("io"))?.[1]);
+  }
+}

@@ -1,0 +1,89 @@
+/** Detects that a package update has replaced the program of a running server, or a library that it loaded at its start. */
+import { readFile, stat } from "node:fs/promises";
+import { basename } from "node:path";
+import { messageOf } from "../../../../core/model/error-code.ts";
+import { replacedProgramsKey, type UpdateState } from "../../../../core/model/package-update.ts";
+import type { Remark } from "../../../../core/model/remark.ts";
+import type { InstantMs, SpanMs } from "../../../../core/model/time.ts";
+import { Beside } from "../../beside.ts";
+import { majorOf } from "../process/binaries.ts";
+import type { Server } from "../server.ts";
+import { missingLibraries } from "../settings/given-settings.ts";
+import { givenIn } from "../settings/settings.ts";
+
+const checkEveryMs: SpanMs = 5000;
+/** A package manager replaces one package after the other. */
+const settledAfterMs: SpanMs = 60_000;
+
+export class ReplacedPrograms {
+  readonly #server: Server;
+  readonly #now: () => InstantMs;
+  readonly #beside: Beside;
+  #found: { readonly pid: number; readonly remark: Remark } | null = null;
+  #change = { files: "", at: 0 };
+  #test = { problem: "", dueAt: 0 };
+
+  constructor(server: Server, now: () => InstantMs) {
+    this.#server = server;
+    this.#now = now;
+    this.#beside = new Beside(now);
+  }
+
+  /** The latest result for this postmaster. The check runs in the background. */
+  remarkOn(pid: number): Remark | null {
+    this.#beside.run(checkEveryMs, async () => {
+      const remark = await this.#check(pid);
+      this.#found = remark && { pid, remark };
+    });
+    return this.#found?.pid === pid ? this.#found.remark : null;
+  }
+
+  async #check(pid: number): Promise<Remark | null> {
+    const replaced = await replacedFiles(pid);
+    if (replaced.size === 0) return null;
+    const [files, now] = [JSON.stringify([...replaced]), this.#now()];
+    const isChanged = files !== this.#change.files;
+    if (isChanged) this.#change = { files, at: now };
+    if (isChanged || this.#test.dueAt <= now)
+      this.#test = { problem: await this.#whyUnusable(), dueAt: now + settledAfterMs };
+    const names = [...replaced.keys()].map((path) => basename(path));
+    const listed = names.slice(0, 3).join(", ") + (names.length > 3 ? ` and ${names.length - 3} more` : "");
+    const remark = (code: UpdateState, advice: string): Remark => ({
+      key: replacedProgramsKey,
+      code,
+      urgency: "look",
+      text: `PostgreSQL still runs files that were replaced or removed (${listed}), and may fail to load extensions; ${advice}`,
+    });
+    if (this.#test.problem !== "")
+      return remark("unusable", `it would not start again: ${this.#test.problem}`);
+    const advice = `"holdfast restart ${this.#server.place.conf.store.name}" activates the update`;
+    return remark(now < this.#change.at + settledAfterMs ? "installing" : "installed", advice);
+  }
+
+  /** Empty: the installed program runs, and the preloaded libraries exist. */
+  async #whyUnusable(): Promise<string> {
+    const { place, dataDir } = this.#server;
+    try {
+      const binaries = await place.findPrograms(majorOf(dataDir));
+      if (binaries.binDir !== place.binaries.binDir) return `reinstall ${place.binaries.postgres}`;
+      // Keeps the version in later messages current.
+      place.binaries = binaries;
+      const missing = missingLibraries(binaries, givenIn(place.conf).shared_preload_libraries ?? "");
+      return missing.length === 0 ? "" : `install ${missing.join(", ")}`;
+    } catch (error) {
+      return messageOf(error);
+    }
+  }
+}
+
+/** Path of each executable mapping whose file was unlinked (proc_pid_maps(5)) -> the change time of its successor, or 0. */
+async function replacedFiles(pid: number): Promise<ReadonlyMap<string, number>> {
+  const maps = await readFile(`/proc/${pid}/maps`, "utf8");
+  const found = new Map<string, number>();
+  for (const [, path = ""] of maps.matchAll(/^\S+ r-xp \S+ \S+ \d+ +(\/.*) \(deleted\)$/gm)) {
+    const successor = await stat(path).catch(() => null);
+    // A library's successor may have another version in its name. Other code without a file was generated, and no restart changes that.
+    if (successor || /(\/postgres|\.so\.[\d.]+)$/.test(path)) found.set(path, successor?.ctimeMs ?? 0);
+  }
+  return found;
+}

@@ -1,0 +1,25 @@
+/** What the processes of a server are doing, read from /proc: a server that starts or shuts down accepts no query. */
+import { textIn } from "../../../../host/files/best-effort.ts";
+import { treePlace } from "./postmaster.ts";
+import { findTree, isLeft, type TreeProcess } from "./process-tree.ts";
+
+/** The only process of its type in a server. Its id is cached, because a search of /proc takes up to 20 ms. */
+export class AuxiliaryProcess {
+  readonly #dataDir: string;
+  readonly #title: RegExp;
+  #found: TreeProcess | undefined;
+
+  constructor(dataDir: string, type: "checkpointer" | "startup") {
+    this.#dataDir = dataDir;
+    this.#title = new RegExp(`^postgres: \\S+: ${type}\\b`);
+  }
+
+  /** Empty if the process does not run, or the system has no such file. */
+  read(file: "cmdline" | "io" | "status"): string {
+    if (!this.#found || !isLeft(this.#found))
+      this.#found = findTree(treePlace(this.#dataDir)).find(({ pid }) =>
+        this.#title.test(textIn(`/proc/${pid}/cmdline`)),
+      );
+    return this.#found ? textIn(`/proc/${this.#found.pid}/${file}`) : "";
+  }
+}

@@ -1,0 +1,19 @@
+/** How members report replaced programs, and how the restarts that agents request for them are recognized. */
+import type { MemberReport, RequestRecord } from "./record.ts";
+
+export const replacedProgramsKey = "replaced-programs";
+
+/** `installing`: files changed a moment ago. `unusable`: PostgreSQL would not start with the installed files. */
+export type UpdateState = "installing" | "installed" | "unusable";
+
+/** An `UpdateState`, or one of a later release. Undefined: the member runs the installed files. */
+export function updateStateOf(report: Pick<MemberReport, "remarks"> | undefined): string | undefined {
+  return report?.remarks?.find(({ key }) => key === replacedProgramsKey)?.code;
+}
+
+export const updateRestartPrefix = "package-update-";
+
+/** Earlier releases carry out such a request as an ordinary rolling restart. */
+export function isUpdateRestart({ kind, id }: RequestRecord): boolean {
+  return kind === "restart" && id.startsWith(updateRestartPrefix);
+}

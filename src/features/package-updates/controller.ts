@@ -1,0 +1,93 @@
+/** Requests a rolling restart when members run replaced programs. The request is the only record, and the state machine carries it out. */
+import { regionsInMaintenance } from "../../core/machine/drains.ts";
+import { askedByItself } from "../../core/machine/failback.ts";
+import type { AgentState } from "../../core/machine/state.ts";
+import { hostOf } from "../../core/model/hosts.ts";
+import type { MemberName, StoreName } from "../../core/model/id.ts";
+import { updateRestartPrefix, updateStateOf } from "../../core/model/package-update.ts";
+import type { Remark } from "../../core/model/remark.ts";
+import type { RequestBody, StatusView } from "../../core/model/status.ts";
+import type { SpanMs } from "../../core/model/time.ts";
+import { copiesIn, type DataStore } from "../../core/model/topology.ts";
+import type { Runtime } from "../../runtime/runtime.ts";
+import { storeTimeoutMs } from "../../runtime/writes.ts";
+import { decideUpdateRestart, type UpdateDecision } from "./decisions.ts";
+
+interface Options {
+  readonly state: () => AgentState;
+  readonly view: () => StatusView;
+  readonly isUpgrading: (dataStore: StoreName) => boolean;
+  /** Why a guardrail refuses a restart of the data store. */
+  readonly refusal: (dataStore: StoreName) => string | undefined;
+  readonly submit: (id: string, body: RequestBody, signal: AbortSignal) => Promise<unknown>;
+}
+
+const decideEveryMs: SpanMs = 5000;
+
+/** Returns what the status shows beside a local primary: why no automatic restart begins. */
+export function startPackageUpdates(
+  { clock, every, signal }: Runtime,
+  options: Options,
+): (member: MemberName) => readonly Remark[] {
+  const remarks = new Map<MemberName, readonly Remark[]>();
+
+  const operationOn = (dataStore: StoreName) => {
+    const { runs, drill } = options.view();
+    if (options.isUpgrading(dataStore)) return "a major upgrade";
+    if (regionsInMaintenance(options.state()).size > 0) return "maintenance";
+    return runs?.length || drill ? "a plan or drill" : undefined;
+  };
+
+  const decide = (dataStore: DataStore): UpdateDecision => {
+    const { agents, requests, timing, topology } = options.state();
+    const now = clock.now();
+    const reports = new Map(
+      copiesIn(dataStore).map((copy) => {
+        const agent = agents[hostOf(copy)];
+        return [
+          copy.name,
+          agent && now - agent.seenAt <= timing.silentMs ? agent.record.members[copy.name] : undefined,
+        ];
+      }),
+    );
+    // The other facts need the status, which is too costly for an idle agent.
+    if (![...reports.values()].some(updateStateOf)) return { kind: "none" };
+    return decideUpdateRestart({
+      mode: topology.mode,
+      isEnabled: dataStore.restartAfterUpdate !== false,
+      reports,
+      requests: Object.values(requests)
+        .filter(({ record }) => record.dataStore === dataStore.name)
+        .map(({ record }) => ({ record, ageMs: Math.abs(clock.wall() - record.at) })),
+      operation: operationOn(dataStore.name),
+      refusal: options.refusal(dataStore.name),
+    });
+  };
+
+  every("restarting after a package update", decideEveryMs, async () => {
+    remarks.clear();
+    for (const { dataStore, member, tenure, lease } of Object.values(options.state().dataStores)) {
+      if (!member || !tenure || tenure.over || lease?.record.phase !== "committed") continue;
+      const decision = decide(dataStore);
+      if (decision.kind === "wait") {
+        const text = `no automatic restart for now: ${decision.because}`;
+        remarks.set(member, [{ key: "update-restart", code: decision.code, urgency: null, text }]);
+      }
+      if (decision.kind !== "restart") continue;
+      // If the request is not stored, the next round decides again.
+      await options.submit(
+        `${updateRestartPrefix}${dataStore.name}-${Math.round(clock.wall())}`,
+        {
+          kind: "restart",
+          dataStore: dataStore.name,
+          toRegion: null,
+          ifEpoch: tenure.epoch,
+          by: askedByItself,
+          why: decision.because,
+        },
+        clock.timeout(storeTimeoutMs, signal),
+      );
+    }
+  });
+  return (member) => remarks.get(member) ?? [];
+}

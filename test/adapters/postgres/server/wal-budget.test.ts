@@ -1,0 +1,18 @@
+/** WAL limits by free space. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { walBudgetMb, withWalBudget } from "../../../../src/adapters/postgres/server/settings/wal-budget.ts";
+
+test("WAL may take half of the space, however much of it is WAL already", () => {
+  assert.deepEqual(
+    [walBudgetMb(0, 8200), walBudgetMb(4000, 4200), walBudgetMb(4000, 100), walBudgetMb(0, 0)],
+    [4096, 4096, 2048, 0],
+  );
+});
+
+test("a host with much memory and a small disk gets limits that fit the disk", () => {
+  const limits = (budgetMb: number) => Object.values(withWalBudget({ max_wal_size: "65536MB" }, budgetMb));
+  assert.deepEqual(limits(500_000), ["65536MB", "500000MB"]);
+  assert.deepEqual(limits(20_000), ["10000MB", "20000MB"]);
+  assert.deepEqual(limits(0), ["4096MB", "1024MB"]);
+});
