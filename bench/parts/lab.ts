@@ -18,12 +18,13 @@ export async function startBenchLab(
   delay: number,
   edit = (written: string, _file: string) => written,
   disks: LabDisks | null = null,
+  witness = false,
 ): Promise<{ readonly lab: Lab; readonly signal: AbortSignal }> {
   const stop = new AbortController();
   for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => stop.abort());
   const lab = await startLab({
     topology: {
-      ...{ profile, witness: false, replication: "synchronous", rpo: 1000 },
+      ...{ profile, witness, replication: "synchronous", rpo: 1000 },
       ...(profile === "fitted" && { delays: measuredMs }),
     },
     links: { delay, jitter: 0, lossPercent: 0, rateMbit: 0 },

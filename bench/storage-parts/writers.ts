@@ -21,6 +21,8 @@ export async function connect(url: string): Promise<Client> {
 
 export class Writers {
   readonly acknowledged: Acknowledged[] = [];
+  /** The error of each failed connection or statement. */
+  readonly failures: string[] = [];
   readonly #loops: Promise<void>[];
   #nextId = 1;
   #isStopped = false;
@@ -83,7 +85,8 @@ export class Writers {
           [id],
         );
         this.acknowledged.push({ id, epoch: Number(rows[0]?.epoch), writer, sentAt, at: performance.now() });
-      } catch {
+      } catch (error) {
+        this.failures.push(String(error));
         void client?.end().catch(() => undefined);
         client = null;
       }

@@ -1,0 +1,255 @@
+/**
+ * `npm run bench -- large-database`: an absent standby, a clone and a switchover, with much data, steady writes and slow disks.
+ *
+ *     npm run bench -- large-database --megabytes 10240 --disk-rate 125 --profile fitted --json FILE
+ *
+ * Needs Linux, root, what `holdfast lab` needs, PostgreSQL's contrib, and disk space for five times the data. Two members and a witness
+ * run with an archive that both members can read. Each member's disk writes `--disk-rate` MB/s (blkio of cgroup v1; 0: no limit).
+ * A client of each member's edge commits every 50 ms. The table has one row per page, which makes it cheap to load and to dirty.
+ *
+ * - absent: the standby's agent and PostgreSQL are down while WAL of a fifth of the data's size is written.
+ * - clone: the standby is cloned while the primary writes twice its `max_slot_wal_keep_size`, which is lowered to a twentieth of the data.
+ * - switchover: with a fifth of the data in dirty buffers, and pg_recvlogical on a logical slot.
+ *
+ * Exits 1 if a request fails, a row is lost, or a phase does not take the expected path.
+ */
+import { spawn } from "node:child_process";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { loadavg } from "node:os";
+import { dirname, join } from "node:path";
+import { Client } from "pg";
+import { parseAllDocuments } from "yaml";
+import { treePlace } from "../src/adapters/postgres/server/process/postmaster.ts";
+import { endTree } from "../src/adapters/postgres/server/process/process-tree.ts";
+import { until } from "../src/adapters/postgres/until.ts";
+import type { ProfileName } from "../src/core/model/profile.ts";
+import type { Member } from "../src/core/model/topology.ts";
+import { regionNames } from "../src/lab/layout.ts";
+import { untilRedundant } from "../src/lab/rehearsal.ts";
+import { benchFlags, numberFlag, refuse } from "./parts/flags.ts";
+import { startBenchLab } from "./parts/lab.ts";
+import { writeResults } from "./parts/results.ts";
+import { canThrottle, throttleWrites } from "./storage-parts/throttle.ts";
+import { connect, Writers } from "./storage-parts/writers.ts";
+
+const values = benchFlags(import.meta.url, {
+  megabytes: { type: "string", default: "10240" },
+  "disk-rate": { type: "string", default: "125" },
+  profile: { type: "string", default: "fitted" },
+  json: { type: "string" },
+});
+const dataMb = numberFlag("megabytes", values.megabytes, 500);
+const diskRate = numberFlag("disk-rate", values["disk-rate"], 0);
+if (diskRate > 0 && !canThrottle) refuse("this system has no blkio controller: pass --disk-rate 0");
+const fifthMb = Math.ceil(dataMb / 5);
+const pagesPerMb = 128;
+const dataStore = "orders-db";
+const stepWithinMs = 900_000;
+
+function configure(written: string, file: string): string {
+  const documents = parseAllDocuments(written);
+  const store = documents.find((one) => one.get("kind") === "DataStore");
+  const path = join(dirname(file), "archive");
+  mkdirSync(path, { mode: 0o711 });
+  store?.setIn(["spec", "archive"], {
+    places: [{ name: "shared", to: { folder: { region: regionNames[0], path } } }],
+  });
+  store?.setIn(["spec", "settings"], {
+    shared_buffers: `${Math.ceil(1.25 * fifthMb)}MB`,
+    max_wal_size: `${fifthMb}MB`,
+    // The default, at the default size.
+    wal_keep_size: `${Math.ceil(dataMb / 40)}MB`,
+    wal_level: "logical",
+  });
+  const text = documents.join("");
+  writeFileSync(file, text);
+  return text;
+}
+
+const disks = { of: "members", canBeSlow: false, sizeMb: 4 * dataMb } as const;
+const { lab, signal } = await startBenchLab(values.profile as ProfileName, 0, configure, disks, true);
+const { observer, world } = lab;
+const members = lab.topology.dataStores[0]?.members ?? [];
+const [primary, standby] = members as readonly [Member, Member];
+const lease = () => observer.seen.leases.get(dataStore);
+const edgeUrl = ({ region }: Member) =>
+  world.databaseUrl(world.region(region).ports.edgeTcp, world.region(region).host);
+const agentLog = ({ region }: Member) => readFileSync(world.one(region, "agent").spec.logFile, "utf8");
+const incarnation = () =>
+  lease()?.durable.standbys.find(({ member }) => member === standby.name)?.incarnation;
+const waitFor = (check: () => Promise<unknown> | unknown) =>
+  until(
+    async () => (await check()) || undefined,
+    1000,
+    AbortSignal.any([signal, AbortSignal.timeout(stepWithinMs)]),
+  );
+
+/** Runs as the superuser, and resolves with the first value. */
+async function sql(text: string, { dataDir, address }: Member = primary): Promise<string> {
+  signal.throwIfAborted();
+  const client = new Client({
+    host: `${dataDir}.holdfast/socket`,
+    port: address.port,
+    user: "holdfast",
+    database: "orders",
+  });
+  await client.on("error", () => undefined).connect();
+  const [result] = [await client.query({ text, rowMode: "array" }).finally(() => client.end())].flat();
+  return String(result?.rows[0]?.[0]);
+}
+
+async function untilReplayed(): Promise<void> {
+  const position = await sql("select pg_current_wal_lsn()");
+  await waitFor(
+    async () =>
+      (await sql(`select pg_last_wal_replay_lsn() >= '${position}'`, standby).catch(String)) === "true",
+  );
+  await untilRedundant(observer, lab.topology, stepWithinMs, signal);
+}
+
+/** Inserts rows at the pace of the archive, and lets the primary remove what it does not retain. Resolves with the MB of WAL. */
+async function writeWal(megabytes: number): Promise<number> {
+  const from = await sql("select pg_current_wal_lsn()");
+  const since = async (position: string) =>
+    Number(await sql(`select pg_current_wal_lsn() - ${position}`)) / 2 ** 20;
+  const archived = "(select restart_lsn from pg_replication_slots where slot_name = 'holdfast__archive')";
+  while ((await since(`'${from}'::pg_lsn`)) < megabytes) {
+    await sql("truncate bulk; insert into bulk select repeat('x', 1900) from generate_series(1, 8000)");
+    await waitFor(async () => (await since(archived)) < dataMb / 30);
+  }
+  await sql("checkpoint");
+  return Math.round(await since(`'${from}'::pg_lsn`));
+}
+
+async function request(kind: "reseed" | "switchover"): Promise<boolean> {
+  const ifEpoch = lease()?.epoch ?? 0;
+  await observer.submit({
+    id: kind,
+    kind,
+    dataStore,
+    toRegion: standby.region,
+    ifEpoch,
+    by: "bench",
+    why: "bench:large-database",
+    at: Date.now(),
+  });
+  const record = () => observer.seen.requests.get(kind);
+  await waitFor(() => !["pending", "running"].includes(record()?.status ?? "pending"));
+  console.error(`${kind}: ${record()?.status}: ${record()?.detail}`);
+  return record()?.status === "succeeded";
+}
+
+const secondsSince = (at: number) => Math.round((performance.now() - at) / 1000);
+
+async function absent() {
+  const before = incarnation();
+  const startAgain = world.one(standby.region, "agent").stop();
+  await endTree(treePlace(standby.dataDir), signal);
+  const walMb = await writeWal(fifthMb);
+  const from = performance.now();
+  startAgain();
+  await untilReplayed();
+  const usedArchive = agentLog(standby).includes("catching up from");
+  return { walMb, seconds: secondsSince(from), usedArchive, isExpected: incarnation() === before };
+}
+
+async function clone() {
+  const limitMb = Math.ceil(dataMb / 20);
+  await sql(`alter system set max_slot_wal_keep_size = ${limitMb}`);
+  await sql("select pg_reload_conf()");
+  const [from, logFrom] = [performance.now(), agentLog(standby).length];
+  const logged = (text: string) => agentLog(standby).includes(text, logFrom);
+  const writing = waitFor(() => logged("seeded ")).then(() => writeWal(2 * limitMb));
+  const [isDone, walMb] = await Promise.all([request("reseed"), writing]);
+  await untilReplayed();
+  const usedArchive = logged("catching up from");
+  await sql("alter system reset max_slot_wal_keep_size");
+  await sql("select pg_reload_conf()");
+  return { limitMb, walMb, seconds: secondsSince(from), usedArchive, isExpected: isDone && usedArchive };
+}
+
+async function switchover() {
+  const failover = Number(await sql("show server_version_num")) < 170_000 ? "" : ", failover => true";
+  await sql(`select pg_create_logical_replication_slot('feed', 'pgoutput'${failover})`);
+  const options = [
+    "-S",
+    "feed",
+    "--start",
+    "-f",
+    "-",
+    "-o",
+    "proto_version=1",
+    "-o",
+    "publication_names=feed",
+  ];
+  const consumer = spawn("pg_recvlogical", ["-d", edgeUrl(primary), ...options], { stdio: "ignore" });
+  const hasSlot = async (condition: string, member: Member) =>
+    (await sql(
+      `select count(*) from pg_replication_slots where slot_name = 'feed' and ${condition}`,
+      member,
+    ).catch(String)) === "1";
+  try {
+    await waitFor(async () => (await hasSlot("active", primary)) && hasSlot("not temporary", standby));
+    await sql("checkpoint");
+    for (let page = 0; page < fifthMb * pagesPerMb; page += 8192)
+      await sql(`update filler set n = n + 1 where ctid >= '(${page},0)' and ctid < '(${page + 8192},0)'`);
+    await untilReplayed();
+    const dirtyMb = Number(await sql(`select count(*) / ${pagesPerMb} from pg_buffercache where isdirty`));
+    const from = performance.now();
+    const isDone = await request("switchover");
+    const seconds = secondsSince(from);
+    const steps = /stopped for the handover: ([^"\n]*)/.exec(agentLog(primary))?.[1];
+    if (isDone) await waitFor(() => hasSlot("active", standby));
+    await untilRedundant(observer, lab.topology, stepWithinMs, signal);
+    return { dirtyMb, seconds, steps, isExpected: isDone && steps !== undefined };
+  } finally {
+    consumer.kill();
+  }
+}
+
+const throttle = (rate: number) => {
+  for (const { dataDir } of members) throttleWrites(dirname(dataDir), rate);
+};
+
+try {
+  throttle(0);
+  await sql(`create table ticks (id int primary key); grant all on ticks to app; create table bulk (pad text);
+    create table filler (n int, pad text) with (fillfactor = 10, autovacuum_enabled = off);
+    create extension pg_buffercache; create publication feed for table ticks; alter role app replication`);
+  for (let loadedMb = 0; loadedMb < dataMb; loadedMb += 128)
+    await sql(`insert into filler select 0, repeat('x', 400) from generate_series(1, ${128 * pagesPerMb})`);
+  await sql("checkpoint");
+  await untilReplayed();
+  await sql("checkpoint", standby);
+  const size = await sql("select pg_size_pretty(pg_database_size('orders'))");
+  console.log(`${size} of data, disks at ${diskRate} MB/s, lease profile ${values.profile}`);
+  throttle(diskRate);
+  const writers = new Writers(Object.fromEntries(members.map((member) => [member.name, edgeUrl(member)])));
+  const results = [];
+  for (const phase of [absent, clone, switchover]) {
+    const from = performance.now();
+    const result = await phase();
+    const pauseMs = Math.max(...members.map(({ name }) => writers.longestGapMs(name, from)));
+    results.push({
+      phase: phase.name,
+      ...result,
+      pauseMs,
+      failures: writers.failures.splice(0),
+      load: loadavg()[0],
+    });
+    console.log(JSON.stringify(results.at(-1)));
+  }
+  await writers.stop();
+  const client = await connect(edgeUrl(standby));
+  const lost = await writers.lost(client).finally(() => client.end());
+  console.log(`${writers.acknowledged.length} rows acknowledged, ${lost} lost`);
+  writeResults(values.json, { size, diskRate, results, lost });
+  process.exitCode =
+    lost === 0 && results.every(({ isExpected, failures }) => isExpected && failures.length === 0) ? 0 : 1;
+} catch (error) {
+  throw world.withLogs(error);
+} finally {
+  throttle(0);
+  await lab.close();
+}
+process.exit();
