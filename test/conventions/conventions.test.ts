@@ -1,11 +1,11 @@
-/** The walls of the house and the manners in it: what a reader may rely on everywhere, as tests. */
+/** Enforces the import rules and the coding conventions of the repository. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { roomOf, unusedIn, whyForbidden } from "./import-rules.ts";
+import { moduleOf, unusedIn, whyForbidden } from "./import-rules.ts";
 import { circlesIn, importsOf } from "./imports.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
@@ -28,9 +28,9 @@ const all: readonly Text[] = execFileSync("git", ["ls-files", "-co", "--exclude-
 const isCode = ({ file }: Text) => /\.(ts|tsx|mjs)$/.test(file);
 const isWritten = ({ file }: Text) => !file.includes("/generated/");
 const code = all.filter(isCode).filter(isWritten);
-const house = code.filter(({ file }) => file.startsWith("src/"));
+const sources = code.filter(({ file }) => file.startsWith("src/"));
 
-/** Every place where `pattern` stands in code, not in comments. */
+/** Every match of `pattern` outside comments. */
 function found(texts: readonly Text[], pattern: RegExp): string[] {
   return texts.flatMap(({ file, text }) =>
     withoutComments(text)
@@ -39,50 +39,50 @@ function found(texts: readonly Text[], pattern: RegExp): string[] {
   );
 }
 
-/** Line numbers stay. A `//` inside a string ends the line here: what a URL is followed by is no rule's business. */
+/** Preserves line numbers. A `//` inside a string also cuts off the line, which no rule depends on. */
 function withoutComments(text: string): string {
   return text
     .replace(/\/\*[\s\S]*?\*\//g, (comment) => comment.replace(/[^\n]/g, ""))
     .replace(/\/\/.*$/gm, "");
 }
 
-/** The clock, chance, timers, promises and the process: what makes two runs differ. */
-const world =
+/** Sources of nondeterminism: clocks, randomness, timers, promises and the process. */
+const nondeterminism =
   /\bDate\b|\bMath\.random\b|\bset(Timeout|Interval|Immediate)\b|\bqueueMicrotask\b|(?<![\w.])performance\.|(?<![\w.])process\.(?!ts\b)[a-z]|\bcrypto\b|\bPromise\b|\basync\b|\bawait\b/;
 
-test("every room imports only what its walls permit", () => {
-  const forbidden = house
+test("every module imports only what the import rules allow", () => {
+  const forbidden = sources
     .flatMap(({ file, text }) => importsOf(file, text))
     .map(whyForbidden)
     .filter((why) => why !== null);
   assert.deepEqual(forbidden, []);
 });
 
-test("every door and every permission in the walls is used", () => {
-  assert.deepEqual(unusedIn(house.flatMap(({ file, text }) => importsOf(file, text))), []);
+test("every permission and exception in the import rules is used", () => {
+  assert.deepEqual(unusedIn(sources.flatMap(({ file, text }) => importsOf(file, text))), []);
 });
 
-test("no file imports itself over others, types included", () => {
+test("files have no import cycles, including type imports", () => {
   assert.deepEqual(circlesIn(code.flatMap(({ file, text }) => importsOf(file, text))), []);
 });
 
-test("the rooms of every folder read from the top down: none imports one above it", () => {
-  const imports = house.flatMap(({ file, text }) => importsOf(file, text)).filter(({ isOurs }) => isOurs);
-  const halls = new Set(house.flatMap(({ file }) => foldersOf(file)));
-  const circles = [...halls].flatMap((hall) => {
-    const roomIn = (file: string) => hall + (file.slice(hall.length).split("/")[0] ?? "");
+test("the entries of each directory have no import cycles", () => {
+  const imports = sources.flatMap(({ file, text }) => importsOf(file, text)).filter(({ isOurs }) => isOurs);
+  const directoryPaths = new Set(sources.flatMap(({ file }) => foldersOf(file)));
+  const circles = [...directoryPaths].flatMap((parent) => {
+    const entryOf = (file: string) => parent + (file.slice(parent.length).split("/")[0] ?? "");
     const between = imports
-      .filter(({ from, to }) => from.startsWith(hall) && to.startsWith(hall))
-      .map((one) => ({ ...one, from: roomIn(one.from), to: roomIn(one.to) }))
+      .filter(({ from, to }) => from.startsWith(parent) && to.startsWith(parent))
+      .map((one) => ({ ...one, from: entryOf(one.from), to: entryOf(one.to) }))
       .filter(({ from, to }) => from !== to);
     return circlesIn(between);
   });
   assert.deepEqual(circles, []);
 });
 
-test("only who rehearses loads the lab; others name it where a demo is meant", () => {
+test("only demo, drill and lab commands load the lab", () => {
   const loads = new Map(
-    house.map(({ file, text }) => [
+    sources.map(({ file, text }) => [
       file,
       importsOf(file, text.replace(/^import type [^;]*;/gm, "").replace(/\bimport\(/g, "later(")),
     ]),
@@ -105,7 +105,7 @@ function foldersOf(file: string): readonly string[] {
 }
 
 test("no source directory has more than 40 files, except the one with a file for each command", () => {
-  const directories = Map.groupBy(house, ({ file }) => dirname(file));
+  const directories = Map.groupBy(sources, ({ file }) => dirname(file));
   directories.delete("src/cli/commands");
   assert.deepEqual(
     [...directories].filter(([, files]) => files.length > 40).map(([directory]) => directory),
@@ -113,7 +113,7 @@ test("no source directory has more than 40 files, except the one with a file for
   );
 });
 
-test("every import of ours names a file that is there", () => {
+test("every relative import names an existing file", () => {
   const missing = code
     .flatMap(({ file, text }) => importsOf(file, text))
     .filter(({ to, isOurs }) => isOurs && !existsSync(join(root, to)))
@@ -121,26 +121,26 @@ test("every import of ours names a file that is there", () => {
   assert.deepEqual(missing, []);
 });
 
-test("the core and the decisions of features know no clock, no chance, no timer, no promise and no process", () => {
-  const core = house.filter(({ file }) => file.startsWith("src/core/") || roomOf(file) === "decisions");
-  assert.deepEqual(found(core, world), []);
+test("the core and the decisions of features use no clock, randomness, timer, promise or process", () => {
+  const core = sources.filter(({ file }) => file.startsWith("src/core/") || moduleOf(file) === "decisions");
+  assert.deepEqual(found(core, nondeterminism), []);
 });
 
 test("features, the runtime and the lease loop take time from the Clock port, and write through the runtime", () => {
-  const simulated = house.filter(({ file }) =>
+  const simulated = sources.filter(({ file }) =>
     /^src\/(features\/|runtime\/|agent\/(agent\.ts|(loop|history)\/))/.test(file),
   );
   const realTime =
     /\bDate\.now\b|\bset(Timeout|Interval|Immediate)\b|\bperformance\.|\bAbortSignal\.timeout\b|node:timers/;
   assert.deepEqual(found(simulated, realTime), []);
   // The lease machine decides for itself what an unknown outcome means.
-  const writers = house.filter(({ file }) => /^src\/(features\/|agent\/(?!loop\/))/.test(file));
+  const writers = sources.filter(({ file }) => /^src\/(features\/|agent\/(?!loop\/))/.test(file));
   assert.deepEqual(found(writers, /\.compareAndSwap\(/), []);
 });
 
-test("no decision hangs on the words of a reason of ours", () => {
+test("no decision depends on the text of a Holdfast message", () => {
   // Adapters and the lab read what other programs say.
-  const deciding = house.filter(({ file }) =>
+  const deciding = sources.filter(({ file }) =>
     /^src\/(core|features|runtime|agent|edge|fencer|cli|console)\//.test(file),
   );
   const byWords = [
@@ -156,9 +156,9 @@ test("no decision hangs on the words of a reason of ours", () => {
   );
 });
 
-test("the simulator has no clock, chance or timer but its world's", () => {
-  const simulator = house.filter(({ file }) => file.startsWith("src/sim/") && file !== "src/sim/run.ts");
-  assert.deepEqual(found(simulator, world), []);
+test("the simulator uses only virtual time and seeded randomness", () => {
+  const simulator = sources.filter(({ file }) => file.startsWith("src/sim/") && file !== "src/sim/run.ts");
+  assert.deepEqual(found(simulator, nondeterminism), []);
 });
 
 test("every file opens with a sentence that says what it is for", () => {
@@ -184,7 +184,7 @@ test("no file hides what it is for behind a name such as utils", () => {
   );
 });
 
-test("nobody passes on what others export but the lists of adapters and the package's own door", () => {
+test("only the adapter lists and the SDK entry point re-export", () => {
   const barrels = code.filter(({ file, text }) => {
     if (/^src\/(sdk\/sdk|adapters\/(adapters|client))\.ts$/.test(file)) return false;
     return /^export \*|^export (type )?\{[^}]*\} from/m.test(text) || basename(file) === "index.ts";
@@ -197,7 +197,7 @@ test("nobody passes on what others export but the lists of adapters and the pack
 
 const tests = code.filter(({ file }) => file.endsWith(".test.ts"));
 
-test("every test bears a fact that could be false as its name, and a file has each once", () => {
+test("every test title states a fact, and is unique in its file", () => {
   const bad = tests.flatMap(({ file, text }) => {
     const names = [
       ...text.matchAll(/^\s*(?:void |await )?(?:test|thoroughTest|inCluster)\(\s*"((?:[^"\\]|\\.)+)"/gm),
@@ -209,7 +209,7 @@ test("every test bears a fact that could be false as its name, and a file has ea
   assert.deepEqual(bad, []);
 });
 
-test("no test is switched off, and none stands alone", () => {
+test("no test is marked skip, only or todo", () => {
   const others = tests.filter(({ file }) => file !== "test/conventions/conventions.test.ts");
   assert.deepEqual(
     found(others, /\b(test|it|describe|suite)\.(skip|only|todo)\(|\b(only|todo|skip): true\b/),
@@ -254,7 +254,7 @@ function anchorsOf(markdown: string): ReadonlySet<string> {
   );
 }
 
-/** Links of `page` that lead nowhere. */
+/** The broken links of a page. */
 function deadLinks({ file, text }: Text, textOf: (file: string) => string | null): string[] {
   const links = [...text.replace(/^```[\s\S]*?^```/gm, "").matchAll(/\]\((?!https?:|mailto:)([^)\s]*)\)/g)];
   return links.flatMap(([, link = ""]) => {
@@ -265,7 +265,7 @@ function deadLinks({ file, text }: Text, textOf: (file: string) => string | null
   });
 }
 
-test("every link from a page of ours to another leads there", () => {
+test("every link between pages resolves", () => {
   const textOf = (file: string) => {
     const path = join(root, file);
     if (!existsSync(path)) return null;
@@ -291,7 +291,7 @@ test("every source file that a page or a comment names is there", () => {
 
 test("the lock file says what to install, not where from", () => {
   const lock = readFileSync(join(root, "package-lock.json"), "utf8");
-  // What lies in the repository itself is told by its folder.
+  // Workspace packages are resolved by their directory.
   const { packages } = JSON.parse(lock) as {
     packages: Record<string, { resolved?: string; integrity?: string; optional?: boolean; os?: string[] }>;
   };
@@ -315,7 +315,7 @@ test("what is installed from git prepares itself", () => {
 });
 
 test("each of these rules finds what it is for", () => {
-  const wall = (from: string, to: string) =>
+  const violation = (from: string, to: string) =>
     whyForbidden({ from, to, isOurs: /^(src|test)\/|^package\.json$/.test(to) });
   for (const [from, to] of [
     ["src/core/judge/judge.ts", "src/core/decide/claim.ts"],
@@ -339,7 +339,7 @@ test("each of these rules finds what it is for", () => {
     ["src/sim/world.ts", "node:fs"],
     ["src/nowhere/file.ts", "src/core/model/id.ts"],
   ] as const)
-    assert.notEqual(wall(from, to), null, `${from} -> ${to}`);
+    assert.notEqual(violation(from, to), null, `${from} -> ${to}`);
   for (const [from, to] of [
     ["src/core/judge/judge.ts", "src/core/observe/window.ts"],
     ["src/core/config/decoding/read.ts", "yaml"],
@@ -347,7 +347,7 @@ test("each of these rules finds what it is for", () => {
     ["src/fencer/main.ts", "src/adapters/postgres/server/process/process-tree.ts"],
     ["src/cli/cli.ts", "package.json"],
   ] as const)
-    assert.equal(wall(from, to), null, `${from} -> ${to}`);
+    assert.equal(violation(from, to), null, `${from} -> ${to}`);
 
   const source =
     'import type { A } from "./b.ts";\nimport {\n  c,\n} from "../d.ts";\nexport { e } from "zod";\nawait import(' +
@@ -369,9 +369,9 @@ test("each of these rules finds what it is for", () => {
     "async () => 1",
     "performance.now()",
   ])
-    assert.deepEqual(found([{ file: "a", text: line }], world), [`a:1: ${line}`]);
+    assert.deepEqual(found([{ file: "a", text: line }], nondeterminism), [`a:1: ${line}`]);
   assert.deepEqual(
-    found([{ file: "a", text: "/* Date */ // Math.random()\nthis.process.kill();" }], world),
+    found([{ file: "a", text: "/* Date */ // Math.random()\nthis.process.kill();" }], nondeterminism),
     [],
   );
 

@@ -1,18 +1,18 @@
 /**
- * The walls of the house: which room may know which.
+ * The import rules: which module may import which.
  *
- * WALL-1. The core imports the core only, and of npm `yaml`, in `spec`. A stage knows the words, and at most the stage before it.
- * WALL-2. An adapter knows the words, the ports, and npm; never another adapter. `adapters.ts` is the list, `client.ts` a short one
- * for commands that ask an agent.
- * WALL-3. Only the process of an agent, the command line and the lab choose adapters, and only from these lists.
- * WALL-4. `host` is what every process needs of Node and of its package. It knows the words only.
- * WALL-5. What runs beside PostgreSQL (fencer) or in front of everything (edge) carries no more than it needs.
- * WALL-6. A feature imports the runtime and the ports, never the agent or another feature. Its `decisions` are as pure as the core.
+ * - The core imports only the core, and `yaml` in `config`. A stage imports `core/model` and at most the previous stage.
+ * - An adapter never imports another adapter. `adapters.ts` lists them all, and `client.ts` the few that client commands
+ *   need.
+ * - Only the agent's process, the command line and the lab choose adapters, and only from those lists.
+ * - `host` has the Node utilities of all processes, and imports only `core/model`.
+ * - The fencer and the edge load as little as possible.
+ * - A feature imports the runtime and the ports, never the agent or another feature. Its `decisions` are as pure as the core.
  */
 import type { Import } from "./imports.ts";
 
-/** Room -> rooms and packages that it may import, besides itself. `npm`: any package; `node:`: any part of Node. */
-const mayKnow: Readonly<Record<string, readonly string[]>> = {
+/** The modules and packages that each module may import. `npm` means any package, and `node:` any built-in module. */
+const allowedImports: Readonly<Record<string, readonly string[]>> = {
   "core/model": [],
   "core/config": ["core/model", "yaml"],
   "core/observe": ["core/model"],
@@ -56,9 +56,9 @@ const mayKnow: Readonly<Record<string, readonly string[]>> = {
   ports: ["core/model"],
   host: ["core/model", "node:"],
   "adapters/*": ["core/model", "ports", "host", "node:", "npm"],
-  // One layout of an archive, whoever writes it; and the rules by which writes of several regions are joined.
+  // The archive layout and the active-active conflict rules each have one implementation.
   "adapters/postgres/": ["core/model", "core/archive", "core/active-active", "ports", "host", "node:", "npm"],
-  // One wire format of names, whoever asks or answers.
+  // DNS clients and servers share one codec.
   "adapters/survey/": ["core/model", "core/dns", "ports", "host", "node:"],
   "adapters/client.ts": ["adapters/*"],
   "adapters/adapters.ts": ["core/model", "core/traffic", "ports", "host", "adapters/*", "node:"],
@@ -136,8 +136,8 @@ const mayKnow: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
-/** Doors in a wall, each with its reason. */
-const doors: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+/** Exceptions for single imports, each with its reason. */
+const exceptions: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   "src/fencer/main.ts": {
     "src/adapters/postgres/server/process/process-tree.ts": "one way to end a member, whoever ends it",
   },
@@ -170,63 +170,64 @@ const doors: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   },
 };
 
-export function roomOf(file: string): string {
-  const [, room = "", second = "", third] = file.split("/");
-  if (room === "agent" && second === "process") return "agent/process";
-  if (room === "features") return /^decisions(\.ts)?$/.test(third ?? "") ? "decisions" : "features";
-  if (room === "core") return third === undefined ? "core" : `core/${second}`;
-  if (room === "adapters") return third === undefined ? `adapters/${second}` : `adapters/${second}/`;
-  return room;
+export function moduleOf(file: string): string {
+  const [, module = "", second = "", third] = file.split("/");
+  if (module === "agent" && second === "process") return "agent/process";
+  if (module === "features") return /^decisions(\.ts)?$/.test(third ?? "") ? "decisions" : "features";
+  if (module === "core") return third === undefined ? "core" : `core/${second}`;
+  if (module === "adapters") return third === undefined ? `adapters/${second}` : `adapters/${second}/`;
+  return module;
 }
 
-/** null: it may. */
+/** Returns null if the import is allowed. */
 export function whyForbidden(one: Import): string | null {
-  return doors[one.from]?.[one.to] ? null : whyWalled(one);
+  return exceptions[one.from]?.[one.to] ? null : violationOf(one);
 }
 
-/** Permissions that no import uses any more, and rooms without a file. */
+/** Permissions and exceptions that no import uses any more. */
 export function unusedIn(imports: readonly Import[]): readonly string[] {
-  const used = new Set(imports.map(({ from, to, isOurs }) => `${roomOf(from)} ${targetOf(to, isOurs)}`));
-  const isUsed = (room: string, target: string) =>
+  const used = new Set(imports.map(({ from, to, isOurs }) => `${moduleOf(from)} ${targetOf(to, isOurs)}`));
+  const isUsed = (module: string, target: string) =>
     [...used].some((pair) => {
       const [from = "", to = ""] = pair.split(" ");
-      const fromRoom = from === room || (room === "adapters/*" && from.startsWith("adapters/"));
-      if (!fromRoom) return false;
+      const fromModule = from === module || (module === "adapters/*" && from.startsWith("adapters/"));
+      if (!fromModule) return false;
       if (target === "npm")
         return !/^(core|ports|host|adapters|agent|features|decisions|runtime|node:)/.test(to);
       return to === target || (target === "adapters/*" && to.startsWith("adapters/"));
     });
-  const doorsLeft = Object.entries(doors).flatMap(([from, ways]) =>
+  const unusedExceptions = Object.entries(exceptions).flatMap(([from, ways]) =>
     Object.keys(ways)
-      .filter((to) => !imports.some((one) => one.from === from && one.to === to && whyWalled(one)))
-      .map((to) => `the door from ${from} to ${to}`),
+      .filter((to) => !imports.some((one) => one.from === from && one.to === to && violationOf(one)))
+      .map((to) => `the exception from ${from} to ${to}`),
   );
-  const permitsLeft = Object.entries(mayKnow).flatMap(([room, known]) =>
-    known.filter((target) => !isUsed(room, target)).map((target) => `${room} may know ${target}`),
+  const unusedPermissions = Object.entries(allowedImports).flatMap(([module, known]) =>
+    known.filter((target) => !isUsed(module, target)).map((target) => `${module} may import ${target}`),
   );
-  return [...doorsLeft, ...permitsLeft];
+  return [...unusedExceptions, ...unusedPermissions];
 }
 
 function targetOf(to: string, isOurs: boolean): string {
-  return isOurs ? roomOf(to) : to.startsWith("node:") ? "node:" : to;
+  return isOurs ? moduleOf(to) : to.startsWith("node:") ? "node:" : to;
 }
 
-function whyWalled({ from, to, isOurs }: Import): string | null {
-  // What is told of the package itself.
-  if (to === "package.json" && roomOf(from) === "cli") return null;
-  const room = roomOf(from);
-  const known = mayKnow[room] ?? (room.startsWith("adapters/") ? mayKnow["adapters/*"] : undefined);
+function violationOf({ from, to, isOurs }: Import): string | null {
+  // The command line reads the package's metadata.
+  if (to === "package.json" && moduleOf(from) === "cli") return null;
+  const module = moduleOf(from);
+  const known =
+    allowedImports[module] ?? (module.startsWith("adapters/") ? allowedImports["adapters/*"] : undefined);
   if (!known)
-    return `${from}: the room ${room} is not in test/conventions/import-rules.ts: say there what it may know`;
-  if (isOurs && !to.startsWith("src/")) return `${from} reaches out of the house: ${to}`;
+    return `${from}: the module ${module} is not in test/conventions/import-rules.ts: say there what it may import`;
+  if (isOurs && !to.startsWith("src/")) return `${from} imports a file outside src: ${to}`;
   const [own, other] = [from, to].map((file) => /^src\/features\/([^/]+)\//.exec(file)?.[1]);
   if (own && other && own !== other)
     return `${from} imports ${to}: the agent connects features, which never import each other`;
   const target = targetOf(to, isOurs);
-  if (target === room) return null;
+  if (target === module) return null;
   const may =
     known.includes(target) ||
     (!isOurs && target !== "node:" && known.includes("npm")) ||
     (target.startsWith("adapters/") && target.endsWith("/") && known.includes("adapters/*"));
-  return may ? null : `${from} imports ${to}: ${room} may know ${known.join(", ") || "nothing"}`;
+  return may ? null : `${from} imports ${to}: ${module} may import ${known.join(", ") || "nothing"}`;
 }

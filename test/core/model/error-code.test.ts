@@ -1,4 +1,4 @@
-/** One register of error codes: what the source says, what the register knows and what the docs tell are the same. */
+/** The source, the register and the reference list the same error codes. */
 import assert from "node:assert/strict";
 import { globSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -10,10 +10,7 @@ const root = fileURLToPath(new URL("../../..", import.meta.url));
 const register = "src/core/model/error-code.ts";
 const docs = join(root, "docs", "reference", "errors.md");
 
-/**
- * Code -> files that name it. Codes stand in quotes, or begin a text; what is read as `env.HOLDFAST_...` or given to commander's
- * `new Option(...).env("HOLDFAST_...")` is a variable and no code.
- */
+/** The files that use each code. Names in `env.HOLDFAST_...` or commander's `.env()` are environment variables, not codes. */
 function codesInSource(): Map<string, string[]> {
   const found = new Map<string, string[]>();
   const variables = new Set<string>();
@@ -69,7 +66,7 @@ test("each code of the register is named somewhere in the source", () => {
   );
 });
 
-test("the register is in the order of the alphabet, and each meaning and each advice is a sentence", () => {
+test("the register is sorted, and each meaning and advice is a sentence", () => {
   const codes = Object.keys(errorCodes);
   assert.deepEqual(codes, [...codes].sort());
   for (const [code, { means, advice }] of Object.entries(errorCodes)) {
@@ -78,7 +75,7 @@ test("the register is in the order of the alphabet, and each meaning and each ad
   }
 });
 
-test("the reference tells of exactly the codes of the register", () => {
+test("the reference lists exactly the codes of the register", () => {
   if (process.env.UPDATE === "1") writeFileSync(docs, page());
   assert.equal(readFileSync(docs, "utf8"), page());
 });

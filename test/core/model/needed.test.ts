@@ -1,4 +1,4 @@
-/** Whether the hosts of a region may be switched off, while others are worked on. */
+/** Whether a region's hosts can be shut down while others are in maintenance. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { awaitedThere, needsFor, whyNotBack, whyNowhere } from "../../../src/core/model/needed.ts";
@@ -49,7 +49,7 @@ test("a primary is not handed to a region whose hosts may be switched off", () =
   assert.match(whyNowhere(viewOf(["a", "b"], ["b"]), "a"), /only go to b, .*"holdfast maintenance b --end"$/);
 });
 
-test("where the newest WAL is kept, the only standby may be switched off", () => {
+test("with a WAL copy, the only standby may be shut down", () => {
   const view = viewOf(["a", "b"], []);
   const [store] = view.dataStores;
   const walCopy = { name: "shop-db-wal", region: "witness", streaming: true };
@@ -59,7 +59,7 @@ test("where the newest WAL is kept, the only standby may be switched off", () =>
   assert.deepEqual(because(kept, "b"), []);
 });
 
-test("an agent that is known to be gone is no vote, although its last heartbeat is fresh", () => {
+test("an agent that is known to be down does not count as a voter, despite a recent heartbeat", () => {
   const view = viewOf(["a", "b"], []);
   const regions = view.regions.map((one) => (one.name === "b" ? { ...one, isGone: true as const } : one));
   assert.deepEqual(because(view, "witness"), []);
@@ -85,7 +85,7 @@ test("a witness is needed while commits wait for its WAL alone, and is back when
   assert.equal(whyNotBack(withCopies(true), "witness"), "");
 });
 
-test("commits wait for no asynchronous copy, although it stays published", () => {
+test("commits do not wait for an asynchronous standby, although it stays published", () => {
   const view = viewOf(["a", "b", "c"], ["b"]);
   const dataStores = view.dataStores.map((one) => ({
     ...one,

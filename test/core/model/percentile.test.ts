@@ -1,10 +1,10 @@
-/** The one percentile that figures of doctor, lab and benches go by. */
+/** The percentile function that doctor, the lab and the benchmarks share. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { percentile } from "../../../src/core/model/primitives/percentile.ts";
 
-test("a percentile is a value that was measured, and as many lie below as it says", () => {
+test("a percentile is the measured value at the nearest rank", () => {
   assert.equal(percentile([], 0.99), null);
   fc.assert(
     fc.property(

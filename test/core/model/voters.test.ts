@@ -1,4 +1,4 @@
-/** VOTER-1, VOTER-2: who votes, how many decide, and that a lease is counted one way by agents with different files. */
+/** VOTER-1, VOTER-2: agents count the same voters and majority for a lease, even with different topologies. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -22,14 +22,14 @@ const fileOf = (voters: readonly string[]) => ({
   })),
 });
 
-test("regions without an agent count for nothing, however many there are", () => {
+test("regions without an agent do not vote", () => {
   const topology = topologyOf({ ...plainShape, bystanders: 97 });
   assert.equal(topology.regions.length, 100);
   assert.deepEqual(votersOf(topology), ["west", "central", "east"]);
   assert.equal(majorityOf(votersOf(topology)), 2);
 });
 
-test("a majority is more than half, and no more than that takes", () => {
+test("a majority is the smallest number above half", () => {
   for (const [voters, needed] of [
     [1, 1],
     [2, 2],
@@ -41,7 +41,7 @@ test("a majority is more than half, and no more than that takes", () => {
     assert.equal(majorityOf({ length: voters }), needed);
 });
 
-test("who promises the holder and who votes for a claim share a region, whatever the files of both say", () => {
+test("a promise quorum and a vote quorum share a region, even with different topologies", () => {
   fc.assert(
     fc.property(some, some, some, some, (ofHolder, ofClaimer, promising, voting) => {
       // The holder counts by its own file, and its renewals name those (VOTER-2).
@@ -56,11 +56,11 @@ test("who promises the holder and who votes for a claim share a region, whatever
   );
 });
 
-test("a lease that names no voters, as 0.1.0 writes it, is voted on by those of the agent's own file", () => {
+test("a 0.1.0 lease without voters falls back to the agent's topology", () => {
   assert.deepEqual(votersOn({}, fileOf(["a", "c"])), [["a"], ["c"]]);
 });
 
-test("edges of a region without an agent are tended by every agent, the others by their own", () => {
+test("every agent manages the edges of a region without an agent, and otherwise only its own", () => {
   const topology = topologyOf({ ...plainShape, bystanders: 1, edges: 3 });
   const [edge] = topology.edges;
   assert.ok(edge);
