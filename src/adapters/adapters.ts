@@ -10,7 +10,7 @@ import type { RoutingTable, SignedTable } from "../core/model/routing.ts";
 import type { ForeignRouter, Topology } from "../core/model/topology.ts";
 import { accept } from "../core/traffic/accept.ts";
 import { canonicalJson } from "../core/traffic/canonical.ts";
-import { orderTargets } from "../core/traffic/choose.ts";
+import { orderTargets, preferredRegions } from "../core/traffic/choose.ts";
 import { digest } from "../host/digest.ts";
 import { readFileIfAny } from "../host/files/atomic-file.ts";
 import { readTextIfAny } from "../host/files/text-file.ts";
@@ -212,8 +212,15 @@ export function openForeignRouter(
             ? ""
             : `the signature by ${signed.keyId} does not match the table`,
         accept: (current, next) => accept(current, next, digest),
-        order: (table, { targets, allow }) =>
-          orderTargets({ table, targets, allow, ownRegion: router.region, isEjected: () => false }),
+        order: (table, route) =>
+          orderTargets({
+            table,
+            targets: route.targets,
+            allow: route.allow,
+            ownRegion: router.region,
+            preferred: preferredRegions(route, router.region, false),
+            isEjected: () => false,
+          }),
       });
     default:
       return router.kind satisfies never;

@@ -14,7 +14,7 @@ import type { CheckView } from "../core/model/review/checks.ts";
 import type { StatusView } from "../core/model/status.ts";
 import { hostViews } from "../core/model/status.ts";
 import type { Topology } from "../core/model/topology.ts";
-import { roundTripsOf } from "../core/traffic/failover/region-fit.ts";
+import { publishedRoundTrips } from "../core/traffic/distance/round-trips.ts";
 import { type Notifying, startAlerts } from "../features/alerts/controller.ts";
 import { alertStatus } from "../features/alerts/diagnostics.ts";
 import { startArchiving } from "../features/archive/controller.ts";
@@ -305,7 +305,11 @@ export function startAgent(options: AgentOptions): Agent {
 
   const { every } = runtime;
   neighboursRound(parts, planesEveryMs, controller.tell, runtime, () =>
-    roundTripsOf(topology, region, () => parts.links?.() ?? []),
+    publishedRoundTrips(
+      topology,
+      parts.distances?.() ?? new Map(),
+      controller.state().roundTripMs ?? controller.state().agents[region]?.record.roundTripMs,
+    ),
   );
   rolesRound(parts, topology, rolesEveryMs, runtime);
   if (topology.edges.some(({ tcpReads }) => tcpReads !== undefined))

@@ -32,6 +32,8 @@ export interface AgentParts extends Ports, ArchiveParts, AlertParts, SingletonPa
   readonly prober: Prober;
   /** State of the links between regions. Absent: not measured. */
   readonly links?: () => readonly LinkView[];
+  /** Host -> the shortest recent round trip to it, in milliseconds. */
+  readonly distances?: () => ReadonlyMap<string, number>;
   /** What the status tells of people. Absent: nothing. */
   readonly toldOfAccess?: () => ToldOfAccess;
   /** Who may do what. Absent: this agent knows nobody. */

@@ -87,6 +87,7 @@ const Row = memo(function ServiceRow(props: {
   return html`<tr id=${`service-${name}`}>
     <th><${Mark} tone=${toneOf(service, isFailing)} /> ${name}</th>
     <td data-name="served from">${targets.length === 0 ? "nowhere" : targets.join(", ")}${mode === "ro" ? "; reads only" : mode === "rw" ? "" : `; ${mode}`}
+      ${service.placement && html`<br /><span class="quiet">${service.placement.text}</span>`}
       ${unled && html`<br /><span class="bad">${unled.join(", ")} without a known primary</span>`}
       ${down.map(({ region, seenBy }) => html`<br /><span class="bad">down in ${region}</span> <span class="quiet">(seen by ${seenBy.length > 3 ? `${seenBy.length} regions` : seenBy.join(", ")})</span>`)}
       ${results.map((one) => html`<br /><span class="quiet">at the edges of ${one.region}: ${tellResults(one)}</span>`)}

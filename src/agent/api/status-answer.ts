@@ -212,6 +212,14 @@ const service = z.looseObject({
   levels: whole,
   order: levelOrder.nullable(),
   targets: z.array(text),
+  placement: z
+    .looseObject({
+      regions: z.array(text),
+      reason: word("faster", "configured", "observe", "read-replicas", "capacity", "no-target"),
+      text,
+    })
+    .optional()
+    .describe("the regions beside the primary that edges try first, or why there are none"),
   isDown: z.boolean().optional().describe("it answers in no region"),
   down: z
     .array(

@@ -2,7 +2,7 @@
  * Measures the links between regions: each agent sends a small datagram to every other one twice a second, to the port of its API.
  *
  * Each datagram contains what its sender hears from the others, so every agent knows the whole matrix, even without the control store.
- * No decision depends on it. It shows people which link is bad.
+ * The distances decide where requests are served. No lease depends on them.
  */
 import { createHmac, timingSafeEqual } from "node:crypto";
 import { createSocket, type Socket } from "node:dgram";
@@ -13,6 +13,7 @@ import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { Address } from "../../core/model/topology.ts";
 import {
   beaconEveryMs,
+  distanceOf,
   type Hearings,
   hear,
   hearingOf,
@@ -98,6 +99,15 @@ export class Beacons {
     const links = judgeLinks(rows, this.#bad);
     this.#bad = new Set(links.filter(({ isBad }) => isBad).map(linkName));
     return links;
+  }
+
+  distances(): ReadonlyMap<RegionName, SpanMs> {
+    const distances = new Map<RegionName, SpanMs>();
+    for (const [host, trace] of this.#traces) {
+      const ms = distanceOf(trace);
+      if (ms !== null) distances.set(host, ms);
+    }
+    return distances;
   }
 
   readonly silence: Silence = (region) => {

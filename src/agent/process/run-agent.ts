@@ -138,6 +138,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
     ),
     prober: new HttpProber({ region: regionOfHost(topology, region), trust: trust.live }),
     links: () => beacons.view(),
+    distances: () => beacons.distances(),
     silence: beacons.silence,
     toldOfAccess: people.told,
     people: people.record,

@@ -1,4 +1,5 @@
 /** A service as `holdfast status` shows it: the regions that get its requests, and those where it does not answer. */
+
 import type { AgentState } from "../../core/machine/state.ts";
 import {
   type DataStoreView,
@@ -8,6 +9,7 @@ import {
   type StatusView,
 } from "../../core/model/status.ts";
 import { majorityOf } from "../../core/model/voters.ts";
+import { placementViews } from "./placement-view.ts";
 
 /** `regions`: as in the status, with what each region sees. */
 export function viewServices(
@@ -18,7 +20,9 @@ export function viewServices(
   const { topology, routing, levels } = state;
   const watchers = regions.filter(({ agentAlive }) => agentAlive);
   const withoutPrimary = stores.filter(isUnled);
+  const placementOf = placementViews(state);
   return topology.services.map((service) => {
+    const placement = placementOf(service);
     const unled = service.dataStores.filter((name) => withoutPrimary.some((store) => store.name === name));
     const route = routing.signed?.table.services[service.name];
     const level = route?.level ?? 0;
@@ -50,6 +54,7 @@ export function viewServices(
         down.every(({ seenBy }) => seenBy.length === watchers.length),
       down,
       ...(unled.length > 0 && { unled }),
+      ...(placement && { placement }),
     };
   });
 }

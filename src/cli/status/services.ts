@@ -20,7 +20,19 @@ function tellDown(down: NonNullable<ServiceView["down"]>, isDown: boolean): stri
 }
 
 function serviceRow(
-  { name, mode, level, levelName, levels, targets, order, isDown = false, down = [], unled }: ServiceView,
+  {
+    name,
+    mode,
+    level,
+    levelName,
+    levels,
+    targets,
+    order,
+    isDown = false,
+    down = [],
+    unled,
+    placement,
+  }: ServiceView,
   view: StatusView,
   paint: Paint,
 ): Row {
@@ -42,7 +54,8 @@ function serviceRow(
         : "no region serves it";
   const unsure =
     unreached.length === 0 ? "" : `; ${view.region} does not reach it in ${unreached.join(", ")}`;
-  const where = `${mode}${but}, ${from}${tellDown(failed, isDown)}${unsure}${results ? `; ${tellResults(results)}` : ""}`;
+  const placed = placement ? `; ${placement.text}` : "";
+  const where = `${mode}${but}, ${from}${tellDown(failed, isDown)}${unsure}${placed}${results ? `; ${tellResults(results)}` : ""}`;
   // An agent of the version before says nothing of levels.
   if (!levels) return { mark, name, text: where };
   const at = level === 0 ? `level 0 of ${levels}` : `level ${level} of ${levels} (${levelName})`;

@@ -11,6 +11,7 @@ import type { InstantMs } from "../model/time.ts";
 import { edgesTendedIn } from "../model/voters.ts";
 import type { WriteOutcome } from "./event.ts";
 import { ownReport } from "./reports.ts";
+import { touchDistances } from "./routing.ts";
 import { toldSights } from "./sights.ts";
 import { nextId, type Transition } from "./turn.ts";
 
@@ -106,6 +107,7 @@ export function takeOwnReply(turn: Transition, outcome: WriteOutcome): void {
     const took = [...own.took, turn.at - (own.pending?.sentAt ?? turn.at)].slice(-tookKept);
     turn.state.own = { ...own, pending: null, revision, took };
     const before = turn.state.agents[self];
+    touchDistances(turn, before?.record, written);
     if (!before || before.revision < outcome.revision)
       turn.state.agents = {
         ...turn.state.agents,

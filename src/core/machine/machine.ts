@@ -44,6 +44,7 @@ import {
   takeLevel,
   takeTable,
   takeTableReply,
+  touchDistances,
   touchHealth,
   touchRouting,
 } from "./routing.ts";
@@ -184,6 +185,7 @@ function takeRecord(turn: Transition, key: string, revision: number, record: unk
       };
       const isHeardAgain = before?.aliveSince === before?.seenAt;
       if (isHeardAgain || !before || seesOtherwise(before.record, told)) touchHealth(turn);
+      touchDistances(turn, before?.record, told);
       if (isBehind(turn, told.applied)) touchRouting(turn);
       return forAll(turn, () => {});
     }

@@ -4,7 +4,7 @@ import { believed, judgeBy } from "../judge/judge.ts";
 import { everyAgentReads } from "../model/formats.ts";
 import { hostsIn } from "../model/hosts.ts";
 import type { Generation, RegionName, ServiceName } from "../model/id.ts";
-import type { LeaseRecord } from "../model/record.ts";
+import type { AgentRecord, LeaseRecord } from "../model/record.ts";
 import type { RoutingTable, SignedTable } from "../model/routing.ts";
 import { type InstantMs, NEVER } from "../model/time.ts";
 import type { Topology } from "../model/topology.ts";
@@ -12,7 +12,9 @@ import { type LevelRecord, orderedLevel } from "../model/traffic/degradation.ts"
 import type { DrainRecord } from "../model/traffic/drain.ts";
 import { electorateOf, votersOf } from "../model/voters.ts";
 import type { Digest } from "../traffic/accept.ts";
+import { isSameJson } from "../traffic/canonical.ts";
 import { compileTable, type RoutingFacts, type StoreFact } from "../traffic/compile.ts";
+import { roundTripsIn } from "../traffic/distance/round-trips.ts";
 import { outgrowsFirstVersion } from "../traffic/size.ts";
 import { extraHoldMs } from "./cutover.ts";
 import { drainsOf, trialsOf } from "./drains.ts";
@@ -278,6 +280,7 @@ function factsOf(turn: Transition): RoutingFacts {
     levels,
     drains: drainsOf(turn.state),
     trials,
+    roundTripOf: roundTripsIn(topology, turn.state.agents),
   };
 }
 
@@ -290,6 +293,11 @@ export function touchRouting(turn: Transition): void {
 /** Like `touchRouting`, but rate-limited for large tables: the loss of a region changes the health of thousands of services. */
 export function touchHealth(turn: Transition): void {
   if (!turn.state.routing.stale) turn.state.routing = { ...turn.state.routing, stale: true };
+}
+
+/** The distances in an agent's record decide where services are served. */
+export function touchDistances(turn: Transition, before: AgentRecord | undefined, now: AgentRecord): void {
+  if (!isSameJson(before?.roundTripMs, now.roundTripMs)) touchHealth(turn);
 }
 
 /** The earliest time of the next compilation. */

@@ -175,7 +175,7 @@ export interface AgentRecord {
   readonly applied: Generation;
   /** How long the store takes for a write of this agent, in steps of 40 ms. Absent: an older version wrote this. */
   readonly storeMs?: SpanMs;
-  /** Round trip to each other region, in steps of 10 ms. Absent: no service has a latency target, or an older version wrote this. */
+  /** Round trip to each distant region, in steps of 10 ms. Absent: none was measured, or an older version wrote this. */
   readonly roundTripMs?: Readonly<Record<RegionName, SpanMs>> | undefined;
   /** Of the product. Absent: 0.1.0 wrote this. */
   readonly version?: string | undefined;

@@ -73,6 +73,8 @@ export interface ServiceRoute {
   readonly allow: readonly RegionName[];
   readonly rules: ServiceRules;
   readonly traffic?: TrafficRules;
+  /** Absent: each edge prefers its own region. */
+  readonly prefer?: Preference;
   /** What follows is absent where the topology does not say it. */
   readonly grpc?: GrpcMethods;
   /** All private endpoints, also those that are down or drained: other regions probe them through the edges (RELAY-4). */
@@ -83,6 +85,14 @@ export interface ServiceRoute {
   readonly level?: number;
   /** What the regions can carry of this service; absent: not declared, or no level is taken automatically. */
   readonly capacity?: readonly RegionCapacity[];
+}
+
+/** The regions beside the primary, which edges try before all others. */
+export interface Preference {
+  /** An edge in one of them tries its own first; other edges use this order. */
+  readonly regions: readonly RegionName[];
+  /** Only requests with unsafe methods go there. */
+  readonly writesOnly?: boolean | undefined;
 }
 
 export interface RegionCapacity {

@@ -370,6 +370,16 @@ export interface ServiceView {
   }[];
   /** Its data stores of which this agent knows no primary, whatever `mode` allows. Absent: none. */
   readonly unled?: readonly StoreName[];
+  /** Absent: the service has no single primary, or all its regions are near it. */
+  readonly placement?: PlacementView;
+}
+
+/** Whether requests are served beside their primary, and why. */
+export interface PlacementView {
+  /** The regions that edges try first; empty: each edge tries its own. */
+  readonly regions: readonly RegionName[];
+  readonly reason: "faster" | "configured" | "observe" | "read-replicas" | "capacity" | "no-target";
+  readonly text: string;
 }
 
 /** Why a service fails its health check, in `region` if it does there; undefined: this agent has not seen it fail. */

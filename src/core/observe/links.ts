@@ -96,3 +96,8 @@ export function hearingOf({ first, numbers, lastAt, roundTripsMs }: Trace, now: 
     roundTripMs: sorted[Math.floor(sorted.length / 2)] ?? null,
   };
 }
+
+/** The shortest recent round trip, because a busy host only ever adds to it. null: there are too few samples. */
+export function distanceOf({ roundTripsMs }: Trace): SpanMs | null {
+  return roundTripsMs.length < window / 2 ? null : Math.min(...roundTripsMs);
+}

@@ -1,14 +1,15 @@
 /**
  * Sorts the targets of a service in the order in which an edge tries them.
  *
- * The edge's own region comes first, then the others in the order of the failover plan. Ejected targets come last, so the edge still tries
+ * The preferred regions come first, then the edge's own, then the others in the order of the failover plan.
+ * Ejected targets come last, so the edge still tries
  * the best one if all are ejected (TABLE-5). It never tries a target that is drained, forbidden or fenced, or has weight 0.
  *
  * TABLE-6. An edge ejects and repeats only among the listed targets. It never changes the primary, and never uses a region that is drained,
  *          forbidden or fenced.
  */
 import type { RegionName } from "../model/id.ts";
-import type { RegionState, RoutingTable, Target } from "../model/routing.ts";
+import type { RegionState, RoutingTable, ServiceRoute, Target } from "../model/routing.ts";
 
 /** Lower is tried first; null: never. */
 const ranks: Readonly<Record<RegionState, number | null>> = {
@@ -40,7 +41,21 @@ export interface ChoiceArguments {
   readonly targets: readonly Target[];
   readonly allow: readonly RegionName[];
   readonly ownRegion: RegionName;
+  /** See `preferredRegions`. */
+  readonly preferred?: readonly RegionName[] | undefined;
   readonly isEjected: (target: Target) => boolean;
+}
+
+/** The regions that a data plane in `ownRegion` tries first. */
+export function preferredRegions(
+  { prefer, targets }: Pick<ServiceRoute, "prefer" | "targets">,
+  ownRegion: RegionName,
+  isWrite: boolean,
+): readonly RegionName[] {
+  if (prefer === undefined || (prefer.writesOnly && !isWrite)) return [];
+  // TRIAL-1: only this region's edges can send requests to its canary.
+  const hasCanary = targets.some(({ region, isTrial }) => isTrial && region === ownRegion);
+  return hasCanary && !prefer.regions.includes(ownRegion) ? [] : prefer.regions;
 }
 
 /** Sorts the usable targets. Targets of the same rank keep the order of the table. */
@@ -57,6 +72,9 @@ export function orderTargets(choice: ChoiceArguments): readonly Target[] {
     const ejected = choice.isEjected(target) ? 100 : 0;
     // What failed elsewhere is tried again where it is proven to work.
     const foreign = target.region === choice.ownRegion ? (target.isTrial ? 19 : 0) : 10;
+    const { preferred = [] } = choice;
+    const position = preferred.indexOf(target.region);
+    if (0 <= position) return ejected - 20 + foreign + position / preferred.length;
     // A standby in the own region comes after an active target elsewhere.
     return ejected + (state === 0 ? foreign : 20 * state + foreign);
   };

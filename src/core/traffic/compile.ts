@@ -25,6 +25,8 @@ import { rulesOf } from "../model/traffic/traffic-failover.ts";
 import { type Digest, digestOf } from "./accept.ts";
 import { inCanonicalOrder, isSameJson } from "./canonical.ts";
 import { orderedStep, stricter } from "./degrade.ts";
+import { placeService } from "./distance/placement.ts";
+import type { RoundTripOf } from "./distance/round-trips.ts";
 import { type DrainFacts, drainRegions, drainTargets } from "./drain.ts";
 import { targetOf } from "./endpoints/instances.ts";
 import { explainChange, type TableContent } from "./explain.ts";
@@ -46,6 +48,8 @@ export interface RoutingFacts {
   readonly drains?: readonly Drain[];
   /** Versions of services that get a part of a region's requests. Absent: none. */
   readonly trials?: readonly Trial[];
+  /** Absent: all regions are neighbours. */
+  readonly roundTripOf?: RoundTripOf;
 }
 
 export interface StoreFact {
@@ -82,8 +86,17 @@ export function compileTable(request: CompileArguments): RoutingTable {
     topology.dataStores.map((store) => [store.name, storeRoute(store, facts, regions, previous)]),
   );
   const plan = new Map(topology.regions.map(({ name }, index) => [name, index]));
-  const degrades = topology.services.some(({ levels }) => levels !== undefined && levels.automatic > 0);
-  const places = degrades ? placesOf(topology) : new Map();
+  const places = placesOf(topology);
+  const placementFacts = { topology, regions, stores, places, roundTripOf: facts.roundTripOf ?? (() => 0) };
+  /** The same object if its preference is unchanged. */
+  const withPreference = (service: Service, route: ServiceRoute): ServiceRoute => {
+    const placement = placeService(service, route.targets, placementFacts);
+    if (placement.kind === "follow")
+      return isSameJson(route.prefer, placement.prefer) ? route : { ...route, prefer: placement.prefer };
+    if (route.prefer === undefined) return route;
+    const { prefer: _, ...rest } = route;
+    return rest;
+  };
   const isLarge = outgrowsFirstVersion(topology);
   const hasLongHold = [stores, previous?.stores ?? {}].some((all) =>
     Object.values(all).some(({ holdMs }) => holdMs),
@@ -96,9 +109,10 @@ export function compileTable(request: CompileArguments): RoutingTable {
   const services = Object.fromEntries(
     topology.services.map((service) => {
       const known = previous?.services[service.name];
-      if (isSteady && known && isWellAsEver(known, service, facts, regions)) return [service.name, known];
+      if (isSteady && known && isWellAsEver(known, service, facts, regions))
+        return [service.name, withPreference(service, known)];
       const whole = serviceRoute(withinMode(service, topology), facts, regions, drained, plan, places);
-      const route = isLarge ? { ...whole, allow: allowedEndpoints(service) } : whole;
+      const route = withPreference(service, isLarge ? { ...whole, allow: allowedEndpoints(service) } : whole);
       const before = previous?.services[service.name];
       // The same object as in the previous table, so that a comparison of both is fast.
       return [service.name, before && isSameJson(before, route) ? before : route];

@@ -70,6 +70,8 @@ function explainServices(before: TableContent, after: TableContent): string[] {
       return [
         `service ${name} is served from ${placesOf(service) || "nowhere"}, before from ${placesOf(old)}`,
       ];
+    if (!isSameJson(old.prefer, service.prefer))
+      return [`service ${name} prefers ${service.prefer?.regions.join(", ") ?? "the region of each edge"}`];
     const keeps = tellKept(service);
     if (keeps !== tellKept(old))
       return [`service ${name}: ${keeps || "each region keeps all its requests, and tries no version"}`];

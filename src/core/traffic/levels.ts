@@ -6,8 +6,9 @@
  * - PLACE-4. A target that is drained in part gets the share that it `keeps`, and the next ones the rest. If there are no others, it gets all.
  * - PLACE-3. With a choice by latency, the weights still count: an upstream with share p gets between p^2 and 1 - (1 - p)^2 of its level.
  */
-import type { RegionName } from "../model/id.ts";
+
 import type { RegionState, Target } from "../model/routing.ts";
+import type { BalanceRules } from "../model/traffic/traffic.ts";
 import { weightFor } from "./choose.ts";
 import { drawOf } from "./rendezvous.ts";
 import { type SpillRules, spread } from "./spill.ts";
@@ -20,6 +21,8 @@ export interface Candidate<T> {
   /** Hash of `region` and `url`, so that all edges agree. */
   readonly hash: number;
   readonly isEjected: boolean;
+  /** Whether it is in a region that the route prefers. */
+  readonly isPreferred?: boolean;
   /** 0 to 1, see `rampAt`. */
   readonly ramp: number;
 }
@@ -41,10 +44,12 @@ export interface Arrangement<T> {
   readonly levels: readonly Level<T>[];
   /** Upstreams for requests with a key: the healthy ones in the best state. */
   readonly keyed: readonly Candidate<T>[];
+  /** Upstreams where a session may stay: those, and the healthy ones of a preferred standby region. */
+  readonly sticky: readonly Candidate<T>[];
 }
 
 export interface ArrangeRules extends SpillRules {
-  readonly regions: "local-first" | "shared";
+  readonly regions: BalanceRules["regions"];
 }
 
 /** The default: the first region with a healthy upstream takes all requests. */
@@ -58,20 +63,22 @@ export const plainArrangement: ArrangeRules = {
 export function arrange<T>(all: readonly Candidate<T>[], rules: ArrangeRules): Arrangement<T> {
   const candidates = shareWithTrials(all);
   const healthy = candidates.filter(({ isEjected }) => !isEjected);
-  const best = healthy[0]?.state;
+  // A preferred standby region comes first, but takes no key away from an active one.
+  const best = healthy.some(({ state }) => state === "active") ? "active" : healthy[0]?.state;
   const ordered = [...healthy, ...candidates.filter(({ isEjected }) => isEjected)].map(({ who }) => who);
   return {
     ordered,
     spill: healthy.length > 0 ? ordered.slice(0, healthy.length) : ordered,
     levels: levelsOf(candidates, rules),
     keyed: healthy.filter(({ state }) => state === best),
+    sticky: healthy.filter(({ state, isPreferred }) => state === best || isPreferred),
   };
 }
 
 function levelsOf<T>(candidates: readonly Candidate<T>[], rules: ArrangeRules): readonly Level<T>[] {
   const places = new Map<string, Candidate<T>[]>();
   for (const candidate of candidates) {
-    const place = placeOf(candidate.state, candidate.target.region, rules);
+    const place = placeOf(candidate, rules);
     const there = places.get(place);
     if (there) there.push(candidate);
     else places.set(place, [candidate]);
@@ -82,7 +89,10 @@ function levelsOf<T>(candidates: readonly Candidate<T>[], rules: ArrangeRules): 
       total: sum(group.map(({ target }) => weightFor(target))),
       healthy: sum(group.map((each) => (each.isEjected ? 0 : weightOf(each)))),
       // PLACE-4. Where regions share a level, their weights do it.
-      most: rules.regions === "shared" ? 1 : (group[0]?.target.keeps ?? 1),
+      most:
+        rules.regions === "shared" && !group[0]?.isPreferred
+          ? 1
+          : Math.max(...group.map(({ target }) => target.keeps ?? 1)),
     })),
     rules,
   );
@@ -101,8 +111,11 @@ function levelsOf<T>(candidates: readonly Candidate<T>[], rules: ArrangeRules): 
   });
 }
 
-function placeOf(state: RegionState, region: RegionName, { regions }: ArrangeRules): string {
-  return regions === "shared" ? state : `${state} ${region}`;
+function placeOf(
+  { state, target, isPreferred = false }: Candidate<unknown>,
+  { regions }: ArrangeRules,
+): string {
+  return regions === "shared" ? `${state} ${isPreferred}` : `${state} ${target.region}`;
 }
 
 function weightOf({ target, ramp }: Candidate<unknown>): number {

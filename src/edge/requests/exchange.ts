@@ -163,6 +163,7 @@ export class Exchange implements AttemptListener {
   #choose(treatment: Treatment): void {
     if (treatment === "divert")
       this.#picker = this.#plan.pickerWithin(divertedTo(this.#class, this.#allowed));
+    if (!this.#request.safe) this.#picker = this.#picker.forWrites;
     const { affinity } = this.#plan.rules;
     const key = affinity === null ? null : this.#outgoing.keyHash(affinity);
     const isFresh = this.#tries.tried.length === 0;

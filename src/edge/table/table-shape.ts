@@ -48,6 +48,7 @@ const serviceRoute = z.object({
   mode: word(["rw", "ro", "static", "off"], "ro"),
   dataStores: z.array(z.string()),
   targets: z.array(target),
+  prefer: z.object({ regions: z.array(z.string()), writesOnly: z.boolean().optional() }).optional(),
   relayed: z.array(target).optional(),
   grpc: z.object({ readOnly: z.array(z.string()), idempotent: z.array(z.string()) }).optional(),
   allow: z.array(z.string()),

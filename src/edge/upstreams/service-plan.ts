@@ -100,6 +100,8 @@ export class ServicePlan {
   follow(route: ServiceRoute): void {
     const { rules } = this.route;
     if (route.rules.holdMaxMs < rules.holdMaxMs) this.#longer = { rules, until: monotonicNow() };
+    if (route.prefer?.regions.join() !== this.route.prefer?.regions.join())
+      this.#sampler?.primaryChanged(monotonicNow());
     if (this.#sampler) this.#sampler.rules = rulesOf(route);
     this.isDrainedInPart = isDrainedInPart(route);
     this.route = route;

@@ -9,7 +9,7 @@ import type { RegionState, RoutingTable, ServiceRoute } from "../../core/model/r
 import type { InstantMs } from "../../core/model/time.ts";
 import type { Priority } from "../../core/model/traffic/degradation.ts";
 import { boundEjections } from "../../core/traffic/breaker.ts";
-import { orderTargets } from "../../core/traffic/choose.ts";
+import { orderTargets, preferredRegions } from "../../core/traffic/choose.ts";
 import { type InstanceTarget, withoutBackups } from "../../core/traffic/endpoints/instances.ts";
 import { type Arrangement, arrange, draw, drawCheaper, ownerOf } from "../../core/traffic/levels.ts";
 import type { AllowedRegions } from "../../core/traffic/sovereignty.ts";
@@ -38,20 +38,29 @@ const anybody = (): boolean => true;
 export class TargetPicker {
   readonly #world: LaneWorld;
   readonly #limit: AllowedRegions | null;
+  readonly #isForWrites: boolean;
+  #forWrites: TargetPicker | null = null;
   #route: ServiceRoute;
   #rules: PlanRules;
   /** The era in which the order was computed; -1: compute it again. */
   #era = -1;
   /** When to compute the order again because of a slow start. */
   #until: InstantMs = Number.POSITIVE_INFINITY;
-  #arrangement: Arrangement<Upstream> = { ordered: [], spill: [], levels: [], keyed: [] };
+  #arrangement: Arrangement<Upstream> = { ordered: [], spill: [], levels: [], keyed: [], sticky: [] };
   /** Healthy instance -> all healthy instances of its endpoint. */
   #siblings: ReadonlyMap<Upstream, readonly Upstream[]> = new Map();
   readonly #costNow = (upstream: Upstream): number => upstream.costAt(monotonicNow());
   /** For tests: how often the order was computed. */
   arranged = 0;
 
-  constructor(world: LaneWorld, route: ServiceRoute, rules: PlanRules, limit: AllowedRegions | null) {
+  constructor(
+    world: LaneWorld,
+    route: ServiceRoute,
+    rules: PlanRules,
+    limit: AllowedRegions | null,
+    isForWrites = false,
+  ) {
+    this.#isForWrites = isForWrites;
     this.#world = world;
     this.#route = route;
     this.#rules = rules;
@@ -61,12 +70,20 @@ export class TargetPicker {
   follow(route: ServiceRoute, rules: PlanRules): void {
     this.#route = route;
     this.#rules = rules;
-    this.#era = -1;
+    this.rearrange();
   }
 
   /** Called when an upstream was ejected or is back. */
   rearrange(): void {
     this.#era = -1;
+    this.#forWrites?.follow(this.#route, this.#rules);
+  }
+
+  /** The picker for unsafe requests, which is another one if only they follow the primary. */
+  get forWrites(): TargetPicker {
+    if (!this.#route.prefer?.writesOnly) return this;
+    this.#forWrites ??= new TargetPicker(this.#world, this.#route, this.#rules, this.#limit, true);
+    return this.#forWrites;
   }
 
   /** In the order in which to try them. */
@@ -74,9 +91,9 @@ export class TargetPicker {
     return this.#now().ordered;
   }
 
-  /** The healthy targets in the best state, with their upstreams. */
+  /** The healthy targets where a session may stay, with their upstreams. */
   get healthy(): Arrangement<Upstream>["keyed"] {
-    return this.#now().keyed;
+    return this.#now().sticky;
   }
 
   /** Whether chance, or the hash of an affinity key, chooses among several regions. */
@@ -141,7 +158,8 @@ export class TargetPicker {
     const { table, ownRegion, upstreams, era } = this.#world;
     const now = monotonicNow();
     const { targets, allow } = this.#route;
-    const usable = orderTargets({ table, targets, allow, ownRegion, isEjected: () => false });
+    const preferred = preferredRegions(this.#route, ownRegion, this.#isForWrites);
+    const usable = orderTargets({ table, targets, allow, ownRegion, preferred, isEjected: () => false });
     // An exchange in flight may still use an older route, some of whose upstreams are gone.
     const candidates = usable.flatMap((target) => {
       const who = upstreams.get(keyOf(target));
@@ -157,6 +175,7 @@ export class TargetPicker {
       ramp,
       state: table.regions[target.region] as RegionState,
       hash: who.hash,
+      isPreferred: preferred.includes(target.region),
       isEjected: who.isUnhealthy || (out[at] as boolean),
     }));
     const arranged = withoutBackups(judged);

@@ -96,14 +96,14 @@ export const trafficFields = {
   balance: optional(
     object({
       regions: byDefault(
-        choice("local-first", "shared"),
+        choice("local-first", "shared", "follow-primary", "writes-follow-primary"),
         "local-first",
-        "`local-first`: the edge's own region, then the others in the order of the failover plan. `shared`: all active regions, by weight.",
+        "`local-first`: the edge's own region, then the others in the order of the failover plan. `shared`: all active regions, by weight. `follow-primary`: the region of the primary first. `writes-follow-primary`: the same for unsafe methods only.",
       ),
       pick: byDefault(
         choice("weight", "latency"),
         "weight",
-        "`weight`: by weight alone. `latency`: the edge draws two upstreams by weight and takes the one that responds sooner, counting requests under way.",
+        "`weight`: by weight alone. `latency`: the edge draws two upstreams by weight and takes the one that responds sooner, counting requests under way. With `shared`, regions far from the primary come last.",
       ),
       overprovisioning: byDefault(
         { kind: "number", min: 1, max: 10, example: 1.4 } as const,
@@ -116,7 +116,7 @@ export const trafficFields = {
         "When the healthy share is smaller than this everywhere, edges treat all upstreams as healthy. Sovereignty still applies.",
       ),
     }),
-    "How edges share requests among regions. Absent: own region first, then the next one when no upstream there is healthy.",
+    "How edges share requests among regions. Absent: the primary's region first if it is far away, otherwise the edge's own.",
   ),
   affinity: optional(
     variant({

@@ -45,8 +45,11 @@ export type RequestMark =
   | { readonly kind: "network"; readonly cidr: string };
 
 export interface BalanceRules {
-  /** `local-first`: the edge's own region, then the others in the order of the plan. `shared`: all active ones, by weight. */
-  readonly regions: "local-first" | "shared";
+  /**
+   * `local-first`: the edge's own region, then the others in the order of the plan. `shared`: all active ones, by weight. The other two
+   * are `local-first` with a `Preference` in the route.
+   */
+  readonly regions: "local-first" | "shared" | "follow-primary" | "writes-follow-primary";
   /** `latency`: of two that are drawn by weight the one that answers sooner. */
   readonly pick: "weight" | "latency";
   /** A place whose healthy share times this is below 1 hands the rest on. Envoy: 1.4. */

@@ -5,10 +5,9 @@
  *     exceed their shortest latency target. This only orders the candidates: any of them takes over before writes stay down.
  */
 
-import { hostsIn, regionOfHost } from "../../model/hosts.ts";
+import { hostsIn } from "../../model/hosts.ts";
 import type { HostName, RegionName } from "../../model/id.ts";
 import type { AgentRecord } from "../../model/record.ts";
-import type { LinkView } from "../../model/status.ts";
 import type { DataStore, Placed, Topology } from "../../model/topology.ts";
 import { copiesIn } from "../../model/topology.ts";
 
@@ -47,21 +46,4 @@ export function unsuitedRegions(
     );
   });
   return new Set(unsuited.map(({ name }) => name));
-}
-
-/** What the agent of `host` publishes of its links; undefined: nothing depends on it. Steps keep jitter out of the journal. */
-export function roundTripsOf(
-  topology: Topology,
-  host: HostName,
-  links: () => readonly LinkView[],
-): AgentRecord["roundTripMs"] {
-  if (!topology.services.some(({ classes }) => classes?.some(({ latencyTargetMs }) => latencyTargetMs)))
-    return undefined;
-  return Object.fromEntries(
-    links().flatMap(({ from, to, roundTripMs }) =>
-      to === host && roundTripMs !== null
-        ? [[regionOfHost(topology, from), Math.round(roundTripMs / 10) * 10]]
-        : [],
-    ),
-  );
 }

@@ -1,0 +1,45 @@
+/** Explains where the requests of a service are served, relative to its primary. */
+import type { AgentState } from "../../core/machine/state.ts";
+import type { PlacementView } from "../../core/model/status.ts";
+import type { Service } from "../../core/model/topology.ts";
+import { type LocalReason, placeService } from "../../core/traffic/distance/placement.ts";
+import { roundTripsIn } from "../../core/traffic/distance/round-trips.ts";
+import { placesOf } from "../../core/traffic/share.ts";
+
+const localReasons: Readonly<Record<LocalReason, string>> = {
+  configured: "set by balance.regions",
+  observe: "the mode is observe",
+  "read-replicas": 'the data store has read replicas; consider "balance.regions: writes-follow-primary"',
+  capacity: "that region's declared capacity is below the demand",
+  "no-target": "the service has no usable endpoint there",
+};
+
+/** The returned function gives undefined where distance does not matter. */
+export function placementViews(state: AgentState): (service: Service) => PlacementView | undefined {
+  const { topology, routing, agents } = state;
+  if (!routing.signed) return () => undefined;
+  const { regions, stores, services } = routing.signed.table;
+  const roundTripOf = roundTripsIn(topology, agents);
+  const facts = { topology, regions, stores, roundTripOf, places: placesOf(topology) };
+  return (service) => {
+    const route = services[service.name];
+    const placement = route && placeService(service, route.targets, facts);
+    if (!placement || placement.kind === "anywhere") return undefined;
+    const { primary, reason } = placement;
+    const distances = route.targets.flatMap(({ region }) => {
+      const ms = roundTripOf(region, primary);
+      return ms === 0 ? [] : `${ms} ms from ${region}`;
+    });
+    const cost = [...new Set(distances)].join(", ");
+    if (placement.kind === "local") {
+      const text = `not served beside the primary in ${primary} (${localReasons[placement.reason]})`;
+      return { regions: [], reason, text: cost ? `${text}: each query takes ${cost}` : text };
+    }
+    // The publisher of the table may be an older agent.
+    if (!route.prefer) return undefined;
+    const subject = route.prefer.writesOnly ? "writes" : "requests";
+    const why = reason === "faster" ? `each query would take ${cost}` : localReasons.configured;
+    const text = `${subject} go to ${route.prefer.regions.join(", ")}, beside the primary (${why})`;
+    return { regions: route.prefer.regions, reason, text };
+  };
+}

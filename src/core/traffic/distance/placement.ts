@@ -1,0 +1,91 @@
+/**
+ * Decides whether a service is served beside its primary, so that a request crosses the distance once instead of once per query.
+ *
+ * A preference only orders the targets that the routing table lists anyway. Sovereignty, drains, health, concurrency limits and affinity
+ * therefore apply as they do without it.
+ */
+import type { RegionName } from "../../model/id.ts";
+import type { Preference, RoutingTable, Target } from "../../model/routing.ts";
+import type { Service, Topology } from "../../model/topology.ts";
+import type { Place } from "../share.ts";
+import type { RoundTripOf } from "./round-trips.ts";
+
+export interface PlacementFacts extends Pick<RoutingTable, "regions" | "stores"> {
+  readonly topology: Topology;
+  readonly places: ReadonlyMap<RegionName, Place>;
+  readonly roundTripOf: RoundTripOf;
+}
+
+/** Why requests are served far from their primary. */
+export type LocalReason = "configured" | "observe" | "read-replicas" | "capacity" | "no-target";
+
+export type Placement =
+  /** The service has no single primary, or all its regions are near it. */
+  | { readonly kind: "anywhere" }
+  | { readonly kind: "local"; readonly primary: RegionName; readonly reason: LocalReason }
+  | {
+      readonly kind: "follow";
+      readonly primary: RegionName;
+      readonly reason: "configured" | "faster";
+      readonly prefer: Preference;
+    };
+
+export function placeService(service: Service, targets: readonly Target[], facts: PlacementFacts): Placement {
+  const primary = primaryRegionOf(service, facts);
+  if (primary === null) return { kind: "anywhere" };
+  const local = (reason: LocalReason): Placement => ({ kind: "local", primary, reason });
+  const serving = targets
+    .filter(({ region, weight }) => 0 < weight && ["active", "standby"].includes(facts.regions[region] ?? ""))
+    .map(({ region }) => region);
+
+  const setting = service.traffic?.balance?.regions;
+  if (setting === "follow-primary" || setting === "writes-follow-primary") {
+    if (!serving.includes(primary)) return local("no-target");
+    const regions = [primary];
+    if (setting === "writes-follow-primary")
+      return { kind: "follow", primary, reason: "configured", prefer: { regions, writesOnly: true } };
+    if (!hasCapacity(regions, facts)) return local("capacity");
+    return { kind: "follow", primary, reason: "configured", prefer: { regions } };
+  }
+
+  const isNear = (region: RegionName) => facts.roundTripOf(region, primary) === 0;
+  const active = serving.filter((region) => facts.regions[region] === "active");
+  if ((active.length > 0 ? active : serving).every(isNear)) return { kind: "anywhere" };
+  const reason = reasonToStayLocal(service, facts.topology);
+  if (reason !== null) return local(reason);
+  const near = active.some(isNear) ? active.filter(isNear) : serving.filter((region) => region === primary);
+  if (near.length === 0) return local("no-target");
+  const regions = [...new Set(near.includes(primary) ? [primary, ...near] : near)];
+  if (!hasCapacity(regions, facts)) return local("capacity");
+  return { kind: "follow", primary, reason: "faster", prefer: { regions } };
+}
+
+/** null: the service has no data store, an active-active one, or primaries in several regions. */
+function primaryRegionOf({ dataStores }: Service, { topology, stores }: PlacementFacts): RegionName | null {
+  if (topology.dataStores.some(({ name, shared }) => shared && dataStores.includes(name))) return null;
+  const [first, ...others] = dataStores.map((name) => stores[name]?.writer?.region);
+  return first !== undefined && others.every((region) => region === first) ? first : null;
+}
+
+function reasonToStayLocal({ traffic, dataStores }: Service, { mode, edges }: Topology): LocalReason | null {
+  const balance = traffic?.balance;
+  const wantsFastest = balance === undefined || (balance.regions === "shared" && balance.pick === "latency");
+  if (!wantsFastest) return "configured";
+  if (mode === "observe") return "observe";
+  // Its reads may never cross the distance, and then forwarding them would be slower.
+  const hasReplicas = edges.some(({ tcpReads = {} }) => dataStores.some((name) => name in tcpReads));
+  return hasReplicas ? "read-replicas" : null;
+}
+
+/** Whether the regions can carry the whole demand of all services that run there. An undeclared capacity counts as sufficient. */
+function hasCapacity(regions: readonly RegionName[], { places }: PlacementFacts): boolean {
+  const declared = regions.flatMap((region) => places.get(region) ?? []);
+  if (declared.some(({ capacityRps }) => capacityRps === 0)) return true;
+  const capacityRps = declared.reduce((sum, place) => sum + place.capacityRps, 0);
+  return declared.every(({ demandRps }) => demandRps <= capacityRps);
+}
+
+/** Whether a topology has a `balance.regions` that versions before 0.5 cannot read. */
+export function followsPrimary({ services }: Pick<Topology, "services">): boolean {
+  return services.some(({ traffic }) => traffic?.balance?.regions.endsWith("follow-primary"));
+}

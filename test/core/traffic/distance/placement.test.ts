@@ -1,0 +1,77 @@
+/** Which regions a routing table prefers for a service. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Edge, Region, Service, Topology } from "../../../../src/core/model/topology.ts";
+import type { BalanceRules } from "../../../../src/core/model/traffic/traffic.ts";
+import type { RoutingFacts } from "../../../../src/core/traffic/compile.ts";
+import { publishedRoundTrips, roundTripsIn } from "../../../../src/core/traffic/distance/round-trips.ts";
+import { compile, facts, topology } from "../tables.ts";
+
+const roundTripOf = roundTripsIn(topology, {
+  west: { record: { roundTripMs: { central: 70, east: 80 } } },
+  east: { record: { roundTripMs: { central: 140 } } },
+});
+const far = { ...facts, roundTripOf };
+
+function preferenceOf(service: Partial<Service>, known: RoutingFacts = far, more: Partial<Topology> = {}) {
+  const services = [{ ...topology.services[0]!, ...service }];
+  return compile({ topology: { ...topology, services, ...more }, facts: known }).services.orders!.prefer;
+}
+const balance = (regions: BalanceRules["regions"], pick: BalanceRules["pick"] = "weight") => ({
+  traffic: { balance: { regions, pick, overprovisioning: 1.4, panicBelow: 0.5 } },
+});
+const withRegion = (name: string, change: Partial<Region>) => ({
+  regions: topology.regions.map((region) => (region.name === name ? { ...region, ...change } : region)),
+});
+const west = { regions: ["west"] };
+
+test("each setting decides the preference, near and far", () => {
+  const writes = { ...west, writesOnly: true };
+  for (const [service, ...expected] of [
+    [{}, undefined, west],
+    [balance("local-first"), undefined, undefined],
+    [balance("shared"), undefined, undefined],
+    [balance("shared", "latency"), undefined, west],
+    [balance("follow-primary"), west, west],
+    [balance("writes-follow-primary"), writes, writes],
+  ] as const)
+    assert.deepEqual([preferenceOf(service, facts), preferenceOf(service)], expected);
+});
+
+test("the table of a promotion moves the service, into a standby region too", () => {
+  const standby = { ...topology, ...withRegion("central", { role: "standby" }) };
+  const previous = compile({ topology: standby, facts: far });
+  const stores = { "orders-db": { epoch: 4, writer: "pg-central", changing: false } };
+  const promoted = { topology: standby, facts: { ...far, stores } };
+  const next = compile({ ...promoted, previous });
+  assert.deepEqual(next.services.orders!.prefer, { regions: ["central"] });
+  assert.equal(compile({ ...promoted, previous: next }), next);
+});
+
+test("a neighbour of the primary keeps its requests", () => {
+  const known = { ...facts, roundTripOf: (from: string) => (from === "east" ? 80 : 0) };
+  const preference = preferenceOf({}, known, withRegion("east", { role: "active" }));
+  assert.deepEqual(preference, { regions: ["west", "central"] });
+});
+
+test("sovereignty, health, capacity, read replicas and the mode keep requests local", () => {
+  assert.equal(preferenceOf({ dataStores: [] }), undefined);
+  assert.equal(preferenceOf({ allow: ["central", "east"] }), undefined);
+  assert.equal(preferenceOf({}, { ...far, health: { orders: { west: "down" } } }), undefined);
+  assert.equal(preferenceOf({}, far, { mode: "observe" }), undefined);
+  const small = withRegion("west", { capacityRps: 100 });
+  assert.equal(preferenceOf({ demandRps: 101 }, far, small), undefined);
+  assert.deepEqual(preferenceOf({ demandRps: 100 }, far, small), west);
+  const admin = { host: "127.0.0.1", port: 1 };
+  const edge: Edge = { name: "e", region: "central", http: null, admin, tcp: {}, stateDir: "/e" };
+  assert.equal(preferenceOf({}, far, { edges: [{ ...edge, tcpReads: { "orders-db": admin } }] }), undefined);
+});
+
+test("jitter around a step does not change the published round trip", () => {
+  let published: ReturnType<typeof publishedRoundTrips>;
+  const seen = [4, 7, 8, 4, 16, 72, 76, 1].map((ms) => {
+    published = publishedRoundTrips(topology, new Map([["central", ms]]), published);
+    return published?.central;
+  });
+  assert.deepEqual(seen, [undefined, undefined, 10, 10, 10, 70, 70, 0]);
+});
