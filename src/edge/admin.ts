@@ -4,15 +4,18 @@
  *
  * `/livez`, `/readyz` and `/metrics` need no token, because probes and Prometheus have none. They contain no secrets.
  */
+
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import { z } from "zod";
 import { edgeFaultMs } from "../core/model/review/fault.ts";
 import type { MoveTerms } from "../core/model/session.ts";
 import type { Address } from "../core/model/topology.ts";
+import type { PeerLink } from "../core/traffic/distance/link-health.ts";
 import { monotonicNow } from "../host/monotonic.ts";
 import { createServer } from "../host/network/http.ts";
 import { serveBoth } from "../host/trust/serve-both.ts";
+import { probeAuthority, respondToProbes } from "./links/link-probe.ts";
 import { listen, stopServer } from "./listen.ts";
 import type { OwnCertificate } from "./own-certificate.ts";
 import type { Relay } from "./relay.ts";
@@ -32,6 +35,9 @@ export interface AdminWorld {
   readonly trust: Trust;
   readonly certificate: OwnCertificate;
   readonly relay: Relay;
+  reaches(): PeerLink["reaches"];
+  /** The services that this edge can serve now. */
+  serving(): Promise<readonly string[]>;
   state(): Promise<unknown>;
   traffic(): Promise<unknown>;
   /** Stores the roles of a data store with their password hashes, as PostgreSQL keeps them (LOGIN-1). */
@@ -112,9 +118,13 @@ export class AdminServer {
     this.#server = createServer({ requestTimeout: 30_000, keepAliveTimeout: 65_000 }, (request, response) => {
       void this.#serve(request, response);
     });
-    this.#server.on("connect", (request, socket, first) =>
-      world.relay.tunnel(request, socket as Socket, first),
-    );
+    this.#server.on("connect", (request, socket: Socket, first) => {
+      const isProbe = request.url === probeAuthority && world.relay.whyRefused(socket) === "";
+      if (!isProbe) return world.relay.tunnel(request, socket, first);
+      socket.setNoDelay(true).on("error", () => socket.destroy());
+      socket.write("HTTP/1.1 200 OK\r\n\r\n");
+      respondToProbes(socket, () => world.reaches());
+    });
     serveBoth(this.#server, world.certificate.live);
   }
 
@@ -157,6 +167,8 @@ export class AdminServer {
     }
     // The relay accepts certificates instead of the token.
     if (route.startsWith("GET /v1/instances/")) return this.#world.relay.list(request);
+    if (route === "GET /v1/serving" && this.#world.relay.whyRefused(request.socket) === "")
+      return { status: 200, body: { services: await this.#world.serving() } };
     if (!this.#world.trust.isToken(request.headers.authorization))
       return { status: 401, body: { error: "the admin token is missing or wrong" } };
     const because = this.#world.certificate.whyRefused(request);

@@ -1,10 +1,12 @@
 /** One edge: starts the listeners, the routing table and the gates, and stops them in order. */
+
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { speaks } from "../core/model/formats.ts";
 import type { RoutingTable } from "../core/model/routing.ts";
 import type { Address } from "../core/model/topology.ts";
 import { version } from "../core/model/version.ts";
+import { RelayClient } from "../host/instances/relay-client.ts";
 import { failoverFields } from "../host/telemetry/failover-trace.ts";
 import { logResource } from "../host/telemetry/log-resource.ts";
 import { MetricsExporter } from "../host/telemetry/metrics-exporter.ts";
@@ -13,6 +15,8 @@ import { AdminServer } from "./admin.ts";
 import { type EdgeConfig, processesMax } from "./config.ts";
 import { ConfigError } from "./config-error.ts";
 import { NameService } from "./dns/dns.ts";
+import { LinkMonitor } from "./links/link-monitor.ts";
+import { WithdrawalLoop } from "./links/withdrawal-loop.ts";
 import { LiveConfig } from "./live-config.ts";
 import { OwnCertificate } from "./own-certificate.ts";
 import type { Front, ServingAddresses } from "./processes/front.ts";
@@ -75,6 +79,23 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
     : null;
   const relayFile = join(config.stateDir, "relayed-instances.json");
   const relay = new Relay(config.region, certificate.live, relayFile, config.connectionsMax, metrics);
+  const client = new RelayClient(certificate.live);
+  const monitor = new LinkMonitor(config.region, client, (view) => {
+    front.updatePaths(view);
+    withdrawal.wake();
+  });
+  const withdrawal: WithdrawalLoop = new WithdrawalLoop({
+    monitor,
+    client,
+    checkServices: () => front.checkServices(),
+    onChange: ({ services, isRefusing }) => {
+      names?.withdraw(config.region, services);
+      front.refuseClients(isRefusing);
+    },
+  });
+  metrics.gauge("holdfast_edge_links_up", {}, () => Object.keys(monitor.reaches).length);
+  metrics.gauge("holdfast_edge_second_paths", {}, () => Object.keys(monitor.view.detours).length);
+  metrics.gauge("holdfast_edge_withdrawn_services", {}, () => withdrawal.current.services.length);
   const tellGate = (gate: GateControl, { stores }: RoutingTable): void => {
     const store = gate.config.dataStore === null ? undefined : stores[gate.config.dataStore];
     if (store) gate.follow(store.epoch, store.changing);
@@ -122,6 +143,7 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
     routes.follow(table);
     front.follow(table, bytes);
     relay.follow(table);
+    monitor.follow(table);
     names?.follow(table);
   };
   holder.onApplied(follow);
@@ -170,6 +192,9 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
       stores,
       certificates,
       gates: await Promise.all(gateStates),
+      ...(monitor.sites.length > 0 && {
+        paths: { ...monitor.view, reaches: monitor.reaches, withdrawn: withdrawal.current.services },
+      }),
       ...(live && { configuration: live.view }),
       ...(names && { dns: names.zones }),
     };
@@ -184,6 +209,9 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
     trust,
     certificate,
     relay,
+    reaches: () => monitor.reaches,
+    serving: async () =>
+      (await front.checkServices()).flatMap(({ service, canServe }) => (canServe ? service : [])),
     state,
     traffic: async () => ({ services: await front.traffic() }),
     knowRoles: (store, terms) => front.knowRoles(store, terms),
@@ -213,6 +241,8 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
 
   const close = async (): Promise<void> => {
     clearInterval(looking);
+    monitor.close();
+    withdrawal.close();
     live?.close();
     await orders.close();
     await exporter?.close(metricsEndWithinMs);

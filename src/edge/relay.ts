@@ -1,16 +1,19 @@
 /**
- * Lets edges and agents of other regions reach the private instances of this one, at the admin address.
+ * Lets edges and agents of other regions reach the private instances of this one, or a third region, at the admin address.
  *
  * `GET /v1/instances/KEY` lists the instances of an endpoint, and `CONNECT ADDRESS` opens a tunnel to one of them. The relay copies bytes
  * only, so the edge that took a request balances, checks, holds and retries as it does for any instance.
  *
  * - RELAY-3. The relay serves only edges and agents of its topology, over mutual TLS.
- * - RELAY-4. It connects only to current instances that the routing table lists as private in its region.
+ * - RELAY-4. It connects only to current instances that the routing table lists as private in its region, and to the
+ *   table's gates and instances whose sovereignty permits this region.
  */
+
 import type { IncomingMessage } from "node:http";
 import { connect, type Socket } from "node:net";
 import type { RoutingTable, Target } from "../core/model/routing.ts";
 import type { SpanMs } from "../core/model/time.ts";
+import { destinationsOf } from "../core/traffic/distance/sites.ts";
 import { Discovery } from "../host/instances/discovery.ts";
 import { authorityOf, relayPathOf } from "../host/instances/relay-client.ts";
 import type { LiveTrust } from "../host/trust/live-trust.ts";
@@ -27,9 +30,10 @@ export class Relay {
   readonly #tunnelsMax: number;
   readonly #discovery: Discovery;
   readonly #tunnels = new Set<Socket>();
+  #table: RoutingTable | null = null;
   /** By path. */
   #groups = new Map<string, Target>();
-  /** `host:port` of all instances; null: it must be computed again. */
+  /** `host:port` of all destinations; null: it must be computed again. */
   #allowed: ReadonlySet<string> | null = null;
 
   constructor(region: string, trust: LiveTrust, file: string, tunnelsMax: number, metrics: Metrics) {
@@ -43,8 +47,9 @@ export class Relay {
     metrics.gauge("holdfast_edge_relay_tunnels", {}, () => this.#tunnels.size);
   }
 
-  follow({ services }: RoutingTable): void {
-    const own = Object.values(services)
+  follow(table: RoutingTable): void {
+    this.#table = table;
+    const own = Object.values(table.services)
       .flatMap(({ relayed = [] }) => relayed)
       .filter(({ region }) => region === this.#region);
     this.#groups = new Map(own.map((group) => [relayPathOf(group), group]));
@@ -54,7 +59,7 @@ export class Relay {
   }
 
   async list({ socket, url = "" }: IncomingMessage): Promise<{ status: number; body: unknown }> {
-    const refusal = this.#whyRefused(socket);
+    const refusal = this.whyRefused(socket);
     if (refusal !== "") return { status: 403, body: { error: refusal } };
     const group = this.#groups.get(url);
     if (!group) return { status: 404, body: { error: "the routing table has no such private endpoint" } };
@@ -66,7 +71,7 @@ export class Relay {
   tunnel({ url = "" }: IncomingMessage, client: Socket, first: Buffer): void {
     client.on("error", () => client.destroy());
     const refuse = (status: string) => client.end(`HTTP/1.1 ${status}\r\n\r\n`, () => client.destroy());
-    if (this.#whyRefused(client) !== "") return void refuse("403 Forbidden");
+    if (this.whyRefused(client) !== "") return void refuse("403 Forbidden");
     if (!this.#isAllowed(url)) return void refuse("404 Not Found");
     if (this.#tunnelsMax <= this.#tunnels.size) return void refuse("503 Service Unavailable");
     const colon = url.lastIndexOf(":");
@@ -104,10 +109,10 @@ export class Relay {
   }
 
   /** RELAY-3 */
-  #whyRefused(socket: Socket): string {
+  whyRefused(socket: Socket): string {
     const peer = askerOf(socket);
     const topology = this.#trust.credentials?.identity.topology;
-    if (peer === null || topology === undefined) return "private instances are reached over mutual TLS only";
+    if (peer === null || topology === undefined) return "this route needs mutual TLS";
     return peer.kind === "refused"
       ? peer.because
       : whyNot(peer.identity, { topology, roles: ["edge", "agent"] });
@@ -115,11 +120,14 @@ export class Relay {
 
   /** RELAY-4 */
   #isAllowed(authority: string): boolean {
-    this.#allowed ??= new Set(
-      [...this.#groups.values()]
+    this.#allowed ??= new Set([
+      ...[...(this.#table ? destinationsOf(this.#table, authorityOf) : [])]
+        .filter(([, { via }]) => via.includes(this.#region))
+        .map(([destination]) => destination),
+      ...[...this.#groups.values()]
         .flatMap((group) => this.#discovery.find(group).instances ?? [])
         .map(({ url }) => authorityOf(url)),
-    );
+    ]);
     return this.#allowed.has(authority);
   }
 }

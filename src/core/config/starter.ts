@@ -132,7 +132,7 @@ export function starterText(starter: Starter): string {
         `  tcp: { ${name}-db: "${at(host, "sql")}" } # SQL`,
         "  tcpTls: { required: false } # offers TLS to SQL clients, with a certificate from secrets/trust/authority.pem",
         `  http: "${at(host, "http")}" # your services`,
-        `  admin: "${at(host, "edgeAdmin")}" # its agent and Prometheus`,
+        `  admin: "${at(host, "edgeAdmin")}" # its agent, other edges and Prometheus`,
         `  stateDir: ${JSON.stringify(`${stateDir}/edge-${region}`)}`,
       ]),
     ),

@@ -49,6 +49,11 @@ export interface View {
 }
 
 /** What secondaries get, and everybody while nothing makes a difference. */
+/** An entry of `View.shut` for a region that is known not to serve a service. Even an unreachable region is named before it. */
+export function withdrawnKey(region: RegionName, service: string): string {
+  return `${region}/${service}`;
+}
+
 export const plainView: View = { near: [], allowed: () => null, shut: new Set(), draw: null };
 
 /** For what changes with the topology only. */
@@ -190,6 +195,7 @@ function ttlOf(plan: ZonePlan, named: NamedService, table: RoutingTable, { shut 
     const state = table.regions[region];
     return (
       !shut.has(region) &&
+      !shut.has(withdrawnKey(region, named.service)) &&
       (state === "active" || state === "standby") &&
       route?.targets.some((target) => target.region === region)
     );
@@ -208,7 +214,9 @@ function regionsFor(
   const allow = (route?.allow ?? named.allow).filter((region) => hasEntrance(plan, region));
   const narrowed = allow.filter((region) => limit === null || limit.has(region));
   // A client that no region may serve gets its refusal from any edge.
-  const allowed = narrowed.length > 0 ? narrowed : allow;
+  const permitted = narrowed.length > 0 ? narrowed : allow;
+  const serving = permitted.filter((region) => !view.shut.has(withdrawnKey(region, named.service)));
+  const allowed = serving.length > 0 ? serving : permitted;
   const targets = orderTargets({
     table,
     targets: route?.targets ?? [],

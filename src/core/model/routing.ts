@@ -35,6 +35,18 @@ export interface RoutingTable {
   readonly services: Readonly<Record<ServiceName, ServiceRoute>>;
   /** Orders to drain that it follows, by `drainName` -> number. Absent: none. */
   readonly drains?: Readonly<Record<string, number>> | undefined;
+  /** Absent: all regions are on one machine, or an agent before 0.5 has published the table. */
+  readonly sites?: readonly Site[] | undefined;
+}
+
+/** A voting region, as edges of other regions reach it. */
+export interface Site {
+  readonly region: RegionName;
+  readonly agents: readonly Address[];
+  /** Admin addresses. */
+  readonly edges: readonly Address[];
+  /** Data stores whose SQL sessions may pass through this region. */
+  readonly stores: readonly StoreName[];
 }
 
 /** Where writes to a data store go. */

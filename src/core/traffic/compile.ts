@@ -27,6 +27,7 @@ import { inCanonicalOrder, isSameJson } from "./canonical.ts";
 import { orderedStep, stricter } from "./degrade.ts";
 import { placeService } from "./distance/placement.ts";
 import type { RoundTripOf } from "./distance/round-trips.ts";
+import { sitesOf } from "./distance/sites.ts";
 import { type DrainFacts, drainRegions, drainTargets } from "./drain.ts";
 import { targetOf } from "./endpoints/instances.ts";
 import { explainChange, type TableContent } from "./explain.ts";
@@ -121,7 +122,7 @@ export function compileTable(request: CompileArguments): RoutingTable {
   const followed = [...drained.drains, ...(facts.trials ?? [])];
   const orders = Object.fromEntries(followed.map((order) => [drainName(order), order.number]));
   const drains = followed.length === 0 ? undefined : orders;
-  return issue(request, { regions, stores, services, drains });
+  return issue(request, { regions, stores, services, drains, sites: sitesOf(topology) });
 }
 
 /** During a planned pause, a request waits at the edge, or in the service for its SQL session. */
@@ -168,8 +169,8 @@ function issue(request: CompileArguments, content: TableContent): RoutingTable {
 }
 
 function sameContent(previous: RoutingTable, content: TableContent): boolean {
-  const { regions, stores, services, drains } = previous;
-  return isSameJson({ regions, stores, services, drains }, content);
+  const { regions, stores, services, drains, sites } = previous;
+  return isSameJson({ regions, stores, services, drains, sites }, content);
 }
 
 function regionsOf(topology: Topology, facts: RoutingFacts): Record<RegionName, RegionState> {

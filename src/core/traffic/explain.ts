@@ -2,7 +2,7 @@
 import type { RoutingTable, ServiceRoute } from "../model/routing.ts";
 import { isSameJson } from "./canonical.ts";
 
-export type TableContent = Pick<RoutingTable, "regions" | "stores" | "services" | "drains">;
+export type TableContent = Pick<RoutingTable, "regions" | "stores" | "services" | "drains" | "sites">;
 
 /** Most changes that are listed. The loss of a region changes all of its services, perhaps thousands, and each edge stores the text. */
 const servicesNamedMax = 10;

@@ -8,6 +8,7 @@ import type { Address } from "../../core/model/topology.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import { listen } from "../listen.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
+import { complain } from "../telemetry/own-log.ts";
 import type { Certificates } from "./certificates.ts";
 import { ClientConnection, type RequestOwner } from "./client-connection.ts";
 import type { ClientLimits } from "./client-limits.ts";
@@ -43,6 +44,10 @@ export class HttpListener implements RequestOwner, SessionOwner {
   readonly #named = new WeakMap<Socket, string>();
   readonly #sweeper: NodeJS.Timeout;
   readonly #options: ListenerOptions;
+  readonly #addresses = new Map<Server, Address>();
+  /** Listeners that `refuseClients` has closed, and that are not being reopened. */
+  readonly #suspended = new Set<Server>();
+  #isRefusing = false;
   #hardEnd: NodeJS.Timeout | null = null;
   readonly limits: ClientLimits;
   /** Clients of such a service speak HTTP/2 without TLS too, whatever `http2.cleartext` says. */
@@ -78,7 +83,7 @@ export class HttpListener implements RequestOwner, SessionOwner {
       if (this.#mayTake(socket)) this.#takeHttp1(socket, "http");
     });
     this.#servers.push(server);
-    return listen(server, address, "http");
+    return this.#listen(server, address, "http");
   }
 
   listenTls(address: Address, certificates: Certificates, metrics: Metrics): Promise<Address> {
@@ -106,7 +111,37 @@ export class HttpListener implements RequestOwner, SessionOwner {
     });
     certificates.onChange = () => server.setSecureContext(certificates.first);
     this.#servers.push(server satisfies TlsServer);
-    return listen(server, address, "https");
+    return this.#listen(server, address, "https");
+  }
+
+  async #listen(server: Server, address: Address, what: string): Promise<Address> {
+    const bound = await listen(server, address, what);
+    this.#addresses.set(server, bound);
+    return bound;
+  }
+
+  /** Closes the listeners themselves, because a client tries its next address only if the connection is refused. */
+  refuseClients(isRefusing: boolean, hardEndMs: number): void {
+    if (isRefusing === this.#isRefusing) return;
+    this.#isRefusing = isRefusing;
+    this.#syncListeners();
+    this.#stay();
+    if (!isRefusing) return;
+    this.#drain(hardEndMs);
+    for (const connection of this.#connections) if (connection.isIdle) connection.destroy();
+  }
+
+  /** Runs with every sweep too, so a port that could not be reopened is tried again. */
+  #syncListeners(): void {
+    if (this.isEnding) return;
+    for (const [server, address] of this.#addresses) {
+      if (this.#isRefusing && server.listening) this.#suspended.add(server.close());
+      if (this.#isRefusing || !this.#suspended.delete(server)) continue;
+      listen(server, address, "HTTP clients").catch((error: Error) => {
+        complain(error.message);
+        this.#suspended.add(server);
+      });
+    }
   }
 
   /** A balancer that passes on TLS names the client before the handshake. */
@@ -144,7 +179,7 @@ export class HttpListener implements RequestOwner, SessionOwner {
   /** `state`: what the routing table says of the edge's own region. */
   follow(state: RegionState | undefined, hardEndMs: number): void {
     if (state === "draining" || state === "drained") this.#drain(hardEndMs);
-    else this.#stay();
+    else if (!this.#isRefusing) this.#stay();
   }
 
   /**
@@ -176,7 +211,7 @@ export class HttpListener implements RequestOwner, SessionOwner {
   async close(graceMs: number): Promise<void> {
     this.isEnding = true;
     const closed = this.#servers
-      .filter((server) => server.listening)
+      .filter((server) => server.listening || this.#suspended.has(server))
       .map((server) => new Promise((resolve) => server.close(resolve)));
     for (const connection of this.#connections) if (connection.isIdle) connection.destroy();
     for (const session of this.#sessions) session.end();
@@ -206,6 +241,7 @@ export class HttpListener implements RequestOwner, SessionOwner {
 
   #sweep(): void {
     this.roughNow = monotonicNow();
+    this.#syncListeners();
     for (const connection of this.#connections) if (connection.deadline < this.roughNow) connection.expire();
     for (const session of this.#sessions) session.sweep(this.roughNow);
   }

@@ -33,6 +33,7 @@ const responder = new Responder({
 });
 let table: RoutingTable | null = null;
 let shut: ReadonlySet<RegionName> = new Set();
+let withdrawn: readonly string[] = [];
 const entrances = new Entrances(options.entrances, (found) => {
   shut = found;
   follow();
@@ -48,8 +49,9 @@ function tell(message: FromDnsThread): void {
 }
 
 function follow(): void {
+  const avoided = new Set([...shut, ...withdrawn]);
   for (const zone of zones) {
-    if (table === null || !zone.follow(table, shut, wallSeconds()) || zone.views === null) continue;
+    if (table === null || !zone.follow(table, avoided, wallSeconds()) || zone.views === null) continue;
     for (const [at, { address }] of zone.config.secondaries.entries()) {
       const key = zone.keys[at];
       if (key) notifier.tell(zone.views.plain, address, key);
@@ -72,6 +74,7 @@ function look(): void {
 
 function obey(message: ToDnsThread): void {
   if (message.kind === "table") table = message.table;
+  else if (message.kind === "withdrawn") withdrawn = message.keys;
   else for (const zone of zones) zone.read(wallSeconds());
   follow();
 }

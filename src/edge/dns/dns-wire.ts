@@ -13,6 +13,8 @@ export interface DnsThreadOptions extends DnsConfig {
 export type ToDnsThread =
   /** Contains only the services that the zones name. */
   | { readonly kind: "table"; readonly table: RoutingTable }
+  /** The services that this edge cannot serve, by `withdrawnKey`. */
+  | { readonly kind: "withdrawn"; readonly keys: readonly string[] }
   /** Reads zone files and keys again. */
   | { readonly kind: "reload" };
 

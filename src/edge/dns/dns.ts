@@ -3,8 +3,10 @@
  *
  * A flood of queries slows only that thread, and not the gates and requests. If the thread ends, it is started again.
  */
+
 import { createHmac } from "node:crypto";
 import { Worker } from "node:worker_threads";
+import { withdrawnKey } from "../../core/dns/service-zone.ts";
 import type { RoutingTable } from "../../core/model/routing.ts";
 import type { Address } from "../../core/model/topology.ts";
 import { type Deferred, deferred } from "../../host/deferred.ts";
@@ -42,6 +44,7 @@ export class NameService {
   #restart: NodeJS.Timeout | null = null;
   #counted: DnsCounts = { answered: 0, refused: 0, malformed: 0, limited: 0 };
   #isEnding = false;
+  #withdrawn: readonly string[] = [];
   zones: readonly ZoneState[] = [];
 
   constructor({ edge, config, token }: NameServiceOptions, metrics: Metrics) {
@@ -64,6 +67,12 @@ export class NameService {
     const services = Object.fromEntries(Object.entries(table.services).filter(([name]) => named.has(name)));
     this.#table = { ...table, stores: {}, services };
     this.#say({ kind: "table", table: this.#table });
+  }
+
+  /** Stops pointing the names of these services to `region`. */
+  withdraw(region: string, services: readonly string[]): void {
+    this.#withdrawn = services.map((service) => withdrawnKey(region, service));
+    this.#say({ kind: "withdrawn", keys: this.#withdrawn });
   }
 
   reload(): void {
@@ -90,6 +99,7 @@ export class NameService {
     worker.on("message", (message: FromDnsThread) => this.#hear(message));
     worker.on("error", (error) => complain(`the thread that answers DNS ended: ${String(error)}`));
     worker.on("exit", () => this.#startAgain());
+    if (this.#withdrawn.length > 0) this.#say({ kind: "withdrawn", keys: this.#withdrawn });
     if (this.#table) this.#say({ kind: "table", table: this.#table });
   }
 

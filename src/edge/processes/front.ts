@@ -4,6 +4,8 @@ import type { RoutingTable } from "../../core/model/routing.ts";
 import type { MoveTerms } from "../../core/model/session.ts";
 import type { Address } from "../../core/model/topology.ts";
 import type { ServiceTraffic } from "../../core/model/traffic/traffic-failover.ts";
+import type { PathsView } from "../../core/traffic/distance/link-health.ts";
+import type { ServiceCheck } from "../../core/traffic/distance/withdrawal.ts";
 import type { ExpectedWriter } from "../sql/proxy/session-host.ts";
 import type { SqlAddresses } from "../sql/proxy/sql-listeners.ts";
 import type { TimedFault } from "../upstreams/service-plan.ts";
@@ -30,6 +32,11 @@ export interface Front {
   knowRoles(store: string, terms: MoveTerms): void;
   /** Sets the fault of a drill for one service. */
   inject(fault: TimedFault): void;
+  updatePaths(view: PathsView): void;
+  /** Checks every service that is switched on. */
+  checkServices(): Promise<readonly ServiceCheck[]>;
+  /** Closes or reopens the HTTP listeners. */
+  refuseClients(isRefusing: boolean): void;
   /** Opens and closes addresses for SQL clients. Resolves with what could not be changed yet; empty: nothing is left. */
   changeSql(addresses: SqlAddresses): Promise<string>;
   /** Resolves with the processes that may not use the newest table yet; empty: all do. */

@@ -6,8 +6,11 @@ import type { MoveTerms } from "../../core/model/session.ts";
 import type { ServiceTraffic } from "../../core/model/traffic/traffic-failover.ts";
 import { version } from "../../core/model/version.ts";
 import { concurrencyRules } from "../../core/traffic/concurrency.ts";
+import type { PathsView } from "../../core/traffic/distance/link-health.ts";
+import type { ServiceCheck } from "../../core/traffic/distance/withdrawal.ts";
 import { type Part, partOf, whole } from "../../core/traffic/part.ts";
 import { instancesFile } from "../../host/instances/discovery.ts";
+import { RelayClient } from "../../host/instances/relay-client.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import { SpanExporter } from "../../host/telemetry/span-exporter.ts";
 import { LiveTrust } from "../../host/trust/live-trust.ts";
@@ -17,6 +20,8 @@ import { StaleStore, staleBytesMax } from "../cache/stale-store.ts";
 import { Certificates } from "../clients/certificates.ts";
 import type { EdgeConfig } from "../config.ts";
 import { EdgeLevels } from "../levels.ts";
+import { Paths } from "../links/paths.ts";
+import { UpstreamPaths } from "../links/upstream-paths.ts";
 import { AccessLog } from "../requests/access-log.ts";
 import { ServingCheck } from "../requests/can-serve.ts";
 import { HoldQueue } from "../requests/hold-queue.ts";
@@ -69,6 +74,8 @@ export class Serving implements Front {
   readonly #spans: SpanExporter | null;
   readonly #sqlTls: SqlTls | null;
   readonly #sql: SqlListeners;
+  readonly #paths: Paths;
+  readonly #check: ServingCheck;
   readonly #epochs = new Map<string, number>();
   served: RoutingTable | null = null;
 
@@ -86,9 +93,13 @@ export class Serving implements Front {
     this.#sqlTls = sqlTls;
     this.#metrics = metrics;
     const limits = { ...concurrencyRules, ...config.concurrency };
-    const plans = new ServicePlans(config.region, metrics, config.drainMs, limits, part, {
+    const paths = new Paths(new RelayClient(trust));
+    this.#paths = paths;
+    const gates = new GateDialer(trust, config.region, localGates, paths);
+    const plans: ServicePlans = new ServicePlans(config.region, metrics, config.drainMs, limits, part, {
       trust,
       file: join(config.stateDir, instancesFile),
+      paths: new UpstreamPaths(paths, () => plans.upstreams),
     });
     const holdQueue = new HoldQueue(metrics, part);
     const wakeAll = () => holdQueue.wakeAll();
@@ -101,6 +112,7 @@ export class Serving implements Front {
         wakeAll();
       },
     );
+    writers.dialer = gates;
     const outages = new PrimaryOutages(writers, () => this.served);
     const stale = new StaleStore(config.name, config.cache, partOf(staleBytesMax, part));
     const levels = new EdgeLevels(() => plans.all, metrics, wakeAll);
@@ -110,9 +122,20 @@ export class Serving implements Front {
       drainMs: config.drainMs,
     });
     const counters = new TrafficCounters(metrics);
-    const world = { edge: config.name, holdQueue, writers, outages, counters, stale, levels, webSockets };
+    const world = {
+      edge: config.name,
+      holdQueue,
+      writers,
+      outages,
+      counters,
+      stale,
+      levels,
+      webSockets,
+      paths,
+    };
+    this.#check = new ServingCheck(plans, outages, config.region);
     const connectionsMax = partOf(config.connectionsMax, part);
-    const proxy = new HttpProxy(plans, world, new ServingCheck(plans, outages, config.region), {
+    const proxy = new HttpProxy(plans, world, this.#check, {
       ...config,
       connectionsMax,
     });
@@ -133,7 +156,6 @@ export class Serving implements Front {
     metrics.gauge("holdfast_edge_connections", {}, () => proxy.listener.connections);
     const holdMaxMs = config.tcpHoldMaxMs;
     const sessionsMax = partOf(tcpSessionsMax, part);
-    const gates = new GateDialer(trust, config.region, localGates);
     const common = {
       region: config.region,
       hostName: config.host,
@@ -157,6 +179,7 @@ export class Serving implements Front {
   follow(table: RoutingTable): void {
     this.served = table;
     const { region, drainMs, graceMs } = this.#config;
+    this.#paths.follow(table);
     this.#sql.follow(table);
     this.#plans.follow(table);
     this.#proxy.listener.hasHttp2Service = Object.values(table.services).some(isHttp2);
@@ -206,6 +229,20 @@ export class Serving implements Front {
 
   inject(fault: TimedFault): void {
     this.#plans.inject(fault);
+  }
+
+  updatePaths(view: PathsView): void {
+    this.#paths.update(view);
+    this.#holdQueue.wakeAll();
+  }
+
+  checkServices(): Promise<readonly ServiceCheck[]> {
+    return this.#check.checkAll();
+  }
+
+  refuseClients(isRefusing: boolean): void {
+    this.#proxy.listener.refuseClients(isRefusing, this.#config.drainMs);
+    if (isRefusing) this.#webSockets.endAll("edge withdrawn");
   }
 
   whatLags(): string {

@@ -1,5 +1,7 @@
 /** One worker as the first process sees it: what was sent to it, what it reported, and its end. */
+
 import type { Worker } from "node:cluster";
+import type { ServiceCheck } from "../../core/traffic/distance/withdrawal.ts";
 import type {
   AboutCancel,
   FromWorker,
@@ -103,6 +105,11 @@ export class WorkerProcess {
   /** Resolves with a `CancelTarget`; null: it has no such session; undefined: no response within that time. */
   cancel(request: Buffer, withinMs: number): Promise<unknown> {
     return this.#request((id) => ({ kind: "cancel", id, request }), withinMs);
+  }
+
+  async checkServices(withinMs: number): Promise<readonly ServiceCheck[]> {
+    const checks = await this.#request((id) => ({ kind: "check-services", id }), withinMs);
+    return (checks as readonly ServiceCheck[] | undefined) ?? [];
   }
 
   /** Resolves only when it has applied the order or has exited (WORKER-7). */

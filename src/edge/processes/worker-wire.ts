@@ -1,6 +1,7 @@
 /** The messages between the first process of an edge and its workers. */
 
 import type { MoveTerms } from "../../core/model/session.ts";
+import type { PathsView } from "../../core/traffic/distance/link-health.ts";
 import type { Part } from "../../core/traffic/part.ts";
 import type { TrustTexts } from "../../host/trust/credentials.ts";
 import type { EdgeConfig } from "../config.ts";
@@ -40,6 +41,9 @@ export type ToWorker =
   | { readonly kind: "expect"; readonly store: string; readonly expected: ExpectedWriter | null }
   | { readonly kind: "roles"; readonly store: string; readonly terms: MoveTerms }
   | { readonly kind: "fault"; readonly fault: TimedFault }
+  | { readonly kind: "paths"; readonly view: PathsView }
+  | { readonly kind: "check-services"; readonly id: number }
+  | { readonly kind: "refuse-clients"; readonly isRefusing: boolean }
   | { readonly kind: "sql"; readonly addresses: SqlAddresses }
   /** Certificates towards gates. */
   | { readonly kind: "trust"; readonly texts: TrustTexts; readonly isRequired: boolean }

@@ -81,6 +81,14 @@ async function obey(message: ToWorker): Promise<void> {
       return serving?.knowRoles(message.store, message.terms);
     case "fault":
       return serving?.inject(message.fault);
+    case "paths":
+      return serving?.updatePaths(message.view);
+    case "check-services":
+      // Not awaited, because the next table must not wait for health checks.
+      void serving?.checkServices().then((value) => say({ kind: "result", id: message.id, value }));
+      return;
+    case "refuse-clients":
+      return serving?.refuseClients(message.isRefusing);
     case "sql":
       await serving?.changeSql(message.addresses);
       return;

@@ -20,6 +20,8 @@ import type { MoveTerms } from "../../core/model/session.ts";
 import type { Address } from "../../core/model/topology.ts";
 import type { ServiceTraffic } from "../../core/model/traffic/traffic-failover.ts";
 import { version } from "../../core/model/version.ts";
+import { directPaths, type PathsView } from "../../core/traffic/distance/link-health.ts";
+import { mergeChecks, type ServiceCheck } from "../../core/traffic/distance/withdrawal.ts";
 import { type Deferred, deferred } from "../../host/deferred.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import { programFile } from "../../host/program-file.ts";
@@ -53,6 +55,7 @@ const goesByWithinMs = 1000;
 const endsAfterMs = 3000;
 /** Time for a worker to report metrics and state. After that its last report counts. */
 const toldWithinMs = 500;
+const checkedWithinMs = 3000;
 const reloadedWithinMs = 5000;
 /** WORKER-4. */
 const lookEveryMs = 1000;
@@ -100,6 +103,8 @@ export class Workers implements Front, WorkerOwner {
   #starting: Deferred<ServingAddresses> | null = null;
   #looking: NodeJS.Timeout | null = null;
   #isEnding = false;
+  #paths = directPaths;
+  #isRefusing = false;
 
   constructor({ config, processes, metrics, lines, trust = new LiveTrust(null) }: WorkersOptions) {
     this.#trust = trust;
@@ -165,6 +170,21 @@ export class Workers implements Front, WorkerOwner {
   /** A worker that starts later gets the fault with the next renewal. */
   inject(fault: TimedFault): void {
     for (const worker of this.#begun) worker.say({ kind: "fault", fault });
+  }
+
+  updatePaths(view: PathsView): void {
+    this.#paths = view;
+    for (const worker of this.#begun) worker.say({ kind: "paths", view });
+  }
+
+  async checkServices(): Promise<readonly ServiceCheck[]> {
+    const checks = await Promise.all(this.#begun.map((worker) => worker.checkServices(checkedWithinMs)));
+    return mergeChecks(checks.flat());
+  }
+
+  refuseClients(isRefusing: boolean): void {
+    this.#isRefusing = isRefusing;
+    for (const worker of this.#begun) worker.say({ kind: "refuse-clients", isRefusing });
   }
 
   #showCertificate(worker: WorkerProcess): void {
@@ -258,6 +278,8 @@ export class Workers implements Front, WorkerOwner {
     // WORKER-2. Later messages arrive after this one.
     worker.say({ kind: "begin", config: this.#config, part, table: this.#table });
     for (const [store, terms] of this.#roles) worker.say({ kind: "roles", store, terms });
+    worker.say({ kind: "paths", view: this.#paths });
+    worker.say({ kind: "refuse-clients", isRefusing: this.#isRefusing });
     for (const gate of this.#gates.values()) void gate.openIn(worker);
     this.#endIfLagging(this.#newest);
   }

@@ -3,7 +3,9 @@
  *
  * It checks targets and primaries itself, because an edge that was taken out of service has no requests that would show their return.
  */
+
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
+import type { ServiceCheck } from "../../core/traffic/distance/withdrawal.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { PrimaryOutages } from "../upstreams/primary-outages.ts";
 import type { ServicePlan, ServicePlans } from "../upstreams/service-plan.ts";
@@ -23,6 +25,8 @@ const checkWithinMs: SpanMs = 1000;
 /** Services that are checked when none is named, and targets of each. */
 const servicesMax = 5;
 const targetsMax = 3;
+/** With more services, checking all of them every second would be load of its own. */
+const withdrawalServicesMax = 100;
 
 export class ServingCheck {
   readonly #plans: ServicePlans;
@@ -47,6 +51,20 @@ export class ServingCheck {
     const on = named.filter(({ route }) => route.mode !== "off").slice(0, servicesMax);
     const results = await Promise.all(on.map((plan) => this.#resultOf(plan)));
     return results.includes("ok") ? "ok" : (results[0] ?? "service-off");
+  }
+
+  /** Like `check` for each service, but a missing primary counts at once. */
+  checkAll(): Promise<readonly ServiceCheck[]> {
+    const on = [...this.#plans.all].filter(({ route }) => route.mode !== "off");
+    if (withdrawalServicesMax < on.length) return Promise.resolve([]);
+    const checks = on.map(async (plan) => {
+      const isAble = (await this.#resultOf(plan)) === "ok";
+      const { name: service, route, requests, successes } = plan;
+      const lacksPrimary = route.mode === "rw" && this.#outages.isOut(route.dataStores);
+      const { staleMaxMs } = route.rules;
+      return { service, canServe: isAble && !lacksPrimary, staleMaxMs, requests, successes };
+    });
+    return Promise.all(checks);
   }
 
   #resultOf(plan: ServicePlan): Promise<Ability> {

@@ -4,6 +4,7 @@ import type { InstantMs } from "../../core/model/time.ts";
 import type { TrafficClass } from "../../core/model/traffic/degradation.ts";
 import type { StaleStore } from "../cache/stale-store.ts";
 import type { EdgeLevels, ServiceLevel } from "../levels.ts";
+import type { Paths } from "../links/paths.ts";
 import type { WriterWatch } from "../sql/writer-watch.ts";
 import type { RequestSpan } from "../telemetry/request-spans.ts";
 import type { TrafficCounters } from "../telemetry/traffic-counters.ts";
@@ -36,6 +37,7 @@ export interface ExchangeWorld {
   readonly edge: string;
   readonly holdQueue: HoldQueue;
   readonly writers: WriterWatch;
+  readonly paths: Paths;
   readonly outages: PrimaryOutages;
   readonly counters: TrafficCounters;
   readonly stale: StaleStore;

@@ -60,6 +60,7 @@ import {
 } from "./refusals.ts";
 import { RequestAccounting } from "./request-accounting.ts";
 import { rememberedUpstream, rememberUpstream } from "./route-cookie.ts";
+import { checkSilence } from "./silent-region.ts";
 import { Tries } from "./tries.ts";
 import type { Try } from "./try.ts";
 import { complainOf } from "./unreadable.ts";
@@ -111,6 +112,7 @@ export class Exchange implements AttemptListener {
     this.#tries = new Tries(scope, this.#outgoing, this.#account, this);
     this.#measurement = new Measurement(scope);
     plan.active++;
+    plan.requests++;
     plan.ledger.request(this.#account.arrivedAt);
     responder.onGone = () => this.#leave();
     request.call?.watch(() => this.#missDeadline());
@@ -183,6 +185,16 @@ export class Exchange implements AttemptListener {
         : this.#picker.chooseWithRoom(this.#tries.tried, priority, key);
     if (!upstream) {
       this.#turnAway(treatment);
+      return;
+    }
+    const silence = checkSilence(this.#scope, upstream, this.#account.arrivedAt);
+    if (silence === "hold") {
+      this.#hold("the region is silent");
+      return;
+    }
+    if (silence === "avoid") {
+      this.#tries.skip(upstream);
+      this.proceed();
       return;
     }
     if (!this.#tries.mayBegin) {

@@ -45,6 +45,7 @@ export class RequestAccounting {
     const now = monotonicNow();
     const tookMs = Math.max(0, (headAt ?? now) - waitsSince(request, this.arrivedAt));
     if (!intended.has(code)) plan.sampler.responded(500 <= status, tookMs, now);
+    if (status < 400) plan.successes++;
     const isLate = latencyTargetMs !== undefined && latencyTargetMs < tookMs;
     const about = { service, region, class: name, generation: table.generation };
     world.counters.answered(about, { status, code, seconds: tookMs / 1000, isLate });

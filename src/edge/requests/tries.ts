@@ -74,6 +74,11 @@ export class Tries {
     this.#tried = [];
   }
 
+  /** Leaves a target out without sending anything to it. */
+  skip(upstream: Upstream): void {
+    this.#tried.push(upstream);
+  }
+
   owe(isResend: boolean): void {
     this.#owesRepeat = true;
     this.#owesResend ||= isResend;

@@ -96,7 +96,11 @@ export class WebSockets {
   close(): void {
     this.#isClosed = true;
     clearInterval(this.#sweeper);
-    for (const session of this.#open) session.end("edge ends");
+    this.endAll("edge ends");
+  }
+
+  endAll(because: string): void {
+    for (const session of this.#open) session.end(because);
   }
 
   #sweep(): void {

@@ -8,12 +8,14 @@
  * - The first byte is no start-up packet's, whose length begins with zeros: a gate that does not know heartbeats closes the
  *   connection, and is tried again after longer and longer pauses.
  */
-import { connect, type Socket } from "node:net";
+
+import type { Socket } from "node:net";
 import type { RegionName } from "../../core/model/id.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { Address } from "../../core/model/topology.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import { reset } from "../clients/reset.ts";
+import type { GateDialer } from "./gate-dialer.ts";
 
 const beatEveryMs: SpanMs = 1000;
 /** After three lost beats a region counts as silent, and an edge connects again. */
@@ -27,16 +29,19 @@ const regionsMax = 1000;
 /** An edge's side: one connection to the gate that its sessions go to. */
 export class EdgeHeartbeat {
   readonly #line: string;
+  readonly #dialer: GateDialer;
   readonly #gateOf: () => Address | null;
   #timer: NodeJS.Timeout | null = null;
   #gate: Address | null = null;
   #socket: Socket | null = null;
+  #isRelayed = false;
   #answeredAt: InstantMs = 0;
   #pauseMs = beatEveryMs;
   #retryAt: InstantMs = 0;
 
   /** `gateOf`: where to be heard now; null: nowhere. */
-  constructor(region: RegionName, gateOf: () => Address | null) {
+  constructor(region: RegionName, dialer: GateDialer, gateOf: () => Address | null) {
+    this.#dialer = dialer;
     this.#line = `${greeting} ${region}\n`;
     this.#gateOf = gateOf;
   }
@@ -58,7 +63,9 @@ export class EdgeHeartbeat {
     const gate = this.#gateOf();
     if (gate === null) return this.stop();
     const now = monotonicNow();
-    if (gate.host !== this.#gate?.host || gate.port !== this.#gate.port) {
+    const isRelayed = 0 < this.#dialer.extraConnectMs(gate);
+    if (gate.host !== this.#gate?.host || gate.port !== this.#gate.port || isRelayed !== this.#isRelayed) {
+      this.#isRelayed = isRelayed;
       this.#drop();
       this.#gate = gate;
       this.#pauseMs = beatEveryMs;
@@ -73,7 +80,7 @@ export class EdgeHeartbeat {
     this.#answeredAt = now;
     this.#retryAt = now + this.#pauseMs;
     this.#pauseMs = Math.min(2 * this.#pauseMs, longestPauseMs);
-    const socket = connect({ ...gate, noDelay: true });
+    const socket = this.#dialer.connectPlain(gate);
     this.#socket = socket;
     socket
       .on("data", () => {

@@ -1,6 +1,6 @@
 /**
  * Connections of an edge to gates: over TLS to those on other hosts, as soon as every process speaks it, and in memory to
- * those of the same process.
+ * those of the same process. While the link to a gate's region is bad, they pass through the edge of a third region.
  *
  * - Nothing of a client is sent before the gate has shown the certificate of an edge in the writer's region.
  * - A greeting goes before the handshake, so that a gate tells edges from clients that speak TLS themselves.
@@ -10,18 +10,27 @@
  */
 
 import { connect as connectPlain, type Socket } from "node:net";
+import { type Duplex, duplexPair } from "node:stream";
+import { TLSSocket } from "node:tls";
 import type { RegionName } from "../../core/model/id.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { Address } from "../../core/model/topology.ts";
+import { authorityOfAddress } from "../../core/traffic/distance/sites.ts";
 import { KnownServers } from "../../host/trust/known-servers.ts";
 import type { LiveTrust } from "../../host/trust/live-trust.ts";
 import type { Expected } from "../../host/trust/peer.ts";
+import { reset } from "../clients/reset.ts";
 import { connectWithSlab, type OnBytes } from "../clients/slab.ts";
+import type { Path, Paths } from "../links/paths.ts";
 import { announce } from "../telemetry/own-log.ts";
 import { LocalSocket } from "./local-socket.ts";
+import { overTunnel } from "./tunnel-socket.ts";
 
 /** GATETLS-4. Shorter: thousands of sessions have no time to go over. */
 export const retiredForMs: SpanMs = 60_000;
+
+/** A tunnel takes three round trips to its relay, and one from there. */
+const tunnelMs: SpanMs = 1500;
 
 const loopback = /^(?:localhost|127(?:\.\d+){3}|::1)$/;
 
@@ -43,18 +52,31 @@ export class GateDialer {
   readonly #region: RegionName;
   readonly #listeners = new Set<() => void>();
   readonly #gates: KnownServers;
+  readonly #paths: Paths | null;
+  /** The open connections to other regions. */
+  readonly #remote = new Map<Socket, { path: Path; authority: string; region: RegionName }>();
 
-  constructor(trust: LiveTrust, region: RegionName, localGates: LocalGates = () => undefined) {
+  constructor(
+    trust: LiveTrust,
+    region: RegionName,
+    localGates: LocalGates = () => undefined,
+    paths: Paths | null = null,
+  ) {
+    this.#paths = paths;
     this.#localGates = localGates;
     this.#trust = trust;
     this.#region = region;
     this.#gates = new KnownServers(trust, retiredForMs);
+    paths?.onChange(() => {
+      for (const socket of [...this.#remote.keys()]) if (this.#judge(socket) === "broken") reset(socket);
+      for (const listener of this.#listeners) listener();
+    });
     trust.onChange(() => {
       for (const listener of this.#listeners) listener();
     });
   }
 
-  /** Certificates, or whether TLS is spoken, have changed. Returns how to end that. */
+  /** `listener` is called when `isOutdated` may have changed. Returns the function that removes it. */
   onChange(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
@@ -74,8 +96,46 @@ export class GateDialer {
     return this.#trust.credentials !== null && this.#trust.isRequired && this.isRemote(gate, region);
   }
 
+  /** Whether a session should move to a new connection once it is idle: for TLS (GATETLS-3), or for a better path. */
+  isOutdated(socket: Socket, gate: Address, region: RegionName): boolean {
+    return (
+      this.#judge(socket) !== "current" ||
+      (!(socket instanceof TLSSocket) && this.isEncryptedTo(gate, region))
+    );
+  }
+
+  /** How much longer than usual a new connection to the gate may take. */
+  extraConnectMs(gate: Address): SpanMs {
+    return this.#paths?.pathTo(authorityOfAddress(gate)) ? tunnelMs : 0;
+  }
+
+  /** A connection without TLS on the current path, for heartbeats and probes. */
+  connectPlain(gate: Address): Socket {
+    const tunnel = this.#tunnelTo(gate);
+    return tunnel ? overTunnel(LocalSocket.pair(), tunnel) : connectPlain({ ...gate, noDelay: true });
+  }
+
   /** `region`: of the gate. `onReady`: from now on it may be written to. */
-  connect({ host, port }: Address, region: RegionName, onBytes: OnBytes, onReady: () => void): Socket {
+  connect(gate: Address, region: RegionName, onBytes: OnBytes, onReady: () => void): Socket {
+    const socket = this.#open(gate, region, onBytes, onReady);
+    if (this.#paths === null || region === this.#region) return socket;
+    const authority = authorityOfAddress(gate);
+    this.#remote.set(socket, { path: this.#paths.pathTo(authority), authority, region });
+    return socket.once("close", () => this.#remote.delete(socket));
+  }
+
+  #judge(socket: Socket): ReturnType<Paths["judge"]> {
+    const known = this.#remote.get(socket);
+    return known && this.#paths ? this.#paths.judge(known.path, known.authority, known.region) : "current";
+  }
+
+  #tunnelTo(gate: Address): Promise<Socket> | undefined {
+    const authority = authorityOfAddress(gate);
+    const relay = this.#paths?.pathTo(authority);
+    return relay ? this.#paths?.tunnel(relay, authority) : undefined;
+  }
+
+  #open({ host, port }: Address, region: RegionName, onBytes: OnBytes, onReady: () => void): Socket {
     const isEncrypted = this.isEncryptedTo({ host, port }, region);
     const local = isEncrypted ? undefined : this.#localGates({ host, port });
     if (local !== undefined) {
@@ -85,13 +145,16 @@ export class GateDialer {
       return near.on("data", onBytes);
     }
     const { credentials } = this.#trust;
-    if (credentials === null || !isEncrypted)
-      return connectWithSlab({ host, port, noDelay: true, allowHalfOpen: true }, onBytes).on(
-        "connect",
-        onReady,
-      );
+    const tunnel = this.#tunnelTo({ host, port });
+    const options = { host, port, noDelay: true, allowHalfOpen: true };
+    if (credentials === null || !isEncrypted) {
+      const plain = tunnel
+        ? overTunnel(LocalSocket.pair(), tunnel).on("data", onBytes)
+        : connectWithSlab(options, onBytes);
+      return plain.on("connect", onReady);
+    }
     const where = `${host}:${port}`;
-    const carrier = connectPlain({ host, port, noDelay: true, allowHalfOpen: true });
+    const carrier: Duplex = tunnel ? overTunnel(duplexPair(), tunnel) : connectPlain(options);
     carrier.write(greeting);
     const { topology } = credentials.identity;
     const expected: Expected = { topology, roles: ["edge"], regions: [region] };

@@ -4,11 +4,13 @@
  * A writer that is failing stays so until the table names another, or its own gate lets a client through again: the watch
  * asks it for TLS, as any PostgreSQL client may, and only an open gate answers.
  */
+
 import { connect } from "node:net";
 import type { RoutingTable } from "../../core/model/routing.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { Address } from "../../core/model/topology.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
+import type { GateDialer } from "./gate-dialer.ts";
 
 /** 50 looks a second at one address, only while something is wrong: what is held waits 10 ms longer on average. */
 const lookEveryMs = 20;
@@ -49,6 +51,8 @@ export class WriterWatch {
   readonly #onRecovered: (store: string, wasShut: boolean) => void;
   readonly #withinMs: SpanMs;
   #closed = false;
+  /** null: gates are always reached directly. */
+  dialer: GateDialer | null = null;
 
   /**
    * `onRecovered`: the same writer takes sessions, again or (not `wasShut`) as ever. `withinMs`: a gate that has not answered
@@ -130,7 +134,7 @@ export class WriterWatch {
   }
 
   #ask(name: string, watched: Watched, gate: Address): void {
-    const socket = connect(gate);
+    const socket = this.dialer?.connectPlain(gate) ?? connect(gate);
     const answered = (isOpen: boolean): void => {
       // The end of the connection is heard as well, after an answer or when nobody wants one any more.
       if (watched.stop !== end) return;
@@ -145,10 +149,13 @@ export class WriterWatch {
       this.#answeredAt.set(name, monotonicNow());
       if (watched.isFailing) this.#onRecovered(name, watched.wasShut);
     };
-    const timer = setTimeout(() => {
-      if (watched.withinMs < patienceMaxMs) watched.withinMs *= 2;
-      answered(false);
-    }, watched.withinMs);
+    const timer = setTimeout(
+      () => {
+        if (watched.withinMs < patienceMaxMs) watched.withinMs *= 2;
+        answered(false);
+      },
+      watched.withinMs + (this.dialer?.extraConnectMs(gate) ?? 0),
+    );
     const end = (): void => {
       clearTimeout(timer);
       socket.destroy();

@@ -81,6 +81,16 @@ const signedTable = z.object({
     // Unknown states pass too; the edge sends nothing to a region in such a state (TABLE-6).
     regions: z.record(z.string(), z.string().min(1)),
     stores: z.record(z.string(), storeRoute.loose()),
+    sites: z
+      .array(
+        z.object({
+          region: z.string(),
+          agents: z.array(address),
+          edges: z.array(address),
+          stores: z.array(z.string()),
+        }),
+      )
+      .optional(),
     // `readRoute` validates the services one by one, so that unchanged ones are skipped.
     services: z.record(z.string(), z.unknown()),
   }),

@@ -1,11 +1,13 @@
 /** Gives the route of each service one target for each of its instances, and reports when those change. */
-import type { Socket } from "node:net";
+
 import type { ServiceRoute, Target } from "../../core/model/routing.ts";
 import { groupKey, type RegionalGroup } from "../../core/model/traffic/instances.ts";
 import { targetsOfInstances } from "../../core/traffic/endpoints/instances.ts";
 import { Discovery, type Found } from "../../host/instances/discovery.ts";
+import type { InstanceAddress } from "../../host/instances/instance-dialer.ts";
 import { RelayClient } from "../../host/instances/relay-client.ts";
 import type { LiveTrust } from "../../host/trust/live-trust.ts";
+import type { UpstreamPaths } from "../links/upstream-paths.ts";
 import { announce } from "../telemetry/own-log.ts";
 
 export interface InstanceOptions {
@@ -13,10 +15,12 @@ export interface InstanceOptions {
   readonly trust?: LiveTrust;
   /** Where the last instances are stored. */
   readonly file?: string;
+  readonly paths?: UpstreamPaths;
 }
 
 export class InstanceRoutes {
   readonly #relay: RelayClient | null;
+  readonly #paths: UpstreamPaths | undefined;
   readonly #discovery: Discovery;
   readonly #onChange: (services: readonly string[]) => void;
   /** Service -> its targets with instances, by `groupKey`. */
@@ -25,11 +29,12 @@ export class InstanceRoutes {
 
   constructor(
     ownRegion: string,
-    { trust, file }: InstanceOptions,
+    { trust, file, paths }: InstanceOptions,
     onChange: (services: readonly string[]) => void,
   ) {
     this.#relay = trust ? new RelayClient(trust) : null;
     this.#onChange = onChange;
+    this.#paths = paths;
     this.#discovery = new Discovery({
       ...{ ownRegion, relay: this.#relay, ...(file !== undefined && { file }) },
       onChange: (group, found) => this.#changed(group, found),
@@ -59,10 +64,17 @@ export class InstanceRoutes {
     this.#discovery.keepOnly([...this.#groups.values()].flatMap((groups) => [...groups.values()]));
   }
 
-  /** undefined: the instance is reached directly. */
-  tunnelTo(target: Target): (() => Promise<Socket>) | undefined {
-    const relay = this.#relay;
-    return relay && this.#discovery.isRelayed(target) ? () => relay.tunnel(target, target.url) : undefined;
+  /** Do not copy the result: its `tunnel` changes with the path to the region. */
+  addressOf(target: Target): Target & InstanceAddress {
+    const [relay, paths] = [this.#relay, this.#paths];
+    if (relay && this.#discovery.isRelayed(target))
+      return { ...target, tunnel: () => relay.tunnel(target, target.url) };
+    return {
+      ...target,
+      get tunnel() {
+        return paths?.tunnelTo(target.url);
+      },
+    };
   }
 
   close(): Promise<void> {

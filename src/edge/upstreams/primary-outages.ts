@@ -69,6 +69,10 @@ export class PrimaryOutages {
     return Math.max(0, ...spans);
   }
 
+  isOut(stores: readonly string[]): boolean {
+    return stores.some((name) => this.#isOut(name));
+  }
+
   #isOut(name: string): boolean {
     return this.#tableOf()?.stores[name]?.changing === true || this.#writers.isFailing([name]);
   }

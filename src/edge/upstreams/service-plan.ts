@@ -39,6 +39,9 @@ export class ServicePlan {
   /** Requests in flight, held ones included, and the repeats among their tries, for the retry budget. */
   active = 0;
   repeating = 0;
+  /** Totals, for `ServiceCheck`. */
+  requests = 0;
+  successes = 0;
   readonly ledger = new RetryLedger();
   /** The latency within which the share of responses arrives that hedging waits for; 0: unknown yet. */
   usualMs = 0;
@@ -314,13 +317,9 @@ export class ServicePlans {
 
   #open(key: string, target: Target): Place {
     const plans = new Set<ServicePlan>();
-    const upstream = new Upstream(
-      { ...target, tunnel: this.#instances.tunnelTo(target) },
-      this.#limits,
-      () => {
-        for (const plan of plans) plan.rearrange();
-      },
-    );
+    const upstream = new Upstream(this.#instances.addressOf(target), this.#limits, () => {
+      for (const plan of plans) plan.rearrange();
+    });
     const place = { upstream, plans };
     this.#upstreams.set(key, upstream);
     this.#places.set(key, place);

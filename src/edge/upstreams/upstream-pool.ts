@@ -28,6 +28,8 @@ export class UpstreamPool implements ConnectionOwner {
   readonly #idle: UpstreamConnection[] = [];
   readonly #queue = new Set<ResponseReceiver>();
   readonly #sweeper: NodeJS.Timeout;
+  /** Connections that take no further request. */
+  readonly #outdated = new Set<UpstreamConnection>();
   #isClosed = false;
   #aside = 0;
   /** May change at any time. Surplus connections close when they become idle. */
@@ -94,6 +96,13 @@ export class UpstreamPool implements ConnectionOwner {
     this.#aside--;
   }
 
+  /** Sends later requests over new connections. Requests in flight may finish. */
+  renew(): void {
+    for (const connection of this.#all) this.#outdated.add(connection);
+    for (const connection of this.#idle.splice(0)) connection.destroy();
+    this.#http2?.retire();
+  }
+
   /** Closes idle connections and the queue. Requests in flight may finish. */
   retire(): void {
     this.#isClosed = true;
@@ -111,14 +120,14 @@ export class UpstreamPool implements ConnectionOwner {
 
   /** Closes all connections, with their requests in flight. */
   cut(): void {
-    for (const connection of this.#all) connection.destroy();
+    for (const connection of [...this.#all]) connection.destroy();
     this.#http2?.cut();
   }
 
   // --- ConnectionOwner ---
 
   idle(connection: UpstreamConnection): void {
-    if (this.#isClosed || this.bounds.connections < this.#counted) {
+    if (this.#isClosed || this.#outdated.has(connection) || this.bounds.connections < this.#counted) {
       connection.destroy();
       return;
     }
@@ -133,6 +142,7 @@ export class UpstreamPool implements ConnectionOwner {
 
   closed(connection: UpstreamConnection): void {
     this.#all.delete(connection);
+    this.#outdated.delete(connection);
     const at = this.#idle.indexOf(connection);
     if (0 <= at) this.#idle.splice(at, 1);
     if (this.#isClosed) return;

@@ -1,5 +1,5 @@
 /**
- * Reaches the private instances of another region through one of its edges (the server is `edge/relay.ts`).
+ * Reaches private instances, or a region behind a bad link, through another region's edge (the server is `edge/relay.ts`).
  *
  * - RELAY-1. Nothing is sent before the other side has shown the certificate of an edge of that region. There is no fallback to plain text.
  * - RELAY-2. A tunnel is reported only after the edge has connected to the instance, so that "not sent" stays certain.
@@ -31,6 +31,11 @@ export function relayPathOf(group: RegionalGroup): string {
 export function authorityOf(url: string): string {
   const { hostname, port, protocol } = new URL(url);
   return `${hostname}:${port || (protocol === "https:" ? 443 : 80)}`;
+}
+
+interface RemoteEdge {
+  readonly region: string;
+  readonly admin: Address;
 }
 
 export class RelayClient {
@@ -68,6 +73,22 @@ export class RelayClient {
     return opened;
   }
 
+  /** RELAY-2. A connection to `host:port` through one particular edge. */
+  connectThrough({ region, admin }: RemoteEdge, authority: string): Promise<Socket> {
+    return this.#atEdge(admin, `${admin.host}:${admin.port}`, region, async (socket) => {
+      const { response } = await exchange(socket, "CONNECT", authority);
+      if (response.statusCode !== 200) throw new Error(`status ${response.statusCode}`);
+      return socket;
+    });
+  }
+
+  /** The JSON of the response, whatever its status. */
+  get({ region, admin }: RemoteEdge, path: string): Promise<unknown> {
+    return this.#atEdge(admin, `${admin.host}:${admin.port}`, region, async (socket) =>
+      json((await exchange(socket, "GET", path)).response),
+    );
+  }
+
   async #atAnyEdge<T>(
     { region, relays = [] }: RegionalGroup,
     use: (socket: Socket) => Promise<T>,
@@ -103,7 +124,7 @@ export class RelayClient {
         reject(error);
       };
       const timer = setTimeout(
-        () => fail(new Error(`no response within ${relayWithinMs} ms`)),
+        () => fail(Object.assign(new Error(`no response within ${relayWithinMs} ms`), { code: "ETIMEDOUT" })),
         relayWithinMs,
       );
       const socket = this.#servers.greet(relay, where, credentials, expected, (refusal) => {

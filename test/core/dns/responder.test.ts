@@ -1,4 +1,5 @@
 /** What a name server answers, question by question. */
+import { withdrawnKey } from "../../../src/core/dns/service-zone.ts";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { codes } from "../../../src/core/dns/message.ts";
@@ -65,6 +66,9 @@ test("a region that people do not get into is named last, and to secondaries by 
   // A standby that is open comes before an active one that is not.
   assert.deepEqual(addresses(shut("west", "central")), ["www.shop.example.com. 2 A 192.0.2.3"]);
   assert.equal(addresses(shut("west", "central", "east")).length, 2);
+  // An isolated edge reaches no other region, and has withdrawn its own.
+  const isolated = shut("central", "east", withdrawnKey("west", "orders"));
+  assert.deepEqual(addresses(isolated), ["www.shop.example.com. 2 A 192.0.2.2"]);
   const plain = shut("west").responder.zoneOf("\x04shop\x07example\x03com\0")?.plain;
   assert.equal(plain?.nodes.get("\x03www\x04shop\x07example\x03com\0")?.get(types.A)?.data.length, 2);
 });

@@ -90,7 +90,7 @@ export class TcpProxy implements SessionHost<TcpSession> {
     this.#onLost = onLost;
     this.#metrics = metrics;
     this.#server = createServer({ allowHalfOpen: true, noDelay: true }, (client) => this.#admit(client));
-    this.#heartbeat = new EdgeHeartbeat(config.hostName ?? config.region, () => {
+    this.#heartbeat = new EdgeHeartbeat(config.hostName ?? config.region, config.gates, () => {
       const writer = this.#route?.writer;
       if (!writer || this.#sessions.size === 0) return null;
       // Its own host's gate is lost with it. In a lab, several hosts of a region share the loopback interface.

@@ -214,11 +214,10 @@ export class TcpSession implements SqlClientOwner {
     if (this.#search !== null && this.#at?.expected !== null) this.#seekAnew(this.#search);
   }
 
-  /** GATETLS-3. `busy`: it is in plain text, and cannot move now. */
+  /** GATETLS-3. `busy`: it is in plain text or on an outdated path, and cannot move now. */
   goOverToTls(): "moved" | "busy" | "done" {
     const at = this.#at;
-    if (at === null || at.upstream instanceof TLSSocket) return "done";
-    if (!this.#host.config.gates.isEncryptedTo(at.gate, at.region)) return "done";
+    if (at === null || !this.#host.config.gates.isOutdated(at.upstream, at.gate, at.region)) return "done";
     // A copy may go on serving it.
     return this.#phase.kind === "served" && this.#moveFromRest(null) ? "moved" : "busy";
   }
@@ -359,7 +358,8 @@ export class TcpSession implements SqlClientOwner {
     });
     const at: Place = { upstream, gate, region, copy, expected, epoch: (expected ?? route)?.epoch ?? 0 };
     // A handshake takes another round trip, and some processor time.
-    const withinMs = upstream instanceof TLSSocket ? 2 * connectTimeoutMs : connectTimeoutMs;
+    const withinMs =
+      (upstream instanceof TLSSocket ? 2 : 1) * connectTimeoutMs + config.gates.extraConnectMs(gate);
     this.#enter({ kind: "dialing", search, at, timer: setTimeout(() => this.#lost(upstream), withinMs) });
   }
 

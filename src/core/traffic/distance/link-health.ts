@@ -1,0 +1,112 @@
+/**
+ * Judges the links of an edge from its probes to other edges, and chooses a second path where one is bad.
+ *
+ * Silence is counted in probes instead of time, so a stall of this process does not count against a link.
+ */
+import type { RegionName } from "../../model/id.ts";
+import { groupBy } from "../../model/primitives/group-by.ts";
+import type { SpanMs } from "../../model/time.ts";
+import type { Address } from "../../model/topology.ts";
+
+export const probeEveryMs: SpanMs = 100;
+/** Shorter: connections are closed for an interruption that TCP would have bridged. */
+export const cutAfterProbes = 30;
+/** Ten seconds of responses are judged, and a bad link must be good for as long before it is used again. */
+const windowProbes = 100;
+/** A third region must notice a dead region well before this edge counts its own link as cut. */
+const unreliableAfterProbes = 10;
+
+export interface LinkHealth {
+  /** The latest last. Empty: the edge has never responded, or refuses connections, which says nothing about the link. */
+  readonly roundTripsMs: readonly SpanMs[];
+  /** Probes since the last response, and those that were still in flight then. */
+  readonly unanswered: number;
+  /** For how many more probes the link counts as bad. */
+  readonly penalty: number;
+}
+
+export const unknownLink: LinkHealth = { roundTripsMs: [], unanswered: 0, penalty: 0 };
+
+export function afterProbe(link: LinkHealth): LinkHealth {
+  if (link.roundTripsMs.length === 0) return link;
+  const unanswered = link.unanswered + 1;
+  const isBad = cutAfterProbes <= unanswered || isLossy(link);
+  return { ...link, unanswered, penalty: isBad ? windowProbes : Math.max(0, link.penalty - 1) };
+}
+
+export function afterResponse(link: LinkHealth, roundTripMs: SpanMs, inFlight: number): LinkHealth {
+  return {
+    ...link,
+    roundTripsMs: [...link.roundTripsMs, roundTripMs].slice(-windowProbes),
+    unanswered: inFlight,
+  };
+}
+
+/** TCP retransmits a lost probe after the next one is acknowledged, which costs a probe interval and a round trip. */
+function lateAfterMs({ roundTripsMs }: LinkHealth): SpanMs {
+  return 1.5 * Math.min(...roundTripsMs) + 0.8 * probeEveryMs;
+}
+
+/** Loss delays responses again and again. A stalled process delays many, but in one run. */
+function isLossy(link: LinkHealth): boolean {
+  const limitMs = lateAfterMs(link);
+  const late = link.roundTripsMs.map((ms) => limitMs < ms);
+  const runs = late.filter((isLate, at) => isLate && !late[at - 1]).length;
+  return 6 <= runs && windowProbes / 5 <= late.filter(Boolean).length;
+}
+
+/** null: the link should carry no second path. */
+export function reliableRoundTripMs({ roundTripsMs, unanswered, penalty }: LinkHealth): SpanMs | null {
+  const isReliable = roundTripsMs.length > 0 && penalty === 0 && unanswered < unreliableAfterProbes;
+  return isReliable ? Math.round(Math.min(...roundTripsMs)) : null;
+}
+
+export interface PeerEdge {
+  readonly region: RegionName;
+  readonly admin: Address;
+}
+
+export interface PeerLink extends PeerEdge {
+  readonly health: LinkHealth;
+  /** What that edge last reported: the regions that it reaches reliably, with their round trips. */
+  readonly reaches: Readonly<Record<RegionName, SpanMs>>;
+}
+
+export interface PathsView {
+  /** Regions whose edges are all overdue. */
+  readonly silent: readonly RegionName[];
+  /** Those that have been silent for seconds. */
+  readonly cut: readonly RegionName[];
+  /** Region with a bad link -> the edges that reach it well, the shortest path first. */
+  readonly detours: Readonly<Record<RegionName, readonly PeerEdge[]>>;
+}
+
+export const directPaths: PathsView = { silent: [], cut: [], detours: {} };
+
+export function choosePaths(links: readonly PeerLink[]): PathsView {
+  const known = links.filter(({ health }) => health.roundTripsMs.length > 0);
+  const byRegion = [...groupBy(known, ({ region }) => region)];
+  const regionsWhere = (holds: (health: LinkHealth) => boolean) =>
+    byRegion.filter(([, all]) => all.every(({ health }) => holds(health))).map(([region]) => region);
+  const detours = regionsWhere(({ penalty }) => 0 < penalty)
+    .map((region) => [region, relaysTo(region, known)] as const)
+    .filter(([, relays]) => relays.length > 0);
+  return {
+    // The latest probe has only just left.
+    silent: regionsWhere((health) => lateAfterMs(health) < (health.unanswered - 1) * probeEveryMs),
+    cut: regionsWhere(({ unanswered }) => cutAfterProbes <= unanswered),
+    detours: Object.fromEntries(detours),
+  };
+}
+
+function relaysTo(destination: RegionName, links: readonly PeerLink[]): readonly PeerEdge[] {
+  return links
+    .flatMap(({ region, admin, health, reaches }) => {
+      const [firstMs, secondMs] = [reliableRoundTripMs(health), reaches[destination]];
+      if (firstMs === null || secondMs === undefined) return [];
+      // Coarse steps keep jitter from reordering equal paths.
+      return [{ edge: { region, admin }, rank: Math.round((firstMs + secondMs) / 50) }];
+    })
+    .sort((a, b) => a.rank - b.rank)
+    .map(({ edge }) => edge);
+}

@@ -1,0 +1,78 @@
+/** Watches the links to the edges of the other voting regions. It runs in the main process, and needs no agent or control store. */
+import type { RoutingTable, Site } from "../../core/model/routing.ts";
+import { isSameJson } from "../../core/traffic/canonical.ts";
+import {
+  choosePaths,
+  directPaths,
+  type PathsView,
+  type PeerLink,
+  probeEveryMs,
+  reliableRoundTripMs,
+} from "../../core/traffic/distance/link-health.ts";
+import type { RelayClient } from "../../host/instances/relay-client.ts";
+import { announce } from "../telemetry/own-log.ts";
+import { LinkProbe } from "./link-probe.ts";
+
+export class LinkMonitor {
+  readonly #region: string;
+  readonly #client: RelayClient;
+  readonly #onChange: (view: PathsView) => void;
+  #probes: readonly LinkProbe[] = [];
+  #timer: NodeJS.Timeout | undefined;
+  /** The other voting regions. */
+  sites: readonly Site[] = [];
+  view = directPaths;
+
+  constructor(region: string, client: RelayClient, onChange: (view: PathsView) => void) {
+    this.#region = region;
+    this.#client = client;
+    this.#onChange = onChange;
+  }
+
+  get links(): readonly PeerLink[] {
+    return this.#probes;
+  }
+
+  get reaches(): PeerLink["reaches"] {
+    const reaches: Record<string, number> = {};
+    for (const { region, health } of this.#probes) {
+      const roundTripMs = reliableRoundTripMs(health);
+      if (roundTripMs !== null) reaches[region] = roundTripMs;
+    }
+    return reaches;
+  }
+
+  follow(table: RoutingTable): void {
+    const sites = (table.sites ?? []).filter(({ region }) => region !== this.#region);
+    if (isSameJson(sites, this.sites)) return;
+    this.sites = sites;
+    const before = this.#probes;
+    this.#probes = sites.flatMap(({ region, edges }) =>
+      edges.map(
+        (admin) =>
+          before.find((probe) => probe.region === region && isSameJson(probe.admin, admin)) ??
+          new LinkProbe({ region, admin }, this.#client),
+      ),
+    );
+    for (const probe of before) if (!this.#probes.includes(probe)) probe.close();
+    // `setImmediate` lets responses be read first that arrived while this process was busy.
+    this.#timer ??= setInterval(() => setImmediate(() => this.#probeAll()), probeEveryMs).unref();
+  }
+
+  close(): void {
+    clearInterval(this.#timer);
+    for (const probe of this.#probes) probe.close();
+    this.#probes = [];
+  }
+
+  #probeAll(): void {
+    for (const probe of this.#probes) probe.probe();
+    const view = choosePaths(this.#probes);
+    if (isSameJson(view, this.view)) return;
+    const { cut, detours } = view;
+    if (!isSameJson([cut, detours], [this.view.cut, this.view.detours]))
+      announce({ event: "paths-changed", cut, detours });
+    this.view = view;
+    this.#onChange(view);
+  }
+}

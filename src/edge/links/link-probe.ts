@@ -1,0 +1,122 @@
+/**
+ * Probes one edge of another region, over a connection to its admin address that stays open.
+ *
+ * Each probe is one byte. Each response is a line of JSON with the regions that the other edge reaches (`PeerLink.reaches`).
+ */
+import type { Socket } from "node:net";
+import { z } from "zod";
+import type { InstantMs, SpanMs } from "../../core/model/time.ts";
+import type { Address } from "../../core/model/topology.ts";
+import {
+  afterProbe,
+  afterResponse,
+  cutAfterProbes,
+  type PeerEdge,
+  type PeerLink,
+  unknownLink,
+} from "../../core/traffic/distance/link-health.ts";
+import { readAs } from "../../host/files/read-as.ts";
+import type { RelayClient } from "../../host/instances/relay-client.ts";
+import { monotonicNow } from "../../host/monotonic.ts";
+
+/** The target of the CONNECT request that opens a probe connection. */
+export const probeAuthority = "probe.invalid:1";
+
+const reconnectAfterMs: SpanMs = 1000;
+const lineMaxLength = 16_384;
+const reachesShape = z.record(z.string(), z.number());
+const unreachableCodes = new Set([
+  "ETIMEDOUT",
+  "EHOSTUNREACH",
+  "ENETUNREACH",
+  "EHOSTDOWN",
+  "ENETDOWN",
+  "EAI_AGAIN",
+]);
+
+/** Whether an error means that nothing came back. A refusal proves that the link works. */
+export function isUnreachable(error: unknown): boolean {
+  return unreachableCodes.has((error as NodeJS.ErrnoException).code ?? "");
+}
+
+export class LinkProbe implements PeerLink {
+  readonly region: string;
+  readonly admin: Address;
+  health = unknownLink;
+  reaches: PeerLink["reaches"] = {};
+  readonly #client: RelayClient;
+  #socket: Socket | null = null;
+  /** Of the probes in flight, the oldest first. */
+  #sentAt: InstantMs[] = [];
+  #connectAt: InstantMs = 0;
+  #isClosed = false;
+
+  constructor({ region, admin }: PeerEdge, client: RelayClient) {
+    this.region = region;
+    this.admin = admin;
+    this.#client = client;
+  }
+
+  probe(): void {
+    this.health = afterProbe(this.health);
+    if (this.#socket === null) {
+      if (this.#connectAt <= monotonicNow()) void this.#connect();
+    } else if (this.#sentAt.length < cutAfterProbes) {
+      this.#sentAt.push(monotonicNow());
+      this.#socket.write("\n");
+    } else {
+      // A new connection finds a repaired link sooner than TCP's growing retransmission timeout.
+      this.#socket.destroy();
+    }
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#socket?.destroy();
+  }
+
+  async #connect(): Promise<void> {
+    this.#connectAt = Number.POSITIVE_INFINITY;
+    try {
+      const socket = await this.#client.connectThrough(this, probeAuthority);
+      if (this.#isClosed) socket.destroy();
+      else this.#use(socket);
+    } catch (error) {
+      if (!isUnreachable(error)) this.health = unknownLink;
+    }
+    this.#connectAt = monotonicNow() + reconnectAfterMs;
+  }
+
+  #use(socket: Socket): void {
+    this.#socket = socket;
+    this.#sentAt = [];
+    let rest = "";
+    socket.on("data", (bytes: Buffer) => {
+      const lines = (rest + bytes.toString("latin1")).split("\n");
+      rest = lines.pop() ?? "";
+      if (lineMaxLength < rest.length) socket.destroy();
+      for (const line of lines) this.#receive(line);
+    });
+    socket.on("close", () => {
+      this.#socket = null;
+    });
+  }
+
+  #receive(line: string): void {
+    const sentAt = this.#sentAt.shift();
+    if (sentAt === undefined) return;
+    this.health = afterResponse(this.health, monotonicNow() - sentAt, this.#sentAt.length);
+    this.reaches = readAs(reachesShape, line) ?? {};
+  }
+}
+
+/** The other end of a `LinkProbe`. */
+export function respondToProbes(socket: Socket, reaches: () => PeerLink["reaches"]): void {
+  socket
+    .setTimeout(10_000, () => socket.destroy())
+    .on("end", () => socket.destroy())
+    .on("data", ({ length }: Buffer) => {
+      if (cutAfterProbes < length || socket.writableNeedDrain) socket.destroy();
+      else socket.write(`${JSON.stringify(reaches())}\n`.repeat(length));
+    });
+}

@@ -1,0 +1,89 @@
+/** The paths of one serving process to other regions: which are silent, and which connections go through a third region's edge. */
+import type { Socket } from "node:net";
+import type { RoutingTable } from "../../core/model/routing.ts";
+import type { InstantMs } from "../../core/model/time.ts";
+import { isSameJson } from "../../core/traffic/canonical.ts";
+import { directPaths, type PathsView, type PeerEdge } from "../../core/traffic/distance/link-health.ts";
+import { type Destination, destinationsOf } from "../../core/traffic/distance/sites.ts";
+import { authorityOf, type RelayClient } from "../../host/instances/relay-client.ts";
+import { monotonicNow } from "../../host/monotonic.ts";
+
+/** The edge that relays a connection; null: it is direct. */
+export type Path = PeerEdge | null;
+
+export class Paths {
+  readonly #client: RelayClient;
+  readonly #listeners: (() => void)[] = [];
+  #view = directPaths;
+  #silentSince = new Map<string, InstantMs>();
+  #table: RoutingTable | null = null;
+  /** Computed only while there is a detour. */
+  #destinations: ReadonlyMap<string, Destination> | null = null;
+
+  constructor(client: RelayClient) {
+    this.#client = client;
+  }
+
+  /** `listener` is called when `judge` may give another result for an open connection. */
+  onChange(listener: () => void): void {
+    this.#listeners.push(listener);
+  }
+
+  follow(table: RoutingTable): void {
+    this.#table = table;
+    this.#destinations = null;
+    // The caller first passes the table to the sessions.
+    if (this.#hasDetours) queueMicrotask(() => this.#notify());
+  }
+
+  update(view: PathsView): void {
+    const before = this.#view;
+    this.#view = view;
+    const now = monotonicNow();
+    this.#silentSince = new Map(view.silent.map((region) => [region, this.silentSince(region) ?? now]));
+    if (!isSameJson([before.cut, before.detours], [view.cut, view.detours])) this.#notify();
+  }
+
+  silentSince(region: string): InstantMs | undefined {
+    return this.#silentSince.get(region);
+  }
+
+  /** The path for a new connection to `host:port`. */
+  pathTo(authority: string): Path {
+    return this.#relaysTo(authority)[0] ?? null;
+  }
+
+  /** Judges the path of an open connection. `outdated`: replace the connection when it is idle. `broken`: close it now. */
+  judge(path: Path, authority: string, region: string): "current" | "outdated" | "broken" {
+    const relays = this.#relaysTo(authority);
+    const isCurrent = path === null ? relays.length === 0 : relays.some((relay) => isSameJson(relay, path));
+    if (isCurrent) return "current";
+    const { cut } = this.#view;
+    // Without another path, the connection may still recover.
+    if (cut.includes(region)) return relays.length > 0 ? "broken" : "current";
+    return path !== null && cut.includes(path.region) ? "broken" : "outdated";
+  }
+
+  /** Resolves once the relay has connected to the destination, so a failure means that nothing was sent. */
+  tunnel(relay: PeerEdge, authority: string): Promise<Socket> {
+    return this.#client.connectThrough(relay, authority);
+  }
+
+  get #hasDetours(): boolean {
+    return Object.keys(this.#view.detours).length > 0;
+  }
+
+  #relaysTo(authority: string): readonly PeerEdge[] {
+    if (this.#table === null || !this.#hasDetours) return [];
+    this.#destinations ??= destinationsOf(this.#table, authorityOf);
+    const destination = this.#destinations.get(authority);
+    if (destination === undefined) return [];
+    return (this.#view.detours[destination.region] ?? []).filter(({ region }) =>
+      destination.via.includes(region),
+    );
+  }
+
+  #notify(): void {
+    for (const listener of this.#listeners) listener();
+  }
+}

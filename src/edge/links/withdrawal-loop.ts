@@ -1,0 +1,118 @@
+/** Gathers the facts for `decideWithdrawal` while a link is cut, and reports its decisions. */
+import { connect } from "node:net";
+import { z } from "zod";
+import type { SpanMs } from "../../core/model/time.ts";
+import type { Address } from "../../core/model/topology.ts";
+import { cutAfterProbes } from "../../core/traffic/distance/link-health.ts";
+import {
+  decideWithdrawal,
+  noWithdrawal,
+  type ServiceCheck,
+  type Withdrawal,
+} from "../../core/traffic/distance/withdrawal.ts";
+import type { RelayClient } from "../../host/instances/relay-client.ts";
+import { monotonicNow } from "../../host/monotonic.ts";
+import { announce } from "../telemetry/own-log.ts";
+import type { LinkMonitor } from "./link-monitor.ts";
+import { isUnreachable } from "./link-probe.ts";
+
+const everyMs: SpanMs = 1000;
+const connectWithinMs: SpanMs = 900;
+const servingShape = z.object({ services: z.array(z.string()) });
+
+export interface WithdrawalOptions {
+  readonly monitor: LinkMonitor;
+  readonly client: RelayClient;
+  checkServices(): Promise<readonly ServiceCheck[]>;
+  onChange(withdrawal: Withdrawal): void;
+}
+
+export class WithdrawalLoop {
+  readonly #options: WithdrawalOptions;
+  #timer: NodeJS.Timeout | null = null;
+  #isClosed = false;
+  current = noWithdrawal;
+
+  constructor(options: WithdrawalOptions) {
+    this.#options = options;
+  }
+
+  /** Call when the paths have changed. The loop runs until no link is cut. */
+  wake(afterMs: SpanMs = 0): void {
+    const isIdle = this.#options.monitor.view.cut.length === 0 && this.current === noWithdrawal;
+    if (!isIdle && !this.#isClosed) this.#timer ??= setTimeout(() => void this.#round(), afterMs).unref();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    if (this.#timer) clearTimeout(this.#timer);
+  }
+
+  async #round(): Promise<void> {
+    const beganAt = monotonicNow();
+    const before = this.current;
+    this.current = await this.#decide(beganAt);
+    if (this.#isClosed) return;
+    const { services, isRefusing } = this.current;
+    if (isRefusing !== before.isRefusing || services.join() !== before.services.join()) {
+      announce({ event: "withdrawal-changed", services, isRefusing });
+      this.#options.onChange(this.current);
+    }
+    this.#timer = null;
+    this.wake(Math.max(0, beganAt + everyMs - monotonicNow()));
+  }
+
+  async #decide(now: number): Promise<Withdrawal> {
+    // After the repair, an edge stays withdrawn until it has the table that names the new primary.
+    if (this.#options.monitor.view.cut.length === 0 && this.current.services.length === 0)
+      return noWithdrawal;
+    const isFailing = this.current.outages.size > 0;
+    const [checks, servedElsewhere, isIsolated] = await Promise.all([
+      this.#options.checkServices(),
+      isFailing ? this.#servedElsewhere() : new Set<string>(),
+      isFailing && this.#isIsolated(),
+    ]);
+    return decideWithdrawal(this.current, { now, checks, servedElsewhere, isIsolated });
+  }
+
+  async #servedElsewhere(): Promise<ReadonlySet<string>> {
+    const { monitor, client } = this.#options;
+    const reports = monitor.links
+      .filter(({ health }) => health.roundTripsMs.length > 0 && health.unanswered < cutAfterProbes)
+      .map(async (edge) => {
+        const body = await client.get(edge, "/v1/serving").catch(() => null);
+        return servingShape.safeParse(body).data?.services ?? [];
+      });
+    return new Set((await Promise.all(reports)).flat());
+  }
+
+  async #isIsolated(): Promise<boolean> {
+    const { sites, links, view } = this.#options.monitor;
+    const withEdges = sites.filter(({ edges }) => edges.length > 0);
+    // One other region cannot elect a primary alone.
+    if (sites.length < 2 || !withEdges.every(({ region }) => view.cut.includes(region))) return false;
+    // Regions that fell silent one after the other have probably failed, and this is the last one.
+    const silences = view.cut.map((name) => {
+      const known = links.filter(({ region, health }) => region === name && health.roundTripsMs.length > 0);
+      return Math.min(...known.map(({ health }) => health.unanswered));
+    });
+    if (cutAfterProbes < Math.max(...silences) - Math.min(...silences)) return false;
+    // A witness has no edge, and a host may outlive its edge.
+    const reached = await Promise.all(sites.flatMap(({ agents }) => agents).map(isHostReachable));
+    return !reached.includes(true);
+  }
+}
+
+/** A refused connection counts too, so it does not matter whether the agent runs. */
+function isHostReachable({ host, port }: Address): Promise<boolean> {
+  return new Promise((resolve) => {
+    const finish = (isReachable: boolean) => {
+      socket.destroy();
+      resolve(isReachable);
+    };
+    const socket = connect({ host, port, timeout: connectWithinMs })
+      .on("connect", () => finish(true))
+      .on("timeout", () => finish(false))
+      .on("error", (error) => finish(!isUnreachable(error)));
+  });
+}

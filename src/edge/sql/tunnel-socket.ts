@@ -1,0 +1,27 @@
+/**
+ * Presents a tunnel that is still being opened as a stream, because SQL sessions need their socket at once.
+ *
+ * The end of a tunnel is always reported as a broken connection. A session takes an orderly close as proof that it has received all that
+ * the gate sent (LEFTGATE-1), and a relay that dies closes in order too. A close within TLS comes from the gate itself, and passes.
+ */
+import type { Socket } from "node:net";
+import type { Duplex } from "node:stream";
+import type { SpanMs } from "../../core/model/time.ts";
+
+/** Time for the session to read the gate's last message. */
+const lingerMs: SpanMs = 50;
+
+/** Returns the first of two connected streams. It emits `connect` when the tunnel is open; earlier writes wait. */
+export function overTunnel<T extends Duplex>([near, far]: readonly [T, T], opening: Promise<Socket>): T {
+  const abort = () => void near.destroy();
+  near.on("error", abort);
+  far.on("error", abort);
+  opening.then((tunnel) => {
+    if (near.destroyed) return void tunnel.destroy();
+    tunnel.on("close", () => setTimeout(abort, lingerMs));
+    near.on("close", () => (near.writableFinished ? tunnel.destroySoon() : tunnel.destroy()));
+    far.pipe(tunnel).pipe(far, { end: false });
+    near.emit("connect");
+  }, abort);
+  return near;
+}

@@ -1,0 +1,60 @@
+/** When an edge uses a second path, and through which regions. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Topology } from "../../../../src/core/model/topology.ts";
+import { afterProbe, afterResponse, choosePaths, directPaths, type LinkHealth, unknownLink } from "../../../../src/core/traffic/distance/link-health.ts";
+import { destinationsOf } from "../../../../src/core/traffic/distance/sites.ts";
+import { compile, topology } from "../tables.ts";
+
+/** `roundTripAt` returns null for a probe without a response. */
+function probed(from: LinkHealth, count: number, roundTripAt: (at: number) => number | null): LinkHealth {
+  let link = from;
+  for (let at = 0; at < count; at++) {
+    const ms = roundTripAt(at);
+    link = ms === null ? afterProbe(link) : afterResponse(afterProbe(link), ms, 0);
+  }
+  return link;
+}
+
+const good = probed(unknownLink, 100, () => 70);
+const silentFor = (probes: number) => probed(good, probes, () => null);
+const east = { region: "east", admin: { host: "east", port: 1 } };
+const pathsWith = (health: LinkHealth, reaches: Record<string, number> = { west: 80 }) =>
+  choosePaths([
+    { region: "west", admin: { host: "west", port: 1 }, health, reaches: {} },
+    { ...east, health: good, reaches },
+  ]);
+
+test("a region 70 ms away is silent after three probes, and reached through a third one after thirty", () => {
+  assert.deepEqual(pathsWith(silentFor(2)), directPaths);
+  assert.deepEqual(pathsWith(silentFor(3)), { ...directPaths, silent: ["west"] });
+  assert.deepEqual(pathsWith(silentFor(30)), { silent: ["west"], cut: ["west"], detours: { west: [east] } });
+  assert.deepEqual(pathsWith(silentFor(30), {}).detours, {});
+  assert.deepEqual(pathsWith(probed(silentFor(30), 50, () => 70)).detours, { west: [east] });
+  assert.deepEqual(pathsWith(probed(silentFor(30), 101, () => 70)), directPaths);
+});
+
+test("loss causes a detour, but a firewall, a stall or a longer route does not", () => {
+  assert.deepEqual(pathsWith(probed(good, 100, (at) => (at % 4 ? 70 : 240))).detours, { west: [east] });
+  assert.deepEqual(pathsWith(probed(unknownLink, 100, () => null)), directPaths);
+  assert.deepEqual(pathsWith(probed(good, 100, (at) => Math.max(70, 2500 - 100 * at))), directPaths);
+  assert.deepEqual(pathsWith(probed(good, 200, () => 250)), directPaths);
+});
+
+test("a second path stays within the sovereignty of data stores, services and requests (SAFE-14)", () => {
+  const regions = topology.regions.slice(0, 3).map((region) => ({
+    ...region,
+    jurisdiction: region.name === "east" ? "us" : "eu",
+    agent: { host: region.name, port: 1 },
+  }));
+  const edges = regions.map(({ name, agent }) => ({ name, region: name, http: null, admin: agent, tcp: {}, stateDir: "/e" }));
+  const via = (port: number, more: Partial<Topology>) =>
+    destinationsOf(compile({ topology: { ...topology, regions, edges, ...more } }), (url) => new URL(url).host).get(`127.0.0.1:${port}`)?.via;
+  const [store, orders] = [topology.dataStores[0]!, topology.services[0]!];
+  const limits = [{ when: { kind: "path", prefix: "/eu" }, regions: ["west", "central"] }] as const;
+
+  for (const port of [5002, 8001]) assert.deepEqual(via(port, {}), ["central", "east"]);
+  assert.deepEqual(via(5002, { dataStores: [{ ...store, jurisdictions: ["eu"] }] }), ["central"]);
+  assert.deepEqual(via(8001, { services: [{ ...orders, name: "eu", allow: ["west", "central"] }, orders] }), ["central"]);
+  assert.deepEqual(via(8001, { services: [{ ...orders, traffic: { sovereignty: { limits, others: "allow" } } }] }), ["central"]);
+});
