@@ -35,11 +35,13 @@ export const formats = {
   singletons: "0.4.0",
   hosts: "0.4.0",
   "feature-level": "0.5.0",
+  "follow-primary": "0.5.0",
 } as const satisfies Record<string, `${number}.${number}.${number}`>;
 
 /** Formats that edges read too. An agent lists one only if every edge to which it sends tables does. */
 const ofTables: ReadonlySet<string> = new Set<FormatName>([
   "open-tables",
+  "follow-primary",
   "major-upgrades",
   "versions",
   "faults",

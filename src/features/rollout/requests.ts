@@ -1,5 +1,6 @@
 /** What people want of a rollout: the record that begins it, and the one that confirms it or takes it back. */
 
+import { followsPrimary } from "../../core/traffic/distance/placement.ts";
 import { whyNotApplicable } from "../../core/config/plan.ts";
 import type { AgentState } from "../../core/machine/state.ts";
 import { everyAgentReads, type Readers } from "../../core/model/formats.ts";
@@ -57,6 +58,10 @@ export function beginRollout(
   if (isTooNew(hasSingletons, "singletons"))
     return conflict(
       'singletons, onRoleChange and tcpRoutes need version 0.4.0 of every agent, edge and fencer: "holdfast status" shows which to upgrade',
+    );
+  if (isTooNew(followsPrimary, "follow-primary"))
+    return conflict(
+      'follow-primary and writes-follow-primary need version 0.5.0 of every agent and edge: "holdfast status" shows which to upgrade',
     );
   if (isTooNew(listsHosts, "hosts"))
     return conflict(

@@ -80,7 +80,7 @@ describe("bad links", { concurrency: true }, () => {
       const order = { member: "pg", epoch: 1, mode: "open", holdAt: null, cutAt: null };
       await west.post("/v1/gate", order);
       await central.post("/v1/roles", { dataStore: "db", storedKeys: {}, isSynchronous: true });
-      const trust = { number: 1, authorities: authority.certificate, revoked: "", isRequired: isEncrypted };
+      const trust = { number: 1, certificate: "", authorities: authority.certificate, revoked: "", isRequired: isEncrypted };
       const { status } = await fetch(`${central.admin}/v1/certificate`, {
         method: "PUT",
         headers: { authorization: `Bearer ${adminToken}` },
