@@ -112,6 +112,7 @@ const faultOrder = z.object({
 export class AdminServer {
   readonly #world: AdminWorld;
   readonly #server: Server;
+  readonly #probes = new Set<Socket>();
 
   constructor(world: AdminWorld) {
     this.#world = world;
@@ -119,8 +120,9 @@ export class AdminServer {
       void this.#serve(request, response);
     });
     this.#server.on("connect", (request, socket: Socket, first) => {
-      const isProbe = request.url === probeAuthority && world.relay.whyRefused(socket) === "";
-      if (!isProbe) return world.relay.tunnel(request, socket, first);
+      const isProbe = request.url === probeAuthority && this.#isPeer(request);
+      if (!isProbe) return world.relay.tunnel(request, socket, first, this.#hasLinkKey(request));
+      this.#probes.add(socket.on("close", () => this.#probes.delete(socket)));
       socket.setNoDelay(true).on("error", () => socket.destroy());
       socket.write("HTTP/1.1 200 OK\r\n\r\n");
       respondToProbes(socket, () => world.reaches());
@@ -133,7 +135,18 @@ export class AdminServer {
   }
 
   close(graceMs: number): Promise<void> {
+    for (const socket of this.#probes) socket.destroy();
     return stopServer(this.#server, graceMs);
+  }
+
+  /** RELAY-3 */
+  #isPeer(request: IncomingMessage): boolean {
+    return this.#world.relay.whyRefused(request.socket) === "" || this.#hasLinkKey(request);
+  }
+
+  #hasLinkKey({ headers }: IncomingMessage): boolean {
+    const { certificate, trust } = this.#world;
+    return !certificate.live.isRequired && trust.isLinkKey(String(headers["x-holdfast-link-key"]));
   }
 
   async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
@@ -167,7 +180,7 @@ export class AdminServer {
     }
     // The relay accepts certificates instead of the token.
     if (route.startsWith("GET /v1/instances/")) return this.#world.relay.list(request);
-    if (route === "GET /v1/serving" && this.#world.relay.whyRefused(request.socket) === "")
+    if (route === "GET /v1/serving" && this.#isPeer(request))
       return { status: 200, body: { services: await this.#world.serving() } };
     if (!this.#world.trust.isToken(request.headers.authorization))
       return { status: 401, body: { error: "the admin token is missing or wrong" } };

@@ -57,7 +57,6 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
   const trust = await Trust.open(config.stateDir, { token: adminToken, keys: config.keys });
   const certificate = await OwnCertificate.open(config.stateDir, config.processTls ?? null);
   const holder = await TableHolder.open(config.stateDir, trust, metrics);
-  trust.onKeys = (keys) => holder.believe(keys);
   const lines = config.accessLog ? openLog(config.accessLog, metrics) : null;
   const processes =
     config.processes === "auto" ? Math.min(processesMax, availableParallelism()) : config.processes;
@@ -81,9 +80,15 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
   const relay = new Relay(config.region, certificate.live, relayFile, config.connectionsMax, metrics);
   const client = new RelayClient(certificate.live);
   const monitor = new LinkMonitor(config.region, client, (view) => {
-    front.updatePaths(view);
+    front.updatePaths(view, trust.linkKey);
     withdrawal.wake();
   });
+  client.linkKey = trust.linkKey;
+  trust.onKeys = (keys) => {
+    holder.believe(keys);
+    client.linkKey = trust.linkKey;
+    front.updatePaths(monitor.view, trust.linkKey);
+  };
   const withdrawal: WithdrawalLoop = new WithdrawalLoop({
     monitor,
     client,

@@ -4,7 +4,8 @@
  * `GET /v1/instances/KEY` lists the instances of an endpoint, and `CONNECT ADDRESS` opens a tunnel to one of them. The relay copies bytes
  * only, so the edge that took a request balances, checks, holds and retries as it does for any instance.
  *
- * - RELAY-3. The relay serves only edges and agents of its topology, over mutual TLS.
+ * - RELAY-3. The relay serves only edges and agents of its topology, over mutual TLS. In an installation without TLS, the link key
+ *   opens second paths, but no private instance.
  * - RELAY-4. It connects only to current instances that the routing table lists as private in its region, and to the
  *   table's gates and instances whose sovereignty permits this region.
  */
@@ -13,7 +14,7 @@ import type { IncomingMessage } from "node:http";
 import { connect, type Socket } from "node:net";
 import type { RoutingTable, Target } from "../core/model/routing.ts";
 import type { SpanMs } from "../core/model/time.ts";
-import { destinationsOf } from "../core/traffic/distance/sites.ts";
+import { type Destination, destinationsOf } from "../core/traffic/distance/sites.ts";
 import { Discovery } from "../host/instances/discovery.ts";
 import { authorityOf, relayPathOf } from "../host/instances/relay-client.ts";
 import type { LiveTrust } from "../host/trust/live-trust.ts";
@@ -31,9 +32,10 @@ export class Relay {
   readonly #discovery: Discovery;
   readonly #tunnels = new Set<Socket>();
   #table: RoutingTable | null = null;
+  #destinations: ReadonlyMap<string, Destination> | null = null;
   /** By path. */
   #groups = new Map<string, Target>();
-  /** `host:port` of all destinations; null: it must be computed again. */
+  /** `host:port` of all instances; null: it must be computed again. */
   #allowed: ReadonlySet<string> | null = null;
 
   constructor(region: string, trust: LiveTrust, file: string, tunnelsMax: number, metrics: Metrics) {
@@ -49,6 +51,7 @@ export class Relay {
 
   follow(table: RoutingTable): void {
     this.#table = table;
+    this.#destinations = null;
     const own = Object.values(table.services)
       .flatMap(({ relayed = [] }) => relayed)
       .filter(({ region }) => region === this.#region);
@@ -68,11 +71,13 @@ export class Relay {
     return { status: 200, body: { instances } };
   }
 
-  tunnel({ url = "" }: IncomingMessage, client: Socket, first: Buffer): void {
+  tunnel({ url = "" }: IncomingMessage, client: Socket, first: Buffer, hasLinkKey: boolean): void {
     client.on("error", () => client.destroy());
     const refuse = (status: string) => client.end(`HTTP/1.1 ${status}\r\n\r\n`, () => client.destroy());
-    if (this.whyRefused(client) !== "") return void refuse("403 Forbidden");
-    if (!this.#isAllowed(url)) return void refuse("404 Not Found");
+    const isCertified = this.whyRefused(client) === "";
+    if (!isCertified && !hasLinkKey) return void refuse("403 Forbidden");
+    const isAllowed = (isCertified && this.#isPrivateInstance(url)) || this.#isDestination(url);
+    if (!isAllowed) return void refuse("404 Not Found");
     if (this.#tunnelsMax <= this.#tunnels.size) return void refuse("503 Service Unavailable");
     const colon = url.lastIndexOf(":");
     const place = { host: url.slice(0, colon).replace(/^\[|\]$/g, ""), port: Number(url.slice(colon + 1)) };
@@ -112,22 +117,25 @@ export class Relay {
   whyRefused(socket: Socket): string {
     const peer = askerOf(socket);
     const topology = this.#trust.credentials?.identity.topology;
-    if (peer === null || topology === undefined) return "this route needs mutual TLS";
+    if (peer === null || topology === undefined) return "private instances are reached over mutual TLS only";
     return peer.kind === "refused"
       ? peer.because
       : whyNot(peer.identity, { topology, roles: ["edge", "agent"] });
   }
 
   /** RELAY-4 */
-  #isAllowed(authority: string): boolean {
-    this.#allowed ??= new Set([
-      ...[...(this.#table ? destinationsOf(this.#table, authorityOf) : [])]
-        .filter(([, { via }]) => via.includes(this.#region))
-        .map(([destination]) => destination),
-      ...[...this.#groups.values()]
+  #isPrivateInstance(authority: string): boolean {
+    this.#allowed ??= new Set(
+      [...this.#groups.values()]
         .flatMap((group) => this.#discovery.find(group).instances ?? [])
         .map(({ url }) => authorityOf(url)),
-    ]);
+    );
     return this.#allowed.has(authority);
+  }
+
+  /** RELAY-4 */
+  #isDestination(authority: string): boolean {
+    this.#destinations ??= this.#table && destinationsOf(this.#table, authorityOf);
+    return this.#destinations?.get(authority)?.via.includes(this.#region) ?? false;
   }
 }

@@ -36,7 +36,8 @@ export class Paths {
     if (this.#hasDetours) queueMicrotask(() => this.#notify());
   }
 
-  update(view: PathsView): void {
+  update(view: PathsView, linkKey: string): void {
+    this.#client.linkKey = linkKey;
     const before = this.#view;
     this.#view = view;
     const now = monotonicNow();

@@ -32,7 +32,7 @@ export interface Front {
   knowRoles(store: string, terms: MoveTerms): void;
   /** Sets the fault of a drill for one service. */
   inject(fault: TimedFault): void;
-  updatePaths(view: PathsView): void;
+  updatePaths(view: PathsView, linkKey: string): void;
   /** Checks every service that is switched on. */
   checkServices(): Promise<readonly ServiceCheck[]>;
   /** Closes or reopens the HTTP listeners. */

@@ -231,8 +231,8 @@ export class Serving implements Front {
     this.#plans.inject(fault);
   }
 
-  updatePaths(view: PathsView): void {
-    this.#paths.update(view);
+  updatePaths(view: PathsView, linkKey: string): void {
+    this.#paths.update(view, linkKey);
     this.#holdQueue.wakeAll();
   }
 

@@ -41,7 +41,7 @@ export type ToWorker =
   | { readonly kind: "expect"; readonly store: string; readonly expected: ExpectedWriter | null }
   | { readonly kind: "roles"; readonly store: string; readonly terms: MoveTerms }
   | { readonly kind: "fault"; readonly fault: TimedFault }
-  | { readonly kind: "paths"; readonly view: PathsView }
+  | { readonly kind: "paths"; readonly view: PathsView; readonly linkKey: string }
   | { readonly kind: "check-services"; readonly id: number }
   | { readonly kind: "refuse-clients"; readonly isRefusing: boolean }
   | { readonly kind: "sql"; readonly addresses: SqlAddresses }

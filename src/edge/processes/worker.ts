@@ -82,7 +82,7 @@ async function obey(message: ToWorker): Promise<void> {
     case "fault":
       return serving?.inject(message.fault);
     case "paths":
-      return serving?.updatePaths(message.view);
+      return serving?.updatePaths(message.view, message.linkKey);
     case "check-services":
       // Not awaited, because the next table must not wait for health checks.
       void serving?.checkServices().then((value) => say({ kind: "result", id: message.id, value }));

@@ -103,7 +103,7 @@ export class Workers implements Front, WorkerOwner {
   #starting: Deferred<ServingAddresses> | null = null;
   #looking: NodeJS.Timeout | null = null;
   #isEnding = false;
-  #paths = directPaths;
+  #paths = { view: directPaths, linkKey: "" };
   #isRefusing = false;
 
   constructor({ config, processes, metrics, lines, trust = new LiveTrust(null) }: WorkersOptions) {
@@ -172,9 +172,9 @@ export class Workers implements Front, WorkerOwner {
     for (const worker of this.#begun) worker.say({ kind: "fault", fault });
   }
 
-  updatePaths(view: PathsView): void {
-    this.#paths = view;
-    for (const worker of this.#begun) worker.say({ kind: "paths", view });
+  updatePaths(view: PathsView, linkKey: string): void {
+    this.#paths = { view, linkKey };
+    for (const worker of this.#begun) worker.say({ kind: "paths", view, linkKey });
   }
 
   async checkServices(): Promise<readonly ServiceCheck[]> {
@@ -278,7 +278,7 @@ export class Workers implements Front, WorkerOwner {
     // WORKER-2. Later messages arrive after this one.
     worker.say({ kind: "begin", config: this.#config, part, table: this.#table });
     for (const [store, terms] of this.#roles) worker.say({ kind: "roles", store, terms });
-    worker.say({ kind: "paths", view: this.#paths });
+    worker.say({ kind: "paths", ...this.#paths });
     worker.say({ kind: "refuse-clients", isRefusing: this.#isRefusing });
     for (const gate of this.#gates.values()) void gate.openIn(worker);
     this.#endIfLagging(this.#newest);

@@ -8,7 +8,7 @@
  *     when it is on disk. If the configuration has changed since, the notice is void.
  * - TRUST-4. The edge verified the tables on its own disk when they arrived: it reads them with every key that it ever accepted.
  */
-import { createHash, timingSafeEqual } from "node:crypto";
+import { createHash, createHmac, timingSafeEqual } from "node:crypto";
 import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
 import { z } from "zod";
@@ -92,6 +92,16 @@ export class Trust {
       .includes(true);
   }
 
+  /** What edges show each other in an installation without TLS. It rotates with the token, and grants none of the token's rights. */
+  get linkKey(): string {
+    return linkKeyOf(this.#notice.tokens[0] as string);
+  }
+
+  isLinkKey(given: string): boolean {
+    const digestOf = (key: string) => Buffer.from(sha256(key));
+    return this.#notice.tokens.some((token) => timingSafeEqual(digestOf(given), digestOf(linkKeyOf(token))));
+  }
+
   /** Resolves with why the notice was refused, or is not on disk yet; empty: it is in effect, also after a restart. */
   async take({ trust: text, keyId, signature }: SignedTrust): Promise<string> {
     const invalid = verifyText(text, keyId, signature, this.keys);
@@ -123,4 +133,8 @@ export class Trust {
     this.#saved = notice;
     return "";
   }
+}
+
+function linkKeyOf(tokenDigest: string): string {
+  return createHmac("sha256", tokenDigest).update("links between edges").digest("hex");
 }

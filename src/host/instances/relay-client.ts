@@ -1,13 +1,14 @@
 /**
  * Reaches private instances, or a region behind a bad link, through another region's edge (the server is `edge/relay.ts`).
  *
- * - RELAY-1. Nothing is sent before the other side has shown the certificate of an edge of that region. There is no fallback to plain text.
+ * - RELAY-1. Nothing is sent before the other side has shown the certificate of an edge of that region. Only in an installation without
+ *   TLS do probes and second paths use plain text, as its direct connections do.
  * - RELAY-2. A tunnel is reported only after the edge has connected to the instance, so that "not sent" stays certain.
  */
 
 import { createHash } from "node:crypto";
 import type { IncomingMessage } from "node:http";
-import type { Socket } from "node:net";
+import { connect, type Socket } from "node:net";
 import { json } from "node:stream/consumers";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { Address } from "../../core/model/topology.ts";
@@ -42,6 +43,8 @@ export class RelayClient {
   readonly #trust: LiveTrust;
   readonly #servers: KnownServers;
   readonly #failedAt = new Map<string, number>();
+  /** Authenticates this edge in an installation without TLS; see `Trust.linkKey`. */
+  linkKey = "";
 
   constructor(trust: LiveTrust) {
     this.#trust = trust;
@@ -74,19 +77,24 @@ export class RelayClient {
   }
 
   /** RELAY-2. A connection to `host:port` through one particular edge. */
-  connectThrough({ region, admin }: RemoteEdge, authority: string): Promise<Socket> {
-    return this.#atEdge(admin, `${admin.host}:${admin.port}`, region, async (socket) => {
-      const { response } = await exchange(socket, "CONNECT", authority);
+  connectThrough(edge: RemoteEdge, authority: string): Promise<Socket> {
+    return this.#overLink(edge, async (socket) => {
+      const { response } = await exchange(socket, "CONNECT", authority, this.linkKey);
       if (response.statusCode !== 200) throw new Error(`status ${response.statusCode}`);
       return socket;
     });
   }
 
   /** The JSON of the response, whatever its status. */
-  get({ region, admin }: RemoteEdge, path: string): Promise<unknown> {
-    return this.#atEdge(admin, `${admin.host}:${admin.port}`, region, async (socket) =>
-      json((await exchange(socket, "GET", path)).response),
+  get(edge: RemoteEdge, path: string): Promise<unknown> {
+    return this.#overLink(edge, async (socket) =>
+      json((await exchange(socket, "GET", path, this.linkKey)).response),
     );
+  }
+
+  #overLink<T>({ region, admin }: RemoteEdge, use: (socket: Socket) => Promise<T>): Promise<T> {
+    if (this.#trust.isRequired) return this.#atEdge(admin, `${admin.host}:${admin.port}`, region, use);
+    return withDeadline((onReady) => connect(admin, () => onReady(null)), use);
   }
 
   async #atAnyEdge<T>(
@@ -117,6 +125,12 @@ export class RelayClient {
     if (credentials === null)
       return Promise.reject(new Error('private instances need mutual TLS: see "holdfast trust --help"'));
     const expected = { topology: credentials.identity.topology, roles: ["edge" as const], regions: [region] };
+    return withDeadline((onReady) => this.#servers.greet(relay, where, credentials, expected, onReady), use);
+  }
+}
+
+/** Opens a connection and uses it. A failure or the deadline closes it. */
+function withDeadline<T>(open: (onReady: (refusal: Error | null) => void) => Socket, use: (socket: Socket) => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       const fail = (error: Error) => {
         clearTimeout(timer);
@@ -127,7 +141,7 @@ export class RelayClient {
         () => fail(Object.assign(new Error(`no response within ${relayWithinMs} ms`), { code: "ETIMEDOUT" })),
         relayWithinMs,
       );
-      const socket = this.#servers.greet(relay, where, credentials, expected, (refusal) => {
+      const socket = open((refusal) => {
         if (refusal) return fail(refusal);
         use(socket).then((result) => {
           clearTimeout(timer);
@@ -136,13 +150,12 @@ export class RelayClient {
       });
       socket.setNoDelay(true).setKeepAlive(true, 10_000).on("error", fail);
     });
-  }
 }
 
-function exchange(socket: Socket, method: string, path: string): Promise<{ response: IncomingMessage }> {
+function exchange(socket: Socket, method: string, path: string, linkKey = ""): Promise<{ response: IncomingMessage }> {
   return new Promise((resolve, reject) => {
     const give = (response: IncomingMessage) => resolve({ response });
-    request({ method, path, headers: { host: "edge" }, createConnection: () => socket })
+    request({ method, path, headers: { host: "edge", "x-holdfast-link-key": linkKey }, createConnection: () => socket })
       .on("response", give)
       .on("connect", give)
       .on("error", reject)

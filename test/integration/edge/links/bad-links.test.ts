@@ -1,4 +1,6 @@
 /** Three real edges and PostgreSQL, with links that drop everything on request. */
+import { RelayClient } from "../../../../src/host/instances/relay-client.ts";
+import { LiveTrust } from "../../../../src/host/trust/live-trust.ts";
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
@@ -87,6 +89,9 @@ describe("bad links", { concurrency: true }, () => {
         body: JSON.stringify(sign(JSON.stringify(trust))),
       });
       assert.equal(status, 200);
+      const stranger = new RelayClient(new LiveTrust(null));
+      const relay = { region: "east", admin: at(portOf(east.admin)) };
+      await assert.rejects(stranger.connectThrough(relay, `127.0.0.1:${west.gates.pg!.port}`), /403/);
       const login = async () => {
         const client = clientOf(central.tcp.db!.port, { query_timeout: 30_000, connectionTimeoutMillis: 30_000 });
         await client.connect();
