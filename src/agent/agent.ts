@@ -14,6 +14,7 @@ import type { CheckView } from "../core/model/review/checks.ts";
 import type { StatusView } from "../core/model/status.ts";
 import { hostViews } from "../core/model/status.ts";
 import type { Topology } from "../core/model/topology.ts";
+import { noLoss, observeLoss } from "../core/observe/lossy-links.ts";
 import { publishedRoundTrips } from "../core/traffic/distance/round-trips.ts";
 import { type Notifying, startAlerts } from "../features/alerts/controller.ts";
 import { alertStatus } from "../features/alerts/diagnostics.ts";
@@ -311,6 +312,14 @@ export function startAgent(options: AgentOptions): Agent {
       controller.state().roundTripMs ?? controller.state().agents[region]?.record.roundTripMs,
     ),
   );
+  const { links } = parts;
+  let loss = noLoss;
+  if (links)
+    every("judging the links", 1000, async () => {
+      const before = loss.verdict;
+      loss = observeLoss(loss, topology, region, links());
+      if (loss.verdict !== before) controller.tell({ kind: "links-judged", lossy: loss.verdict });
+    });
   rolesRound(parts, topology, rolesEveryMs, runtime);
   if (topology.edges.some(({ tcpReads }) => tcpReads !== undefined))
     loops.set(

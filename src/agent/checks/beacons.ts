@@ -2,7 +2,7 @@
  * Measures the links between regions: each agent sends a small datagram to every other one twice a second, to the port of its API.
  *
  * Each datagram contains what its sender hears from the others, so every agent knows the whole matrix, even without the control store.
- * The distances decide where requests are served. No lease depends on them.
+ * The distances decide where requests are served, and lasting loss can start a switchover. No lease depends on either.
  */
 import { createHmac, timingSafeEqual } from "node:crypto";
 import { createSocket, type Socket } from "node:dgram";

@@ -116,7 +116,11 @@ const topology = object({
         "5s",
         "Storage is stalled when a sync, and on a primary also a test commit, has not completed for this long. Set it above the longest freeze for a snapshot.",
       ),
-      onSlow: byDefault(flag, "true", "The same for slow storage. The primary moves by a switchover."),
+      onSlow: byDefault(
+        flag,
+        "true",
+        "The same for slow storage. The primary moves by a switchover, as it does when all its links to other regions lose packets.",
+      ),
       slowAbove: byDefault(
         duration("250ms", 1, 60_000),
         "250ms",

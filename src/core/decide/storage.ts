@@ -1,5 +1,5 @@
 /**
- * Decides whether a primary with stalled or slow storage is replaced, and whether commits stop waiting for such a standby.
+ * Decides whether a primary with bad storage or lossy links is replaced, and whether commits stop waiting for a standby with bad storage.
  *
  * STORAGE-4. The primary moves only on evidence that the target is better: a standby that may take over reports a recent sync, and for slow
  *     storage a much faster one. A stalled primary is only given up if the others have the votes and the copies to replace it.
@@ -8,14 +8,17 @@
 
 import type { Lsn } from "../model/database/lsn.ts";
 import type { StoragePolicy, StorageReport } from "../model/database/storage.ts";
+import { hostOf } from "../model/hosts.ts";
 import type { MemberName, RegionName } from "../model/id.ts";
 import { describeSpan } from "../model/primitives/describe.ts";
 import { type LeaseRecord, type MemberReport, replayLeftMaxBytes } from "../model/record.ts";
 import { lacksGate } from "../model/remark.ts";
 import { isInAnyScope } from "../model/scope.ts";
+import type { LossyLinks } from "../model/status.ts";
 import { publishedCopies, targetName } from "../model/survival.ts";
 import type { SpanMs } from "../model/time.ts";
 import {
+  copiesIn,
   type DataStore,
   type Member,
   type PolicyMode,
@@ -41,6 +44,7 @@ export interface StorageFacts {
   /** Ages of the moves of the last 24 hours. */
   readonly moveAgesMs: readonly SpanMs[];
   readonly isApproved: boolean;
+  readonly lossyLinks?: LossyLinks | undefined;
 }
 
 export type StorageDecision =
@@ -55,10 +59,11 @@ export type StorageDecision =
 
 export type StorageHold = "off" | "no-better-target" | "no-takeover" | "mode" | "hold-down" | "daily-limit";
 
-/** Null: the storage of the primary is neither stalled nor slow. */
+/** Null: the storage of the primary is neither stalled nor slow, and its links are not lossy. */
 export function decideStorage(facts: StorageFacts): StorageDecision | null {
   if (facts.own.condition === "stalled") return decideStalled(facts);
-  return facts.own.condition === "slow" ? decideSlow(facts) : null;
+  if (facts.own.condition === "slow") return decideSlow(facts);
+  return facts.lossyLinks ? decideLossy(facts, facts.lossyLinks) : null;
 }
 
 function decideStalled(facts: StorageFacts): StorageDecision {
@@ -89,7 +94,7 @@ function decideStalled(facts: StorageFacts): StorageDecision {
 }
 
 function decideSlow(facts: StorageFacts): StorageDecision {
-  const { policy, lease, dataStore, own } = facts;
+  const { policy, lease, own } = facts;
   const found = `the storage of ${lease.holder} takes ${own.syncMs} ms to sync`;
   const target = targetsOf(facts).find(
     ({ member, report, syncMs }) =>
@@ -103,8 +108,30 @@ function decideSlow(facts: StorageFacts): StorageDecision {
       found,
       `no standby that could take over is ${policy.slowFactor} times faster`,
     );
+  return switchOver(facts, target, `${found}, and that of ${target.member.name} ${target.syncMs} ms`);
+}
+
+function decideLossy(facts: StorageFacts, { lostPercent, clean }: LossyLinks): StorageDecision {
+  const { lease, dataStore } = facts;
+  const found = `the links of ${lease.holder} to all other regions lose about ${lostPercent} % of their packets`;
+  const needed =
+    dataStore.replication === "synchronous" && !dataStore.survive ? dataStore.acknowledgements : 0;
+  const target = targetsOf(facts).find(({ member, report }) => {
+    const reached = clean.filter(({ from }) => from === hostOf(member)).map(({ to }) => to);
+    // The move gains nothing if commits would have to wait for the old primary's region.
+    const standbys = copiesIn(dataStore).filter(
+      (copy) => reached.includes(hostOf(copy)) && isSealable(facts, copy.name),
+    );
+    const isUsable = report.storage?.condition === "ok" && !isInAnyScope(facts.drained, member);
+    return isUsable && reached.length > 0 && needed <= standbys.length;
+  });
+  if (!target) return hold("no-better-target", found, "no standby could commit over good links");
+  return switchOver(facts, target, `${found}, while ${target.member.name} has good links`);
+}
+
+function switchOver(facts: StorageFacts, target: Target, compared: string): StorageDecision {
+  const { policy, dataStore } = facts;
   const { name, region } = target.member;
-  const compared = `${found}, and that of ${name} ${target.syncMs} ms`;
   const command = `to switch over, run: holdfast switchover ${dataStore.name} --to ${targetName(dataStore, target.member)}`;
   if (!policy.onSlow) return hold("off", compared, `storageFailover.onSlow is off; ${command}`);
   return (

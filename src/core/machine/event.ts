@@ -7,6 +7,7 @@ import type { Epoch, MemberName, RegionName, Revision, ServiceName, StoreName } 
 import type { MemberInspection } from "../model/inspection.ts";
 import type { AgentRecord, LeaseRecord, RequestRecord, TimelineFork, ToldReport } from "../model/record.ts";
 import type { SignedTable } from "../model/routing.ts";
+import type { LossyLinks } from "../model/status.ts";
 import type { InstantMs, WallMs } from "../model/time.ts";
 import type { LevelRecord } from "../model/traffic/degradation.ts";
 import type { DrainRecord } from "../model/traffic/drain.ts";
@@ -89,6 +90,7 @@ export type AgentEventBody =
       readonly roundTripMs?: AgentRecord["roundTripMs"];
       readonly silent?: readonly string[];
     }
+  | { readonly kind: "links-judged"; readonly lossy: LossyLinks | null }
   /** The result of a `validate` command: synthetic checks through this region's edge. */
   | { readonly kind: "validated"; readonly id: number; readonly ok: boolean; readonly because: string };
 

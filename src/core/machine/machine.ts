@@ -142,6 +142,9 @@ function absorb(turn: Transition, event: AgentEvent): void {
       turn.state.silentPlanes = event.silent;
       if (event.roundTripMs) turn.state.roundTripMs = event.roundTripMs;
       return;
+    case "links-judged":
+      turn.state.lossyLinks = event.lossy ?? undefined;
+      return;
     case "validated": {
       const current = Object.values(turn.state.dataStores).find(
         (candidate) => candidate.incident?.validating === event.id,

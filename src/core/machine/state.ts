@@ -35,6 +35,7 @@ import type {
   ToldReport,
 } from "../model/record.ts";
 import type { SignedTable } from "../model/routing.ts";
+import type { LossyLinks } from "../model/status.ts";
 import { type InstantMs, NEVER, type SpanMs } from "../model/time.ts";
 import { copiesIn, type DataStore, type Topology } from "../model/topology.ts";
 import type { LevelRecord } from "../model/traffic/degradation.ts";
@@ -58,6 +59,7 @@ export interface AgentState {
   /** Local edges and routers that do not respond. */
   readonly silentPlanes?: readonly string[] | undefined;
   readonly roundTripMs?: AgentRecord["roundTripMs"];
+  readonly lossyLinks?: LossyLinks | undefined;
   readonly topology: Topology;
   readonly timing: Timing;
   /** Measured delays of this agent, which size a fitted lease. Absent with a fixed profile. */

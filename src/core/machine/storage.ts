@@ -1,5 +1,5 @@
 /**
- * Replaces a primary whose storage is stalled or slow, as `decide/storage.ts` decides.
+ * Replaces a primary whose storage is stalled or slow, or whose links are lossy, as `decide/storage.ts` decides.
  *
  * STORAGE-6. The holder of a stalled primary first records the move in the lease. That shows that the control store works, and passes the
  *     reason and the limits on to the next holder. Then it gives the lease up as after a crash (HOLDER-2). Processes that wait for a disk
@@ -131,7 +131,9 @@ function recentMoves({ tenure }: DataStoreDraft, at: InstantMs): readonly Storag
 function decide(turn: Transition, draft: DataStoreDraft, lease: LeaseRecord): StorageDecision | null {
   const { dataStore, local } = draft;
   const own = local.storage?.report;
-  if (!own || own.condition === "ok" || !local.sight || lease.phase !== "committed") return null;
+  const { lossyLinks } = turn.state;
+  if (!own || (own.condition === "ok" && !lossyLinks) || !local.sight || lease.phase !== "committed")
+    return null;
   if (local.sight.state !== "primary" && !isBlockedByStorage(turn, draft, lease)) return null;
   const { topology, agents, self, timing } = turn.state;
   // An older report may be from before a fault that all regions share.
@@ -145,6 +147,7 @@ function decide(turn: Transition, draft: DataStoreDraft, lease: LeaseRecord): St
     dataStore,
     regions: topology.regions,
     own,
+    lossyLinks,
     position: local.sight.position,
     reports: new Map(
       [...reportsOf(turn, draft)].filter(([name]) => isHeard(hostOfCopy(dataStore, name) ?? self)),

@@ -166,6 +166,13 @@ export interface LinkView {
   readonly isBad: boolean;
 }
 
+/** All links from one host to other regions lose packets. */
+export interface LossyLinks {
+  readonly lostPercent: number;
+  /** The links between other hosts that do not, in both directions. */
+  readonly clean: readonly Pick<LinkView, "from" | "to">[];
+}
+
 export interface DataStoreView {
   readonly name: StoreName;
   /** The data store that every region writes, and of which this is one region's part. Absent: it is whole. */

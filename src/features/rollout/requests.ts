@@ -1,6 +1,5 @@
 /** What people want of a rollout: the record that begins it, and the one that confirms it or takes it back. */
 
-import { followsPrimary } from "../../core/traffic/distance/placement.ts";
 import { whyNotApplicable } from "../../core/config/plan.ts";
 import type { AgentState } from "../../core/machine/state.ts";
 import { everyAgentReads, type Readers } from "../../core/model/formats.ts";
@@ -10,6 +9,7 @@ import type { RolloutRecord, TopologyBody } from "../../core/model/rollout.ts";
 import type { Problem } from "../../core/model/status.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
+import { followsPrimary } from "../../core/traffic/distance/placement.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Seal } from "../../ports/secrets.ts";
 import { problem } from "../../runtime/problem.ts";

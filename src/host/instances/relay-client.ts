@@ -130,32 +130,45 @@ export class RelayClient {
 }
 
 /** Opens a connection and uses it. A failure or the deadline closes it. */
-function withDeadline<T>(open: (onReady: (refusal: Error | null) => void) => Socket, use: (socket: Socket) => Promise<T>): Promise<T> {
-    return new Promise((resolve, reject) => {
-      const fail = (error: Error) => {
+function withDeadline<T>(
+  open: (onReady: (refusal: Error | null) => void) => Socket,
+  use: (socket: Socket) => Promise<T>,
+): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const fail = (error: Error) => {
+      clearTimeout(timer);
+      socket.destroy();
+      reject(error);
+    };
+    const timer = setTimeout(
+      () => fail(Object.assign(new Error(`no response within ${relayWithinMs} ms`), { code: "ETIMEDOUT" })),
+      relayWithinMs,
+    );
+    const socket = open((refusal) => {
+      if (refusal) return fail(refusal);
+      use(socket).then((result) => {
         clearTimeout(timer);
-        socket.destroy();
-        reject(error);
-      };
-      const timer = setTimeout(
-        () => fail(Object.assign(new Error(`no response within ${relayWithinMs} ms`), { code: "ETIMEDOUT" })),
-        relayWithinMs,
-      );
-      const socket = open((refusal) => {
-        if (refusal) return fail(refusal);
-        use(socket).then((result) => {
-          clearTimeout(timer);
-          resolve(result);
-        }, fail);
-      });
-      socket.setNoDelay(true).setKeepAlive(true, 10_000).on("error", fail);
+        resolve(result);
+      }, fail);
     });
+    socket.setNoDelay(true).setKeepAlive(true, 10_000).on("error", fail);
+  });
 }
 
-function exchange(socket: Socket, method: string, path: string, linkKey = ""): Promise<{ response: IncomingMessage }> {
+function exchange(
+  socket: Socket,
+  method: string,
+  path: string,
+  linkKey = "",
+): Promise<{ response: IncomingMessage }> {
   return new Promise((resolve, reject) => {
     const give = (response: IncomingMessage) => resolve({ response });
-    request({ method, path, headers: { host: "edge", "x-holdfast-link-key": linkKey }, createConnection: () => socket })
+    request({
+      method,
+      path,
+      headers: { host: "edge", "x-holdfast-link-key": linkKey },
+      createConnection: () => socket,
+    })
       .on("response", give)
       .on("connect", give)
       .on("error", reject)

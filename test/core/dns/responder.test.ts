@@ -1,10 +1,10 @@
 /** What a name server answers, question by question. */
-import { withdrawnKey } from "../../../src/core/dns/service-zone.ts";
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { codes } from "../../../src/core/dns/message.ts";
 import { parseData, types, u16 } from "../../../src/core/dns/record.ts";
-import { originOf } from "../../../src/core/dns/service-zone.ts";
+import { originOf, withdrawnKey } from "../../../src/core/dns/service-zone.ts";
 import { type Asked, ask, read, show } from "./parts/ask.ts";
 import { allWell, plan, type Served, type Serving, serve } from "./parts/served.ts";
 

@@ -2,7 +2,14 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Topology } from "../../../../src/core/model/topology.ts";
-import { afterProbe, afterResponse, choosePaths, directPaths, type LinkHealth, unknownLink } from "../../../../src/core/traffic/distance/link-health.ts";
+import {
+  afterProbe,
+  afterResponse,
+  choosePaths,
+  directPaths,
+  type LinkHealth,
+  unknownLink,
+} from "../../../../src/core/traffic/distance/link-health.ts";
 import { destinationsOf } from "../../../../src/core/traffic/distance/sites.ts";
 import { compile, topology } from "../tables.ts";
 
@@ -47,14 +54,29 @@ test("a second path stays within the sovereignty of data stores, services and re
     jurisdiction: region.name === "east" ? "us" : "eu",
     agent: { host: region.name, port: 1 },
   }));
-  const edges = regions.map(({ name, agent }) => ({ name, region: name, http: null, admin: agent, tcp: {}, stateDir: "/e" }));
+  const edges = regions.map(({ name, agent }) => ({
+    name,
+    region: name,
+    http: null,
+    admin: agent,
+    tcp: {},
+    stateDir: "/e",
+  }));
   const via = (port: number, more: Partial<Topology>) =>
-    destinationsOf(compile({ topology: { ...topology, regions, edges, ...more } }), (url) => new URL(url).host).get(`127.0.0.1:${port}`)?.via;
+    destinationsOf(
+      compile({ topology: { ...topology, regions, edges, ...more } }),
+      (url) => new URL(url).host,
+    ).get(`127.0.0.1:${port}`)?.via;
   const [store, orders] = [topology.dataStores[0]!, topology.services[0]!];
   const limits = [{ when: { kind: "path", prefix: "/eu" }, regions: ["west", "central"] }] as const;
 
   for (const port of [5002, 8001]) assert.deepEqual(via(port, {}), ["central", "east"]);
   assert.deepEqual(via(5002, { dataStores: [{ ...store, jurisdictions: ["eu"] }] }), ["central"]);
-  assert.deepEqual(via(8001, { services: [{ ...orders, name: "eu", allow: ["west", "central"] }, orders] }), ["central"]);
-  assert.deepEqual(via(8001, { services: [{ ...orders, traffic: { sovereignty: { limits, others: "allow" } } }] }), ["central"]);
+  assert.deepEqual(via(8001, { services: [{ ...orders, name: "eu", allow: ["west", "central"] }, orders] }), [
+    "central",
+  ]);
+  assert.deepEqual(
+    via(8001, { services: [{ ...orders, traffic: { sovereignty: { limits, others: "allow" } } }] }),
+    ["central"],
+  );
 });

@@ -1,6 +1,5 @@
 /** Three real edges and PostgreSQL, with links that drop everything on request. */
-import { RelayClient } from "../../../../src/host/instances/relay-client.ts";
-import { LiveTrust } from "../../../../src/host/trust/live-trust.ts";
+
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
@@ -8,6 +7,8 @@ import { describe, test } from "node:test";
 import { issueLeaf, makeAuthority } from "../../../../src/adapters/system/authority.ts";
 import type { PathsView } from "../../../../src/core/traffic/distance/link-health.ts";
 import type { EdgeConfig } from "../../../../src/edge/config.ts";
+import { RelayClient } from "../../../../src/host/instances/relay-client.ts";
+import { LiveTrust } from "../../../../src/host/trust/live-trust.ts";
 import { edgeConfig, folder, startHere, type TestEdge, until } from "../../../edge/parts/edges.ts";
 import { startOrigin } from "../../../edge/parts/origins.ts";
 import { clientOf, startPostgres } from "../../../edge/parts/postgres.ts";
@@ -16,7 +17,8 @@ import { adminToken, rules, service, sign, signed, table, target } from "../../.
 const at = (port: number) => ({ host: "127.0.0.1", port });
 const portOf = (url: string) => Number(new URL(url).port);
 const pathsOf = async (edge: TestEdge) => (await edge.state()).paths as PathsView & { reaches: object };
-const tunnelsOf = async (edge: TestEdge) => Number(/^holdfast_edge_relay_tunnels (\d+)/m.exec(await edge.metrics())?.[1]);
+const tunnelsOf = async (edge: TestEdge) =>
+  Number(/^holdfast_edge_relay_tunnels (\d+)/m.exec(await edge.metrics())?.[1]);
 
 /** Forwards to `port`. While it is cut, it discards all bytes. */
 async function startLink(stack: AsyncDisposableStack, port: number) {
@@ -54,7 +56,9 @@ async function startRegions(stack: AsyncDisposableStack, processes: number, post
     const processTls = { topology: "shop", agents: [region], first };
     return stack.use(await startHere(edgeConfig(stack.use(folder()).path, { region, processTls, ...more })));
   };
-  const west = await edgeIn("west", { gates: [{ member: "pg", dataStore: "db", listen: at(0), target: at(postgresPort) }] });
+  const west = await edgeIn("west", {
+    gates: [{ member: "pg", dataStore: "db", listen: at(0), target: at(postgresPort) }],
+  });
   const central = await edgeIn("central", { processes, tcp: { db: at(0) }, tcpHoldMaxMs: 30_000 });
   const east = await edgeIn("east");
   const origin = stack.use(await startOrigin((_, response) => response.end()));
@@ -63,9 +67,20 @@ async function startRegions(stack: AsyncDisposableStack, processes: number, post
   const toEast = await startLink(stack, portOf(east.admin));
   const tableWith = (ports: Record<string, number>) =>
     table(1, {
-      services: { orders: service([target("west", toService.port)], { rules: { ...rules, tryTimeoutMs: 2000, holdMaxMs: 60_000 } }) },
-      stores: { db: { epoch: 1, changing: false, writer: { member: "pg", region: "west", gate: west.gates.pg! } } },
-      sites: Object.entries(ports).map(([region, port]) => ({ region, agents: [], edges: [at(port)], stores: ["db"] })),
+      services: {
+        orders: service([target("west", toService.port)], {
+          rules: { ...rules, tryTimeoutMs: 2000, holdMaxMs: 60_000 },
+        }),
+      },
+      stores: {
+        db: { epoch: 1, changing: false, writer: { member: "pg", region: "west", gate: west.gates.pg! } },
+      },
+      sites: Object.entries(ports).map(([region, port]) => ({
+        region,
+        agents: [],
+        edges: [at(port)],
+        stores: ["db"],
+      })),
     });
   await east.apply(signed(tableWith({ west: portOf(west.admin), east: portOf(east.admin) })));
   await central.apply(signed(tableWith({ west: toWest.port, east: toEast.port })));
@@ -82,7 +97,13 @@ describe("bad links", { concurrency: true }, () => {
       const order = { member: "pg", epoch: 1, mode: "open", holdAt: null, cutAt: null };
       await west.post("/v1/gate", order);
       await central.post("/v1/roles", { dataStore: "db", storedKeys: {}, isSynchronous: true });
-      const trust = { number: 1, certificate: "", authorities: authority.certificate, revoked: "", isRequired: isEncrypted };
+      const trust = {
+        number: 1,
+        certificate: "",
+        authorities: authority.certificate,
+        revoked: "",
+        isRequired: isEncrypted,
+      };
       const { status } = await fetch(`${central.admin}/v1/certificate`, {
         method: "PUT",
         headers: { authorization: `Bearer ${adminToken}` },
@@ -93,14 +114,20 @@ describe("bad links", { concurrency: true }, () => {
       const relay = { region: "east", admin: at(portOf(east.admin)) };
       await assert.rejects(stranger.connectThrough(relay, `127.0.0.1:${west.gates.pg!.port}`), /403/);
       const login = async () => {
-        const client = clientOf(central.tcp.db!.port, { query_timeout: 30_000, connectionTimeoutMillis: 30_000 });
+        const client = clientOf(central.tcp.db!.port, {
+          query_timeout: 30_000,
+          connectionTimeoutMillis: 30_000,
+        });
         await client.connect();
         stack.defer(() => client.end());
         return client;
       };
 
       toWest.isCut = true;
-      await until(async () => /^holdfast_edge_second_paths 1/m.test(await central.metrics()), "there is a second path");
+      await until(
+        async () => /^holdfast_edge_second_paths 1/m.test(await central.metrics()),
+        "there is a second path",
+      );
       assert.equal((await fetch(central.http, { method: "POST" })).status, 200);
       assert.ok(1 <= (await tunnelsOf(east)));
       const client = await login();
@@ -111,11 +138,15 @@ describe("bad links", { concurrency: true }, () => {
       if (isEncrypted) {
         // The gate's deadline also holds behind a relay.
         await west.post("/v1/gate", { ...order, holdAt: 0 });
-        await assert.rejects(client.query({ text: "select 1", query_timeout: 500 } as { text: string }), /timeout/);
+        await assert.rejects(
+          client.query({ text: "select 1", query_timeout: 500 } as { text: string }),
+          /timeout/,
+        );
         await west.post("/v1/gate", order);
       }
       toWest.isCut = false;
-      const isMoved = async () => (await client.query("select pg_backend_pid() as pid")).rows[0].pid !== first.pid;
+      const isMoved = async () =>
+        (await client.query("select pg_backend_pid() as pid")).rows[0].pid !== first.pid;
       await until(async () => (await tunnelsOf(east)) === 0, "all connections are direct again", 90_000);
       assert.ok(await isMoved());
     });
@@ -125,7 +156,10 @@ describe("bad links", { concurrency: true }, () => {
     const { central, toService, toWest, toEast } = await startRegions(stack, 2);
     const accepts = async () => {
       const socket = connect(at(portOf(central.http)));
-      return once(socket, "connect").then(() => Boolean(socket.destroy()), () => false);
+      return once(socket, "connect").then(
+        () => Boolean(socket.destroy()),
+        () => false,
+      );
     };
     const links = [toService, toWest, toEast];
     for (const link of links) link.isCut = true;

@@ -1,0 +1,55 @@
+/**
+ * Finds out from the beacons whether all links of one host lose packets, while links between other regions do not.
+ *
+ * Ten seconds of beacons measure loss only roughly, so the excess over the limit is summed until it is significant (CUSUM).
+ */
+import { regionOfHost } from "../model/hosts.ts";
+import type { HostName } from "../model/id.ts";
+import type { LinkView, LossyLinks } from "../model/status.ts";
+import type { Topology } from "../model/topology.ts";
+
+/** At 5 % most commits are unaffected; at 15 % they take seconds. */
+const limitPercent = 10;
+/** In percent times seconds: 15 % of loss reach it in about 20 s. */
+const significantExcess = 70;
+/** One interruption shows as loss for its own length and ten more seconds. After five, the other agents' reports expire. */
+const secondsMin = 16;
+/** One lost beacon of twenty. */
+const cleanPercent = 5;
+
+export interface LossEvidence {
+  readonly seconds: number;
+  readonly excess: number;
+  readonly verdict: LossyLinks | null;
+}
+
+export const noLoss: LossEvidence = { seconds: 0, excess: 0, verdict: null };
+
+/** Call once a second. The verdict stays the same object while its clean links do. */
+export function observeLoss(
+  before: LossEvidence,
+  topology: Topology,
+  self: HostName,
+  links: readonly LinkView[],
+): LossEvidence {
+  const remote = links.filter(({ from, to }) => regionOfHost(topology, from) !== regionOfHost(topology, to));
+  const lossOf = (from: HostName, to: HostName) =>
+    remote.find((link) => link.from === from && link.to === to)?.lostPercent ?? 100;
+  // Total loss is a stopped agent, a firewall or a partition, which the lease handles.
+  const peers = remote
+    .filter(({ from, to, lostPercent }) => to === self && lostPercent < 100 && lossOf(self, from) < 100)
+    .map(({ from }) => from);
+  const losses = peers.map((peer) => (lossOf(peer, self) + lossOf(self, peer)) / 2);
+  const clean = peers.flatMap((from) =>
+    peers.filter((to) => lossOf(from, to) + lossOf(to, from) <= cleanPercent).map((to) => ({ from, to })),
+  );
+  if (clean.length === 0 || losses.includes(0)) return noLoss;
+  // One terrible link must not make up for a nearly good one.
+  const mean = losses.reduce((sum, loss) => sum + loss, 0) / losses.length;
+  const percent = Math.min(mean, 2 * Math.min(...losses));
+  const seconds = before.seconds + 1;
+  const excess = Math.max(0, Math.min(2 * significantExcess, before.excess + percent - limitPercent));
+  if (seconds < secondsMin || excess < significantExcess) return { seconds, excess, verdict: null };
+  const isSame = JSON.stringify(before.verdict?.clean) === JSON.stringify(clean);
+  return { seconds, excess, verdict: isSame ? before.verdict : { lostPercent: Math.round(mean), clean } };
+}
