@@ -7,7 +7,7 @@ import {
   type PathsView,
   type PeerLink,
   probeEveryMs,
-  reliableRoundTripMs,
+  linkCostMs,
 } from "../../core/traffic/distance/link-health.ts";
 import type { RelayClient } from "../../host/instances/relay-client.ts";
 import { announce } from "../telemetry/own-log.ts";
@@ -36,8 +36,8 @@ export class LinkMonitor {
   get reaches(): PeerLink["reaches"] {
     const reaches: Record<string, number> = {};
     for (const { region, health } of this.#probes) {
-      const roundTripMs = reliableRoundTripMs(health);
-      if (roundTripMs !== null) reaches[region] = roundTripMs;
+      const costMs = linkCostMs(health);
+      if (costMs !== null) reaches[region] = costMs;
     }
     return reaches;
   }

@@ -21,7 +21,7 @@ import { Certificates } from "../clients/certificates.ts";
 import type { EdgeConfig } from "../config.ts";
 import { EdgeLevels } from "../levels.ts";
 import { Paths } from "../links/paths.ts";
-import { UpstreamPaths } from "../links/upstream-paths.ts";
+import { UpstreamPaths } from "../upstreams/upstream-paths.ts";
 import { AccessLog } from "../requests/access-log.ts";
 import { ServingCheck } from "../requests/can-serve.ts";
 import { HoldQueue } from "../requests/hold-queue.ts";

@@ -168,7 +168,7 @@ const helpTexts: Readonly<Record<string, string>> = {
   holdfast_edge_stale_bytes: "Memory used by cached responses.",
   holdfast_edge_breaker_open: "1: the upstream is ejected.",
   holdfast_edge_relay_tunnels: "Connections from other regions to private instances or to a third region.",
-  holdfast_edge_links_up: "Other voting regions whose edges respond reliably to probes.",
+  holdfast_edge_links_up: "Other voting regions whose edges respond to probes.",
   holdfast_edge_second_paths: "Regions with a bad link that a third region's edge can reach.",
   holdfast_edge_withdrawn_services: "Services whose users this edge sends to other regions.",
   holdfast_edge_processes: "Processes that serve clients now; all figures here are their totals.",

@@ -7,7 +7,7 @@ import { Discovery, type Found } from "../../host/instances/discovery.ts";
 import type { InstanceAddress } from "../../host/instances/instance-dialer.ts";
 import { RelayClient } from "../../host/instances/relay-client.ts";
 import type { LiveTrust } from "../../host/trust/live-trust.ts";
-import type { UpstreamPaths } from "../links/upstream-paths.ts";
+import type { UpstreamPaths } from "./upstream-paths.ts";
 import { announce } from "../telemetry/own-log.ts";
 
 export interface InstanceOptions {

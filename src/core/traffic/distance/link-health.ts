@@ -16,6 +16,9 @@ const windowProbes = 100;
 /** A third region must notice a dead region well before this edge counts its own link as cut. */
 const unreliableAfterProbes = 10;
 
+/** More than any two round trips, so a path with a bad link comes after all others. */
+const badLinkMs: SpanMs = 10_000;
+
 export interface LinkHealth {
   /** The latest last. Empty: the edge has never responded, or refuses connections, which says nothing about the link. */
   readonly roundTripsMs: readonly SpanMs[];
@@ -35,16 +38,18 @@ export function afterProbe(link: LinkHealth): LinkHealth {
 }
 
 export function afterResponse(link: LinkHealth, roundTripMs: SpanMs, inFlight: number): LinkHealth {
+  // Time in which this process sent no probes was its own stall.
+  const ms = Math.min(roundTripMs, (inFlight + 1) * probeEveryMs);
   return {
     ...link,
-    roundTripsMs: [...link.roundTripsMs, roundTripMs].slice(-windowProbes),
+    roundTripsMs: [...link.roundTripsMs, ms].slice(-windowProbes),
     unanswered: inFlight,
   };
 }
 
 /** TCP retransmits a lost probe after the next one is acknowledged, which costs a probe interval and a round trip. */
 function lateAfterMs({ roundTripsMs }: LinkHealth): SpanMs {
-  return 1.5 * Math.min(...roundTripsMs) + 0.8 * probeEveryMs;
+  return 1.5 * Math.min(...roundTripsMs) + probeEveryMs;
 }
 
 /** Loss delays responses again and again. A stalled process delays many, but in one run. */
@@ -55,10 +60,10 @@ function isLossy(link: LinkHealth): boolean {
   return 6 <= runs && windowProbes / 5 <= late.filter(Boolean).length;
 }
 
-/** null: the link should carry no second path. */
-export function reliableRoundTripMs({ roundTripsMs, unanswered, penalty }: LinkHealth): SpanMs | null {
-  const isReliable = roundTripsMs.length > 0 && penalty === 0 && unanswered < unreliableAfterProbes;
-  return isReliable ? Math.round(Math.min(...roundTripsMs)) : null;
+/** The round trip, plus `badLinkMs` if the link is bad. null: it can carry no second path. */
+export function linkCostMs({ roundTripsMs, unanswered, penalty }: LinkHealth): SpanMs | null {
+  if (roundTripsMs.length === 0 || unreliableAfterProbes <= unanswered) return null;
+  return Math.round(Math.min(...roundTripsMs)) + (penalty === 0 ? 0 : badLinkMs);
 }
 
 export interface PeerEdge {
@@ -68,7 +73,7 @@ export interface PeerEdge {
 
 export interface PeerLink extends PeerEdge {
   readonly health: LinkHealth;
-  /** What that edge last reported: the regions that it reaches reliably, with their round trips. */
+  /** What that edge last reported: the regions that it reaches, each with its `linkCostMs`. */
   readonly reaches: Readonly<Record<RegionName, SpanMs>>;
 }
 
@@ -77,7 +82,7 @@ export interface PathsView {
   readonly silent: readonly RegionName[];
   /** Those that have been silent for seconds. */
   readonly cut: readonly RegionName[];
-  /** Region with a bad link -> the edges that reach it well, the shortest path first. */
+  /** Region with a bad link -> the edges that reach it better, the shortest path first. */
   readonly detours: Readonly<Record<RegionName, readonly PeerEdge[]>>;
 }
 
@@ -88,22 +93,24 @@ export function choosePaths(links: readonly PeerLink[]): PathsView {
   const byRegion = [...groupBy(known, ({ region }) => region)];
   const regionsWhere = (holds: (health: LinkHealth) => boolean) =>
     byRegion.filter(([, all]) => all.every(({ health }) => holds(health))).map(([region]) => region);
+  const cut = regionsWhere(({ unanswered }) => cutAfterProbes <= unanswered);
   const detours = regionsWhere(({ penalty }) => 0 < penalty)
-    .map((region) => [region, relaysTo(region, known)] as const)
+    .map((region) => [region, relaysTo(region, known, cut.includes(region))] as const)
     .filter(([, relays]) => relays.length > 0);
   return {
     // The latest probe has only just left.
     silent: regionsWhere((health) => lateAfterMs(health) < (health.unanswered - 1) * probeEveryMs),
-    cut: regionsWhere(({ unanswered }) => cutAfterProbes <= unanswered),
+    cut,
     detours: Object.fromEntries(detours),
   };
 }
 
-function relaysTo(destination: RegionName, links: readonly PeerLink[]): readonly PeerEdge[] {
+function relaysTo(destination: RegionName, links: readonly PeerLink[], isCut: boolean): readonly PeerEdge[] {
   return links
     .flatMap(({ region, admin, health, reaches }) => {
-      const [firstMs, secondMs] = [reliableRoundTripMs(health), reaches[destination]];
+      const [firstMs, secondMs] = [linkCostMs(health), reaches[destination]];
       if (firstMs === null || secondMs === undefined) return [];
+      if (!isCut && badLinkMs <= firstMs + secondMs) return [];
       // Coarse steps keep jitter from reordering equal paths.
       return [{ edge: { region, admin }, rank: Math.round((firstMs + secondMs) / 50) }];
     })

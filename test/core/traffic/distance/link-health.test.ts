@@ -8,6 +8,7 @@ import {
   choosePaths,
   directPaths,
   type LinkHealth,
+  linkCostMs,
   unknownLink,
 } from "../../../../src/core/traffic/distance/link-health.ts";
 import { destinationsOf } from "../../../../src/core/traffic/distance/sites.ts";
@@ -18,7 +19,7 @@ function probed(from: LinkHealth, count: number, roundTripAt: (at: number) => nu
   let link = from;
   for (let at = 0; at < count; at++) {
     const ms = roundTripAt(at);
-    link = ms === null ? afterProbe(link) : afterResponse(afterProbe(link), ms, 0);
+    link = ms === null ? afterProbe(link) : afterResponse(afterProbe(link), ms, Math.floor(ms / 100));
   }
   return link;
 }
@@ -32,9 +33,9 @@ const pathsWith = (health: LinkHealth, reaches: Record<string, number> = { west:
     { ...east, health: good, reaches },
   ]);
 
-test("a region 70 ms away is silent after three probes, and reached through a third one after thirty", () => {
-  assert.deepEqual(pathsWith(silentFor(2)), directPaths);
-  assert.deepEqual(pathsWith(silentFor(3)), { ...directPaths, silent: ["west"] });
+test("a region 70 ms away is silent after four probes, and reached through a third one after thirty", () => {
+  assert.deepEqual(pathsWith(silentFor(3)), directPaths);
+  assert.deepEqual(pathsWith(silentFor(4)), { ...directPaths, silent: ["west"] });
   assert.deepEqual(pathsWith(silentFor(30)), { silent: ["west"], cut: ["west"], detours: { west: [east] } });
   assert.deepEqual(pathsWith(silentFor(30), {}).detours, {});
   assert.deepEqual(pathsWith(probed(silentFor(30), 50, () => 70)).detours, { west: [east] });
@@ -46,6 +47,13 @@ test("loss causes a detour, but a firewall, a stall or a longer route does not",
   assert.deepEqual(pathsWith(probed(unknownLink, 100, () => null)), directPaths);
   assert.deepEqual(pathsWith(probed(good, 100, (at) => Math.max(70, 2500 - 100 * at))), directPaths);
   assert.deepEqual(pathsWith(probed(good, 200, () => 250)), directPaths);
+});
+
+test("a lossy second path is better than a cut link, but not than a lossy one", () => {
+  const lossy = probed(good, 100, (at) => (at % 4 ? 70 : 240));
+  const reaches = { west: linkCostMs(lossy)! };
+  assert.deepEqual(pathsWith(silentFor(30), reaches).detours, { west: [east] });
+  assert.deepEqual(pathsWith(lossy, reaches).detours, {});
 });
 
 test("a second path stays within the sovereignty of data stores, services and requests (SAFE-14)", () => {
