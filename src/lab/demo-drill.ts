@@ -82,7 +82,7 @@ export async function rehearse(options: RehearsalOptions): Promise<DrillReport> 
   const { injection, endedAt, evacuatedAt, region, turnsBefore, recoveredAt } = result.injected;
   const history = result.histories[0] as LoadHistory;
   const rejoinedAt = result.redundantAt as number;
-  const url = world.databaseUrl(result.primary.ports.postgres);
+  const url = world.databaseUrl(result.primary.ports.postgres, result.primary.host);
   const windows: EventWindow[] = [
     { name: fault, at: injection.at, until: failback?.at ?? history.stoppedAt },
   ];

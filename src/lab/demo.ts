@@ -1,5 +1,6 @@
 /** The main use in one command: a service in three regions, load, a fault, and the proof that clients noticed nothing. */
 
+import type { ChildProcess } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
@@ -11,10 +12,12 @@ import { DrillControl } from "./control.ts";
 import { rehearse } from "./demo-drill.ts";
 import type { FaultName } from "./faults.ts";
 import { mountMemberDisks } from "./hung-disk.ts";
-import { compileLayout, layOut } from "./layout.ts";
+import { compileLayout, layOut, regionNames } from "./layout.ts";
 import { type Load, startLoad } from "./load/load.ts";
 import type { LiveStats } from "./load/stats.ts";
 import { NameClient } from "./name-client.ts";
+import { linksWithRoundTrip, makeDistantNetwork, seedThroughHubMegabytesPerSecond } from "./net/hub.ts";
+import { describeNetwork, type Network, removeNetwork, takeSlot } from "./net/network.ts";
 import { Observer } from "./observer.ts";
 import { placesOf, untilRedundant } from "./rehearsal.ts";
 import type { DrillReport } from "./report/report.ts";
@@ -38,6 +41,8 @@ export interface DemoOptions {
   readonly tls?: boolean;
   /** Whether each member gets a volume that can hang. Needs root, and a folder that is removed at the end. */
   readonly withDisks?: boolean;
+  /** Between any two regions, which then have networks of their own. Needs root. */
+  readonly roundTripMs?: number | undefined;
   readonly withLoad: boolean;
   /** Whether clients find the service through a DNS name. */
   readonly withNames?: boolean;
@@ -72,6 +77,18 @@ export interface Demo {
 
 /** Resolves when everything runs, with redundancy and routes. If that fails, ends everything and rejects. */
 export async function startDemo(options: DemoOptions): Promise<Demo> {
+  if (options.roundTripMs === undefined) return startIn(null, options);
+  const network = describeNetwork(takeSlot(), regionNames);
+  try {
+    return await startIn(network, options);
+  } catch (error) {
+    removeNetwork(network.record);
+    throw error;
+  }
+}
+
+/** `network` null: the regions share the loopback interface. */
+async function startIn(network: Network | null, options: DemoOptions): Promise<Demo> {
   const { say, signal } = options;
   const root = options.folder ?? mkdtempSync(join(tmpdir(), "holdfast-"));
   const layout = await layOut({
@@ -84,6 +101,10 @@ export async function startDemo(options: DemoOptions): Promise<Demo> {
     mode: options.mode ?? "auto",
     withNames: options.withNames ?? false,
     ...(options.archive && { archive: options.archive(root) }),
+    ...(network && {
+      networks: Object.fromEntries(network.regions.map((place) => [place.name, place])),
+      seedMegabytesPerSecondMax: seedThroughHubMegabytesPerSecond,
+    }),
   });
   prepareFolders(layout);
   if (options.delaysMs !== undefined) await giveDelays(layout, options.delaysMs);
@@ -101,7 +122,9 @@ export async function startDemo(options: DemoOptions): Promise<Demo> {
     stateFile: options.stateFile,
     control: controlUrl,
     removeFolder: options.folder === null,
+    ...(network && { network: network.record }),
   });
+  let hub: ChildProcess | null = null;
   let observer: Observer | null = null;
   let load: Load | null = null;
   let resolver: DemoResolver | null = null;
@@ -113,10 +136,14 @@ export async function startDemo(options: DemoOptions): Promise<Demo> {
     await observer?.close();
     await control.close();
     await world.close();
+    hub?.kill("SIGKILL");
+    if (network) removeNetwork(network.record);
     if (options.folder !== null) rmSync(join(root, "state.json"), { force: true });
   };
   try {
     say(`starting three regions in ${root}`);
+    const links = linksWithRoundTrip(options.roundTripMs ?? 0);
+    if (network) hub = await makeDistantNetwork(network, links, join(root, "hub.json"));
     if (options.withDisks) mountMemberDisks(layout);
     await world.start(signal);
     observer = await Observer.open(topology, layout.secretsDir);

@@ -120,7 +120,7 @@ export function placesOf(world: World): Place[] {
     }));
   const edges = world.layout.regions.map((region) => ({
     name: region.name,
-    url: `http://127.0.0.1:${region.ports.edge}`,
+    url: `http://${region.host}:${region.ports.edge}`,
   }));
   return edges.map((own) => ({
     name: own.name,

@@ -15,9 +15,11 @@ import { LiveView } from "../../lab/live.ts";
 import { isLabState, runningDemoOf } from "../../lab/net/state-file.ts";
 import { renderReportPage } from "../../lab/report/page.ts";
 import { brokeSafety } from "../../lab/report/report.ts";
+import { whyNoDistance } from "../../lab/scenarios/requirements.ts";
 import { demoStateFile } from "../connect.ts";
 import { complain, exit, exitWith } from "../exit.ts";
 import { parseRpo, parseSpan } from "../input/span.ts";
+import { distanceOption } from "../lab/distance-option.ts";
 import { summarizeReport } from "../lab/report-summary.ts";
 import { beginSession, quitSoon, untilAborted } from "../lab/session.ts";
 import { paintFor } from "../output/paint.ts";
@@ -31,6 +33,7 @@ interface Options {
   readonly html?: string;
   readonly profile: ProfileName;
   readonly delays?: number;
+  readonly distance?: number;
   readonly mode: "auto" | "approve";
   readonly witness?: boolean;
   readonly tls?: boolean;
@@ -90,6 +93,11 @@ export function register(program: Command): void {
       new Option("--mode <name>", "who lets a standby take over: agents by themselves, or you")
         .choices(["auto", "approve"])
         .default("auto"),
+    )
+    .addOption(
+      distanceOption(
+        "Needs Linux and root. Add --store etcd for a control store at that distance too",
+      ).conflicts(["dns", "eventual"]),
     )
     .option("--witness", "the third region holds no data and only votes")
     .option("--tls", "the regions speak TLS to one another, with certificates of their own")
@@ -158,6 +166,8 @@ async function run(options: Options, command: Command): Promise<void> {
     return complain("the volumes of disk-hang are removed at the end: leave out --folder", exit.usage);
   const noDisks = withDisks ? whyNoHungDisk() : null;
   if (noDisks !== null) return complain(noDisks, exit.refused);
+  const noDistance = options.distance === undefined ? null : whyNoDistance(options.distance);
+  if (noDistance !== null) return complain(noDistance, exit.refused);
   const other = runningDemoOf(options.state);
   // A rehearsal that ends by itself needs no address file.
   const isAsked = !options.once || options.state !== demoStateFile;
@@ -191,6 +201,7 @@ async function run(options: Options, command: Command): Promise<void> {
       store: options.store,
       rtoMs: options.rto ?? Math.max(rtoMs[options.profile], withDisks ? hungDiskRtoMs : 0),
       withDisks,
+      roundTripMs: options.distance,
       rpoMs: options.rpo ?? 0,
       folder: options.folder === undefined ? null : resolve(options.folder),
       stateFile: other === null ? resolve(options.state) : null,

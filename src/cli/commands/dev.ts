@@ -9,10 +9,12 @@ import { writeReport } from "../../lab/demo.ts";
 import { checkContract } from "../../lab/dev/contract.ts";
 import { Dev, DevError } from "../../lab/dev/dev.ts";
 import { type DevFault, drill } from "../../lab/dev/drill.ts";
+import { describeRouteTimes, measureRoutes } from "../../lab/dev/route-times.ts";
 import { parseRequest, type Shape } from "../../lab/dev/shape.ts";
 import type { Finding, Verdict } from "../../lab/dev/verdict.ts";
 import { whyNoHungDisk } from "../../lab/hung-disk.ts";
 import { complain, type ExitCode, exit, exitWith } from "../exit.ts";
+import { distanceOption } from "../lab/distance-option.ts";
 import { beginSession, quitSoon, untilAborted } from "../lab/session.ts";
 import { type Ink, paintFor } from "../output/paint.ts";
 import { defaultFile, requireTopology } from "../topology/topology-file.ts";
@@ -26,6 +28,7 @@ interface Options {
   readonly header?: Readonly<Record<string, string>>;
   readonly health?: string;
   readonly dump?: readonly string[];
+  readonly distance?: number;
   readonly rate: number;
   readonly json?: string;
 }
@@ -82,6 +85,7 @@ export function register(program: Command): void {
       "SQL file with which the database begins, also compressed; repeat it for several. Default: those that docker-compose.yml names",
       (file, others?: readonly string[]) => [...(others ?? []), resolve(file)],
     )
+    .addOption(distanceOption("Before any fault, prints the time of each route from each region"))
     .option("--rate <number>", "requests per second; slow routes get fewer", parseRate, 15)
     .option(
       "--json <file>",
@@ -152,6 +156,8 @@ async function run(command: readonly string[], options: Options): Promise<void> 
     say(`ready: your service is at ${paint("bold", `http://localhost:${port}`)}`);
     say(`its database is at ${dev.databaseUrl}`);
     await tellRoutes(dev, say);
+    const { distance } = options;
+    if (distance) process.stdout.write(describeRouteTimes(await measureRoutes(dev, distance), distance));
     if (endsByItself) {
       const verdict = await (options.check ? checkContract : drill)(dev, options.fault);
       process.stdout.write(describe(verdict));

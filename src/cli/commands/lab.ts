@@ -6,15 +6,17 @@ import { leaseProfiles } from "../../core/model/profile.ts";
 import { readTextFile } from "../../host/files/text-file.ts";
 import { diskFaults } from "../../lab/net/disk.ts";
 import { ownEnclosure, wayInto } from "../../lab/net/enclosure.ts";
+import { linksWithRoundTrip } from "../../lab/net/hub.ts";
 import { cutNames } from "../../lab/scenarios/cut.ts";
 import { findLabs } from "../../lab/scenarios/labs.ts";
-import { whyNoDisks } from "../../lab/scenarios/requirements.ts";
+import { whatScenarioMisses, whyNoDisks } from "../../lab/scenarios/requirements.ts";
 import { readScenario, type Scenario } from "../../lab/scenarios/scenario.ts";
 import { complain, exit } from "../exit.ts";
 import { parseRpo, parseSpan } from "../input/span.ts";
 import { breakByHand, endLabs, heal } from "../lab/by-hand.ts";
 import { chaos } from "../lab/chaos.ts";
-import { enterOwnNamespaces, inLab, noLinks, plain, requireLabTools } from "../lab/in-lab.ts";
+import { distanceOption } from "../lab/distance-option.ts";
+import { enterOwnNamespaces, inLab, plain, requireLabTools } from "../lab/in-lab.ts";
 import { run } from "../lab/run.ts";
 import { defaultFolder, namesIn } from "../lab/scenario-folder.ts";
 import { interrupted, quitSoon, untilAborted } from "../lab/session.ts";
@@ -23,6 +25,7 @@ interface UpOptions {
   readonly profile: Scenario["topology"]["profile"];
   readonly witness?: boolean;
   readonly disks?: boolean;
+  readonly distance?: number;
 }
 
 export function register(program: Command): void {
@@ -39,6 +42,7 @@ export function register(program: Command): void {
     )
     .option("--witness", "the third region has no standby and only votes")
     .option("--disks", "give each member its own disk, to allow disk faults")
+    .addOption(distanceOption("Default: none"))
     .action(up);
   lab
     .command("run")
@@ -114,10 +118,13 @@ async function up(options: UpOptions): Promise<void> {
   requireLabTools();
   const noDisks = options.disks ? whyNoDisks() : null;
   if (noDisks !== null) return complain(`cannot create disks on this machine: ${noDisks}`, exit.unreachable);
+  const links = linksWithRoundTrip(options.distance ?? 0);
+  const missing = whatScenarioMisses({ links, faults: [] });
+  if (missing.length > 0) return complain(`the lab cannot run here: ${missing.join("; ")}`, exit.unreachable);
   enterOwnNamespaces();
   const topology = { ...plain, profile: options.profile, witness: options.witness ?? false };
   const disks = options.disks ? ({ of: "members", canBeSlow: true } as const) : null;
-  const because = await inLab({ topology, links: noLinks, faults: [], disks }, async (lab, signal) => {
+  const because = await inLab({ topology, links, faults: [], disks }, async (lab, signal) => {
     const own = ownEnclosure();
     const way = own ? wayInto(own.pid) : [];
     process.stdout.write(

@@ -16,6 +16,7 @@ import { regionOf } from "../model/topology.ts";
 import type { Computed } from "./assumptions.ts";
 import { mostCarried, peakDemand } from "./demand.ts";
 import { crashesIn, type IncidentRecord, isSilence, measured, silencesIn, unaidedMs } from "./incident.ts";
+import { latencyAfterLoss } from "./latency-forecast.ts";
 import { departure, isOld, type Proof, type ProofFacts, proofText, recentMax, rehearsal } from "./proofs.ts";
 
 export interface ForecastFacts extends ProofFacts {
@@ -102,6 +103,7 @@ export function lossOf(facts: ForecastFacts, key: string, name: string, lost: re
         : `${name} lost now: ${[
             isStop ? effects[0] : led.length === 0 ? "writes go on" : pauseText(pauseMs, count),
             ...(isStop || led.length === 0 ? [] : [lossText(facts.topology, led)]),
+            ...(isStop ? [] : latencyAfterLoss(facts.topology, facts.view, lost)),
             ...(load === null ? [] : [`the others at ${percent}`]),
             // What was survived earlier proves nothing of a loss that would stop writes now.
             ...(isStop ? [] : [proofText(facts, { at: provenAt, ...drill }, lead) + byAny]),

@@ -4,10 +4,10 @@ import { isSameJson } from "../../core/traffic/canonical.ts";
 import {
   choosePaths,
   directPaths,
+  linkCostMs,
   type PathsView,
   type PeerLink,
   probeEveryMs,
-  linkCostMs,
 } from "../../core/traffic/distance/link-health.ts";
 import type { RelayClient } from "../../host/instances/relay-client.ts";
 import { announce } from "../telemetry/own-log.ts";

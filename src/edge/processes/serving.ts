@@ -21,7 +21,6 @@ import { Certificates } from "../clients/certificates.ts";
 import type { EdgeConfig } from "../config.ts";
 import { EdgeLevels } from "../levels.ts";
 import { Paths } from "../links/paths.ts";
-import { UpstreamPaths } from "../upstreams/upstream-paths.ts";
 import { AccessLog } from "../requests/access-log.ts";
 import { ServingCheck } from "../requests/can-serve.ts";
 import { HoldQueue } from "../requests/hold-queue.ts";
@@ -39,6 +38,7 @@ import { RequestSpans } from "../telemetry/request-spans.ts";
 import { TrafficCounters } from "../telemetry/traffic-counters.ts";
 import { PrimaryOutages } from "../upstreams/primary-outages.ts";
 import { type ServicePlan, ServicePlans, type TimedFault } from "../upstreams/service-plan.ts";
+import { UpstreamPaths } from "../upstreams/upstream-paths.ts";
 import type { Front, ServingAddresses } from "./front.ts";
 import type { ServingState } from "./serving-state.ts";
 

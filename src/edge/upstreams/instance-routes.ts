@@ -7,8 +7,8 @@ import { Discovery, type Found } from "../../host/instances/discovery.ts";
 import type { InstanceAddress } from "../../host/instances/instance-dialer.ts";
 import { RelayClient } from "../../host/instances/relay-client.ts";
 import type { LiveTrust } from "../../host/trust/live-trust.ts";
-import type { UpstreamPaths } from "./upstream-paths.ts";
 import { announce } from "../telemetry/own-log.ts";
+import type { UpstreamPaths } from "./upstream-paths.ts";
 
 export interface InstanceOptions {
   /** The edge's certificates, for private instances of other regions. */

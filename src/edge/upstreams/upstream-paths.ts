@@ -1,8 +1,8 @@
 /** Keeps the HTTP connections of each upstream on the current path to its region. */
 import type { Socket } from "node:net";
 import { authorityOf } from "../../host/instances/relay-client.ts";
-import type { Upstream } from "./upstream.ts";
 import type { Path, Paths } from "../links/paths.ts";
+import type { Upstream } from "./upstream.ts";
 
 export class UpstreamPaths {
   readonly #paths: Paths;

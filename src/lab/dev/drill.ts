@@ -129,7 +129,7 @@ export async function drill(dev: Dev, fault: DevFault): Promise<Verdict> {
 }
 
 /** Their sessions at the database pass through their doors. */
-async function delayOthers(dev: Dev, primary: string, ms: number): Promise<void> {
+export async function delayOthers(dev: Dev, primary: string, ms: number): Promise<void> {
   const others = dev.places.layout.regions.filter(({ name }) => name !== primary);
   await Promise.all(others.map(({ name }) => dev.ask(name, `/delay/${ms}`)));
 }

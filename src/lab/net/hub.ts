@@ -17,6 +17,8 @@ import type { NetworkPlace } from "./place.ts";
 import { findTool, runTool } from "./tool.ts";
 
 const main = programFile("src/lab/net/hub-main.ts");
+/** The hub carries some 20 MB/s in total. With this limit two simultaneous clones leave most of it to the leases. */
+export const seedThroughHubMegabytesPerSecond = 2;
 const startWithinMs = 20_000;
 /** One thread per device for its reads, and a few for the rest of Node. */
 const threads = 12;
@@ -43,6 +45,10 @@ export interface Links {
   readonly lossPercent: number;
   /** For each place and direction; 0: no limit. */
   readonly rateMbit: number;
+}
+
+export function linksWithRoundTrip(roundTripMs: SpanMs): Links {
+  return { delay: roundTripMs / 2, jitter: 0, lossPercent: 0, rateMbit: 0 };
 }
 
 export function areLinksPlain(links: Links): boolean {

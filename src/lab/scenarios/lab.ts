@@ -12,7 +12,7 @@ import { archiveIn, untilBackedUp } from "../dropped-table.ts";
 import { compileLayout, type LabLayout, layOut, regionNames } from "../layout.ts";
 import { type LabDisks, makeDisk, removeDisksBelow, settle } from "../net/disk.ts";
 import { asPlainUser, ownEnclosure, ownUserId } from "../net/enclosure.ts";
-import { areLinksPlain, makeDistantNetwork } from "../net/hub.ts";
+import { areLinksPlain, makeDistantNetwork, seedThroughHubMegabytesPerSecond } from "../net/hub.ts";
 import { nameThem } from "../net/names.ts";
 import {
   describeNetwork,
@@ -33,8 +33,6 @@ import { claim, folderPrefix, makeLabsFolder, stateFileOf } from "./labs.ts";
 import type { Scenario } from "./scenario.ts";
 
 const storeWithinMs = 180_000;
-/** A hub in user space carries some 20 MB/s in total. With this limit two simultaneous copies leave most of it to the leases. */
-const seedThroughHubMegabytesPerSecond = 2;
 
 export interface LabOptions {
   readonly topology: Scenario["topology"];

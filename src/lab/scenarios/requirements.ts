@@ -2,7 +2,7 @@
 import { closeSync, existsSync, openSync } from "node:fs";
 import { disksFor } from "../net/disk.ts";
 import { isRootOfMachine } from "../net/enclosure.ts";
-import { areLinksPlain } from "../net/hub.ts";
+import { areLinksPlain, linksWithRoundTrip } from "../net/hub.ts";
 import { findTool } from "../net/tool.ts";
 import type { Scenario } from "./scenario.ts";
 
@@ -33,6 +33,15 @@ export function whatIsMissing(): readonly string[] {
 export function whatLabsMiss(): readonly string[] {
   if (process.platform !== "linux" || isRoot()) return whatIsMissing();
   return withoutTools({ ...tools, ...toolsOfUsers });
+}
+
+/** null: a demo can put its regions at this distance. */
+export function whyNoDistance(roundTripMs: number): string | null {
+  if (process.platform !== "linux" || !isRoot())
+    return '--distance needs Linux and root; "holdfast lab up --distance" also runs without root';
+  const { etcd: _, ...networkTools } = tools;
+  const links = linksWithRoundTrip(roundTripMs);
+  return [...withoutTools(networkTools), ...whatScenarioMisses({ links, faults: [] })].join("; ") || null;
 }
 
 /** What a scenario needs in addition. */
