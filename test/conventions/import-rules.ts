@@ -163,6 +163,7 @@ const exceptions: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   },
   "src/lab/dev/sql-transactions.ts": {
     "src/edge/sql/continuity/statement.ts": "`holdfast dev` classifies statements as the edge does",
+    "src/edge/sql/continuity/replay-rules.ts": "and predicts which of them the edge replays",
   },
   "src/lab/reaper.ts": {
     "src/adapters/postgres/server/process/terminate.ts":

@@ -115,8 +115,8 @@ function simple(kind: StatementKind, name = ""): Statement {
 }
 
 function classifySet(tokens: readonly string[]): Statement {
-  const text = tokens.join(" ");
-  if (text === "set session authorization default" || text === "reset session authorization")
+  const command = tokens.join(" ");
+  if (command === "set session authorization default" || command === "reset session authorization")
     return simple("setting", "session_authorization");
   const { name, isLocal } = parseSet(tokens, 0);
   if (name === null || isUnrepeatable(name) || name === "authorization" || name === "session") return opaque;
