@@ -45,10 +45,17 @@ export interface Message {
 
 /** Cuts what comes into whole messages. */
 export class MessageReader {
-  #rest: Buffer = Buffer.alloc(0);
+  /** Of an incomplete message. They are joined only when it can be whole, so that a long one is copied once. */
+  #parts: Buffer[] = [];
+  #missingBytes = 0;
 
   read(chunk: Buffer): readonly Message[] {
-    let bytes = this.#rest.length === 0 ? Buffer.from(chunk) : Buffer.concat([this.#rest, chunk]);
+    this.#missingBytes -= chunk.length;
+    if (this.#missingBytes > 0) {
+      this.#parts.push(Buffer.from(chunk));
+      return [];
+    }
+    let bytes = Buffer.concat([...this.#parts, chunk]);
     const found: Message[] = [];
     while (headerBytes <= bytes.length) {
       const end = 1 + Math.max(4, bytes.readUInt32BE(1));
@@ -61,13 +68,18 @@ export class MessageReader {
       });
       bytes = bytes.subarray(end);
     }
-    this.#rest = bytes;
+    this.#parts = bytes.length === 0 ? [] : [bytes];
+    this.#missingBytes = bytes.length < headerBytes ? 0 : 1 + bytes.readUInt32BE(1) - bytes.length;
     return found;
   }
 
   /** Of a message that is still coming. */
   get rest(): Buffer {
-    return this.#rest;
+    return Buffer.concat(this.#parts);
+  }
+
+  get isInMessage(): boolean {
+    return this.#parts.length > 0;
   }
 }
 

@@ -32,6 +32,8 @@ export interface PreparedAgain {
   readonly name: string;
   readonly text: string;
   readonly types: readonly number[];
+  /** Of a PREPARE: the types of its parameters. Absent: an older gate does not report them. */
+  readonly parameters?: readonly number[];
 }
 
 export type MoveDecision =
@@ -54,8 +56,8 @@ const pins: Readonly<Record<string, string>> = {
   cursor: "it has an open cursor",
   channel: "it listens",
   lock: "it holds an advisory lock",
-  function: "a function of its database may have set what cannot be asked for",
-  extension: "an extension of its database may keep something in a session",
+  function: "it may have called a function whose state cannot be read",
+  "prepared-in-batch": "it sent a PREPARE in one string with other statements",
 };
 
 /** `user`: the role that logged in. */
@@ -78,10 +80,7 @@ export function decideMove(holdings: readonly Holding[], user: string): MoveDeci
     else if (what === "prepared") statements.push({ name, text: value ?? "", types });
     else if (what === "unnamed") unnamed = { name, text: value ?? "", types };
     else if (what === "sql-prepared") {
-      // If the text has other statements too, they would run again.
-      if (value === null || !/^\s*prepare\s[^;]*;?\s*$/i.test(value))
-        return stays("it has a prepared statement that was sent among others");
-      statements.push({ name: "", text: value, types: [] });
+      statements.push({ name: "", text: value ?? "", types: [], parameters: types });
     } else if (what === "listens") {
       // Notifications that are sent before the new session listens do not reach it. Its client has accepted that.
       statements.push({ name: "", text: `listen "${name.replaceAll('"', '""')}"`, types: [] });

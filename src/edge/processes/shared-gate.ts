@@ -46,8 +46,6 @@ export class SharedGate implements GateControl {
   readonly #workers: () => readonly WorkerProcess[];
   /** Until the port is ours, a stopped worker of an earlier main process may still have it, and sessions. */
   readonly #hasPort = deferred<void>();
-  /** The databases whose defaults hide warnings (PROOFSQL-1), for workers that start later. */
-  readonly #hiding = new Map<string, GateNews>();
   /** Of the last order that was not a renewal. */
   #applied: Promise<void> = Promise.resolve();
 
@@ -79,8 +77,6 @@ export class SharedGate implements GateControl {
     if (this.listensAt === null) return;
     const config = { ...this.config, listen: this.listensAt };
     worker.say({ kind: "gate-add", config, orders: this.#model.orders });
-    for (const news of this.#hiding.values())
-      worker.say({ kind: "gate-call", id: null, member: config.member, method: "learn", args: [news] });
     await worker.askGate({ member: config.member, method: "listen", args: [] }, preparesWithinMs);
   }
 
@@ -128,10 +124,6 @@ export class SharedGate implements GateControl {
   }
 
   share(from: WorkerProcess, news: GateNews): void {
-    if (news.kind === "defaults-read") {
-      if (news.hidesWarnings) this.#hiding.set(news.database, news);
-      else this.#hiding.delete(news.database);
-    }
     this.#tell("learn", [news], from);
   }
 

@@ -7,19 +7,15 @@
 import type { Holding } from "../../core/sql/move.ts";
 import {
   calledFunction,
-  errorIn,
   type Message,
   MessageReader,
   message,
   valueIn,
 } from "../../host/postgres-messages.ts";
+import { afterSetting } from "./text/effects.ts";
 
 /** `query_to_xml(query, nulls, tableforest, targetns)`: PostgreSQL's own function that executes a text. */
 const queryToXml = 2924;
-/** SQLSTATE, also when a client's own `statement_timeout` ends it. */
-const queryCancelled = "57014";
-/** What a client that reads from a standby must see there: a position in the WAL (INTERVIEW-2). */
-export const afterSetting = "holdfast.after";
 /** It may be empty: then it is nothing that another session would miss. */
 export const temporarySchema = "temporary-schema";
 
@@ -45,34 +41,16 @@ const stateless = [
 /** A condition on `pg_extension`. */
 export const unknownExtension = `extname not in (${stateless.map((name) => `'${name}'`).join(", ")})`;
 
-/** As `session-traces.ts` reads the texts of clients, and as PostgreSQL writes the bodies that it keeps as trees. Between dollars no setting of the session changes what they mean. */
-const setsNamed = String.raw`\mset_config\s*\(\s*'([A-Za-z_][\w$]*(?:\.[A-Za-z_][\w$]*)+)'(?:::text)?\s*,`;
-const setsAlso = String.raw`\mset\s+(?:session\s+|local\s+)?([A-Za-z_][\w$]*(?:\.[A-Za-z_][\w$]*)+)\s*(?:=|:=|to\M)`;
-const setsHidden = String.raw`(?<!\mas )\mset_config\M(?!\s*\(\s*'[\w$.]+'(?:::text)?\s*,)|\mset\s+(?:session\s+|local\s+)?(?:"[^"]*"\s*\.|[\w$]+\s*\.\s*")|\mset(?<!\mupdate\s+(?:(?!(?:then|else|loop|begin|do)\M)[\w$."]+\s+){0,4}set)\s*(?:/\*|--)|['$]\s*set\s|\msetseed\M|\mset\s+(?:session\s+|local\s+)?seed\M|\mset_config\s*\(\s*'seed'`;
-
-/**
- * Once a database: names of settings that its functions set or that have defaults, and what leaves all of its sessions in doubt. Functions
- * before 16384 are PostgreSQL's own.
- */
-const ofDatabase = `
-with setters as materialized (select * from (
-  select p.proname, l.lanname, coalesce(pg_get_function_sqlbody(p.oid), p.prosrc) as body
-  from pg_catalog.pg_proc p join pg_catalog.pg_language l on l.oid = p.prolang
-  where p.oid >= 16384 and l.lanname not in ('internal', 'c')) bodies
-  where body ~* 'set([-[:space:]_/]|seed)' or lanname not in ('sql', 'plpgsql'))
-select 'sets', lower(m[1]), null, null from setters, regexp_matches(body, $r$${setsNamed}$r$, 'gi') m
-union select 'sets', lower(m[1]), null, null from setters, regexp_matches(body, $r$${setsAlso}$r$, 'gi') m
-union select 'default', lower(split_part(one, '=', 1)), null, null from pg_catalog.pg_db_role_setting, unnest(setconfig) one
-union all (select 'function', proname, null, null from setters
-  where lanname not in ('sql', 'plpgsql') or body ~* $r$${setsHidden}$r$ limit 1)
-union all (select 'extension', extname, null, null from pg_catalog.pg_extension
-  where ${unknownExtension} limit 1)`;
+/** The name of a trigger's table if an extension owns that, and else null. Only writes that name such a table reach it. */
+export const extensionTableOfTrigger = (oid: string): string => `
+  (select c.relname::text from pg_trigger t join pg_class c on c.oid = t.tgrelid
+    join pg_depend m on m.classid = 'pg_class'::regclass and m.objid = c.oid and m.deptype = 'e' where t.oid = ${oid})`;
 
 /** Of a session that reads: the next one must show all that it has seen, and what it waits for. */
 const onlyReads = "current_setting('holdfast.reads', true)";
 
 /** Names of settings that a session may have, though PostgreSQL does not list them as its own. */
-export interface MayBeSet {
+interface MayBeSet {
   /** Its client or a function may have set them. */
   readonly names: readonly string[];
   /** A database or role has a default for them, which may be newer than the session. */
@@ -130,7 +108,6 @@ select 'replayed', '', case
     then replayed + case when (replayed - '0/0') % 8192 = 0 then 40 else 0 end >= after::pg_lsn end::text, null
 from current_setting('${afterSetting}', true) after, pg_last_wal_replay_lsn() replayed`;
 
-export const questionAboutDatabase = (): Buffer => asked(ofDatabase);
 export const questionAboutTemporary = (): Buffer => asked(ofTemporarySchema);
 export const questionAboutReplay = (): Buffer => asked(ofReplay);
 export const questionAbout = (mayBeSet: MayBeSet): Buffer => asked(ofSession(mayBeSet));
@@ -170,13 +147,8 @@ export class SessionAnswer {
     return {
       others: Buffer.concat(others.map(({ type, body }) => message(type, body))),
       // A notification may follow at once, and come in two parts.
-      isWhole: this.#said.at(-1)?.type === "Z" && this.#reader.rest.length === 0,
+      isWhole: this.#said.at(-1)?.type === "Z" && !this.#reader.isInMessage,
     };
-  }
-
-  /** Somebody's request to cancel a statement has ended the question instead. */
-  get wasCancelled(): boolean {
-    return this.#said.some(({ type, body }) => type === "E" && errorIn(body).code === queryCancelled);
   }
 
   /** Also if only its commit failed, after the result. */
@@ -186,22 +158,27 @@ export class SessionAnswer {
 
   /** null: it refused to answer. */
   get holdings(): readonly Holding[] | null {
-    const answer = this.#said.find(({ type }) => type === "V");
-    if (answer === undefined) return null;
-    const held = /<held>([^<]*)</.exec(valueIn(answer.body) ?? "")?.[1] ?? "";
-    return held
-      .split(" ")
-      .filter(Boolean)
-      .map((row) => {
-        const [what, name, value, types] = row
-          .split(",")
-          .map((hex) => (hex === "-" ? null : Buffer.from(hex, "hex").toString("latin1")));
-        return {
-          what: what ?? "",
-          name: name ?? "",
-          value: value ?? null,
-          types: (types ?? "{}").slice(1, -1).split(",").filter(Boolean).map(Number),
-        };
-      });
+    return stateItemsIn(this.#said);
   }
+}
+
+/** The rows in the response to `asked`; null: the query failed. */
+export function stateItemsIn(response: readonly Message[]): readonly Holding[] | null {
+  const answer = response.find(({ type }) => type === "V");
+  if (answer === undefined) return null;
+  const held = /<held>([^<]*)</.exec(valueIn(answer.body) ?? "")?.[1] ?? "";
+  return held
+    .split(" ")
+    .filter(Boolean)
+    .map((row) => {
+      const [what, name, value, types] = row
+        .split(",")
+        .map((hex) => (hex === "-" ? null : Buffer.from(hex, "hex").toString("latin1")));
+      return {
+        what: what ?? "",
+        name: name ?? "",
+        value: value ?? null,
+        types: (types ?? "{}").slice(1, -1).split(",").filter(Boolean).map(Number),
+      };
+    });
 }

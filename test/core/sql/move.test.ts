@@ -76,7 +76,7 @@ const stays: Readonly<Record<string, readonly Holding[]>> = {
   "with a setting that has a strange name": [who, holding("setting", "app.te'nant", "7")],
   "with a PREPARE among other statements": [
     who,
-    holding("sql-prepared", "p", "prepare p as select 1; drop table t"),
+    holding("prepared-in-batch", "p", "prepare p as select 1; drop table t"),
   ],
   "with too many statements": [
     who,
@@ -93,5 +93,5 @@ test("a PREPARE of its own is executed again", () => {
   const prepare = "PREPARE p (int) AS select $1;";
   const decision = decideMove([who, holding("sql-prepared", "p", prepare)], "app");
   assert.ok(decision.kind === "moves");
-  assert.deepEqual(decision.remake.statements, [{ name: "", text: prepare, types: [] }]);
+  assert.deepEqual(decision.remake.statements, [{ name: "", text: prepare, types: [], parameters: [] }]);
 });

@@ -6,7 +6,7 @@ import { EdgeGate } from "../../../src/adapters/edge/edge-gate.ts";
 import type { MoveTerms } from "../../../src/core/model/session.ts";
 import type { Address } from "../../../src/core/model/topology.ts";
 import type { EdgeConfig } from "../../../src/edge/config.ts";
-import { type EdgeHere, edgeConfig, type Folder, folder, startHere } from "./edges.ts";
+import { type EdgeHere, edgeConfig, type Folder, folder, startHere, until } from "./edges.ts";
 import { clientOf, type Postgres, startPostgres } from "./postgres.ts";
 import { adminToken, service, signed, table, target } from "./tables.ts";
 
@@ -122,7 +122,9 @@ export class SqlWorld {
 
   async #order(mode: "open" | "closed"): Promise<void> {
     const forEver = { holdAt: Number.POSITIVE_INFINITY, cutAt: Number.POSITIVE_INFINITY };
-    await this.gate.order({ member: this.#member, epoch: this.#epoch, mode, ...forEver });
+    const order = () => this.gate.order({ member: this.#member, epoch: this.#epoch, mode, ...forEver });
+    // An agent repeats its orders too, if a busy edge does not respond in time.
+    await until(() => order().then(() => true, (error) => (error.retryable ? false : Promise.reject(error))), "the gate has its order");
   }
 
   async #tell(changing: boolean): Promise<void> {
@@ -136,7 +138,7 @@ export class SqlWorld {
 
   async connect(more: object = {}): Promise<Client> {
     const port = this.edge.tcp["orders-db"]?.port ?? 0;
-    const client = clientOf(port, { user: "app", ...more });
+    const client = clientOf(port, { user: "app", connectionTimeoutMillis: 30_000, query_timeout: 30_000, ...more });
     await client.connect();
     return client;
   }

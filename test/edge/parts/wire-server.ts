@@ -94,10 +94,10 @@ export async function startWireServer(
           letIn();
         }
         if (bytes[0] === "X".charCodeAt(0)) socket.end();
-        // What a gate asks to find out whether a commit holds.
+        // The gate's queries for the message level and the catalog, which is empty.
         if (
           bytes[0] === "F".charCodeAt(0) &&
-          /client_min_messages|pg_logical_emit_message/.test(bytes.toString("latin1", 5, end))
+          /client_min_messages|select 'version'/.test(bytes.toString("latin1", 5, end))
         )
           socket.write(Buffer.concat([message("V", "\0\0\0\x06notice"), ready("I")]));
         if (bytes[0] === "Q".charCodeAt(0)) queries.push({ sql: bytes.toString("utf8", 5, end - 1), socket });

@@ -89,8 +89,7 @@ export async function startAskedGate({
         const sql = body.toString("latin1");
         if (type !== "F" || !sql.includes("select")) continue;
         asked.push(sql);
-        if (sql.includes("with setters")) socket.write(answerOf());
-        else if (answer !== null) socket.write(answer);
+        if (answer !== null && !sql.includes("select 'version'")) socket.write(answer);
       }
     });
   };

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { test } from "node:test";
 import { GateSide } from "../../../src/edge/sql/gate/gate-side.ts";
 import { until } from "../parts/edges.ts";
-import { done, message, query, ready } from "../parts/wire-server.ts";
+import { completeFirstWrite, done, message, query, ready } from "../parts/wire-server.ts";
 import { answerOf, nothing, row, startAskedGate } from "./asked-gate.ts";
 
 const isTold = '"isPlanned":true';
@@ -95,6 +95,7 @@ test("a session that hears a notification while a change begins is asked all the
 test("a session whose client has sent a large value goes on elsewhere as well, and with what it set right behind it", async () => {
   await using gate = await startAskedGate();
   using client = await gate.connect();
+  await completeFirstWrite(client, gate.postgres);
   const [socket = assert.fail()] = gate.postgres.sockets;
   const before = socket.bytesRead;
   const insert = Buffer.from("\0insert into files values ($1)\0\0\0");

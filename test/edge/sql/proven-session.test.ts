@@ -62,15 +62,17 @@ async function beginProof(t: TestContext) {
   await says(postgres, done("INSERT 0 1"), ready("I"));
   assert.match(asked, /client_min_messages/, "its answer is to be proven");
   const answer = (...messages: readonly Buffer[]) => says(postgres, ...messages, ready("I"));
+  await answer(value);
+  assert.match(asked, /pg_proc/, "the gate reads the catalog");
   return { side, session, renew, answer, told: () => told, asked: () => asked };
 }
 
 test("a request to cancel that comes late, and finds the proof of a write, costs no session", async (t) => {
   const { session, answer, told, asked } = await beginProof(t);
   await answer(value);
-  assert.match(asked(), /holdfast/, "by a commit of the gate's own");
+  assert.match(asked(), /commit proof/, "by a commit of the gate's own");
   await answer(message("N", "SWARNING\0C01000\0Mcanceling wait\0RSyncRepWaitForLSN\0\0"), value);
-  assert.match(asked(), /holdfast/, "that one was cancelled: it takes another");
+  assert.match(asked(), /commit proof/, "that one was cancelled: it takes another");
   assert.doesNotMatch(told(), /INSERT/);
   await answer(value);
   assert.match(told(), /INSERT 0 1/);

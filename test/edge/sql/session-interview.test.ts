@@ -1,59 +1,59 @@
 /** When a gate asks a session what it holds, and how often. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { CatalogCache } from "../../../src/edge/sql/gate/catalog-cache.ts";
+import { InternalQuery } from "../../../src/edge/sql/gate/internal-query.ts";
 import { SessionInterview } from "../../../src/edge/sql/gate/session-interview.ts";
-import { Setters } from "../../../src/edge/sql/gate/setters.ts";
+import { StatementHistory } from "../../../src/edge/sql/gate/statement-history.ts";
+import { SessionFollower } from "../../../src/edge/sql/protocol/postgres-wire.ts";
 import { fatal } from "../../../src/edge/sql/session-end.ts";
 import { int32 } from "../../../src/host/postgres-messages.ts";
 import { message, query, ready } from "../parts/wire-server.ts";
 
-/** `told`: how often a database told what its sessions need to know, or refused (null). */
-function startInterview({ isForReaders = false, isQuiet = true } = {}) {
-  const asked: Buffer[] = [];
-  const told: unknown[] = [];
-  const session = {
-    ...{ passedBytes: 0, isQuiet, isOver: false },
-    ask: (question: Buffer) => void asked.push(question),
-    keep: () => undefined,
-    release: () => undefined,
-    offer: () => true,
-    mustEnd: () => undefined,
-  };
-  const setters = new Setters();
-  const owner = {
-    ...{ isForReaders, isDraining: false, setters },
-    settersTold: (database: string, holdings: unknown) => {
-      setters.forget(database);
-      told.push(holdings);
-    },
-    asked: () => undefined,
-  };
-  const interview = new SessionInterview(session, owner, { user: "app", database: "orders", isEarly: false });
-  return { interview, session, asked, told };
+function startQuery() {
+  const sent: Buffer[] = [];
+  const internal = new InternalQuery({
+    sendToServer: (request) => void sent.push(request),
+    queueForClient: () => undefined,
+  });
+  return { internal, sent };
 }
 
-test("a position that a client names is asked for, also if its client has the answer only later", () => {
-  const { interview, session, asked } = startInterview({ isForReaders: true, isQuiet: false });
-  interview.read(query("set holdfast.after = '0/16B3748'"), true);
+test("a WAL position is checked even if the response to its SET reaches the client late", () => {
+  const { internal, sent } = startQuery();
+  const nothing = () => undefined;
+  const history = new StatementHistory();
+  const session = {
+    passedBytes: 0,
+    isQuiet: false,
+    isOver: false,
+    history,
+    query: internal,
+    catalog: new CatalogCache(),
+    release: nothing,
+    offer: () => true,
+    mustEnd: nothing,
+  };
+  const owner = { isForReaders: true, isDraining: false, changed: nothing, asked: nothing };
+  const interview = new SessionInterview(session, owner, { user: "app", database: "orders", isEarly: false });
+  new SessionFollower({ fromClient: history }).fromClient(query("set holdfast.after = '0/16B3748'"));
   interview.rest();
-  assert.equal(asked.length, 0);
+  assert.equal(sent.length, 0);
   session.isQuiet = true;
   interview.rest();
-  assert.equal(asked.length, 1);
-  assert.ok(interview.isOpen, "its next statement waits");
+  assert.equal(sent.length, 1);
+  assert.ok(interview.isOpen, "the next statement waits");
   interview.end();
 });
 
-test("a question that a client cancels by chance is asked again, some times", () => {
-  const { interview, asked, told } = startInterview();
+test("a query of the gate that a late cancel request hits is retried three times", async () => {
+  const { internal, sent } = startQuery();
   const cancelled = Buffer.concat([fatal("canceling statement", "", "57014"), ready("I")]);
-  interview.askHoldings();
-  interview.hear(cancelled);
-  assert.equal(asked.length, 2);
-  assert.deepEqual(asked[1], asked[0]);
-  interview.hear(Buffer.concat([message("V", int32(-1)), ready("I")]));
-  assert.deepEqual(told, [[]]);
-  interview.askHoldings();
-  for (let count = asked.length; interview.isOpen && count < 20; count++) interview.hear(cancelled);
-  assert.deepEqual(told, [[], null]);
+  const first = internal.run(query("select"));
+  internal.receive(cancelled);
+  internal.receive(Buffer.concat([message("V", int32(-1)), ready("I")]));
+  assert.deepEqual([(await first).error, sent.splice(0)], [null, [query("select"), query("select")]]);
+  const second = internal.run(query("select"));
+  for (let count = 0; count < 20; count++) internal.receive(cancelled);
+  assert.deepEqual([(await second).error, sent.length], ["57014", 4]);
 });

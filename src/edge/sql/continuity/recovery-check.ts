@@ -8,7 +8,7 @@
  *   failover can reverse the verdict.
  */
 import type { Holding } from "../../../core/sql/move.ts";
-import { asked, unknownExtension } from "../session-question.ts";
+import { asked, extensionTableOfTrigger, unknownExtension } from "../session-question.ts";
 import { anyWrite } from "./execution.ts";
 import { type Interruption, wordsOf } from "./interruption.ts";
 import { timelineOf } from "./ticket.ts";
@@ -20,7 +20,7 @@ const plainWord = /^[a-z0-9_]+$/;
 const localSetConfig = String.raw`\s*\((?:[^()]|\([^()]*\))*,\s*true\s*\)`;
 const changesSession = [
   String.raw`\mset_config\M(?!${localSetConfig})`,
-  String.raw`(?:^|[;'$]|\m(?:begin|then|else|loop)|\*/|--[^\n]*\n)\s*(?:set\s+(?!local\M|constraints\M|transaction\M)|(?:reset|listen|unlisten|prepare|deallocate|discard|load)\s)`,
+  String.raw`(?:^|[;'$]|\m(?:begin|then|else|loop)|\*/|--[^\n]*\n)\s*(?:set(?=[\s"/-])(?!\s+(?:local|constraints|transaction)\M(?!\s*\.))|(?:reset|listen|unlisten|prepare|deallocate|discard|load)[\s"/-])`,
   String.raw`\m(?:pg_(?:try_)?advisory_(?:un)?lock(?:_shared|_all)?|setseed|pg_temp|synchronous_commit|query_to_xml\w*)\M`,
   String.raw`\m(?:create|replace|global|local|into)\s+temp(?:orary)?\M|\mwith\s+hold\M|\mupdate\s+(?:pg_catalog\.)?pg_settings\M`,
 ].join("|");
@@ -48,9 +48,10 @@ const isNamed =
 const reach = (roots: string): string => `
 with recursive named (name, kind, id) as (
   select proname::text, 'function', oid from pg_proc where oid >= 16384
-  union select case when classid in ('pg_trigger'::regclass, 'pg_attrdef'::regclass) then '${anyWrite}' else '${anyStatement}' end, 'function', refobjid
-    from pg_depend where refclassid = 'pg_proc'::regclass and refobjid >= 16384
-      and classid not in ('pg_rewrite'::regclass, 'pg_event_trigger'::regclass)
+  union select case classid when 'pg_trigger'::regclass then coalesce(${extensionTableOfTrigger("d.objid")}, '${anyWrite}')
+      when 'pg_attrdef'::regclass then '${anyWrite}' else '${anyStatement}' end, 'function', refobjid
+    from pg_depend d where refclassid = 'pg_proc'::regclass and refobjid >= 16384
+      and classid <> all ('{pg_rewrite,pg_event_trigger,pg_foreign_data_wrapper,pg_language,pg_am,pg_amproc}'::regclass[])
       and (classid <> 'pg_proc'::regclass or objid in (select aggfnoid from pg_aggregate))
   union select case ev_type when '1' then (select relname::text from pg_class where oid = ev_class) else '${anyWrite}' end,
     case ev_type when '1' then 'view' else 'rule' end, case ev_type when '1' then ev_class else oid end from pg_rewrite where oid >= 16384

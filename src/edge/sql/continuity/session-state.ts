@@ -5,8 +5,9 @@
  */
 import type { PreparedAgain, Remake } from "../../../core/sql/move.ts";
 import { int32, message } from "../../../host/postgres-messages.ts";
+import { parseIn } from "../protocol/message-cutter.ts";
 import { type ClientMessage, clientMessage } from "./request.ts";
-import { closeStatement, ownName, stringAt, sync, uint32At } from "./wire.ts";
+import { closeStatement, ownName, sync } from "./wire.ts";
 
 /** What a new session needs. `commands`: messages that repeat the settings made since the report. */
 export type Restore = Remake & { readonly commands?: string };
@@ -44,6 +45,12 @@ export class SessionState {
 
   /** The gate has queried the session between two transactions. */
   report(remake: Remake): void {
+    // No view lists custom settings, and a gate before 0.5.0 overlooks some spellings of their names.
+    const reported = new Set(remake.settings.map(([name]) => name));
+    const overlooked = [...this.#settings.keys()].some((key) =>
+      key.split(",").some((name) => name.includes(".") && !reported.has(name)),
+    );
+    if (overlooked) return;
     this.#reset({ ...remake, statements: remake.statements.filter(({ name }) => name === "") });
     this.words.clear();
     this.#lastWords = null;
@@ -171,9 +178,5 @@ export class SessionState {
 }
 
 function preparedIn(name: string, parse: string): PreparedAgain {
-  const textAt = parse.indexOf("\0", 5) + 1;
-  const text = stringAt(parse, textAt);
-  const types: number[] = [];
-  for (let at = textAt + text.length + 3; at + 4 <= parse.length; at += 4) types.push(uint32At(parse, at));
-  return { name, text, types };
+  return { ...parseIn(parse.slice(5)), name };
 }

@@ -1,197 +1,221 @@
 /**
- * Whether a session's client may hear that a write is done: PostgreSQL also says so of a commit that somebody cancelled while it waited for
- * its standbys, and the next failover may lose that one.
+ * Keeps a client from seeing a commit succeed that no standby has confirmed.
  *
- * - PROOFSQL-1. PostgreSQL sends a warning with such a success (`server-messages.ts`), and the session ends. Clients with
- *   `client_min_messages = error` get no warning. Where that may be so, and after a request to cancel, an answer is kept until an empty commit
- *   of ours in the same session has reached the standbys: they receive WAL in order, so they have all before it too.
- * - PROOFSQL-2. Such a session has one request under way at a time: no later answer goes out before an earlier one is proven.
- * - PROOFSQL-3. A replication connection is asked nothing: PostgreSQL takes no call of a function there, and a statement would end the
- *   snapshot that a new slot has exported. It ends if its client has asked to cancel while warnings may be hidden.
+ * If a commit's wait for standbys is cancelled, PostgreSQL reports success with a warning, and the gate closes the session
+ * (`server-messages.ts`). `client_min_messages = error` suppresses that warning.
+ *
+ * - PROOFSQL-1. A response that may acknowledge a commit is forwarded only if the gate knows that the warning would have arrived, or after
+ *   a later commit of its own has reached the standbys, which receive WAL in order. It knows that if it has recently read the level in this
+ *   session, the statements reach nothing that changes it, and the client has sent no cancel request.
+ * - PROOFSQL-2. Without that knowledge a session has one request in flight at a time, so that the gate can query it after each.
+ * - PROOFSQL-3. No proof is possible inside a transaction block, on a replication connection, or for a role that may call none of the
+ *   proof's functions. Such a session is closed if its client has sent a cancel request and warnings may be hidden.
  */
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
-import { calledFunction, errorIn, MessageReader, message, valueIn } from "../../../host/postgres-messages.ts";
-import { isUnconfirmed } from "../protocol/server-messages.ts";
+import { calledFunction, valueIn } from "../../../host/postgres-messages.ts";
+import { ownStatement, sync } from "../continuity/wire.ts";
+import type { SessionStart } from "../protocol/startup-packet.ts";
+import { warningsSetting } from "../text/effects.ts";
+import { type Catalog, wordsWithoutCatalog } from "./catalog.ts";
+import type { CatalogCache } from "./catalog-cache.ts";
+import { type InternalQuery, queryCancelled, retriesMax } from "./internal-query.ts";
+import type { StatementHistory } from "./statement-history.ts";
 
-export const warningsSetting = "client_min_messages";
-/** Without the bit that tells the case of a letter. Its first letter occurs only once, so a search never has to go back. */
-const foldedName = Buffer.from(warningsSetting).map((byte) => byte | 0x20);
-/** Around the name. A harmless level that is further away only costs a proof. */
-const contextBytes = 256;
-/** But where it is shown, or given a level that lets warnings through: many drivers and dumps do that at once. */
-const hiding =
-  /(?<!\bshow\s+)client_min_messages\b(?!\W+(?:to\W+)?(?:debug[1-5]?|log|info|notice|warning)\b)/i;
-/** PostgreSQL's own functions by their numbers. */
-const functions = { currentSetting: 2077, setConfig: 2078, queryToXml: 2924 } as const;
-/** In SQL, because a call by number must give all arguments, and PostgreSQL 17 has added one. */
-const emitMessage = "select pg_catalog.pg_logical_emit_message(true, 'holdfast', ''::pg_catalog.text)";
-/** A longer statement may have waited for standbys. Shorter: more sessions are asked for their setting, which takes 0.1 ms. */
-const slowMs: SpanMs = 1000;
-/** A request to cancel may find one of the next statements: another process of PostgreSQL brings it. */
+/** A configuration reload can change the level at any time. Shorter: more writes wait 0.1 ms for the gate to read it. */
+const levelValidForMs: SpanMs = 1000;
+/** Another PostgreSQL process delivers a cancel request, so it may hit a later statement. */
 const cancelsWithinMs: SpanMs = 10_000;
-/** Who has cancelled a statement does not wait until the standbys are back. Shorter: on a busy host, what is done would be doubted. */
+/** A client that cancels does not want to wait for the standbys to return. Shorter: a busy host closes sessions needlessly. */
 const provesWithinMs: SpanMs = 3000;
-const queryCancelled = "57014";
-const insufficientPrivilege = "42501";
-/** A client that cancels just when its statement is done cancels a question of ours. */
-const cancelledMax = 3;
+/** insufficient_privilege, undefined_function, read_only_sql_transaction. */
+const notPermitted = ["42501", "42883", "25006"];
+const never = Number.NEGATIVE_INFINITY;
 
-/** Whether warnings may not reach the client after this text. */
-export function maySilence(text: string): boolean {
-  return hiding.test(text);
-}
+const requestOf = (...statements: readonly string[]): Buffer =>
+  Buffer.from(ownStatement(...statements).join("") + sync, "latin1");
+/** A call of `current_setting` leaves the client's last query in `pg_stat_activity`. SHOW needs no privilege. */
+const levelQueries = [calledFunction(2077, warningsSetting), requestOf(`show ${warningsSetting}`)];
+/** A commit waits for standbys only if its transaction has written WAL. After the rollback, logical decoding shows nothing of that. */
+const proofs = [
+  "pg_logical_emit_message(true, 'holdfast', ''::pg_catalog.text)",
+  "lo_create(0::pg_catalog.oid)",
+].map((call) =>
+  requestOf(
+    "begin isolation level read committed, read write",
+    `set local ${warningsSetting} = warning`,
+    "savepoint holdfast",
+    `select pg_catalog.${call}`,
+    "rollback to holdfast",
+    "commit /* holdfast commit proof */",
+  ),
+);
+const rollback = requestOf("rollback");
 
-export interface Proven {
-  ask(question: Buffer): void;
-  /** What PostgreSQL says to its client meanwhile. */
-  keep(words: Buffer): void;
-  /** What was kept may go out. */
+export interface ProvenSession {
+  readonly history: StatementHistory;
+  readonly query: InternalQuery;
+  readonly catalog: CatalogCache;
+  /** Forwards the held response. */
   release(): void;
-  /** With a reset: the outcome of its last statement is unknown. */
+  /** Resets the connection: the outcome of the last statement is unknown. */
   destroy(): void;
 }
 
 export class CommitProof {
-  readonly #session: Proven;
-  /** Its client may get no warnings. */
-  #mayHide = false;
-  /** The setting is read at the first write, because the gate may not know the defaults of the server, database and role. */
-  #hasReadSetting = false;
-  /** Only that first write is the reason to ask, so a role that may not read settings keeps its session. */
-  #isPrecaution = false;
-  /** Texts since the last proof may have silenced them: it may have held for one transaction alone. */
-  #isNamed = false;
-  #canAsk = true;
-  /** How much of the setting's name the last bytes ended with: it may be cut in two. */
-  #matched = 0;
-  /** When its client asked to cancel a statement; 0: it has not, or the request has found one. */
-  #cancelledAt: InstantMs = 0;
-  /** When the present statement began; null: none is under way. */
-  #since: InstantMs | null = null;
-  #hear: ((chunk: Buffer) => void) | null = null;
+  readonly #session: ProvenSession;
+  readonly #start: Pick<SessionStart, "user" | "isReplication">;
+  /** Whether the session received warnings when its level was last read. */
+  #warnings: "unknown" | "visible" | "hidden" = "unknown";
+  #levelReadAt: InstantMs = never;
+  /** Of a cancel request that has not hit a statement yet. */
+  #cancelledAt: InstantMs = never;
+  #cancelTimer: NodeJS.Timeout | undefined;
+  /** The requests that the role has not been refused. */
+  #levelQueries = levelQueries;
+  #proofs = proofs;
+  #isOpen = false;
 
-  constructor(session: Proven) {
+  constructor(session: ProvenSession, start: Pick<SessionStart, "user" | "isReplication">) {
     this.#session = session;
+    this.#start = start;
   }
 
-  /** PostgreSQL is asked: nothing of the client passes, in either direction. */
+  /** A response is held, and nothing is forwarded in either direction. */
   get isOpen(): boolean {
-    return this.#hear !== null;
+    return this.#isOpen;
   }
 
   /** PROOFSQL-2. */
   get isStrict(): boolean {
-    return this.#mayHide || this.#mustProve;
+    return (
+      !this.#start.isReplication &&
+      (this.#mayHideWarnings || this.#mayBeCancelled || this.#uses("changesLevel"))
+    );
   }
 
-  get #mustProve(): boolean {
-    return this.#isNamed || this.#mayBeCancelled;
+  get #mayHideWarnings(): boolean {
+    return this.#warnings !== "visible" || this.#session.catalog.isInvalid || this.#uses("hidesWarnings");
   }
 
   get #mayBeCancelled(): boolean {
-    return this.#cancelledAt > 0 && monotonicNow() < this.#cancelledAt + cancelsWithinMs;
+    return this.#cancelledAt !== never && monotonicNow() < this.#cancelledAt + cancelsWithinMs;
   }
 
-  /** By its start-up, or by a default of its database or role. */
-  mayHide(): void {
-    this.#mayHide = true;
+  #uses(effect: keyof Catalog["words"]): boolean {
+    const { history, catalog } = this.#session;
+    return history.uses((catalog.latest?.words ?? wordsWithoutCatalog)[effect]);
+  }
+
+  /** A cancel request for this session is about to reach PostgreSQL. */
+  cancelRequested(): void {
+    this.#cancelledAt = monotonicNow();
+    if (this.#isOpen) this.#limitWait();
+  }
+
+  /** A statement has failed with `query_canceled`, so the request cannot hit a commit any more. */
+  statementCancelled(): void {
+    this.#cancelledAt = never;
+  }
+
+  /** For a response that leaves the session idle. `hasWriteTag`: see `ServerMessageScanner`. False: it is held, or the session is closed. */
+  mayForward(hasWriteTag: boolean): boolean {
+    if (this.#start.isReplication) return this.#mayForwardUnproven();
+    const now = monotonicNow();
+    const { catalog, history } = this.#session;
+    const isLevelOld = this.#levelReadAt + levelValidForMs <= now;
+    const needsCheck =
+      this.isStrict ||
+      catalog.isDue(this.#start.user, now) ||
+      (isLevelOld && (hasWriteTag || this.#uses("writes")));
+    if (needsCheck) void this.#check(hasWriteTag);
+    else history.endRound();
+    return !needsCheck;
+  }
+
+  /** For a response that ends a transaction while the next one is open or in flight. False: the session is closed. */
+  mayForwardWhileBusy(): boolean {
+    const mayForward = this.#mayForwardUnproven();
+    // A pipeline may never be idle by itself.
+    if (this.#warnings === "visible" && this.#levelReadAt + levelValidForMs <= monotonicNow())
+      this.#warnings = "unknown";
+    return mayForward;
   }
 
   /** PROOFSQL-3. */
-  cannotAsk(): void {
-    this.#canAsk = false;
+  #mayForwardUnproven(): boolean {
+    if (!this.#mayBeCancelled || !this.#mayHideWarnings) return true;
+    this.#session.destroy();
+    return false;
   }
 
-  /** To be shown what the client says, before PostgreSQL hears it. */
-  read(words: Buffer): void {
-    this.#since ??= monotonicNow();
-    let matched = this.#matched;
-    for (let at = 0; at < words.length; at++) {
-      const byte = (words[at] as number) | 0x20;
-      matched = byte === foldedName[matched] ? matched + 1 : Number(byte === foldedName[0]);
-      if (matched < foldedName.length) continue;
-      matched = 0;
-      const before = warningsSetting.slice(0, Math.max(0, foldedName.length - 1 - at));
-      this.#isNamed ||= maySilence(
-        before + words.toString("latin1", Math.max(0, at - contextBytes), at + contextBytes),
-      );
-    }
-    this.#matched = matched;
+  #limitWait(): void {
+    this.#cancelTimer ??= setTimeout(() => this.#session.destroy(), provesWithinMs);
   }
 
-  /** PostgreSQL is about to hear a request to cancel its statement. */
-  cancels(): void {
-    this.#cancelledAt = monotonicNow();
-  }
-
-  /** A statement was cancelled: the request has found it. */
-  wasCancelled(): void {
-    this.#cancelledAt = 0;
-  }
-
-  /** To be called when an answer has come that leaves the session idle. True: the answer is to be kept until it is proven. */
-  begin(mayHaveWritten: boolean): boolean {
-    const now = monotonicNow();
-    const since = this.#since ?? now;
-    this.#since = null;
-    if (!this.#canAsk) {
-      const isInDoubt = this.#mayBeCancelled && (this.#mayHide || this.#isNamed);
-      if (isInDoubt) this.#session.destroy();
-      return isInDoubt;
-    }
-    const isSlow = slowMs <= now - since;
-    const isInDoubt = mayHaveWritten && (this.#mayHide || !this.#hasReadSetting);
-    if (!this.#mustProve && !isSlow && !isInDoubt) return false;
-    this.#isPrecaution = !this.isStrict && !isSlow;
-    void this.#prove(this.#mustProve, since <= this.#cancelledAt);
-    return true;
-  }
-
-  hear(chunk: Buffer): void {
-    this.#hear?.(chunk);
-  }
-
-  /** `isCancelled`: its client waits no longer. */
-  async #prove(mustProve: boolean, isCancelled: boolean): Promise<void> {
-    const late = isCancelled && setTimeout(() => this.#session.destroy(), provesWithinMs);
-    const level = (await this.#call(functions.currentSetting, warningsSetting)) ?? "";
-    this.#mayHide = level === "error";
-    this.#hasReadSetting = true;
-    this.#isPrecaution = false;
-    if (this.#mayHide) await this.#call(functions.setConfig, warningsSetting, "warning", "f");
-    if (this.#mayHide || mustProve) await this.#call(functions.queryToXml, emitMessage, "f", "f", "");
-    if (this.#mayHide) await this.#call(functions.setConfig, warningsSetting, level, "f");
-    if (late) clearTimeout(late);
-    this.#isNamed = false;
-    this.#cancelledAt = 0;
-    this.#hear = null;
+  async #check(hasWriteTag: boolean): Promise<void> {
+    this.#isOpen = true;
+    const cancelledAt = this.#cancelledAt;
+    if (this.#mayBeCancelled) this.#limitWait();
+    const isConfirmed = await this.#confirm(hasWriteTag);
+    clearTimeout(this.#cancelTimer);
+    this.#cancelTimer = undefined;
+    if (!isConfirmed) return this.#session.destroy();
+    if (this.#cancelledAt === cancelledAt) this.#cancelledAt = never;
+    this.#isOpen = false;
+    this.#session.history.endRound();
     this.#session.release();
   }
 
-  /** Never resolves for a session that ends. */
-  #call(id: number, ...values: readonly string[]): Promise<string | null> {
-    return new Promise((resolve) => {
-      const reader = new MessageReader();
-      let value: string | null = null;
-      let error = "";
-      let cancelled = 0;
-      this.#hear = (chunk) => {
-        for (const { type, body } of reader.read(chunk)) {
-          if (type === "V") value = valueIn(body);
-          else if (type === "E") error = errorIn(body).code;
-          // The request to cancel came late, and has found our own commit.
-          else if (type === "N" && isUnconfirmed(body)) error = queryCancelled;
-          else if (type !== "Z") this.#session.keep(message(type, body));
-          else if (error === "" || (error === insufficientPrivilege && this.#isPrecaution)) resolve(value);
-          else if (error !== queryCancelled || cancelledMax <= cancelled++) this.#session.destroy();
-          else {
-            error = "";
-            this.#session.ask(calledFunction(id, ...values));
-          }
-        }
-      };
-      this.#session.ask(calledFunction(id, ...values));
-    });
+  /** PROOFSQL-1. */
+  async #confirm(hasWriteTag: boolean): Promise<boolean> {
+    const before = this.#warnings;
+    const mayBeCancelled = this.#mayBeCancelled;
+    await this.#readLevel();
+    await this.#refreshCatalog();
+    const wasVisible = before === "visible" || (before === "unknown" && !this.#uses("changesLevel"));
+    const mayBeHidden = !wasVisible || this.#mayHideWarnings;
+    if (!mayBeCancelled && !(mayBeHidden && (hasWriteTag || this.#uses("writes")))) return true;
+    const outcome = await this.#prove();
+    return outcome === "proven" || (outcome === "not-permitted" && !(mayBeCancelled && mayBeHidden));
+  }
+
+  async #readLevel(): Promise<void> {
+    this.#warnings = "unknown";
+    for (const request of this.#levelQueries) {
+      this.#levelReadAt = monotonicNow();
+      const { messages, error } = await this.#session.query.run(request);
+      const result = messages.find(({ type }) => type === "V" || type === "D");
+      if (result !== undefined) {
+        // A DataRow begins with its number of columns.
+        const level = valueIn(result.body.subarray(result.type === "D" ? 2 : 0));
+        this.#warnings = level === "error" ? "hidden" : "visible";
+      }
+      if (!notPermitted.includes(error ?? "")) return;
+      this.#levelQueries = this.#levelQueries.slice(1);
+    }
+  }
+
+  async #refreshCatalog(): Promise<void> {
+    const { catalog, query } = this.#session;
+    const { user } = this.#start;
+    if (!catalog.isDue(user, monotonicNow())) return;
+    await (catalog.reading ?? catalog.read(query, user));
+  }
+
+  async #prove(): Promise<"proven" | "not-permitted" | "failed"> {
+    const { query } = this.#session;
+    for (let retries = 0; retries <= retriesMax; ) {
+      const [proof] = this.#proofs;
+      if (proof === undefined) return "not-permitted";
+      const { error, messages } = await query.run(proof, 0);
+      if (error === null) return "proven";
+      const isIdle = messages.at(-1)?.body.toString() === "I";
+      if (!isIdle && (await query.run(rollback)).error !== null) break;
+      if (notPermitted.includes(error)) this.#proofs = this.#proofs.slice(1);
+      else if (error === queryCancelled) retries++;
+      else break;
+    }
+    return "failed";
   }
 }

@@ -54,8 +54,7 @@ export interface GateControl {
 /** What one process of a gate has learned, and the others need. */
 export type GateNews =
   | { readonly kind: "edge-heard"; readonly region: RegionName }
-  | { readonly kind: "functions-changed"; readonly database: string }
-  | { readonly kind: "defaults-read"; readonly database: string; readonly hidesWarnings: boolean };
+  | { readonly kind: "functions-changed"; readonly database: string };
 
 /** The other processes that run the same gate. */
 export interface GateSiblings {

@@ -29,6 +29,7 @@ import type { Address } from "../../../core/model/topology.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import { reset } from "../../clients/reset.ts";
 import { connectWithSlab, kept } from "../../clients/slab.ts";
+import { withStaleErrors } from "../handover/stale-statement.ts";
 import { withLocalDelivery } from "../local-socket.ts";
 import { ClientWords } from "../protocol/client-messages.ts";
 import { ClientOpening } from "../protocol/client-opening.ts";
@@ -39,24 +40,26 @@ import {
   SessionFollower,
   tellsWhoItIs,
 } from "../protocol/postgres-wire.ts";
-import { type Alarm, ServerWords } from "../protocol/server-messages.ts";
+import { ServerMessageScanner } from "../protocol/server-messages.ts";
 import { silentPeers } from "../protocol/silent-peers.ts";
 import { inPlainText, type SqlTls, takesTls } from "../protocol/sql-tls.ts";
 import { addressOf, type ClientPlace, introduced, placeIn, startOf } from "../protocol/startup-packet.ts";
 import { keptMaxBytes } from "../protocol/unanswered.ts";
 import { send } from "../send.ts";
 import { backendExited, closeInOrder, lingerMs, noSequence } from "../session-end.ts";
-import { namesAfter } from "../session-traces.ts";
-import { CommitProof, maySilence } from "./commit-proof.ts";
+import type { CatalogCache } from "./catalog-cache.ts";
+import { CommitProof } from "./commit-proof.ts";
 import { afterWords, type GatePhase, isIn, lastWordIn, takesTurn } from "./gate-phase.ts";
+import { InternalQuery } from "./internal-query.ts";
 import { type Interviewed, SessionInterview } from "./session-interview.ts";
 import type { SessionOwner } from "./session-owner.ts";
+import { StatementHistory } from "./statement-history.ts";
 
 /** A client that says nothing for so long is no client. PostgreSQL's authentication_timeout is 60 s. */
 const firstPacketMs = 10_000;
 /** For each answer in a log-in, and to take what it was told last: a program needs no longer. */
 const answersWithinMs: SpanMs = 1000;
-const copyData = "d".charCodeAt(0);
+const passwordMessage = "p".charCodeAt(0);
 
 export class GateSession implements Interviewed {
   readonly isNear: boolean;
@@ -66,9 +69,13 @@ export class GateSession implements Interviewed {
   #client: Socket;
   readonly #target: Address;
   #owner: SessionOwner<GateSession>;
-  readonly #follower = new SessionFollower();
-  readonly #said = new ServerWords();
-  readonly #proof = new CommitProof(this);
+  readonly history = new StatementHistory();
+  readonly query = new InternalQuery(this);
+  readonly #follower = new SessionFollower({ fromClient: this.history });
+  readonly #said = new ServerMessageScanner();
+  /** null: the session has not started, or is on a standby. */
+  #proof: CommitProof | null = null;
+  #database = "";
   #phase: GatePhase = "opening";
   readonly #firstTimer: NodeJS.Timeout;
   /** null: not asked for yet. A client that is held costs PostgreSQL nothing, however often it comes back. */
@@ -119,8 +126,8 @@ export class GateSession implements Interviewed {
   }
 
   get isBusy(): boolean {
-    const { isOpen = false, waitsForSetters = false } = this.#interview ?? {};
-    return !this.isOver && (this.#isAtWork || isOpen || waitsForSetters || this.#isBeingTold);
+    const { isOpen = false, waitsForCatalog = false } = this.#interview ?? {};
+    return !this.isOver && (this.#isAtWork || isOpen || waitsForCatalog || this.#isBeingTold);
   }
 
   /** Over TLS, it is known only a moment later that words went out. Cut before, a client would miss them. */
@@ -142,7 +149,7 @@ export class GateSession implements Interviewed {
 
   /** PostgreSQL is about to hear a request to cancel its statement. */
   cancels(): void {
-    this.#proof.cancels();
+    this.#proof?.cancelRequested();
   }
 
   /** Finds out how its edge can begin it elsewhere (OFFER-1); null: that cannot. */
@@ -212,7 +219,11 @@ export class GateSession implements Interviewed {
     return this.#phase === "over";
   }
 
-  ask(question: Buffer): void {
+  get catalog(): CatalogCache {
+    return this.#owner.catalogOf(this.#database);
+  }
+
+  sendToServer(question: Buffer): void {
     this.#server?.write(question);
     // It may have been paused for what its client had not taken yet.
     this.#server?.resume();
@@ -232,20 +243,12 @@ export class GateSession implements Interviewed {
     return true;
   }
 
-  keep(words: Buffer): void {
+  queueForClient(words: Buffer): void {
     this.#keptForClient.push(words);
   }
 
   mustEnd(lastWord = this.#lastWord()): void {
     this.endBy(this.#owner.tellsUntil(), lastWord);
-  }
-
-  /** The answer to a question of ours, and what PostgreSQL says to the client in between. */
-  #hearAnswer(interview: SessionInterview, chunk: Buffer): void {
-    interview.hear(chunk);
-    if (interview.isOpen) return;
-    this.#owner.changed();
-    this.release();
   }
 
   /** At once, with a reset: what lies in a buffer of ours or of the kernel does not go out any more (SAFE-4). */
@@ -268,6 +271,7 @@ export class GateSession implements Interviewed {
     this.#phase = "over";
     clearTimeout(this.#firstTimer);
     this.#interview?.end();
+    this.query.close();
     this.#owner.ended(this);
   }
 
@@ -291,7 +295,7 @@ export class GateSession implements Interviewed {
 
   /** PostgreSQL owes an answer to a question of ours. */
   get #isAsked(): boolean {
-    return this.#proof.isOpen || this.#interview?.isOpen === true;
+    return this.#proof?.isOpen || this.#interview?.isOpen === true;
   }
 
   /** SESSION-3. If its edge has left, its end is behind what is kept, and that is no more than an edge says again. */
@@ -350,20 +354,12 @@ export class GateSession implements Interviewed {
       return;
     }
     for (let next = this.#words.next; next !== null; next = this.#words.next) {
-      const isText = this.#follower.isBetweenQuestions ? next[0] !== copyData : this.#follower.isInText;
-      if (isText && isIn(this.#phase)) this.#proof.read(next);
-      if ((!mayPass && !tellsWhoItIs(next)) || this.#mustCatchUp || this.#mustBeProven) {
+      const isPassword = !this.#follower.hasStarted && next[0] === passwordMessage;
+      if ((!mayPass && !tellsWhoItIs(next)) || (!isPassword && this.#mustWait())) {
         this.#client.pause();
         return;
       }
-      // INTERVIEW-2.
-      const isOne =
-        this.#proof.isStrict ||
-        (this.#owner.isForReaders &&
-          (namesAfter(next.toString("latin1")) || !this.#follower.isBetweenQuestions));
-      const chunk = this.#words.take(isOne);
-      const { textAt, isInText } = this.#follower;
-      if (textAt !== null) this.#interview?.read(textAt === 0 ? chunk : chunk.subarray(textAt), !isInText);
+      const chunk = this.#words.take(this.#mustWait);
       if (!isIn(this.#phase)) this.#awaitsAnswerUntil = Number.POSITIVE_INFINITY;
       if (this.#phase !== "in") this.#owner.awaitsServer(this);
       if (this.#server !== null && send(this.#server, chunk)) continue;
@@ -374,6 +370,9 @@ export class GateSession implements Interviewed {
     else this.#client.resume();
   }
 
+  /** Whether the next message of the client must wait for a response. */
+  readonly #mustWait = (): boolean => this.#mustCatchUp || this.#mustBeProven;
+
   /** INTERVIEW-2. Inside a transaction nobody can ask, and before the end of a request PostgreSQL does not answer. */
   get #mustCatchUp(): boolean {
     if (!this.#interview?.isBehind || !this.#follower.isBetweenRequests) return false;
@@ -382,8 +381,9 @@ export class GateSession implements Interviewed {
 
   /** PROOFSQL-2. */
   get #mustBeProven(): boolean {
-    const { hasStarted, isBetweenRequests, isAnswered, isCopying } = this.#follower;
-    return this.#proof.isStrict && hasStarted && isBetweenRequests && !isAnswered && !isCopying;
+    const follower = this.#follower;
+    if (!follower.isBetweenRequests || follower.isAnswered || follower.isCopying) return false;
+    return !takesTurn(this.#phase) && this.#proof?.isStrict === true;
   }
 
   #connect(): Socket {
@@ -393,7 +393,7 @@ export class GateSession implements Interviewed {
       .on("drain", () => this.#flushToServer())
       .on("end", () => {
         // It answers no question of ours any more. Without a proof the outcome of the last statement is unknown.
-        if (this.#proof.isOpen) this.destroy();
+        if (this.#proof?.isOpen) this.destroy();
         else if (this.#interview?.isOpen) this.endBy(this.#owner.tellsUntil());
         else this.#flushToClient();
       })
@@ -402,12 +402,7 @@ export class GateSession implements Interviewed {
 
   #fromServer(chunk: Buffer): void {
     if (this.isOver) return;
-    if (this.#proof.isOpen) {
-      // A warning in it is about a commit of ours: what the client did was answered before.
-      this.#said.read(chunk);
-      return this.#proof.hear(chunk);
-    }
-    if (this.#interview?.isOpen) return this.#hearAnswer(this.#interview, chunk);
+    if (this.query.isPending) return this.query.receive(chunk);
     this.#keptForClient.push(chunk);
     this.#flushToClient();
     if (!this.#owner.isEarly || !isReady(chunk)) return;
@@ -476,9 +471,8 @@ export class GateSession implements Interviewed {
     // Others would take the standby for the primary.
     if (this.#owner.isForReaders && !start.onlyReads) return null;
     this.#firstKey = start.firstKey;
-    if (maySilence(packet.toString("latin1")) || this.#owner.setters.mayHideWarnings(start.database))
-      this.#proof.mayHide();
-    if (start.isReplication) this.#proof.cannotAsk();
+    this.#database = start.database;
+    if (!this.#owner.isForReaders) this.#proof = new CommitProof(this, start);
     if (start.canMove) this.#interview = new SessionInterview(this, this.#owner, start);
     return start.rest;
   }
@@ -494,8 +488,9 @@ export class GateSession implements Interviewed {
     let hasTold = false;
     let hasChanged = false;
     while (!this.isOver && this.#keptForClient.length > 0) {
+      const first = this.#keptForClient[0] as Buffer;
+      if (this.#judged !== first && !this.#isFit(first)) return;
       const chunk = this.#keptForClient[0] as Buffer;
-      if (this.#judged !== chunk && !this.#isFit(chunk)) return;
       // SESSION-1: no statement may come between this question and the write.
       if (this.#isClientBlocked || !(this.#mayTell() || (this.#mayLogIn() && asksWhoItIs(chunk)))) {
         // INTERVIEW-1, PROOFSQL-1: the answer must come in.
@@ -525,39 +520,34 @@ export class GateSession implements Interviewed {
     if (this.isOver || this.#isClientBlocked) return;
     if (hasTold) this.#interview?.rest();
     if (hasChanged) this.#owner.changed();
-    // INTERVIEW-2: inside a transaction its next request waits for the answer alone.
-    if (this.#interview?.isBehind || this.#proof.isStrict) this.#flushToServer();
+    // INTERVIEW-2, PROOFSQL-2: the next request may have waited for this response.
+    if (hasTold && this.#words.keptBytes > 0) this.#flushToServer();
     if (this.#server?.readableEnded || this.#server?.destroyed) this.#finish();
     else this.#server?.resume();
   }
 
   /** Whether the first of what is kept may go out as it is. */
   #isFit(chunk: Buffer): boolean {
-    const { readies } = this.#said;
-    const alarm = this.#said.read(chunk);
-    this.#judged = chunk;
-    if (alarm !== null) return this.#heed(alarm, chunk);
-    if (this.#said.wasCancelled) this.#proof.wasCancelled();
-    if (!this.#said.isIdle || !this.#follower.isAnsweredBy(this.#said.readies - readies)) return true;
-    return (
-      this.#owner.isForReaders || takesTurn(this.#phase) || !this.#proof.begin(this.#said.mayHaveWritten)
-    );
-  }
-
-  #heed(alarm: Alarm, chunk: Buffer): boolean {
-    switch (alarm.kind) {
-      case "unconfirmed":
-        this.destroy();
-        return false;
-      case "no-sequence":
-        // SESSION-9.
-        if (this.#firstKey === null) return true;
-        if (alarm.at < 0) this.destroy();
-        else this.#endInstead(chunk.subarray(0, alarm.at), noSequence);
-        return false;
-      default:
-        return alarm satisfies never;
+    const found = this.#said.scan(chunk);
+    const hasMoved = this.#firstKey !== null;
+    // SESSION-9.
+    const noSequenceAt = hasMoved ? found.noSequenceAt : null;
+    if (found.hasUnconfirmedCommit || noSequenceAt !== null) {
+      if (found.hasUnconfirmedCommit || noSequenceAt === null || noSequenceAt < 0) this.destroy();
+      else this.#endInstead(chunk.subarray(0, noSequenceAt), noSequence);
+      return false;
     }
+    this.#judged = hasMoved && found.staleAt !== null ? withStaleErrors(chunk, found.staleAt) : chunk;
+    this.#keptForClient[0] = this.#judged;
+    const proof = this.#proof;
+    if (found.hasCancelledStatement) proof?.statementCancelled();
+    if (!found.endsTransaction || this.#phase !== "in") return true;
+    if (this.history.hasChangedCatalog) this.#owner.catalogChanged(this.#database);
+    const isEnding = this.#follower.hasTerminated || this.#server?.writableEnded;
+    if (isEnding || !this.#said.isIdle || !this.#follower.isAnsweredBy(found.readyCount))
+      return proof?.mayForwardWhileBusy() ?? true;
+    this.history.hasChangedCatalog = false;
+    return proof?.mayForward(this.#said.takeWriteTag()) ?? true;
   }
 
   /** As if PostgreSQL had said so itself, and ended. */

@@ -17,7 +17,7 @@ import {
   startDrain,
   verdictAt,
 } from "../../../core/sql/gate.ts";
-import type { Holding, MoveDecision } from "../../../core/sql/move.ts";
+import type { MoveDecision } from "../../../core/sql/move.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import { Waiters } from "../../../host/waiters.ts";
 import { reset } from "../../clients/reset.ts";
@@ -25,12 +25,12 @@ import type { Metrics } from "../../telemetry/metrics.ts";
 import { announce } from "../../telemetry/own-log.ts";
 import type { HeardEdges } from "../edge-heartbeat.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
+import { CatalogCache } from "./catalog-cache.ts";
 import type { GateSiblings } from "./gate-control.ts";
 import { GateEntry } from "./gate-entry.ts";
 import { GateSession } from "./gate-session.ts";
 import { LeftBackends } from "./left-backends.ts";
 import type { SessionOwner } from "./session-owner.ts";
-import { Setters } from "./setters.ts";
 
 /** More than PostgreSQL's usual max_connections; beyond, a connection is refused and costs nothing. */
 const mostSessions = 5000;
@@ -65,7 +65,7 @@ export class GateSide implements SessionOwner<GateSession> {
   readonly tls: SqlTls | null;
   readonly isForReaders: boolean;
   readonly isEarly: boolean;
-  readonly setters = new Setters((news) => this.#options.siblings?.share(news));
+  readonly #catalogs = new Map<string, CatalogCache>();
   readonly #options: GateSideOptions;
   readonly #sessions = new Set<GateSession>();
   readonly #entry = new GateEntry();
@@ -165,7 +165,7 @@ export class GateSide implements SessionOwner<GateSession> {
    */
   async prepareMoves(next: NextPrimary): Promise<number> {
     const sessions = [...this.#sessions].filter((session) => session.interview !== null);
-    this.setters.forgetAll();
+    for (const catalog of this.#catalogs.values()) catalog.expire();
     const pauseMs = Math.min(loginTakesMs, prepareWithinMs / sessions.length);
     for (const session of sessions) {
       if (this.verdict() !== "pass") break;
@@ -259,11 +259,18 @@ export class GateSide implements SessionOwner<GateSession> {
     return this.#state.draining;
   }
 
-  settersTold(database: string, told: readonly Holding[] | null): void {
-    if (told === null) this.setters.forget(database);
-    else this.setters.tell(database, told, monotonicNow());
-    for (const session of this.#sessions)
-      if (session.interview?.waitsForSetters) session.interview.askHoldings();
+  catalogOf(database: string): CatalogCache {
+    let catalog = this.#catalogs.get(database);
+    if (catalog === undefined) {
+      catalog = new CatalogCache();
+      this.#catalogs.set(database, catalog);
+    }
+    return catalog;
+  }
+
+  catalogChanged(database: string): void {
+    this.catalogOf(database).invalidate();
+    this.#options.siblings?.share({ kind: "functions-changed", database });
   }
 
   asked(decision: MoveDecision): void {

@@ -164,7 +164,7 @@ export class MemberGate implements GateControl {
 
   learn(news: GateNews): void {
     if (news.kind === "edge-heard") this.#edges.learn(news.region);
-    else for (const side of [this.writers, this.#readers]) side.setters.learn(news);
+    else for (const side of [this.writers, this.#readers]) side.catalogOf(news.database).invalidate();
   }
 
   order(command: GateCommand, lostRegions: readonly RegionName[] = []): string {

@@ -16,14 +16,16 @@ import type { SessionStart } from "../protocol/startup-packet.ts";
 import { noPosition } from "../session-end.ts";
 import {
   questionAbout,
-  questionAboutDatabase,
   questionAboutReplay,
   questionAboutTemporary,
-  SessionAnswer,
+  stateItemsIn,
   temporarySchema,
 } from "../session-question.ts";
-import { SessionTraces } from "../session-traces.ts";
-import type { Setters } from "./setters.ts";
+import { tokenize } from "../text/tokens.ts";
+import type { Catalog } from "./catalog.ts";
+import type { CatalogCache } from "./catalog-cache.ts";
+import type { InternalQuery } from "./internal-query.ts";
+import type { StatementHistory } from "./statement-history.ts";
 
 /** A standby that streams replays within milliseconds. */
 const replayEveryMs: SpanMs = 5;
@@ -40,9 +42,9 @@ export interface Interviewed {
   /** It has nothing under way, and its client has all that was said to it. */
   readonly isQuiet: boolean;
   readonly isOver: boolean;
-  ask(question: Buffer): void;
-  /** What PostgreSQL says to its client during a question. */
-  keep(words: Buffer): void;
+  readonly history: StatementHistory;
+  readonly query: InternalQuery;
+  readonly catalog: CatalogCache;
   /** Nothing is held on our account any more. */
   release(): void;
   /** To its edge. False: that may not be told anything at the moment. */
@@ -55,38 +57,26 @@ export interface InterviewOwner {
   /** Only clients that read are let in: its PostgreSQL is a standby. */
   readonly isForReaders: boolean;
   readonly isDraining: boolean;
-  readonly setters: Setters;
-  /** By a session that had asked; null: it got no answer. */
-  settersTold(database: string, told: readonly Holding[] | null): void;
+  /** A session may no longer be busy. */
+  changed(): void;
   /** What became of a session that was asked whether it may begin elsewhere. */
   asked(decision: MoveDecision): void;
 }
 
 const silent: MoveDecision = { kind: "stays", because: "it did not say what it holds" };
 
-/** A client that cancels a statement just when that is done cancels a question of ours. */
-const cancelledMax = 3;
-
-interface Question {
-  readonly text: Buffer;
-  /** How often it was cancelled. */
-  readonly cancelled: number;
-  readonly answer: SessionAnswer;
-  readonly onAnswer: (told: readonly Holding[] | null) => void;
-}
-
 export class SessionInterview {
   readonly #session: Interviewed;
   #owner: InterviewOwner;
   readonly #start: Pick<SessionStart, "user" | "database" | "isEarly">;
-  readonly #traces = new SessionTraces();
+  readonly #startedAt = monotonicNow();
   /** What it was found to hold, after so many bytes; null: it was not asked. */
   #known: { readonly atBytes: number; readonly decision: MoveDecision } | null = null;
-  /** Of ours, to PostgreSQL; null: none is open. */
-  #question: Question | null = null;
+  #isQuerying = false;
+  #isReadingCatalog = false;
   #lookedAtBytes = -1;
   /** Another session of its database has asked what it needs to know. */
-  #waitsForSetters = false;
+  #waitsForCatalog = false;
   /** INTERVIEW-2. */
   #replayTimer: NodeJS.Timeout | null = null;
   #mustLeave = false;
@@ -108,20 +98,20 @@ export class SessionInterview {
 
   /** INTERVIEW-1. One that must leave says nothing more here, also while another session asks what it needs to know. */
   get isOpen(): boolean {
-    return this.#isAsking || (this.#mustLeave && this.#waitsForSetters);
+    return this.#isAsking || (this.#mustLeave && this.#waitsForCatalog);
   }
 
   get #isAsking(): boolean {
-    return this.#question !== null || this.#replayTimer !== null;
+    return this.#isQuerying || this.#isReadingCatalog || this.#replayTimer !== null;
   }
 
   /** Its commits wait for no standby. */
   get isEarly(): boolean {
-    return this.#traces.isEarly ?? this.#start.isEarly;
+    return this.#session.history.isAsynchronous ?? this.#start.isEarly;
   }
 
-  get waitsForSetters(): boolean {
-    return this.#waitsForSetters;
+  get waitsForCatalog(): boolean {
+    return this.#waitsForCatalog;
   }
 
   /** It is to be asked as soon as it has nothing under way. */
@@ -130,7 +120,9 @@ export class SessionInterview {
   }
 
   get #isWanted(): boolean {
-    return this.#owner.isDraining || this.#next !== null || this.#mustLeave || this.#traces.wantsReport;
+    return (
+      this.#owner.isDraining || this.#next !== null || this.#mustLeave || this.#session.history.wantsReport
+    );
   }
 
   /** Its client has said nothing since it told what it holds. */
@@ -150,13 +142,7 @@ export class SessionInterview {
 
   /** INTERVIEW-2. Its client has named a position, and is not known to see it yet. */
   get isBehind(): boolean {
-    return this.#owner.isForReaders && this.#traces.namesAfter;
-  }
-
-  /** To be shown each chunk with (a part of) a text, from there on. `isWhole`: the text goes on in no other. */
-  read(chunk: Buffer, isWhole: boolean): void {
-    if (this.#traces.read(chunk, isWhole))
-      this.#owner.setters.announce({ kind: "functions-changed", database: this.#start.database });
+    return this.#owner.isForReaders && this.#session.history.hasNewPosition;
   }
 
   /** To be called over and over. True: it has rested since the last time, and is asked, so that its edge knows should we be gone. */
@@ -209,39 +195,57 @@ export class SessionInterview {
   /** Asks it what it holds, if nothing is under way; once for all that it did. */
   askHoldings(): void {
     if (this.#session.isOver || this.#isAsking) return;
-    this.#waitsForSetters = false;
+    this.#waitsForCatalog = false;
     if (!this.#session.isQuiet) return;
     if (this.#known !== null && this.hasToldAll) return this.#offer(this.#known.decision);
-    const traces = this.#traces;
-    if (traces.isInDoubt)
+    const { history, catalog } = this.#session;
+    if (history.hidesState)
       return this.#decide({ kind: "stays", because: "its statements hide what they set" });
-    const setters = this.#owner.setters.of(this.#start.database, monotonicNow());
-    switch (setters.kind) {
-      case "unknown":
-        this.#waitsForSetters = true;
-        return this.#ask(questionAboutDatabase(), (told) => {
-          if (told === null) this.#decide(silent);
-          this.#owner.settersTold(this.#start.database, told);
-        });
-      case "asked":
-        this.#waitsForSetters = true;
-        return;
-      case "known": {
-        const { names, defaults } = setters.mayBeSet;
-        return this.#ask(questionAbout({ names: [...traces.names, ...names], defaults }), (told) =>
-          this.#judge(told, [...setters.doubts, ...traces.unnamed]),
-        );
-      }
-      default:
-        return setters satisfies never;
-    }
+    const fresh = catalog.fresh(monotonicNow());
+    if (fresh !== null) return this.#queryState(fresh);
+    void (catalog.reading === null ? this.#readCatalog() : this.#awaitCatalog());
+  }
+
+  async #readCatalog(): Promise<void> {
+    const { catalog, query } = this.#session;
+    this.#isReadingCatalog = true;
+    const read = await catalog.read(query, this.#start.user);
+    this.#isReadingCatalog = false;
+    if (read === null) this.#decide(silent);
+    else this.#queryState(read);
+    this.#resumeIfDone();
+  }
+
+  async #awaitCatalog(): Promise<void> {
+    this.#waitsForCatalog = true;
+    await this.#session.catalog.reading;
+    if (!this.#waitsForCatalog) return;
+    this.#waitsForCatalog = false;
+    this.askHoldings();
+    this.#resumeIfDone();
+  }
+
+  #queryState({ settingNames, defaults }: Catalog): void {
+    const { history, catalog } = this.#session;
+    const hiding = catalog.hidingStateSince(this.#startedAt).find((word) => history.hasEverUsed(word));
+    if (hiding !== undefined)
+      return this.#judge([], [{ what: "function", name: hiding, value: null, types: [] }]);
+    this.#ask(questionAbout({ names: [...history.settingNames, ...settingNames], defaults }), (told) =>
+      this.#judge(told?.map(markBatch) ?? null, history.unnamed),
+    );
+  }
+
+  #resumeIfDone(): void {
+    if (this.isOpen) return;
+    this.#owner.changed();
+    this.#session.release();
   }
 
   /** INTERVIEW-2. */
   #catchUp(): void {
     // Over TLS, its client has the answer only a moment later. Then this is called again.
-    if (!this.#session.isQuiet || this.isOpen || !this.#traces.namesAfter) return;
-    this.#traces.takeAfter();
+    if (!this.#session.isQuiet || this.isOpen || !this.#session.history.hasNewPosition) return;
+    this.#session.history.hasNewPosition = false;
     this.#askReplay(monotonicNow() + replayWithinMs);
   }
 
@@ -262,27 +266,11 @@ export class SessionInterview {
     });
   }
 
-  /** What PostgreSQL says while a question is open. What of it is for the client goes out before an offer. */
-  hear(chunk: Buffer): void {
-    const question = this.#question;
-    if (question === null) return this.#session.keep(chunk);
-    const { others, isWhole } = question.answer.read(chunk);
-    if (others.length > 0) this.#session.keep(others);
-    if (!isWhole) return;
-    this.#question = null;
-    const { text, onAnswer, cancelled, answer } = question;
-    if (answer.wasCancelled && cancelled < cancelledMax) this.#ask(text, onAnswer, cancelled + 1);
-    else onAnswer(answer.holdings);
-  }
-
   /** The session is over. */
   end(): void {
     if (this.#replayTimer) clearTimeout(this.#replayTimer);
     if (this.#leaveTimer) clearTimeout(this.#leaveTimer);
     this.#replayTimer = this.#leaveTimer = null;
-    const question = this.#question;
-    this.#question = null;
-    question?.onAnswer(null);
   }
 
   /** `more`: what it cannot tell itself. */
@@ -295,9 +283,13 @@ export class SessionInterview {
     );
   }
 
-  #ask(text: Buffer, onAnswer: Question["onAnswer"], cancelled = 0): void {
-    this.#question = { text, cancelled, answer: new SessionAnswer(), onAnswer };
-    this.#session.ask(text);
+  #ask(request: Buffer, onRows: (rows: readonly Holding[] | null) => void): void {
+    this.#isQuerying = true;
+    this.#session.query.send(request, ({ messages }) => {
+      this.#isQuerying = false;
+      onRows(stateItemsIn(messages));
+      this.#resumeIfDone();
+    });
   }
 
   #decide(decision: MoveDecision): void {
@@ -308,7 +300,7 @@ export class SessionInterview {
   }
 
   #offer(decision: MoveDecision): void {
-    this.#traces.wantsReport = false;
+    this.#session.history.wantsReport = false;
     if (this.isLeaving) return;
     const next = this.#next;
     this.#next = null;
@@ -331,4 +323,13 @@ export class SessionInterview {
     this.#leaveTimer = null;
     this.#session.release();
   }
+}
+
+/** PostgreSQL lists the whole string that a PREPARE was sent in. Its other statements must not run again. */
+function markBatch(item: Holding): Holding {
+  if (item.what !== "sql-prepared") return item;
+  const [first, second] = tokenize(item.value ?? "") ?? [];
+  return first?.tokens[0] === "prepare" && second === undefined
+    ? item
+    : { ...item, what: "prepared-in-batch" };
 }

@@ -4,6 +4,7 @@ import type { RegionName } from "../../../core/model/id.ts";
 import type { InstantMs } from "../../../core/model/time.ts";
 import type { GateVerdict } from "../../../core/sql/gate.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
+import type { CatalogCache } from "./catalog-cache.ts";
 import type { InterviewOwner } from "./session-interview.ts";
 
 export interface SessionOwner<Session> extends InterviewOwner {
@@ -14,6 +15,9 @@ export interface SessionOwner<Session> extends InterviewOwner {
   /** By the gate's rules and its clock, at this very moment. */
   verdict(): GateVerdict;
   mayLogIn(): boolean;
+  catalogOf(database: string): CatalogCache;
+  /** Invalidates it in all processes of the gate. */
+  catalogChanged(database: string): void;
   /** Until when a client may be told anything, by the lease; in the past: not any more. */
   tellsUntil(): InstantMs;
   /** Whether it is an edge that says it is there, on a connection of its own. `carrier`: the TCP connection below. */
@@ -27,8 +31,6 @@ export interface SessionOwner<Session> extends InterviewOwner {
   awaitsServer(session: Session): void;
   /** PostgreSQL is ready for it, or does nothing for it meanwhile. */
   entered(session: Session): void;
-  /** A session has nothing under way any more. */
-  changed(): void;
   /** The same request, naming the session that took the place of the one that it names; null: it must not be forwarded. */
   redirected(cancelRequest: Buffer): Promise<Buffer | null>;
   /** A session has gone on elsewhere: its connection to PostgreSQL is the gate's to close. */

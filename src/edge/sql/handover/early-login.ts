@@ -8,8 +8,8 @@
  */
 import type { Socket } from "node:net";
 import type { NextPrimary } from "../../../core/model/session.ts";
-import type { Remake } from "../../../core/sql/move.ts";
 import type { Login } from "./login.ts";
+import type { ExpectedState } from "./restore-steps.ts";
 import { Successor } from "./successor.ts";
 
 /** No start-up packet begins so, and no heartbeat. */
@@ -47,7 +47,7 @@ export class EarlyLogin {
   }
 
   /** The change is there. */
-  goOn(remake: Remake): { readonly successor: Successor; readonly saidBytes: number } {
+  goOn(remake: ExpectedState): { readonly successor: Successor; readonly saidBytes: number } {
     this.#say(this.#successor.give(remake));
     return { successor: this.#successor, saidBytes: this.#saidBytes };
   }

@@ -1,11 +1,11 @@
 /** Between two sessions, while the client waits: the next one is logged in for it, and given what the last one held. */
 import type { Socket } from "node:net";
 import type { InstantMs } from "../../../core/model/time.ts";
-import type { Remake } from "../../../core/sql/move.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import { message } from "../../../host/postgres-messages.ts";
 import type { EarlyLogin } from "./early-login.ts";
 import { Login, type SeenLogin } from "./login.ts";
+import type { ExpectedState } from "./restore-steps.ts";
 import { Successor, type SuccessorStep } from "./successor.ts";
 
 export class SessionMove {
@@ -14,13 +14,18 @@ export class SessionMove {
   /** LOGIN-2. For a client that is not logged in yet; null: it is. */
   readonly acceptance: Buffer | null;
   readonly #clientKey: Buffer | null;
-  readonly #remake: Remake;
+  readonly #remake: ExpectedState;
   #successor: Successor | null = null;
   /** Behind the start-up packet, to the member that is tried now. */
   #saidBytes = 0;
   #isEarly = false;
 
-  constructor(login: SeenLogin, clientKey: Buffer | null, remake: Remake, acceptance: Buffer | null = null) {
+  constructor(
+    login: SeenLogin,
+    clientKey: Buffer | null,
+    remake: ExpectedState,
+    acceptance: Buffer | null = null,
+  ) {
     this.acceptance = acceptance;
     this.login = login;
     this.#clientKey = clientKey;

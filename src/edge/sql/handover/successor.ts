@@ -1,24 +1,7 @@
-/**
- * A session that takes the place of another: logged in for its client, and given what the one before it held.
- *
- * - The client hears nothing of it before all of that is there; where a setting cannot be made again, there is none.
- * - A prepared statement that PostgreSQL refuses by now, since its table is gone or has changed, is left out: drivers keep many that nobody
- *   uses again.
- */
-import type { Remake } from "../../../core/sql/move.ts";
-import {
-  errorIn,
-  int32,
-  type Message,
-  MessageReader,
-  message,
-  sized,
-  textsIn,
-} from "../../../host/postgres-messages.ts";
-import type { Restore } from "../continuity/session-state.ts";
+/** Logs in a new session for a client, and restores the state of its old session. The client receives nothing until all of that has succeeded. */
+import { errorIn, type Message, MessageReader, message, textsIn } from "../../../host/postgres-messages.ts";
 import type { Login } from "./login.ts";
-
-const text = int32(25);
+import { type ExpectedState, type RestoreStep, restoreSteps } from "./restore-steps.ts";
 
 export type SuccessorStep =
   | { readonly kind: "goes-on"; readonly say: Buffer }
@@ -31,23 +14,23 @@ const nothing = Buffer.alloc(0);
 export class Successor {
   readonly #reader = new MessageReader();
   readonly #login: Login;
-  #remake: Remake | null;
+  #remake: ExpectedState | null;
   readonly #settings = new Map<string, string>();
   #isIn = false;
-  /** Answers to what it was told that are still to come. */
-  #left = 0;
-  #hasSettings = false;
+  /** Sent, and not completely answered. */
+  readonly #steps: RestoreStep[] = [];
+  #response: Message[] = [];
 
   /** `remake`: null if it is not known yet what the one before will hold. */
-  constructor(login: Login, remake: Remake | null) {
+  constructor(login: Login, remake: ExpectedState | null) {
     this.#login = login;
     this.#remake = remake;
   }
 
   /** Now it is known. Returns what the member is to be told. */
-  give(remake: Remake): Buffer {
+  give(remake: ExpectedState): Buffer {
     this.#remake = remake;
-    return this.#isIn ? this.#make(remake) : nothing;
+    return this.#isIn ? this.#send(restoreSteps(remake)) : nothing;
   }
 
   /** What the member says, in order. */
@@ -68,8 +51,6 @@ export class Successor {
 
   #hearOne(one: Message): SuccessorStep {
     const { type, body } = one;
-    // Of one statement: it is left out.
-    if (type === "E" && this.#hasSettings) return { kind: "goes-on", say: nothing };
     if (type === "E") {
       const { code, message: because } = errorIn(body);
       // The key that answers for the password was right a moment ago.
@@ -80,28 +61,36 @@ export class Successor {
           mayTryAgain: false,
         };
       // Class 57: it is starting, or going, perhaps to the next change; 53300: it has too many sessions at the moment.
-      return { kind: "failed", because, mayTryAgain: /^57|^53300/.test(code) };
+      const mayTryAgain = /^57|^53300/.test(code);
+      if (mayTryAgain || this.#steps.length === 0) return { kind: "failed", because, mayTryAgain };
     }
     if (type === "S") {
       const [name = "", value = ""] = textsIn(body);
       this.#settings.set(name, value);
     } else if (type === "R" && !this.#isIn) return this.#answer(one);
     else if (type === "Z") {
-      if (this.#isIn) {
-        this.#hasSettings = true;
-        if (--this.#left === 0) return { kind: "ready", settings: this.#settings, rest: nothing };
-        return { kind: "goes-on", say: nothing };
-      }
+      if (this.#isIn) return this.#endStep();
       this.#isIn = true;
-      return { kind: "goes-on", say: this.#remake === null ? nothing : this.#make(this.#remake) };
-    }
+      return {
+        kind: "goes-on",
+        say: this.#remake === null ? nothing : this.#send(restoreSteps(this.#remake)),
+      };
+    } else if (this.#isIn) this.#response.push(one);
     return { kind: "goes-on", say: nothing };
   }
 
-  #make(remake: Remake): Buffer {
-    const requests = requestsFor(remake);
-    this.#left = requests.length;
-    return Buffer.concat(requests.flatMap((request) => [...request, message("S")]));
+  #endStep(): SuccessorStep {
+    const result = this.#steps.shift()?.check(this.#response);
+    this.#response = [];
+    if (result?.kind === "failed") return { ...result, mayTryAgain: false };
+    if (result?.kind === "follow-up") return { kind: "goes-on", say: this.#send([result.step]) };
+    if (result === undefined || this.#steps.length > 0) return { kind: "goes-on", say: nothing };
+    return { kind: "ready", settings: this.#settings, rest: nothing };
+  }
+
+  #send(steps: readonly RestoreStep[]): Buffer {
+    this.#steps.push(...steps);
+    return Buffer.concat(steps.flatMap(({ messages }) => [...messages, message("S")]));
   }
 
   #answer(question: Message): SuccessorStep {
@@ -111,58 +100,4 @@ export class Successor {
       return { kind: "failed", because: (error as Error).message, mayTryAgain: false };
     }
   }
-}
-
-/** The first has all settings: all of them or nothing. Each other one may fail by itself. */
-function requestsFor({
-  settings,
-  defaults = [],
-  statements,
-  unnamed,
-  commands = "",
-}: Restore): readonly (readonly Buffer[])[] {
-  const execute = [message("B", "\0\0", 0, 0, 0), message("E", "\0", int32(0))];
-  return [
-    [
-      ...settings.flatMap((one) => setAgain(one, () => "")),
-      ...defaults.flatMap((one) =>
-        setAgain(
-          one,
-          (value) => ` where pg_catalog.current_setting('${one[0]}') operator(pg_catalog.<>) ${value}`,
-        ),
-      ),
-      Buffer.from(commands, "latin1"),
-    ],
-    ...statements.map(({ name, text: sql, types }) => [
-      message("P", `${name}\0${sql}\0`, types.length, ...types.map(int32)),
-      ...(name === "" ? execute : []),
-    ]),
-    // Empty, so that `pg_stat_activity` does not show what was set last as the client's statement.
-    unnamed === null
-      ? [message("P", "\0\0", 0), message("C", "S\0")]
-      : [message("P", `\0${unnamed.text}\0`, unnamed.types.length, ...unnamed.types.map(int32))],
-  ];
-}
-
-/**
- * With the name in plain sight, and words as values too: the gate reads what its sessions have set (`session-traces.ts`). Other values are
- * parameters, whatever the session's encoding makes of quotes.
- */
-function setAgain(
-  [name, value]: readonly [string, string],
-  where: (value: string) => string,
-): readonly Buffer[] {
-  const isWord = /^[\w.-]+$/.test(value);
-  const written = isWord ? `'${value}'` : "$1";
-  const [types, values] = isWord ? [[], []] : [[text], [sized(value)]];
-  return [
-    message(
-      "P",
-      `\0select pg_catalog.set_config('${name}', ${written}, false)${where(written)}\0`,
-      types.length,
-      ...types,
-    ),
-    message("B", "\0\0", 0, values.length, ...values, 0),
-    message("E", "\0", int32(0)),
-  ];
 }

@@ -31,12 +31,12 @@ export class ClientWords {
     this.#keptBytes += chunk.length;
   }
 
-  /** For PostgreSQL. `isOne`: at most to the end of a request, since the one behind may have to wait. */
-  take(isOne: boolean): Buffer {
+  /** Removes the next chunk for PostgreSQL, or its messages up to where `mustStop` is true. */
+  take(mustStop: () => boolean): Buffer {
     const chunk = this.#chunks.shift() ?? Buffer.alloc(0);
     // None of what is no message of PostgreSQL's.
-    const bytes = this.#follower.fromClient(chunk, isOne) || chunk.length;
-    const isPart = isOne && bytes < chunk.length;
+    const bytes = this.#follower.fromClient(chunk, mustStop) || chunk.length;
+    const isPart = bytes < chunk.length;
     if (isPart) this.#chunks.unshift(chunk.subarray(bytes));
     const taken = isPart ? chunk.subarray(0, bytes) : chunk;
     this.#keptBytes -= taken.length;

@@ -4,142 +4,28 @@
  * Source: PostgreSQL 18, chapter "Frontend/Backend Protocol": after the start-up each message is a type byte and a length
  * (four bytes, counting itself). ReadyForQuery (Z) carries the transaction status: I idle, T in a transaction, E failed.
  */
-import { lengthAt } from "../../../host/postgres-messages.ts";
+import { code, MessageCutter, type MessageTap } from "./message-cutter.ts";
 import { startMaxBytes } from "./startup-packet.ts";
 
 /** The first byte of a TLS handshake. No packet of PostgreSQL's begins with it: their lengths begin with zeros. */
 const tlsHandshake = 22;
 
-export const code = (letter: string): number => letter.charCodeAt(0);
 const READY = code("Z");
 const ERROR = code("E");
 const COPY_IN = code("G");
 const COPY_BOTH = code("W");
-const NOTICE = code("N");
-const DATA_ROW = code("D");
 const IDLE = code("I");
 const QUERY = code("Q");
 const FUNCTION_CALL = code("F");
 const SYNC = code("S");
 const TERMINATE = code("X");
-const PARSE = code("P");
 const FLUSH = code("H");
 const [COPY_DATA, COPY_DONE, COPY_FAIL] = [..."dcf"].map(code);
-/** Of a gate to an edge (OFFER-1). */
-const OFFER = code("~");
-
-type OnMessage = (type: number, firstByte: number) => void;
-/** A part of the body of a notice or an error, as it comes. */
-type OnFields = (part: Uint8Array) => void;
-
-/** Cuts one direction of a session into messages, across chunks; tells each type and the first byte of its body. */
-export class MessageCutter {
-  readonly #onMessage: OnMessage;
-  readonly #onFields: OnFields | null;
-  /** Bytes of the current message still to come, its header done. */
-  #rest = 0;
-  #type = 0;
-  #length = 0;
-  #headerBytes = 0;
-  #wantsFirst = false;
-  #beganAt = 0;
-
-  constructor(onMessage: OnMessage, onFields: OnFields | null = null) {
-    this.#onMessage = onMessage;
-    this.#onFields = onFields;
-  }
-
-  /** Of the current message. */
-  get type(): number {
-    return this.#type;
-  }
-
-  /** Where the current message begins in the chunk that is cut; below 0: it began in an earlier one. */
-  get beganAt(): number {
-    return this.#beganAt;
-  }
-
-  get isBetweenMessages(): boolean {
-    return this.#headerBytes === 0 && this.#rest === 0;
-  }
-
-  /** Returns how many bytes it took: what a gate tells an edge is not cut, and nothing behind it, nor behind a message that `isLast`. */
-  cut(chunk: Uint8Array, isLast: ((type: number) => boolean) | null = null): number {
-    let at = 0;
-    this.#beganAt = -1;
-    while (at < chunk.length) {
-      if (this.#headerBytes === 0) {
-        if (chunk[at] === OFFER) return at;
-        this.#beganAt = at;
-      }
-      // Nearly every message is whole: a big answer may have thousands in a chunk.
-      const end = this.#headerBytes === 0 ? this.#takeWhole(chunk, at) : at;
-      if (at < end) {
-        at = end;
-        if (isLast?.(this.#type)) return at;
-        continue;
-      }
-      if (this.#headerBytes < 5) {
-        const byte = chunk[at++] as number;
-        if (this.#headerBytes === 0) this.#type = byte;
-        else this.#length = this.#length * 256 + byte;
-        if (++this.#headerBytes < 5) continue;
-        this.#endHeader();
-        if (this.#headerBytes === 0 && isLast?.(this.#type)) return at;
-        continue;
-      }
-      if (this.#wantsFirst) {
-        this.#wantsFirst = false;
-        this.#onMessage(this.#type, chunk[at] as number);
-      }
-      const taken = Math.min(this.#rest, chunk.length - at);
-      if (this.#onFields !== null && (this.#type === NOTICE || this.#type === ERROR))
-        this.#onFields(chunk.subarray(at, at + taken));
-      at += taken;
-      this.#rest -= taken;
-      if (this.#rest > 0) continue;
-      this.#headerBytes = this.#length = 0;
-      if (isLast?.(this.#type)) return at;
-    }
-    return at;
-  }
-
-  /** Takes the message at `at` if it is whole, and returns where the next begins. Only the first of consecutive rows is reported. */
-  #takeWhole(chunk: Uint8Array, at: number): number {
-    const type = chunk[at] as number;
-    let end = endOfWhole(chunk, at);
-    if (end === at || type === NOTICE || (type === ERROR && this.#onFields !== null)) return at;
-    this.#type = type;
-    this.#onMessage(type, at + 5 < end ? (chunk[at + 5] as number) : 0);
-    if (type !== DATA_ROW && type !== COPY_DATA) return end;
-    for (let row = at; row < end && end < chunk.length && chunk[end] === type; end = endOfWhole(chunk, row))
-      row = end;
-    return end;
-  }
-
-  #endHeader(): void {
-    // A length below 4 is no message; taken as an empty one, so that nonsense cannot make us loop or stall.
-    this.#rest = Math.max(0, this.#length - 4);
-    this.#wantsFirst = this.#rest > 0;
-    if (this.#rest > 0) return;
-    this.#headerBytes = this.#length = 0;
-    this.#onMessage(this.#type, 0);
-  }
-}
-
-/** `at` if the message there is not whole. */
-function endOfWhole(chunk: Uint8Array, at: number): number {
-  if (chunk.length < at + 5) return at;
-  const end = at + 1 + Math.max(4, lengthAt(chunk, at + 1));
-  return end <= chunk.length ? end : at;
-}
-
-const endsRequest = (type: number): boolean => type === QUERY || type === FUNCTION_CALL || type === SYNC;
 
 /** What the bytes of one session say about it. Both directions are shown to it as they are passed on. */
 export class SessionFollower {
-  readonly #fromServer = new MessageCutter((type, first) => this.#onServer(type, first));
-  readonly #fromClient = new MessageCutter((type) => this.#onClient(type));
+  readonly #fromServer: MessageCutter;
+  readonly #fromClient: MessageCutter;
   /** Whether the server has ever been ready: before, there is nothing to finish. */
   #started = false;
   #inTransaction = false;
@@ -148,10 +34,11 @@ export class SessionFollower {
   #syncs = 0;
   /** Extended-protocol messages sent with no Sync behind them yet. */
   #unsynced = false;
+  /** The same, even if they follow a Query that is still in flight. */
+  #isInRequest = false;
   /** Of the queries, those behind such messages. If the messages fail, the server drops all up to the Sync. */
   #queriesBehind = 0;
   #hasFailed = false;
-  #textAt: number | null = null;
   #isCopying = false;
   /** Behind the end of a copy, which a client may send before the server takes it; null: no copy has ended. */
   #syncsAfterCopy: number | null = null;
@@ -159,6 +46,11 @@ export class SessionFollower {
   #isAtEnd = false;
   /** The server may still respond to what the client sent before its Terminate. */
   #hasTerminated = false;
+
+  constructor(taps: { readonly fromClient?: MessageTap; readonly fromServer?: MessageTap } = {}) {
+    this.#fromServer = new MessageCutter((type, first) => this.#onServer(type, first), taps.fromServer);
+    this.#fromClient = new MessageCutter((type) => this.#onClient(type), taps.fromClient);
+  }
 
   /** The server has been ready once: the client is in. */
   get hasStarted(): boolean {
@@ -184,46 +76,34 @@ export class SessionFollower {
     return this.#isAtEnd;
   }
 
+  get hasTerminated(): boolean {
+    return this.#hasTerminated;
+  }
+
   /** Nothing is under way. */
   get isQuiet(): boolean {
     return this.isAnswered && !this.#inTransaction;
   }
 
-  /** Between two messages of the client. */
-  get isBetweenQuestions(): boolean {
-    return this.#fromClient.isBetweenMessages;
-  }
-
   /** All that the client has said will be answered, whatever follows. */
   get isBetweenRequests(): boolean {
-    return this.#fromClient.isBetweenMessages && !this.#unsynced;
+    return this.#fromClient.isBetweenMessages && !this.#unsynced && !this.#isInRequest;
   }
 
   /** No request waits for an answer but one that is here: it was ready `readies` times in what is not shown yet. */
   isAnsweredBy(readies: number): boolean {
-    return this.#started && !this.#unsynced && this.#queries + this.#syncs === readies;
+    return this.#started && this.isBetweenRequests && this.#queries + this.#syncs === readies;
   }
 
   /** One whole request waits, which an error at its beginning and one ReadyForQuery would answer. */
   get awaitsOneRequest(): boolean {
     const skipped = 0 < this.#syncs ? this.#queriesBehind : 0;
-    return this.isAnsweredBy(1 + skipped) && this.isBetweenRequests;
+    return this.isAnsweredBy(1 + skipped);
   }
 
   /** The client sends what a statement under way takes in. */
   get isCopying(): boolean {
     return this.#isCopying;
-  }
-
-  /** Where in what the client said last the text of a statement begins, or goes on; null: there is none. */
-  get textAt(): number | null {
-    return this.#textAt;
-  }
-
-  /** The client is in the middle of such a text. */
-  get isInText(): boolean {
-    const { isBetweenMessages, type } = this.#fromClient;
-    return !isBetweenMessages && (type === QUERY || type === PARSE);
   }
 
   /** Between two messages of the server: another one may follow. */
@@ -234,6 +114,7 @@ export class SessionFollower {
   get #isAnswering(): boolean {
     return (
       this.#unsynced ||
+      this.#isInRequest ||
       this.#queries + this.#syncs > 0 ||
       !this.#fromClient.isBetweenMessages ||
       !this.#fromServer.isBetweenMessages
@@ -241,17 +122,13 @@ export class SessionFollower {
   }
 
   /** Returns how many bytes are PostgreSQL's: what follows is the gate's own word to an edge. */
-  fromServer(chunk: Uint8Array): number {
+  fromServer(chunk: Buffer): number {
     return this.#fromServer.cut(chunk);
   }
 
-  /**
-   * To be called from the first byte after the start-up packet (passwords come as messages). Returns how many bytes it took: all, or with
-   * `isOne` up to the end of the first request.
-   */
-  fromClient(chunk: Uint8Array, isOne = false): number {
-    this.#textAt = this.isInText ? 0 : null;
-    return this.#fromClient.cut(chunk, isOne ? endsRequest : null);
+  /** Must see every byte after the startup packet. Returns how many it consumed: all, or up to a message after which `mustStop` is true. */
+  fromClient(chunk: Buffer, mustStop: (() => boolean) | null = null): number {
+    return this.#fromClient.cut(chunk, mustStop);
   }
 
   #onServer(type: number, first: number): void {
@@ -280,17 +157,17 @@ export class SessionFollower {
   #onClient(type: number): void {
     // A log-in. Some clients say more before they are in, and that is answered like anything else.
     if (!this.#started && type === PASSWORD) return;
-    if (type === QUERY || type === PARSE) this.#textAt ??= Math.max(0, this.#fromClient.beganAt);
     switch (type) {
       case QUERY:
       case FUNCTION_CALL:
         this.#queries++;
         if (this.#unsynced) this.#queriesBehind++;
+        this.#isInRequest = false;
         return;
       case SYNC:
         this.#syncs++;
         if (this.#syncsAfterCopy !== null) this.#syncsAfterCopy++;
-        this.#unsynced = false;
+        this.#unsynced = this.#isInRequest = false;
         return;
       // The server drops what comes for a copy that it has refused.
       case COPY_DATA:
@@ -305,6 +182,7 @@ export class SessionFollower {
         return;
       default:
         // Parse, Bind, Execute, ...: answered when a Sync comes.
+        this.#isInRequest = true;
         if (this.#queries === 0) this.#unsynced = true;
     }
   }

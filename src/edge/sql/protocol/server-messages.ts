@@ -1,89 +1,107 @@
 /**
- * What PostgreSQL says to a client, heard as it comes in: an answer that must not be passed on as it is, and what kind of statements were answered.
- * SQLSTATE and the name of the routine tell it, since texts follow `lc_messages`.
+ * Scans PostgreSQL's responses for messages that the gate must not forward as they are, and for signs of a commit. Errors and notices are
+ * recognized by SQLSTATE and routine, because their texts follow `lc_messages`.
  */
-import { code, MessageCutter } from "./postgres-wire.ts";
+import { staleMark } from "../handover/stale-statement.ts";
+import { code, MessageCutter, type MessageTap, typeSet } from "./message-cutter.ts";
 
-export type Alarm =
-  /** A commit waits no longer for its standbys, since somebody cancelled it. A success follows, and the next failover may lose it. */
-  | { readonly kind: "unconfirmed" }
-  /** `currval` or `lastval` has no value in this session. `at`: where the error begins in the chunk; below 0: in an earlier one. */
-  | { readonly kind: "no-sequence"; readonly at: number };
-
-const [notice, error, ready, complete, result] = [..."NEZCV"].map(code);
-/** SELECT, SET, SHOW, BEGIN, FETCH, LISTEN, and PREPARE. Functions that write are called by SELECT as well. */
-const readsBegin = [..."SBFLP"].map(code);
-/** Of a session that is ready: no transaction is open. */
-const idle = code("I");
-/** Code and routine are among the first and the last. */
-const fieldsMax = 16 * 1024;
-
-/** The place in PostgreSQL's code that warns of a commit which waits no longer for its standbys. */
-const unconfirmed = "RSyncRepWaitForLSN";
-
-/** Of a notice. */
-export function isUnconfirmed(body: Buffer): boolean {
-  return body.includes(`\0${unconfirmed}\0`, 0, "latin1");
+/** What one chunk contains. A position is where an error begins in the chunk, and is negative if it began in an earlier one. */
+export interface ScanResult {
+  /** A commit's wait for standbys was cancelled. A success follows, and the next failover may lose that commit. */
+  hasUnconfirmedCommit: boolean;
+  /** A statement failed with `query_canceled`. */
+  hasCancelledStatement: boolean;
+  /** It has a COMMIT tag, or a ReadyForQuery outside a transaction block. */
+  endsTransaction: boolean;
+  readyCount: number;
+  /** Of the first error that says that `currval` or `lastval` has no value. */
+  noSequenceAt: number | null;
+  /** Of the errors from placeholders for stale prepared statements. */
+  staleAt: number[] | null;
 }
 
-export class ServerWords {
-  readonly #cutter = new MessageCutter(
-    (type, first) => this.#begin(type, first),
-    (part) => this.#hear(part),
-  );
-  #type = 0;
-  #first = 0;
-  /** Of an error or a notice, as far as they came. */
-  #fields = "";
-  #alarm: Alarm | null = null;
-  #readies = 0;
-  #wasCancelled = false;
-  #mayHaveWritten = false;
+const [notice, error, ready, complete, functionResult, idle] = [..."NEZCVI"].map(code);
+/** PostgreSQL may send these at any time. */
+const isAsynchronous = typeSet("NAS");
+/** The first letters of SELECT, SET, SHOW, BEGIN, FETCH, LISTEN and PREPARE. */
+const beginsReadTag = typeSet("SBFLP");
+const tagWord = (tag: string): number => Buffer.from(tag).readUInt32BE();
+const commitTag = tagWord("COMMIT");
+const otherReadTags = ["RESET", "RELEASE", "ROLLBACK", "DISCARD", "DEALLOCATE", "CLOSE", "UNLISTEN"].map(
+  tagWord,
+);
 
-  /** How often it was ready for its client. */
-  get readies(): number {
-    return this.#readies;
-  }
+/** `body`: of a notice. */
+export function isUnconfirmed(body: Buffer): boolean {
+  return hasField(body, "RSyncRepWaitForLSN");
+}
 
-  /** It waits for its client, outside a transaction. Long answers come in pieces that may end anywhere, in this word too. */
+function hasField(body: Buffer, field: string): boolean {
+  return body.includes(`\0${field}\0`, 0, "latin1");
+}
+
+export class ServerMessageScanner implements MessageTap {
+  readonly types = typeSet("NECZ");
+  readonly #cutter = new MessageCutter((type) => this.#begin(type), this);
+  #result = emptyResult();
+  #isIdle = false;
+  #hasWriteTag = false;
+
+  /** PostgreSQL waits for the client, outside a transaction block. */
   get isIdle(): boolean {
-    return this.#type === ready && this.#first === idle && this.#cutter.isBetweenMessages;
+    return this.#isIdle && this.#cutter.isBetweenMessages;
   }
 
-  /** The last answer told that a statement was cancelled. */
-  get wasCancelled(): boolean {
-    return this.#wasCancelled;
+  /** Whether a command other than a read has completed since the last call. */
+  takeWriteTag(): boolean {
+    const hasWriteTag = this.#hasWriteTag;
+    this.#hasWriteTag = false;
+    return hasWriteTag;
   }
 
-  /** The last answer was to more than a SELECT. */
-  get mayHaveWritten(): boolean {
-    return this.#mayHaveWritten;
-  }
-
-  /** To be shown each chunk before it is passed on. */
-  read(chunk: Uint8Array): Alarm | null {
-    this.#alarm = null;
+  /** Must see each chunk before it is forwarded. */
+  scan(chunk: Buffer): Readonly<ScanResult> {
+    this.#result = emptyResult();
     this.#cutter.cut(chunk);
-    return this.#alarm;
+    return this.#result;
   }
 
-  #begin(type: number, first: number): void {
-    if (this.#type === ready) this.#wasCancelled = this.#mayHaveWritten = false;
-    this.#type = type;
-    this.#first = first;
-    if (type === notice || type === error) this.#fields = "";
-    else if (type === ready) this.#readies++;
-    else if (type === result || (type === complete && !readsBegin.includes(first)))
-      this.#mayHaveWritten = true;
+  #begin(type: number): void {
+    if (isAsynchronous[type] === 0) this.#isIdle = false;
+    if (type === functionResult) this.#hasWriteTag = true;
   }
 
-  #hear(part: Uint8Array): void {
-    this.#fields = (this.#fields + Buffer.from(part).toString("latin1")).slice(-fieldsMax);
-    const has = (field: string): boolean => this.#fields.includes(`\0${field}\0`);
-    if (this.#type === notice) {
-      if (has(unconfirmed)) this.#alarm = { kind: "unconfirmed" };
-    } else if (has("C57014")) this.#wasCancelled = true;
-    else if (has("C55000") && (has("Rcurrval_oid") || has("Rlastval")))
-      this.#alarm = { kind: "no-sequence", at: this.#cutter.beganAt };
+  message(type: number, bytes: Buffer, from: number, to: number): void {
+    const result = this.#result;
+    if (type === ready) {
+      result.readyCount++;
+      this.#isIdle = bytes[from] === idle;
+      result.endsTransaction ||= this.#isIdle;
+    } else if (type === complete && beginsReadTag[bytes[from] ?? 0] === 0) {
+      const tag = from + 4 <= to ? bytes.readUInt32BE(from) : 0;
+      this.#hasWriteTag ||= !otherReadTags.includes(tag);
+      result.endsTransaction ||= tag === commitTag;
+    } else if (type === notice) result.hasUnconfirmedCommit ||= isUnconfirmed(bytes.subarray(from, to));
+    else if (type === error) this.#error(bytes.subarray(from, to));
   }
+
+  #error(body: Buffer): void {
+    const result = this.#result;
+    if (hasField(body, "C57014")) result.hasCancelledStatement = true;
+    else if (hasField(body, "C55000") && (hasField(body, "Rcurrval_oid") || hasField(body, "Rlastval")))
+      result.noSequenceAt ??= this.#cutter.beganAt;
+    else if (hasField(body, "C22P02") && body.includes(staleMark))
+      result.staleAt = [...(result.staleAt ?? []), this.#cutter.beganAt];
+  }
+}
+
+function emptyResult(): ScanResult {
+  return {
+    hasUnconfirmedCommit: false,
+    hasCancelledStatement: false,
+    endsTransaction: false,
+    readyCount: 0,
+    noSequenceAt: null,
+    staleAt: null,
+  };
 }

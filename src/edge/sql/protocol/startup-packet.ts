@@ -10,7 +10,6 @@
 
 import type { Socket } from "node:net";
 import type { RegionName } from "../../../core/model/id.ts";
-import { commitsEarly } from "../session-traces.ts";
 
 const addressParameter = "holdfast.client_address";
 const regionParameter = "holdfast.client_region";
@@ -117,7 +116,7 @@ export function startOf(packet: Buffer): SessionStart {
     database: parameters?.get("database") ?? user,
     canMove,
     firstKey: parameters?.get(firstKeyParameter) ?? null,
-    isEarly: commitsEarly([...(parameters ?? [])].flat().join(" ")) === true,
+    isEarly: isAsynchronousLevel(synchronousCommitIn(parameters)),
     onlyReads: parameters?.get(readsParameter) === "on",
     isReplication: isReplication(parameters),
     rest: canMove ? withParameters(packet, forGate) : packet,
@@ -147,4 +146,14 @@ function isReplication(parameters: Parameters | null): boolean {
 
 function hasOwnName(parameters: Parameters): boolean {
   return parameters.has("application_name") || /application[_-]name/i.test(parameters.get("options") ?? "");
+}
+
+/** Whether commits with this `synchronous_commit` do not wait for a standby to flush them. */
+export function isAsynchronousLevel(level: string): boolean {
+  return ["off", "local", "remote_write", "false", "no", "0"].includes(level.toLowerCase());
+}
+
+function synchronousCommitIn(parameters: Parameters | null): string {
+  const inOptions = [...(parameters?.get("options") ?? "").matchAll(/synchronous[_-]commit=(\w+)/gi)];
+  return parameters?.get("synchronous_commit") ?? inOptions.at(-1)?.[1] ?? "";
 }

@@ -12,6 +12,8 @@ import {
   LoginWitness,
   type SeenLogin,
 } from "../handover/login.ts";
+import { PreparedStatements } from "../handover/prepared-statements.ts";
+import { unreportedSettings } from "../handover/restore-steps.ts";
 import { SessionMove } from "../handover/session-move.ts";
 import type { MoveOffer } from "../move-offer.ts";
 import { isTerminate, SessionFollower } from "../protocol/postgres-wire.ts";
@@ -28,7 +30,8 @@ const idle = Buffer.from("Z\0\0\0\x05I");
 const loginLossesMax = 3;
 
 export class SessionMemory {
-  #follower = new SessionFollower();
+  readonly #prepared = new PreparedStatements();
+  #follower = new SessionFollower(this.#prepared);
   readonly unanswered = new Unanswered();
   #witness: LoginWitness | null = new LoginWitness();
   /** null: nobody can log in for its client. */
@@ -89,6 +92,7 @@ export class SessionMemory {
     const ownBytes = this.#follower.fromServer(chunk);
     const own = ownBytes === chunk.length ? chunk : chunk.subarray(0, ownBytes);
     if (this.#witness !== null) this.#watchLogin(this.#witness, own);
+    if (this.#follower.isAnswered) this.#prepared.allAnswered();
     if (this.#follower.isQuiet) this.unanswered.answered();
     return own;
   }
@@ -155,9 +159,12 @@ export class SessionMemory {
     storedKeyOf: (role: string) => Buffer | null,
   ): SessionMove | null {
     const again = this.loginAgain(start, storedKeyOf);
-    if (again === null || !this.unanswered.keepAfter(passedBytes)) return null;
+    const state = { ...remake, expected: this.#prepared.expectations(false) };
+    // A gate before 0.5.0 overlooks some spellings of a setting's name.
+    if (again === null || unreportedSettings(state).length > 0 || !this.unanswered.keepAfter(passedBytes))
+      return null;
     this.#held = null;
-    return new SessionMove(again.login, again.clientKey, remake);
+    return new SessionMove(again.login, again.clientKey, state);
   }
 
   /** `hasStoredKey`: of its role. */
@@ -168,10 +175,16 @@ export class SessionMemory {
   /** For a session that `Continuity` recovers: nothing that is kept here is sent again. */
   moveWith(remake: Remake, again: LoginAgain, acceptance: Buffer | null = null): SessionMove {
     this.#held = null;
-    this.#follower = new SessionFollower();
+    this.#prepared.interrupt();
+    this.#follower = new SessionFollower(this.#prepared);
     this.#follower.fromServer(idle);
     this.unanswered.answered();
-    return new SessionMove(again.login, again.clientKey, remake, acceptance);
+    return new SessionMove(
+      again.login,
+      again.clientKey,
+      { ...remake, expected: this.#prepared.expectations(true) },
+      acceptance,
+    );
   }
 
   /** `clientKey`: null if no question is asked. null: nobody can log in for its client. */

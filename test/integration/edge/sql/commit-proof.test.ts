@@ -1,20 +1,25 @@
 /** Commits that somebody cancels while they wait for their standbys: no client hears that they are done, whatever it has set. */
 import assert from "node:assert/strict";
-import { after, before, test } from "node:test";
+import { after, before, type TestContext, test } from "node:test";
+import { setTimeout as pause } from "node:timers/promises";
 import { Client } from "pg";
-import { CommitProof, maySilence } from "../../../../src/edge/sql/gate/commit-proof.ts";
-import { message } from "../../../../src/host/postgres-messages.ts";
 import { until } from "../../../edge/parts/edges.ts";
 import { SqlWorld, sendCancel } from "../../../edge/parts/sql-world.ts";
+import { query } from "../../../edge/parts/wire-server.ts";
 
 const world = new SqlWorld();
 before(async () => {
   await world.start();
+  // Otherwise the edge would try to recover each closed session until its deadline.
+  await world.edge.post("/v1/roles", { dataStore: "orders-db", storedKeys: {}, isSynchronous: false });
   await world.observer.query(`
     create table t (way text); grant all on t to app;
     create function hush() returns void language sql as $$ set client_min_messages = error $$;
     create function write_quietly(text) returns void language plpgsql as $$
       begin perform set_config('client_min_messages', 'error', true); insert into t values ($1); end $$;
+    create function write(text) returns int language sql as $$ insert into t values ($1) returning 1 $$;
+    create view writing as select write('in a view'); grant select on writing to app;
+    create function outer_call(text) returns void language sql begin atomic select write_quietly($1); end;
     create procedure write_twice(text) language plpgsql as $$
       begin insert into t values ($1); commit; insert into t values ($1); end $$`);
 });
@@ -67,67 +72,155 @@ const sessions: Readonly<Record<string, readonly [more: object, ...does: string[
   ],
   "by a function": [{}, "select hush()", insert("by a function")],
   "by a function, for one transaction": [{}, "select write_quietly('by a function, for one transaction')"],
+  "by a function that another one calls": [
+    {},
+    "select 1",
+    "select outer_call('by a function that another one calls')",
+  ],
+  "by a prepared statement": [
+    {},
+    "prepare quiet as select set_config('client_min_messages', 'error', true)",
+    "begin; execute quiet",
+    insert("by a prepared statement"),
+    "commit",
+  ],
+  "by RESET ALL": [hidden, "set client_min_messages = warning", `reset all; ${insert("by RESET ALL")}`],
+  "in a SELECT": [hidden, "select 1", "select write('in a SELECT')"],
+  "in a WITH": [hidden, "select 1", `with w as (${insert("in a WITH")}) select 1`],
+  "in a view": [hidden, "select 1", "table writing"],
   "in a procedure that commits": [hidden, "call write_twice('in a procedure that commits')"],
 };
 
-for (const [way, [more, ...does]] of Object.entries(sessions))
-  test(`a commit that its client cancels is not told as done: ${way}`, async () => {
-    const client = await world.connect({ ...more, query_timeout: 20_000 });
-    const last = does.pop() ?? "";
-    for (const sql of does) await client.query(sql);
-    await waitFor("nobody");
-    try {
-      const answer = client.query(last).then(
-        () => "done",
-        () => "unknown",
-      );
-      await until(async () => {
-        if ((await world.observer.query(`select ${waiting}`)).rowCount === 1) await sendCancel(world, client);
-        return (await Promise.race([answer, Promise.resolve("waits")])) !== "waits";
-      }, "it is answered");
-      assert.equal(await answer, "unknown");
-    } finally {
-      await waitFor("");
-    }
-    assert.notEqual((await world.observer.query("select from t where way = $1", [way])).rowCount, 0);
-  });
-
-test("a role that may not read settings can write, unless its session is known to hide warnings", async (t) => {
-  await world.observer.query("revoke execute on function current_setting(text) from public");
-  t.after(() => world.observer.query("grant execute on function current_setting(text) to public"));
-  const client = await world.connect();
-  assert.equal((await client.query(insert("without current_setting"))).rowCount, 1);
-  await client.end();
-  await assert.rejects((await world.connect(hidden)).query(insert("hidden, without current_setting")));
-});
-
-/** What a new session is told of its first write, when another session cancels the wait for standbys. */
-async function cancelFirstWrite(way: string): Promise<string> {
+/** The outcome that a client sees while each of its waits for standbys is cancelled. */
+async function outcomeOf(write: () => Promise<unknown>, cancel = cancelFromOutside): Promise<string> {
   await waitFor("nobody");
   try {
-    const client = await world.connect();
-    const answer = client.query(insert(way)).then(
-      () => "done",
-      () => "unknown",
+    let outcome = "";
+    void write().then(
+      () => (outcome = "acknowledged"),
+      () => (outcome = "unknown"),
     );
     await until(async () => {
-      await world.observer.query(`select pg_cancel_backend(pid) ${waiting}`);
-      return (await Promise.race([answer, Promise.resolve("waits")])) !== "waits";
-    }, "it is answered");
-    return await answer;
+      if ((await world.observer.query(`select ${waiting}`)).rowCount === 1) await cancel();
+      return outcome !== "";
+    }, "the client has an outcome");
+    return outcome;
   } finally {
     await waitFor("");
   }
 }
 
-for (const scope of ["system", "role app"])
-  test(`a default that hides warnings is noticed at a session's first write: alter ${scope}`, async (t) => {
-    await world.observer.query(`alter ${scope} set client_min_messages = error`);
-    t.after(() => world.observer.query(`alter ${scope} reset client_min_messages`));
-    assert.equal(await cancelFirstWrite(scope), "unknown");
+async function cancelFromOutside(): Promise<void> {
+  await world.observer.query(`select pg_cancel_backend(pid) ${waiting}`);
+}
+
+async function revoke(t: TestContext, ...functions: readonly string[]): Promise<void> {
+  const { rows } = await world.observer.query(
+    "select string_agg(oid::regprocedure::text, ',') as list from pg_proc where proname = any($1)",
+    [functions],
+  );
+  await world.observer.query(`revoke execute on function ${rows[0].list} from public`);
+  t.after(() => world.observer.query(`grant execute on function ${rows[0].list} to public`));
+}
+
+for (const [way, [more, ...does]] of Object.entries(sessions))
+  test(`PROOFSQL-1: a commit that pg_cancel_backend interrupts is not acknowledged: ${way}`, async () => {
+    const client = await world.connect({ ...more, query_timeout: 20_000 });
+    const last = does.pop() ?? "";
+    for (const sql of does) await client.query(sql);
+    assert.equal(await outcomeOf(() => client.query(last)), "unknown");
+    assert.notEqual((await world.observer.query("select from t where way = $1", [way])).rowCount, 0);
   });
 
+const cancelledByClient: Readonly<Record<string, string>> = {
+  "the name of the setting is computed": `select set_config('client_min' || '_messages', 'error', true); ${insert("computed")}`,
+  "the next transaction has begun": `begin; set local client_min_messages = error; ${insert("chained")}; commit and chain`,
+};
+for (const [what, sql] of Object.entries(cancelledByClient))
+  test(`a commit that its own client cancels is not acknowledged, even if ${what}`, async () => {
+    const client = await world.connect();
+    await client.query("select 1");
+    assert.equal(
+      await outcomeOf(
+        () => client.query(sql),
+        () => sendCancel(world, client),
+      ),
+      "unknown",
+    );
+  });
+
+test("a trigger that hides warnings is noticed by a session that is older than it", async () => {
+  const [client, migration] = [await world.connect(), await world.connect()];
+  await client.query("create table audited (n int)");
+  await migration.query(`
+    create function audit() returns trigger language plpgsql as $$ begin set local client_min_messages = error; return new; end $$;
+    create trigger audit before insert on audited for each row execute function audit()`);
+  try {
+    assert.equal(await outcomeOf(() => client.query("insert into audited values (1)")), "unknown");
+  } finally {
+    await migration.query("drop function audit cascade");
+    await migration.end();
+  }
+});
+
+test("PROOFSQL-2: a role's default is noticed at the first write of a pipeline", async (t) => {
+  await world.observer.query("alter role app set client_min_messages = error");
+  t.after(() => world.observer.query("alter role app reset client_min_messages"));
+  const client = await world.connect();
+  const { stream } = client.connection;
+  const pipeline = () => {
+    stream.cork();
+    const first = client.query(insert("in a pipeline"));
+    stream.write(query("select pg_sleep(0.2)"));
+    stream.uncork();
+    return first;
+  };
+  assert.equal(await outcomeOf(pipeline), "unknown");
+});
+
+test("a level that a reload has changed is noticed after a second", async (t) => {
+  const client = await world.connect();
+  await client.query(insert("before the reload"));
+  await world.observer.query("alter system set client_min_messages = error");
+  t.after(async () => {
+    await world.observer.query("alter system reset client_min_messages");
+    await waitFor("");
+  });
+  await pause(1000);
+  assert.equal(await outcomeOf(() => client.query(insert("after the reload"))), "unknown");
+});
+
+test("reads of a session that hides warnings do not wait for standbys", async (t) => {
+  const client = await world.connect(hidden);
+  await client.query("select write('before the reads')");
+  await waitFor("nobody");
+  t.after(() => waitFor(""));
+  for (const sql of ["select count(*) from t", "discard all"]) await client.query(sql);
+  await client.end();
+});
+
+test("revoked functions fail no statement, and one function is enough for a proof", async (t) => {
+  await revoke(t, "current_setting", "set_config", "query_to_xml", "pg_logical_emit_message");
+  const proven = await world.connect(hidden);
+  assert.equal((await proven.query(insert("proven"))).rowCount, 1);
+  assert.equal(await outcomeOf(() => proven.query(insert("cancelled"))), "unknown");
+  await revoke(t, "lo_create");
+  const [plain, unproven] = [await world.connect(), await world.connect(hidden)];
+  await Promise.all(
+    [plain, unproven].map((client) => client.query(`${insert("slow")}; select pg_sleep(1.05)`)),
+  );
+  assert.equal(
+    await outcomeOf(
+      () => unproven.query(insert("PROOFSQL-3")),
+      () => sendCancel(world, unproven),
+    ),
+    "unknown",
+  );
+  await plain.end();
+});
+
 test("who hides warnings, or cancels what is just done, has all answers while standbys confirm commits", async () => {
+  await world.tellRoles();
   const client = await world.connect(hidden);
   await client.query("create table numbers (n int)");
   for (let n = 0; n < 20; n++) {
@@ -170,59 +263,8 @@ test("a session that crashes while its commit is in doubt ends, and its client d
   );
   await until(async () => (await world.observer.query(`select ${waiting}`)).rowCount === 1, "it waits");
   await world.observer.query(`select pg_cancel_backend(pid) ${waiting}`);
-  const asked = `select pid ${waiting} and state ~ 'fastpath'`;
+  const asked = `select pid ${waiting} and query ~ 'commit proof'`;
   await until(async () => (await world.observer.query(asked)).rowCount === 1, "the gate asks");
   process.kill((await world.observer.query(asked)).rows[0].pid, "SIGKILL");
   assert.match(await answer, /ECONNRESET|terminated/);
-});
-
-test("a request to cancel that comes late, and finds the proof itself, costs no session", async () => {
-  const done: string[] = [];
-  const proof = new CommitProof({
-    ask: () => done.push("ask"),
-    keep: () => done.push("keep"),
-    release: () => done.push("release"),
-    destroy: () => done.push("destroy"),
-  });
-  const hears = async (...messages: readonly Buffer[]) => {
-    proof.hear(Buffer.concat([...messages, message("Z", "I")]));
-    await new Promise(setImmediate);
-  };
-  const warning = message(
-    "N",
-    "SWARNING\0C01000\0Mcanceling wait for synchronous replication\0RSyncRepWaitForLSN\0\0",
-  );
-  proof.read(Buffer.from("select 1"));
-  proof.cancels();
-  assert.equal(proof.begin(false), true, "its answer is kept");
-  await hears();
-  await hears(warning);
-  assert.deepEqual(done, ["ask", "ask", "ask"], "it asks once more");
-  await hears();
-  assert.deepEqual(done.slice(3), ["release"]);
-});
-
-const texts: Readonly<Record<string, boolean>> = {
-  "SET client_min_messages TO 'warning'": false,
-  "set client_min_messages = notice; select 1": false,
-  "select set_config('client_min_messages', 'warning', false)": false,
-  "-c client_min_messages=warning": false,
-  "SHOW client_min_messages": false,
-  "set client_min_messages to warning; set client_min_messages to error": true,
-  "set client_min_messages to default": true,
-  "reset client_min_messages": true,
-  "select set_config('client_min_messages', $1, true)": true,
-};
-for (const [text, expected] of Object.entries(texts))
-  test(`whether it may silence warnings: ${text}`, () => assert.equal(maySilence(text), expected));
-
-test("the setting is noticed wherever its statement is cut in two", () => {
-  const text = Buffer.from("select client_id; set Client_Min_Messages to error");
-  const nothing = () => undefined;
-  for (let at = 0; at <= text.length; at++) {
-    const proof = new CommitProof({ ask: nothing, keep: nothing, release: nothing, destroy: nothing });
-    proof.read(text.subarray(0, at));
-    proof.read(text.subarray(at));
-    assert.ok(proof.isStrict, `cut at ${at}`);
-  }
 });

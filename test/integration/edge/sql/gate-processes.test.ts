@@ -14,7 +14,6 @@ import {
   cancelRequest,
   completeFirstWrite,
   done,
-  message,
   query,
   ready,
   sslRequest,
@@ -152,7 +151,6 @@ test("a cancel request at another worker waits until the session's worker knows 
   let asked = "";
   server.on("data", (chunk) => (asked += chunk.toString())).write(committed);
   await until(() => asked.includes("client_min_messages"), "the gate asks for the setting");
-  server.write(Buffer.concat([message("V", "\0\0\0\x06notice"), ready("I")]));
   await until(() => asked.includes("pg_logical_emit_message"), "the gate asks for a proof");
 });
 
@@ -226,7 +224,7 @@ test("a statement that waits at one worker for the next primary is cancelled thr
   await client.end();
 });
 
-test("a worker that starts later knows which databases hide warnings, and proves their commits", async (t) => {
+test("a worker that starts later proves the first commit of a pipeline whose role hides warnings", async (t) => {
   const world = new SqlWorld();
   t.after(() => world.end());
   await world.start({ processes: 2 });
@@ -245,7 +243,6 @@ test("a worker that starts later knows which databases hide warnings, and proves
   await until(async () => (await pids()).filter((pid) => pid !== replaced).length === 2, "it is replaced");
   const client = await whileFrozen([informed], () => world.connect({ query_timeout: 60_000 }));
   let outcome = "";
-  // With a request behind it, the check at a session's first write comes too late.
   const { stream } = client.connection;
   stream.cork();
   void client.query("insert into t values (1)").then(

@@ -39,6 +39,16 @@ const madeAgain: Readonly<Record<string, readonly [does: string, asks: string]>>
     `set app."Shop" = '7'`,
     "select current_setting('app.shop', true) as it",
   ],
+  "a name that is quoted as a whole, beside a statement of unknown effect": [
+    `set "app.quoted" = '7'; explain select 1`,
+    "select current_setting('app.quoted', true) as it",
+  ],
+  "a setting by DO": [
+    "do $$ begin execute 'set app.done = 7'; end $$",
+    "select current_setting('app.done', true) as it",
+  ],
+  "a quoted name in a function": ["select enter_quoted()", "select current_setting('app.inner', true) as it"],
+  "a setting by a view": ["table viewing", "select current_setting('app.viewed', true) as it"],
   "set_config('app.tenant')": [
     "select set_config('app.tenant', 'it''s \\ ours', false)",
     "select current_setting('app.tenant', true) as it",
@@ -90,8 +100,9 @@ const ends: Readonly<Record<string, string>> = {
   "an advisory lock": "select pg_advisory_lock(7)",
   "a shared advisory lock of two keys": "select pg_advisory_lock_shared(7, 8)",
   "a setting whose name is put together": "select set_config('app.' || 'tenant', '7', false)",
-  "a setting with a name in quotes, beside a statement of unknown effect": `set app."Tenant" = '7'; analyze rows_of_tenants`,
-  "a setting by DO": "do $$ begin execute 'set app.tenant = 7'; end $$",
+  "a setting by dynamic SQL": "do $$ begin execute format('set %s = 7', 'app.tenant'); end $$",
+  "a setting by dynamic SQL in a function that a view calls": "table entering",
+  "a call of an extension that may keep state": "select dblink_get_connections()",
   setseed: "select setseed(0.5)",
   "SET seed": "set seed = 0.3",
   "a temporary table that a function made": "select make_scratch()",
@@ -111,6 +122,12 @@ for (const major of [15, 18]) {
           begin perform set_config('app.tenant', $1::text, false); end $$;
         create function enter_too(int) returns text language sql
           begin atomic select set_config('app.place', $1::text, false); end;
+        create extension dblink;
+        create function enter_quoted() returns void language plpgsql as $$ begin set "app.inner" = 7; end $$;
+        create function run(text) returns int language plpgsql as $$ begin execute $1; return 1; end $$;
+        create view entering as select run('set app.hidden = 7');
+        create view viewing as select set_config('app.viewed', '7', false);
+        grant select on entering, viewing to app;
         create function make_scratch() returns void language plpgsql as $$
           begin create temporary table scratch (n int); end $$;
         create function take_lock() returns void language sql as 'select pg_advisory_lock(9)';

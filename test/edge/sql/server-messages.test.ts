@@ -2,14 +2,19 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { type Alarm, ServerWords } from "../../../src/edge/sql/protocol/server-messages.ts";
+import { type ScanResult, ServerMessageScanner } from "../../../src/edge/sql/protocol/server-messages.ts";
 import { done, message, ready } from "../parts/wire-server.ts";
 
 const fields = (type: "N" | "E", code: string, text: string, routine: string) =>
   message(type, `SWARNING\0C${code}\0M${text}\0Fsyncrep.c\0L300\0R${routine}\0\0`);
 const row = message("D", Buffer.alloc(100));
 
-const alarming: Readonly<Record<Alarm["kind"], Buffer>> = {
+function kindOf({ hasUnconfirmedCommit, noSequenceAt }: ScanResult): string | null {
+  if (hasUnconfirmedCommit) return "unconfirmed";
+  return noSequenceAt === null ? null : "no-sequence";
+}
+
+const alarming = {
   unconfirmed: fields("N", "01000", "canceling wait", "SyncRepWaitForLSN"),
   "no-sequence": fields("E", "55000", "lastval is not yet defined in this session", "lastval"),
 };
@@ -28,19 +33,22 @@ for (const [kind, alarm] of Object.entries(alarming))
     const cuts = fc.array(fc.integer({ min: 1, max: 40 }), { minLength: 1 });
     fc.assert(
       fc.property(cuts, (lengths) => {
-        const words = new ServerWords();
-        let heard: Alarm | null = null;
+        const scanner = new ServerMessageScanner();
+        let heard: string | null = null;
         for (let at = 0, cut = 0; at < end; cut++) {
           const next = at + (lengths[cut % lengths.length] as number);
-          heard ??= words.read(all.subarray(at, next));
+          heard ??= kindOf(scanner.scan(all.subarray(at, next)));
           if (next <= others.length) assert.equal(heard, null);
           at = next;
         }
-        assert.equal(heard?.kind, kind);
+        assert.equal(heard, kind);
       }),
     );
-    const whole = new ServerWords().read(all);
-    assert.deepEqual(whole, kind === "unconfirmed" ? { kind } : { kind, at: others.length });
+    const whole = new ServerMessageScanner().scan(all);
+    assert.deepEqual(
+      [kindOf(whole), whole.noSequenceAt],
+      [kind, kind === "unconfirmed" ? null : others.length],
+    );
   });
 
 test("a session is idle once its last word is whole, wherever chunks end, and not inside a transaction", () => {
@@ -50,11 +58,19 @@ test("a session is idle once its last word is whole, wherever chunks end, and no
   ] as const) {
     const all = Buffer.concat([row, done("INSERT 0 1"), ready(state)]);
     for (let cut = 1; cut < all.length; cut++) {
-      const words = new ServerWords();
-      words.read(all.subarray(0, cut));
-      assert.equal(words.isIdle, false, `cut at ${cut}`);
-      words.read(all.subarray(cut));
-      assert.equal(words.isIdle, isIdle, `cut at ${cut}`);
+      const scanner = new ServerMessageScanner();
+      scanner.scan(all.subarray(0, cut));
+      assert.equal(scanner.isIdle, false, `cut at ${cut}`);
+      scanner.scan(all.subarray(cut));
+      assert.equal(scanner.isIdle, isIdle, `cut at ${cut}`);
     }
   }
+});
+
+test("a later error or notification in the same chunk hides neither a cancelled wait nor an idle session", () => {
+  const scanner = new ServerMessageScanner();
+  const found = scanner.scan(
+    Buffer.concat([...Object.values(alarming), ready("I"), message("A", "1234news\0\0")]),
+  );
+  assert.deepEqual([found.hasUnconfirmedCommit, scanner.isIdle], [true, true]);
 });

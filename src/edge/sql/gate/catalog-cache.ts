@@ -1,0 +1,86 @@
+/** Caches the `Catalog` of one database. The gate has no connection of its own, so the first session that needs it reads it for all. */
+import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
+import { monotonicNow } from "../../../host/monotonic.ts";
+import { marker } from "../text/effects.ts";
+import { type Catalog, readCatalog } from "./catalog.ts";
+import type { InternalQuery } from "./internal-query.ts";
+
+/** Only changes that bypass the gate stay unnoticed for so long. */
+const freshForMs: SpanMs = 3000;
+const recentForMs: SpanMs = 10_000;
+/** A restore creates thousands of functions. Reading them again takes at most a third of its time. */
+const pausePerReadTime = 2;
+const never = Number.NEGATIVE_INFINITY;
+
+export class CatalogCache {
+  /** The last result, however old. */
+  latest: Catalog | null = null;
+  /** Resolves when the read in progress ends; null: there is none. */
+  reading: Promise<void> | null = null;
+  #readAt: InstantMs = never;
+  #pauseUntil: InstantMs = never;
+  #changedAt: InstantMs = never;
+  #expiredAt: InstantMs = never;
+  /** By role. */
+  readonly #failedAt = new Map<string, InstantMs>();
+  /** Until when each word may have reached a function that hides state. */
+  readonly #hidingStateUntil = new Map<string, InstantMs>();
+
+  /** Makes the next state report read it again, in case a change has bypassed the gate. */
+  expire(): void {
+    this.#expiredAt = monotonicNow();
+  }
+
+  invalidate(): void {
+    this.#changedAt = monotonicNow();
+  }
+
+  /** A statement has just changed the catalog, and it has not been read since. */
+  get isInvalid(): boolean {
+    return this.#readAt < this.#changedAt && monotonicNow() < this.#changedAt + recentForMs;
+  }
+
+  /** For a state report. null: it must be read again. */
+  fresh(now: InstantMs): Catalog | null {
+    return Math.max(this.#changedAt, this.#expiredAt) < this.#readAt && now < this.#readAt + freshForMs
+      ? this.latest
+      : null;
+  }
+
+  /** Whether a response to this role must wait for a new read. */
+  isDue(role: string, now: InstantMs): boolean {
+    const isOutdated =
+      this.#readAt <= this.#changedAt
+        ? this.#pauseUntil <= now
+        : this.reading === null && this.#readAt + recentForMs <= now;
+    return isOutdated && (this.#failedAt.get(role) ?? never) + recentForMs <= now;
+  }
+
+  /** The words that have reached hidden state at any time since `since`: the state outlasts a dropped function. */
+  hidingStateSince(since: InstantMs): readonly string[] {
+    return [...this.#hidingStateUntil].filter(([, until]) => since <= until).map(([word]) => word);
+  }
+
+  /** Only while no other read is in progress. null: it failed. */
+  read(query: InternalQuery, role: string): Promise<Catalog | null> {
+    const startedAt = monotonicNow();
+    const result = readCatalog(query, this.latest).then((catalog) => {
+      this.reading = null;
+      if (catalog !== null) this.#store(catalog, startedAt);
+      else if (!query.isClosed) this.#failedAt.set(role, startedAt);
+      return catalog;
+    });
+    this.reading = result.then(() => undefined);
+    return result;
+  }
+
+  #store(catalog: Catalog, startedAt: InstantMs): void {
+    const now = monotonicNow();
+    for (const word of this.latest?.words.hidesState ?? []) this.#hidingStateUntil.set(word, now);
+    for (const word of catalog.words.hidesState) this.#hidingStateUntil.set(word, Number.POSITIVE_INFINITY);
+    this.#hidingStateUntil.delete(marker.hidesState);
+    this.latest = catalog;
+    this.#readAt = startedAt;
+    this.#pauseUntil = now + Math.min(recentForMs, pausePerReadTime * (now - startedAt));
+  }
+}

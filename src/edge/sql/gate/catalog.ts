@@ -1,0 +1,159 @@
+/**
+ * Reads what the functions of a database can do to a session, and which words of a statement can reach them through other functions,
+ * views, triggers and policies. A word matches every object of that name, so the result has too many words rather than too few.
+ */
+import type { Holding } from "../../../core/sql/move.ts";
+import { asked, extensionTableOfTrigger, stateItemsIn, unknownExtension } from "../session-question.ts";
+import { detached } from "../text/cache.ts";
+import { effectsOfBody, marker } from "../text/effects.ts";
+import { isAscii, isPlainName, lowerCase } from "../text/tokens.ts";
+import type { InternalQuery } from "./internal-query.ts";
+import { anyStatement } from "./statement-history.ts";
+
+export interface Catalog {
+  /** Changes with any function, or any object that calls one. */
+  readonly version: string;
+  /** Custom settings that functions set. */
+  readonly settingNames: readonly string[];
+  /** Settings for which a database or a role has a default. */
+  readonly defaults: readonly string[];
+  /** For each effect, its marker and the words that reach it. */
+  readonly words: Readonly<Record<keyof typeof marker, ReadonlySet<string>>>;
+}
+
+/** Of function bodies in one response. The gate serves no other session while it analyzes them. */
+const pageBytes = 128 * 1024;
+/** Stands for the statements that fire triggers and rules, and evaluate defaults and constraints. */
+const anyWrite = "(any write)";
+const anyDdl = "(any ddl)";
+const aliases = new Map([
+  [anyWrite, ["insert", "update", "delete", "merge", "copy", "truncate"]],
+  [anyDdl, ["create", "alter", "drop", "comment", "grant", "revoke"]],
+]);
+/** Printing a stored expression locks its tables, and a client must not wait for a migration because of that. */
+const settings = { lock_timeout: "100ms", jit: "off" };
+
+/** Whether a stored expression calls `set_config` or `setseed`. `pg_depend` does not list built-in functions. */
+const setsState = (tree: string): string =>
+  `${tree}::text like any ('{"%:funcid 2078 %","%:funcid 1599 %"}')`;
+const encoded = (text: string): string => `encode(convert_to(${text}, 'SQL_ASCII'), 'base64')`;
+const statelessFunctions = `select objid from pg_depend join pg_extension e on e.oid = refobjid
+  where refclassid = 'pg_extension'::regclass and classid = 'pg_proc'::regclass and deptype = 'e' and not (${unknownExtension})`;
+const ruleName = `case ev_type when '1' then (select relname::text from pg_class where oid = ev_class) else '${anyWrite}' end`;
+
+/** OIDs below 16384 are PostgreSQL's own. */
+const summary = `
+select 'version', concat(count(*), ' ', sum(xmin::text::int8)), sum(bytes)::text, null from (
+  select xmin, 200 + octet_length(prosrc) as bytes from pg_proc where oid >= 16384
+  union all select xmin, 400 from pg_rewrite where oid >= 16384
+  union all select xmin, 0 from pg_policy
+  union all select xmin, 0 from pg_attrdef where ${setsState("adbin")}
+  union all select xmin, 0 from pg_depend where refclassid = 'pg_proc'::regclass and refobjid >= 16384) objects
+union select 'default', lower(split_part(one, '=', 1)), null, null from pg_db_role_setting, unnest(setconfig) one`;
+
+/**
+ * Rows of kind `calls` have a caller and the word or marker that it reaches. The input functions and operators of an extension's types
+ * are not volatile, and are left out: every statement would reach them.
+ */
+const page = (inPage: string): string => `
+with functions as materialized (
+  select p.oid, proname::text as name, prosrc, prosqlbody, provolatile, lanname in ('sql', 'plpgsql') as is_sql,
+    lanname in ('c', 'internal') as is_compiled, prorettype in ('trigger'::regtype, 'event_trigger'::regtype) as is_trigger, lanname
+  from pg_proc p join pg_language l on l.oid = prolang where p.oid >= 16384 and p.oid${inPage}),
+callees (class, id, name, is_plain) as (
+  select 'pg_proc'::regclass, oid, name, is_compiled and provolatile <> 'v' from functions
+  union all select 'pg_class'::regclass, ev_class, ${ruleName}, true from pg_rewrite where oid >= 16384 and ev_type = '1' and oid${inPage})
+select case when is_trigger then 'trigger' else 'body' end, name,
+  ${encoded(`case when ${setsState("prosqlbody")} then pg_get_function_sqlbody(oid) else prosrc end`)}, null from functions where is_sql
+union all select 'body', ${ruleName}, ${encoded("pg_get_ruledef(oid)")}, null
+  from pg_rewrite where oid >= 16384 and oid${inPage} and ${setsState("ev_action")}
+union all select 'body', '${anyStatement}', ${encoded("pg_get_expr(tree, polrelid)")}, null
+  from pg_policy, lateral (values (polqual), (polwithcheck)) trees (tree) where oid${inPage} and ${setsState("tree")}
+union all select 'body', '${anyWrite}', ${encoded("pg_get_expr(adbin, adrelid)")}, null from pg_attrdef where oid${inPage} and ${setsState("adbin")}
+union all select 'calls', name, '${marker.writes}', null from functions where provolatile = 'v' and not is_trigger
+union all select 'calls', name, 'insert', null from functions where provolatile = 'v' and prosqlbody is not null
+union all select 'calls', name, '${marker.hidesWarnings}', null from functions where not is_sql and prosrc ilike '%client_min_messages%'
+union all select 'calls', name, '${marker.hidesState}', null from functions
+  where not is_sql and lanname <> 'internal' and oid not in (${statelessFunctions})
+union all select distinct 'calls', case classid::regclass::text
+    when 'pg_proc' then (select proname::text from pg_proc where oid = objid)
+    when 'pg_rewrite' then (select ${ruleName} from pg_rewrite where oid = objid)
+    when 'pg_trigger' then coalesce(${extensionTableOfTrigger("d.objid")}, '${anyWrite}')
+    when 'pg_attrdef' then '${anyWrite}'
+    when 'pg_event_trigger' then (select case evtevent when 'login' then '${anyStatement}' else '${anyDdl}' end from pg_event_trigger where oid = objid)
+    else '${anyStatement}' end, name, null
+  from callees join pg_depend d on refclassid = class and refobjid = id and deptype = 'n'
+  where classid::regclass::text in ('pg_proc', 'pg_rewrite', 'pg_policy')
+    or not is_plain and classid::regclass::text not in ('pg_language', 'pg_am', 'pg_amproc', 'pg_type', 'pg_foreign_data_wrapper')`;
+
+/** `known`: the last result, which is reused if no function has changed. null: a query failed. */
+export async function readCatalog(query: InternalQuery, known: Catalog | null): Promise<Catalog | null> {
+  const run = async (sql: string) => stateItemsIn((await query.run(asked(sql, settings))).messages);
+  const rows = await run(summary);
+  if (rows === null) return null;
+  const defaults = rows
+    .filter(({ what, name }) => what === "default" && isPlainName(name))
+    .map(({ name }) => name);
+  const { name: version = "", value: bytes = null } = rows.find(({ what }) => what === "version") ?? {};
+  if (known?.version === version) return { ...known, defaults };
+  const graph = new CallGraph();
+  // An odd count spreads OIDs better, since objects often take two or four.
+  const pages = bytes === null ? 0 : Math.floor(Number(bytes) / pageBytes) | 1;
+  for (let index = 0; index < pages; index++) {
+    const objects = await run(page(`::int8 % ${pages} = ${index}`));
+    if (objects === null) return null;
+    for (const object of objects) graph.add(object);
+  }
+  // A session keeps what a function has set after the function is dropped.
+  const settingNames = [...new Set([...(known?.settingNames ?? []), ...graph.settingNames])];
+  return { version, settingNames, defaults, words: graph.wordsByEffect() };
+}
+
+class CallGraph {
+  readonly settingNames = new Set<string>();
+  readonly #callers = new Map<string, Set<string>>();
+
+  add({ what, name, value }: Holding): void {
+    // The bytes of other names depend on the client's encoding.
+    const caller = isAscii(name) ? lowerCase(name) : anyStatement;
+    if (what === "calls") return this.#addCall(caller, lowerCase(value ?? ""));
+    const { words, assignments } = effectsOfBody(
+      Buffer.from(value ?? "", "base64").toString("latin1"),
+      what === "trigger",
+    );
+    // Only the declared volatility tells whether a function writes: in PL/pgSQL, SELECT INTO is a read.
+    for (const word of words) if (word !== marker.writes) this.#addCall(caller, word);
+    for (const { name: setting } of assignments)
+      if (setting?.includes(".")) this.settingNames.add(detached(setting));
+  }
+
+  #addCall(caller: string, callee: string): void {
+    this.#callers.set(callee, (this.#callers.get(callee) ?? new Set<string>()).add(caller));
+  }
+
+  wordsByEffect(): Catalog["words"] {
+    return {
+      hidesState: this.#reaching(marker.hidesState),
+      hidesWarnings: this.#reaching(marker.hidesWarnings),
+      changesLevel: this.#reaching(marker.changesLevel),
+      writes: this.#reaching(marker.writes),
+    };
+  }
+
+  #reaching(effect: string): ReadonlySet<string> {
+    const words = new Set([effect]);
+    // The loop also visits the words that it adds.
+    for (const word of words) {
+      for (const caller of this.#callers.get(word) ?? []) words.add(caller);
+      // The command tags of these statements already show that they write.
+      if (effect !== marker.writes) for (const alias of aliases.get(word) ?? []) words.add(alias);
+    }
+    return words;
+  }
+}
+
+/** Assumed while the catalog cannot be read: only a statement's own text has effects, and any statement may write. */
+export const wordsWithoutCatalog: Catalog["words"] = {
+  ...new CallGraph().wordsByEffect(),
+  writes: new Set([anyStatement]),
+};

@@ -1,0 +1,273 @@
+/**
+ * Records how PostgreSQL has described the prepared statements of a session, by matching its responses with the requests.
+ *
+ * - PREPARED-1. Drivers describe a statement once, and decode all later rows by that. So a statement runs in the next session only if it has
+ *   the same parameter types and result columns there, and no setting that was applied to its text has changed.
+ */
+import type { PreparedAgain } from "../../../core/sql/move.ts";
+import { ownName } from "../continuity/wire.ts";
+import { cstringAt, type MessageTap, parseIn, typeSet, typesAt } from "../protocol/message-cutter.ts";
+import { cachedEffects, type TextEffects, unknownEffects } from "../text/effects.ts";
+import { nameMaxBytes } from "../text/tokens.ts";
+import { ParseSettings } from "./parse-settings.ts";
+
+/** What a statement must be like in the next session. */
+export interface Expectation {
+  /** Type OIDs; null: they were never described. */
+  readonly parameters: readonly number[] | null;
+  /** The body of a RowDescription, or empty for NoData; null: they were never described. */
+  readonly columns: string | null;
+  /** Its text may mean something else under the session's current settings. */
+  readonly mayChangeMeaning: boolean;
+  /** It was prepared under another search path or role, so it may be valid there even if it is not now. */
+  readonly hadOtherPath: boolean;
+}
+
+export interface Expectations {
+  of(name: string, text: string): Expectation;
+  /** Custom settings that must exist, at least with an empty value. */
+  readonly customSettings: readonly string[];
+  /** Prepared by the transaction that a failover has interrupted. The recovery prepares them again. */
+  readonly interrupted: readonly (PreparedAgain & Expectation)[];
+}
+
+interface Prepared {
+  /** null: it was made by PREPARE, or is no longer needed. */
+  source: PreparedAgain | null;
+  /** null: it has none that matter here. */
+  readonly effects: TextEffects | null;
+  settingsVersion: number;
+  parameters: string | null;
+  columns: string | null;
+}
+
+/** A client message that awaits its response. */
+interface Pending {
+  readonly type: string;
+  /** The name of a statement, of a portal, or of both. */
+  readonly statement: string | null;
+  readonly portal: string | null;
+  /** Of a Parse or a Query. */
+  readonly parsed: Prepared | null;
+}
+
+/** Five times what a session may have when it moves. */
+const statementsMax = 5000;
+/** With these, a text can succeed without running its assignments. */
+const conditionalWords = ["do", "create", "explain", "declare", "from", "where", "case", "coalesce"];
+/** The client messages that each response can belong to. */
+const requestTypes: Readonly<Record<string, string>> = {
+  1: "P",
+  2: "B",
+  3: "C",
+  t: "D",
+  n: "D",
+  T: "DQ",
+  C: "EQ",
+  I: "EQ",
+  s: "E",
+};
+
+export class PreparedStatements {
+  readonly fromClient: MessageTap = {
+    types: typeSet("PBDECSQF"),
+    message: (type, bytes, from, to, isWhole) =>
+      void this.#pending.push(pendingOf(String.fromCharCode(type), bytes, from, to, isWhole)),
+  };
+  readonly fromServer: MessageTap = {
+    types: typeSet("123tnTCIsEZS"),
+    message: (type, bytes, from, to) => this.#receive(String.fromCharCode(type), bytes, from, to),
+  };
+  readonly #settings = new ParseSettings();
+  readonly #statements = new Map<string, Prepared>();
+  #unnamed: Prepared | undefined;
+  readonly #portals = new Map<string, Prepared | undefined>();
+  /** What the names meant when the open transaction began. */
+  readonly #replaced = new Map<string, Prepared | undefined>();
+  #unnamedBefore: Prepared | undefined;
+  #interrupted = new Map<string, Prepared>();
+  #pending: Pending[] = [];
+  #next = 0;
+  /** Statements of the current Query that have completed. */
+  #completed = 0;
+  /** An extended-protocol message has failed, so PostgreSQL skips all up to the next Sync. */
+  #isSkipping = false;
+  /** False: a response did not match its request, or there are too many statements. */
+  #isReliable = true;
+
+  /** No request is in flight. What is left are messages that PostgreSQL has ignored, such as a Sync during COPY. */
+  allAnswered(): void {
+    if (this.#pending.length > 0) this.#pending = [];
+    this.#next = 0;
+  }
+
+  /** The session is lost: returns to the beginning of its open transaction. */
+  interrupt(): void {
+    this.#interrupted = new Map();
+    for (const [name, before] of this.#replaced) {
+      const lost = this.#statements.get(name);
+      if (lost !== undefined) this.#interrupted.set(name, lost);
+      this.#set(name, before);
+    }
+    this.#unnamed = this.#unnamedBefore;
+    this.#isSkipping = false;
+    this.#completed = 0;
+    this.#endTransaction(true);
+    this.allAnswered();
+  }
+
+  /** `isInterrupted`: for the session that follows a call of `interrupt`. */
+  expectations(isInterrupted: boolean): Expectations {
+    const lost = isInterrupted ? [...this.#interrupted.values()] : [];
+    return {
+      of: (name, text) => this.#expectation(this.#get(name), text),
+      customSettings: [...this.#settings.customNames],
+      interrupted: lost.flatMap((one) =>
+        one.source ? { ...one.source, ...this.#expectation(one, one.source.text) } : [],
+      ),
+    };
+  }
+
+  #expectation(prepared: Prepared | undefined, text: string): Expectation {
+    const { parameters = null, columns = null, settingsVersion = this.#settings.version } = prepared ?? {};
+    return {
+      parameters: parameters === null ? null : typesAt(parameters, 0),
+      columns,
+      mayChangeMeaning: !this.#isReliable || this.#settings.changesMeaning(text, settingsVersion),
+      hadOtherPath: this.#settings.hasChanged("names", settingsVersion),
+    };
+  }
+
+  #receive(type: string, bytes: Buffer, from: number, to: number): void {
+    if (type === "S") return this.#settings.reported(cstringAt(bytes, from, to));
+    if (type === "Z") return this.#ready(bytes[from] === 0x49);
+    if (type === "E") {
+      this.#isSkipping = !"SQF".includes(this.#pending[this.#next]?.type ?? "S");
+      return;
+    }
+    while (this.#pending[this.#next]?.type === "S") this.#next++;
+    const request = this.#pending[this.#next];
+    if (request === undefined || !requestTypes[type]?.includes(request.type)) {
+      this.#isReliable = false;
+      return;
+    }
+    if (type !== "t" && request.type !== "Q") this.#next++;
+    const { statement, portal, parsed } = request;
+    const subject = parsed ?? (statement === null ? this.#portals.get(portal ?? "") : this.#get(statement));
+    if (type === "1" && parsed !== null) this.#prepared(statement ?? "", parsed);
+    else if (type === "2") this.#portals.set(portal ?? "", subject);
+    else if (type === "3" && statement !== null) this.#set(statement, undefined);
+    else if (type === "3") this.#portals.delete(portal ?? "");
+    else if (subject === undefined) return;
+    else if (type === "t") subject.parameters = bytes.toString("latin1", from, to);
+    else if (type === "T" || type === "n") this.#described(subject, bytes.toString("latin1", from, to));
+    else if (type === "C" && subject.effects !== null) {
+      this.#executed(subject.effects, cstringAt(bytes, from, to));
+      if (request.type === "Q") this.#completed++;
+    }
+  }
+
+  #prepared(name: string, prepared: Prepared): void {
+    prepared.settingsVersion = this.#settings.version;
+    const lost = this.#interrupted.get(name);
+    // A recovery prepares it again without describing it.
+    if (lost !== undefined && lost.source?.text === prepared.source?.text) {
+      prepared.parameters = lost.parameters;
+      prepared.columns = lost.columns;
+    }
+    this.#set(name, prepared);
+  }
+
+  #described(subject: Prepared, columns: string): void {
+    subject.columns = columns;
+    const command = subject.effects?.commands[this.#completed];
+    const executed = command?.kind === "execute" ? this.#get(command.name) : undefined;
+    if (executed !== undefined) executed.columns = columns;
+  }
+
+  #executed({ assignments, commands, isStored, words }: TextEffects, tag: string): void {
+    if (this.#completed === 0) for (const assignment of assignments) this.#settings.assigned(assignment);
+    const command = commands[this.#completed];
+    if (
+      this.#completed === commands.length - 1 &&
+      !isStored &&
+      !conditionalWords.some((word) => words.has(word))
+    )
+      for (const { name } of assignments) if (name?.includes(".")) this.#settings.defined(name);
+    if (command?.kind === "prepare" && tag === "PREPARE")
+      this.#prepared(command.name, preparedOf(null, unknownEffects));
+    else if (command?.kind === "deallocate" && (tag.startsWith("DEALLOCATE") || tag === "DISCARD ALL"))
+      for (const name of command.name === "" ? this.#statements.keys() : [command.name])
+        this.#set(name, undefined);
+  }
+
+  #ready(isIdle: boolean): void {
+    const ends = this.#isSkipping ? "S" : "SQF";
+    while (this.#next < this.#pending.length)
+      if (ends.includes(this.#pending[this.#next++]?.type ?? "S")) break;
+    this.#isSkipping = false;
+    this.#completed = 0;
+    if (isIdle) this.#endTransaction(false);
+    // A pipeline may never be empty.
+    if (this.#next < 1000 || 2 * this.#next < this.#pending.length) return;
+    this.#pending = this.#pending.slice(this.#next);
+    this.#next = 0;
+  }
+
+  #endTransaction(isLost: boolean): void {
+    this.#settings.endTransaction(isLost);
+    this.#unnamedBefore = this.#unnamed;
+    if (this.#portals.size > 2) this.#portals.clear();
+    if (this.#replaced.size === 0) return;
+    for (const name of this.#replaced.keys()) {
+      const prepared = this.#statements.get(name);
+      if (prepared !== undefined) prepared.source = null;
+    }
+    this.#replaced.clear();
+  }
+
+  #get(name: string): Prepared | undefined {
+    return name === "" ? this.#unnamed : this.#statements.get(name);
+  }
+
+  #set(name: string, prepared: Prepared | undefined): void {
+    if (name === "") this.#unnamed = prepared;
+    if (name === "" || name === ownName) return;
+    if (!this.#replaced.has(name)) this.#replaced.set(name, this.#statements.get(name));
+    if (prepared === undefined) this.#statements.delete(name);
+    else if (this.#statements.size < statementsMax) this.#statements.set(name, prepared);
+    else this.#isReliable = false;
+    if (this.#replaced.get(name) === this.#statements.get(name)) this.#replaced.delete(name);
+  }
+}
+
+function pendingOf(type: string, bytes: Buffer, from: number, to: number, isWhole: boolean): Pending {
+  let statement: string | null = null;
+  let portal: string | null = null;
+  let parsed: Prepared | null = null;
+  if (type === "P") {
+    const source = parseIn(bytes.toString("latin1", from, to));
+    statement = source.name;
+    parsed = isWhole
+      ? preparedOf(source, cachedEffects.ofStatement(source.text))
+      : preparedOf(null, unknownEffects);
+  } else if (type === "Q")
+    parsed = preparedOf(
+      null,
+      isWhole ? cachedEffects.ofQuery(bytes.toString("latin1", from, to - 1)) : unknownEffects,
+    );
+  else if (type === "B" || type === "E") {
+    portal = cstringAt(bytes, from, to);
+    if (type === "B") statement = cstringAt(bytes, from + portal.length + 1, to);
+  } else if (type === "D" || type === "C") {
+    const name = cstringAt(bytes, from + 1, to);
+    if (bytes[from] === 0x53) statement = name;
+    else portal = name;
+  }
+  return { type, statement: statement?.slice(0, nameMaxBytes) ?? null, portal, parsed };
+}
+
+function preparedOf(source: PreparedAgain | null, effects: TextEffects): Prepared {
+  const matters = effects.assignments.length > 0 || effects.commands.some((command) => command !== null);
+  return { source, effects: matters ? effects : null, settingsVersion: 0, parameters: null, columns: null };
+}

@@ -1,0 +1,177 @@
+/** The requests that give a new session the state of an old one, and the check of each response. */
+import type { PreparedAgain } from "../../../core/sql/move.ts";
+import { errorIn, int32, type Message, message, sized } from "../../../host/postgres-messages.ts";
+import type { Restore } from "../continuity/session-state.ts";
+import { ownName } from "../continuity/wire.ts";
+import { typesAt } from "../protocol/message-cutter.ts";
+import { effectsOf } from "../text/effects.ts";
+import { isPlainName } from "../text/tokens.ts";
+import type { Expectation, Expectations } from "./prepared-statements.ts";
+import { placeholderFor } from "./stale-statement.ts";
+
+/** Without `expected`, nothing is known about the prepared statements but their texts. */
+export type ExpectedState = Restore & { readonly expected?: Expectations };
+
+export interface RestoreStep {
+  /** Without their Sync. */
+  readonly messages: readonly Buffer[];
+  check(response: readonly Message[]): StepResult;
+}
+
+type StepResult =
+  | { readonly kind: "done" }
+  | { readonly kind: "follow-up"; readonly step: RestoreStep }
+  | { readonly kind: "failed"; readonly because: string };
+
+const done: StepResult = { kind: "done" };
+const textType = 25;
+const bind = message("B", "\0\0", 0, 0, 0);
+const execute = message("E", "\0", int32(0));
+const unknown: Expectation = {
+  parameters: null,
+  columns: null,
+  mayChangeMeaning: false,
+  hadOtherPath: false,
+};
+/** SQLSTATE classes with which PostgreSQL rejects a statement after a schema change. */
+const invalidStatement = ["42", "3F", "22", "0A"];
+
+export function restoreSteps(state: ExpectedState): readonly RestoreStep[] {
+  const { settings, defaults = [], statements, unnamed, commands = "", expected } = state;
+  const expectationOf = (name: string, text: string) => expected?.of(name, text) ?? unknown;
+  return [
+    // Its failure is harmless: the role may not call `set_config`, and the setting then is as in any new session.
+    ...unreportedSettings(state).map((name) => ({ messages: define(name), check: () => done })),
+    required(
+      ...settings.flatMap((setting) => setConfig(setting, false)),
+      ...defaults.flatMap((setting) => setConfig(setting, true)),
+      Buffer.from(commands, "latin1"),
+    ),
+    ...statements.map((one) =>
+      one.name === "" ? runCommand(one, expectationOf) : prepare(one, expectationOf(one.name, one.text)),
+    ),
+    ...(expected?.interrupted ?? []).map(compareOnly),
+    // The empty statement keeps `pg_stat_activity` from showing the last setting as the client's query.
+    unnamed === null
+      ? required(parse({ name: "", text: "", types: [] }), close(""))
+      : prepare(unnamed, expectationOf("", unnamed.text)),
+  ];
+}
+
+/** Custom settings that the edge has seen the session set, and that the gate's report lacks. */
+export function unreportedSettings({ settings, expected }: ExpectedState): readonly string[] {
+  return expected?.customSettings.filter((name) => !settings.some(([reported]) => reported === name)) ?? [];
+}
+
+function define(name: string): readonly Buffer[] {
+  return [
+    parse({ name: "", text: `select pg_catalog.set_config('${name}', null, true)`, types: [] }),
+    bind,
+    execute,
+  ];
+}
+
+function required(...messages: readonly Buffer[]): RestoreStep {
+  return {
+    messages,
+    check: (response) => {
+      const error = errorOf(response);
+      return error === null ? done : failed(error.message);
+    },
+  };
+}
+
+/** Parameter types that PostgreSQL has inferred stay fixed, so they are declared this time. */
+function prepare(statement: PreparedAgain, expectation: Expectation): RestoreStep {
+  const typed = { ...statement, types: expectation.parameters ?? statement.types };
+  return verified([parse(typed)], typed, expectation);
+}
+
+/** PREPARE or LISTEN. */
+function runCommand(command: PreparedAgain, expectationOf: Expectations["of"]): RestoreStep {
+  const { text, parameters } = command;
+  const messages = [parse(command), bind, execute];
+  const name = effectsOf(text).commands[0]?.name;
+  if (name === undefined) return required(...messages);
+  return verified(
+    messages,
+    { name, text, types: parameters ?? [] },
+    { ...expectationOf(name, text), parameters: parameters ?? null },
+  );
+}
+
+/** PREPARED-1. Drivers keep many statements that they never use again, so a stale one does not cost the session. */
+function verified(
+  messages: readonly Buffer[],
+  statement: PreparedAgain,
+  expectation: Expectation,
+): RestoreStep {
+  const { name } = statement;
+  const { mayChangeMeaning, hadOtherPath } = expectation;
+  return {
+    messages: [...messages, describe(name)],
+    check: (response) => {
+      const error = errorOf(response);
+      if (error !== null && !invalidStatement.includes(error.code.slice(0, 2))) return failed(error.message);
+      if (error === null && !mayChangeMeaning && hasSameShape(response, expectation)) return done;
+      // The old session could still run it, and some drivers never prepare a named statement again.
+      if (name !== "" && (mayChangeMeaning || hadOtherPath))
+        return failed(`the statement "${name}" was prepared under other settings`);
+      return { kind: "follow-up", step: required(close(name), parse(placeholderFor(statement))) };
+    },
+  };
+}
+
+/** A statement that PostgreSQL rejects returns no rows to misread. It may depend on a SET LOCAL, and succeed in the replay. */
+function compareOnly(statement: PreparedAgain & Expectation): RestoreStep {
+  return {
+    messages: [parse({ ...statement, name: ownName }), describe(ownName), close(ownName)],
+    check: (response) =>
+      errorOf(response) !== null || (!statement.mayChangeMeaning && hasSameShape(response, statement))
+        ? done
+        : failed(`the prepared statement "${statement.name}" is not the same in a new session`),
+  };
+}
+
+function hasSameShape(response: readonly Message[], { parameters, columns }: Expectation): boolean {
+  const bodyOf = (wanted: string) =>
+    response.find(({ type }) => type === wanted)?.body.toString("latin1") ?? "";
+  if (parameters !== null && parameters.join() !== typesAt(bodyOf("t"), 0).join()) return false;
+  return columns === null || namesAndTypes(columns) === namesAndTypes(bodyOf("T"));
+}
+
+/** Of a RowDescription. After each name come table (4 bytes), column (2), type (4), size (2), modifier (4) and format (2). */
+function namesAndTypes(body: string): string {
+  let shape = "";
+  for (let at = 2, end = body.indexOf("\0", at); 0 <= end; at = end + 19, end = body.indexOf("\0", at))
+    shape += body.slice(at, end + 1) + body.slice(end + 7, end + 17);
+  return shape;
+}
+
+/** The name and simple values are constants, so that the next gate sees them. Other values are parameters, which need no escapes. */
+function setConfig([name, value]: readonly [string, string], onlyIfDifferent: boolean): readonly Buffer[] {
+  const values = isPlainName(value) ? [] : [sized(value)];
+  const written = values.length === 0 ? `'${value}'` : "$1";
+  const condition = onlyIfDifferent
+    ? ` where pg_catalog.current_setting('${name}') operator(pg_catalog.<>) ${written}`
+    : "";
+  const text = `select pg_catalog.set_config('${name}', ${written}, false)${condition}`;
+  return [
+    parse({ name: "", text, types: values.map(() => textType) }),
+    message("B", "\0\0", 0, values.length, ...values, 0),
+    execute,
+  ];
+}
+
+function parse({ name, text, types }: PreparedAgain): Buffer {
+  return message("P", `${name}\0${text}\0`, types.length, Buffer.concat(types.map(int32)));
+}
+
+const describe = (name: string): Buffer => message("D", `S${name}\0`);
+const close = (name: string): Buffer => message("C", `S${name}\0`);
+const failed = (because: string): StepResult => ({ kind: "failed", because });
+
+function errorOf(response: readonly Message[]): ReturnType<typeof errorIn> | null {
+  const error = response.find(({ type }) => type === "E");
+  return error === undefined ? null : errorIn(error.body);
+}

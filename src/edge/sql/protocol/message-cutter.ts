@@ -1,0 +1,143 @@
+/** Finds the boundaries of PostgreSQL's messages in a stream. A message is a type byte, a length of four bytes that counts itself, and a body. */
+import type { PreparedAgain } from "../../../core/sql/move.ts";
+import { headerBytes, lengthAt } from "../../../host/postgres-messages.ts";
+import { stringAt, uint32At, wholeMaxBytes } from "../continuity/wire.ts";
+import { nameMaxBytes } from "../text/tokens.ts";
+
+export const code = (letter: string): number => letter.charCodeAt(0);
+
+/** A lookup table with 1 for each of the message types. */
+export function typeSet(letters: string): Uint8Array {
+  const known =
+    typeSets.get(letters) ??
+    Uint8Array.from({ length: 256 }, (_, type) => Number(letters.includes(String.fromCharCode(type))));
+  typeSets.set(letters, known);
+  return known;
+}
+
+const typeSets = new Map<string, Uint8Array>();
+/** DataRow, CopyData, and the gate's message to an edge (OFFER-1). */
+const [dataRow, copyData, offer] = [..."Dd~"].map(code);
+
+/** Receives the bodies of some types of message. */
+export interface MessageTap {
+  readonly types: Uint8Array;
+  /** The body is `bytes[from..to)`, and valid only during the call. Of a longer body than `wholeMaxBytes`, it is the beginning. */
+  message(type: number, bytes: Buffer, from: number, to: number, isWhole: boolean): void;
+}
+
+type OnMessage = (type: number, firstByte: number) => void;
+
+export class MessageCutter {
+  readonly #onMessage: OnMessage;
+  readonly #tap: MessageTap | null;
+  #type = 0;
+  #beganAt = 0;
+  /** These describe a message that spans chunks. */
+  #headerRead = 0;
+  #length = 0;
+  #bodyRead = 0;
+  /** Its body so far; null: the tap does not want it, or has got it. */
+  #body: Buffer | null = null;
+
+  /** `onMessage` is called when a body begins. Of consecutive rows it may get only the first. */
+  constructor(onMessage: OnMessage, tap: MessageTap | null = null) {
+    this.#onMessage = onMessage;
+    this.#tap = tap;
+  }
+
+  /** Where the current message begins in the current chunk; negative: in an earlier one. */
+  get beganAt(): number {
+    return this.#beganAt;
+  }
+
+  get isBetweenMessages(): boolean {
+    return this.#headerRead === 0;
+  }
+
+  /** Returns the number of bytes consumed. It stops before a gate's offer, and between two messages if `mustStop` is true. */
+  cut(chunk: Buffer, mustStop: (() => boolean) | null = null): number {
+    let at = 0;
+    this.#beganAt = -1;
+    while (at < chunk.length) {
+      if (this.#headerRead === headerBytes) at = this.#takeBody(chunk, at);
+      else if (this.#headerRead > 0) this.#takeLengthByte(chunk[at++] as number);
+      else if (chunk[at] === offer) return at;
+      else at = this.#takeMessage(chunk, at);
+      if (this.#headerRead === 0 && at < chunk.length && mustStop?.()) return at;
+    }
+    return at;
+  }
+
+  /** Nearly every message is whole, and a large result has thousands in a chunk. */
+  #takeMessage(chunk: Buffer, at: number): number {
+    const type = chunk[at] as number;
+    this.#type = type;
+    this.#beganAt = at;
+    let end = endOfWhole(chunk, at);
+    if (end === at) {
+      this.#headerRead = 1;
+      this.#length = this.#bodyRead = 0;
+      return at + 1;
+    }
+    const from = at + headerBytes;
+    this.#onMessage(type, from < end ? (chunk[from] as number) : 0);
+    if (this.#tap?.types[type] === 1)
+      this.#tap.message(type, chunk, from, Math.min(end, from + wholeMaxBytes), end - from <= wholeMaxBytes);
+    else if (type === dataRow || type === copyData)
+      for (let row = at; row < end && end < chunk.length && chunk[end] === type; end = endOfWhole(chunk, row))
+        row = end;
+    return end;
+  }
+
+  #takeLengthByte(byte: number): void {
+    this.#length = this.#length * 256 + byte;
+    if (++this.#headerRead < headerBytes) return;
+    // A length below 4 is invalid. It counts as an empty message, so that it cannot stall the loop.
+    this.#length = Math.max(0, this.#length - 4);
+    if (this.#tap?.types[this.#type] === 1)
+      this.#body = Buffer.allocUnsafe(Math.min(this.#length, wholeMaxBytes));
+    if (this.#length === 0) this.#takeBody(Buffer.alloc(0), 0);
+  }
+
+  #takeBody(chunk: Buffer, at: number): number {
+    if (this.#bodyRead === 0) this.#onMessage(this.#type, chunk[at] ?? 0);
+    const end = Math.min(chunk.length, at + this.#length - this.#bodyRead);
+    const body = this.#body;
+    if (body !== null) chunk.copy(body, this.#bodyRead, at, end);
+    this.#bodyRead += end - at;
+    if (this.#bodyRead === this.#length) this.#headerRead = 0;
+    if (body === null || this.#bodyRead < body.length) return end;
+    this.#body = null;
+    this.#tap?.message(this.#type, body, 0, body.length, body.length === this.#length);
+    return end;
+  }
+}
+
+/** `at` if the message there is not whole. */
+function endOfWhole(chunk: Buffer, at: number): number {
+  if (chunk.length < at + headerBytes) return at;
+  const end = at + 1 + Math.max(4, lengthAt(chunk, at + 1));
+  return end <= chunk.length ? end : at;
+}
+
+/** The string at `from`, up to a zero byte or `to`. */
+export function cstringAt(bytes: Buffer, from: number, to: number): string {
+  let end = from;
+  while (end < to && bytes[end] !== 0) end++;
+  return end === from ? "" : bytes.toString("latin1", from, end);
+}
+
+/** The fields in the body of a Parse. */
+export function parseIn(body: string): PreparedAgain {
+  const name = stringAt(body, 0);
+  const text = stringAt(body, name.length + 1);
+  return { name: name.slice(0, nameMaxBytes), text, types: typesAt(body, name.length + text.length + 2) };
+}
+
+/** A count and type OIDs, with which Parse and ParameterDescription end. */
+export function typesAt(body: string, from: number): readonly number[] {
+  const types: number[] = [];
+  for (let at = from + 2; at + 4 <= body.length; at += 4) types.push(uint32At(body, at));
+  return types;
+}

@@ -1,0 +1,217 @@
+/**
+ * Finds the effects of an SQL text that PostgreSQL does not report, such as the names of custom settings. The same analysis serves a
+ * client's statements and the bodies of functions.
+ */
+import { type Assignment, parseSet, setConfigCalls } from "./assignment.ts";
+import { TextCache } from "./cache.ts";
+import { identifierOf, type Tokenized, tokenize, tokenizeFragment, wordOf } from "./tokens.ts";
+
+export const warningsSetting = "client_min_messages";
+/** The WAL position that a client must see on a standby (INTERVIEW-2). */
+export const afterSetting = "holdfast.after";
+
+/** Effects are listed among the words of a text, so that a caller inherits them like the names of the functions that it reaches. */
+export const marker = {
+  /** It may leave state in the session that no query can list. */
+  hidesState: "(hides state)",
+  /** It may set `client_min_messages` to `error`. */
+  hidesWarnings: "(hides warnings)",
+  /** It may set `client_min_messages` to its default, or to a level that shows warnings. */
+  changesLevel: "(changes level)",
+  /** It may write, although its command tag is that of a read. */
+  writes: "(writes)",
+} as const;
+
+/** PREPARE, EXECUTE or DEALLOCATE. An empty name stands for all statements. */
+interface PreparedCommand {
+  readonly kind: "prepare" | "execute" | "deallocate";
+  readonly name: string;
+}
+
+export interface TextEffects {
+  /** Keywords, identifiers and markers. */
+  readonly words: ReadonlySet<string>;
+  readonly assignments: readonly Assignment[];
+  /** One entry for each statement. */
+  readonly commands: readonly (PreparedCommand | null)[];
+  /** It may create or change a function, or an object that calls one. */
+  readonly changesCatalog: boolean;
+  /** It has a PREPARE, so later statements can run it. */
+  readonly isStored: boolean;
+}
+
+/** Of a text that is malformed, ambiguous or too long to analyze. */
+export const unknownEffects: TextEffects = {
+  words: new Set(Object.values(marker)),
+  assignments: [],
+  commands: [],
+  changesCatalog: false,
+  isStored: false,
+};
+
+const setOf = (words: string): ReadonlySet<string> => new Set(words.split(" "));
+const visibleLevels = setOf("debug debug1 debug2 debug3 debug4 debug5 log info notice warning");
+const modifying = setOf("insert update delete merge");
+const writingWords = setOf(
+  "into create security nextval setval lo_creat lo_create lo_from_bytea lo_import lo_put lo_truncate lo_truncate64 lo_unlink lowrite pg_logical_emit_message",
+);
+/** These seed the random generator, or run a text as SQL. */
+const opaqueFunctions = setOf("setseed query_to_xml query_to_xml_and_xmlschema ts_stat ts_rewrite");
+const ddlCommands = setOf("create alter drop");
+const callingObjects = setOf("function procedure routine aggregate extension view rule trigger policy");
+/** In PL/pgSQL, a statement also begins after these. */
+const blockKeywords = setOf("begin then else loop");
+/** GRANT EXECUTE ON, and the action of a trigger. */
+const afterStaticExecute = setOf("on function procedure");
+/** Of code in strings. Each level reads the text once more. */
+const depthMax = 4;
+
+export const cachedEffects = new TextCache(effectsOf, ({ assignments }) => assignments.length === 0);
+
+export function effectsOf(sql: string): TextEffects {
+  const statements = tokenize(sql);
+  if (statements === null) return unknownEffects;
+  const analysis = new Analysis(false);
+  for (const { tokens } of statements) {
+    analysis.commands.push(preparedCommandOf(tokens));
+    analysis.addStatement(tokens, 0);
+  }
+  return analysis;
+}
+
+/** Of a function in SQL or PL/pgSQL. A trigger gets no SQL from its caller, so its dynamic SQL is taken to consist of its own strings. */
+export function effectsOfBody(body: string, isTrigger: boolean): TextEffects {
+  const analysis = new Analysis(isTrigger);
+  analysis.addCode(tokenize(body), 1);
+  return analysis;
+}
+
+function preparedCommandOf(tokens: readonly string[]): PreparedCommand | null {
+  const [kind, second] = tokens;
+  if (kind === "discard" && second === "all") return { kind: "deallocate", name: "" };
+  if (kind !== "prepare" && kind !== "execute" && kind !== "deallocate") return null;
+  if (isPrepareTransaction(tokens)) return null;
+  const token = kind === "deallocate" ? tokens.at(-1) : second;
+  const name = token === "all" ? "" : identifierOf(token);
+  return name === null ? null : { kind, name };
+}
+
+function isPrepareTransaction(tokens: readonly string[]): boolean {
+  return tokens[0] === "prepare" && tokens[1] === "transaction" && tokens[2]?.[0] === "'";
+}
+
+class Analysis implements TextEffects {
+  readonly words = new Set<string>();
+  readonly assignments: Assignment[] = [];
+  readonly commands: (PreparedCommand | null)[] = [];
+  changesCatalog = false;
+  isStored = false;
+  readonly #isTrigger: boolean;
+
+  constructor(isTrigger: boolean) {
+    this.#isTrigger = isTrigger;
+  }
+
+  addCode(statements: readonly Tokenized[] | null, depth: number): void {
+    if (statements === null || depthMax < depth) {
+      for (const word of unknownEffects.words) this.words.add(word);
+      return;
+    }
+    let hasComputedSql = false;
+    for (const { tokens } of statements) {
+      this.addStatement(tokens, depth);
+      if (!this.#addDynamicSql(tokens, depth)) hasComputedSql = true;
+    }
+    if (!hasComputedSql) return;
+    if (!this.#isTrigger || 1 < depth) this.words.add(marker.hidesState);
+    else
+      for (const text of statements.flatMap(({ tokens }) => stringsIn(tokens)))
+        this.addCode(tokenizeFragment(text), depth + 1);
+  }
+
+  /** `depth`: 0 for a client's statement, more for code. */
+  addStatement(tokens: readonly string[], depth: number): void {
+    const hasWriteTag = modifying.has(tokens[0] ?? "");
+    let command = "";
+    let hasCode = false;
+    for (let at = 0; at < tokens.length; at++) {
+      const token = tokens[at] as string;
+      if (token[0] === "'") this.#addString(token, tokens[at - 2]);
+      const word = wordOf(token);
+      if (word === null) continue;
+      this.words.add(word);
+      const before = at === 0 ? "" : (tokens[at - 1] as string);
+      if (at === 0 || (0 < depth && blockKeywords.has(before))) {
+        command = token;
+        this.#addCommand(tokens, at);
+      }
+      if (opaqueFunctions.has(word)) this.words.add(marker.hidesState).add(marker.writes);
+      if (
+        !hasWriteTag &&
+        (writingWords.has(word) || ((before === "(" || before === ")") && modifying.has(token)))
+      )
+        this.words.add(marker.writes);
+      if (command === "do") hasCode = true;
+      else if (ddlCommands.has(command) && callingObjects.has(token)) {
+        this.changesCatalog = true;
+        hasCode ||= token === "function" || token === "procedure";
+      }
+    }
+    if (this.words.has("set_config")) for (const call of setConfigCalls(tokens)) this.#addAssignment(call);
+    if (hasCode) this.#addBodies(tokens, command === "do", depth);
+  }
+
+  /** `at`: of the first keyword of a statement. */
+  #addCommand(tokens: readonly string[], at: number): void {
+    const keyword = tokens[at];
+    if (keyword === "set" || keyword === "reset") this.#addAssignment(parseSet(tokens, at));
+    else if (keyword === "discard" && tokens[at + 1] === "all") this.words.add(marker.changesLevel);
+    else if (keyword === "load" && tokens[at + 1]?.[0] === "'") this.words.add(marker.hidesState);
+    else if (isPrepareTransaction(tokens)) this.words.add(marker.writes);
+    else if (keyword === "prepare") this.isStored = true;
+  }
+
+  #addAssignment(assignment: Assignment): void {
+    const { name, value } = assignment;
+    this.assignments.push(assignment);
+    if (name === null || name === "seed") this.words.add(marker.hidesState);
+    else if (name === "all") this.words.add(marker.changesLevel);
+    else if (name === warningsSetting)
+      this.words.add(visibleLevels.has(value ?? "") ? marker.changesLevel : marker.hidesWarnings);
+  }
+
+  /** The name of the setting may reach `set_config` as an argument. `callee`: of the call that the string is the first argument of. */
+  #addString(token: string, callee = ""): void {
+    if (token.length <= warningsSetting.length || callee === "set_config" || callee === "current_setting")
+      return;
+    if (token.toLowerCase().includes(warningsSetting)) this.words.add(marker.hidesWarnings);
+  }
+
+  /** Of DO or CREATE FUNCTION. A function may be called and dropped before the gate has read the catalog. */
+  #addBodies(tokens: readonly string[], isDo: boolean, depth: number): void {
+    for (const [at, token] of tokens.entries()) {
+      const before = tokens[at - 1];
+      if (isDo && before === "language") {
+        if (!["plpgsql", "'plpgsql", '"plpgsql'].includes(token)) this.words.add(marker.hidesState);
+      } else if (token[0] === "'" && (isDo || before === "as"))
+        this.addCode(tokenize(token.slice(1)), depth + 1);
+    }
+  }
+
+  /** PL/pgSQL's EXECUTE. False: not even the command that it runs is written out. */
+  #addDynamicSql(tokens: readonly string[], depth: number): boolean {
+    const at = tokens.indexOf("execute");
+    if (at < 0 || afterStaticExecute.has(tokens[at + 1] ?? "")) return true;
+    const expression = tokens.slice(at + 1);
+    const first = expression.find((token) => !["pg_catalog", ".", "format", "("].includes(token));
+    if (first?.[0] !== "'") return false;
+    // A question mark stands for each computed part.
+    const fragments = tokenizeFragment(`${stringsIn(expression).join("?")}?`);
+    this.addCode(fragments, depth + 1);
+    return wordOf(fragments[0]?.tokens[0]) !== null;
+  }
+}
+
+function stringsIn(tokens: readonly string[]): readonly string[] {
+  return tokens.filter((token) => token[0] === "'").map((token) => token.slice(1));
+}
