@@ -1,7 +1,7 @@
 /**
  * `npm run bench -- fuzz`: a million malformed requests from a seed against a real edge process, with a real service behind
  * it: the edge must live, leak nothing, and pass on nothing malformed. Some three minutes; `--minutes` is the bound. Before them
- * come hostile messages of DNS and zone files, as many as `--messages` says.
+ * come hostile DNS messages, zone files and SQL texts, as many as `--messages` says.
  *
  * Exits 1 when a target is missed. The same with few requests is a test: test/edge/fuzz.test.ts.
  */
@@ -36,9 +36,11 @@ const mb = 1024 * 1024;
 const growthMaxBytes = 32 * mb;
 
 if (0 < messages) {
-  const hostile = fileURLToPath(new URL("../test/core/dns/hostile.test.ts", import.meta.url));
+  const hostile = ["core/dns/hostile", "edge/sql/text/fuzz"].map((name) =>
+    fileURLToPath(new URL(`../test/${name}.test.ts`, import.meta.url)),
+  );
   const env = { ...process.env, HOLDFAST_FUZZ_RUNS: String(messages) };
-  execFileSync(process.execPath, ["--test", hostile], { env, stdio: "inherit" });
+  execFileSync(process.execPath, ["--test", ...hostile], { env, stdio: "inherit" });
 }
 
 const folder = mkdtempSync(join(tmpdir(), "holdfast-fuzz-"));

@@ -6,6 +6,8 @@
  * Needs Linux, pgbench, psql, haproxy and pgbouncer. The routes take turns of 100 ms, and medians are shown. Commits wait for no
  * standby, and for the disk only with `--durable`, so that nothing hides the cost of a proxy. Session continuity is on.
  *
+ * Exits 1 if a statement of 100 MB (`--only large-statement`) delays another session of the edge by 100 ms.
+ *
  * More `--routes`: no-continuity, two-processes, other-edge (the gate is in another edge, over plain TCP), node (a relay that parses
  * nothing), and before (the edge of the checkout at `--before`).
  */
@@ -17,6 +19,7 @@ import type { Client } from "pg";
 import { clientOf } from "../test/edge/parts/postgres.ts";
 import { benchFlags, numberFlag, refuse } from "./parts/flags.ts";
 import { writeResults } from "./parts/results.ts";
+import { delayMaxMs, largeStatementDelays } from "./sql-parts/large-statement.ts";
 import { cpuUs, pgbenchInTurns, run, type Sample, summarize } from "./sql-parts/load.ts";
 import { routeNames, startRoutes } from "./sql-parts/routes.ts";
 
@@ -32,6 +35,7 @@ const workloadNames = [
   "tls-rows",
   "tls-connect",
   "idle",
+  "large-statement",
 ] as const;
 const values = benchFlags(import.meta.url, {
   rounds: { type: "string", default: "5" },
@@ -76,11 +80,23 @@ const workloads = {
 console.log("proxyUs: microseconds of the proxy's CPU time per transaction. ratio: to PgBouncer's rate.");
 const figures: Record<string, object> = {};
 for (const name of chosen) {
+  if (name === "large-statement") {
+    figures[name] = await besideLargeStatement();
+    continue;
+  }
   figures[name] = summarize(await workloads[name](), "pgbouncer");
   console.log(name.startsWith("copy") ? `${name}, in thousands of rows` : name);
   console.table(figures[name]);
 }
 writeResults(values.json, { figures });
+
+async function besideLargeStatement(): Promise<object> {
+  const delays = await largeStatementDelays(routes, turns.rounds);
+  console.log(`large-statement: the slowest query of another session, in ms (target: below ${delayMaxMs})`);
+  console.table(delays);
+  if (Object.values(delays).some(({ edge = 0 }) => delayMaxMs <= edge)) process.exitCode = 1;
+  return delays;
+}
 
 /** Times the last command. */
 async function copy(...commands: readonly string[]): Promise<Sample[]> {

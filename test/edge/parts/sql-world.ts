@@ -124,7 +124,14 @@ export class SqlWorld {
     const forEver = { holdAt: Number.POSITIVE_INFINITY, cutAt: Number.POSITIVE_INFINITY };
     const order = () => this.gate.order({ member: this.#member, epoch: this.#epoch, mode, ...forEver });
     // An agent repeats its orders too, if a busy edge does not respond in time.
-    await until(() => order().then(() => true, (error) => (error.retryable ? false : Promise.reject(error))), "the gate has its order");
+    await until(
+      () =>
+        order().then(
+          () => true,
+          (error) => (error.retryable ? false : Promise.reject(error)),
+        ),
+      "the gate has its order",
+    );
   }
 
   async #tell(changing: boolean): Promise<void> {
@@ -138,7 +145,12 @@ export class SqlWorld {
 
   async connect(more: object = {}): Promise<Client> {
     const port = this.edge.tcp["orders-db"]?.port ?? 0;
-    const client = clientOf(port, { user: "app", connectionTimeoutMillis: 30_000, query_timeout: 30_000, ...more });
+    const client = clientOf(port, {
+      user: "app",
+      connectionTimeoutMillis: 30_000,
+      query_timeout: 30_000,
+      ...more,
+    });
     await client.connect();
     return client;
   }
