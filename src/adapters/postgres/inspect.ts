@@ -19,6 +19,7 @@ import { CommitProbe } from "./server/checks/commit-probe.ts";
 import { ConnectionsWatch } from "./server/checks/connections.ts";
 import { ReplacedPrograms } from "./server/checks/replaced-programs.ts";
 import { SettingsWatch } from "./server/checks/settings-watch.ts";
+import { UnfencedRoles } from "./server/checks/unfenced-roles.ts";
 import { UnloggedTables, unloggedRemark } from "./server/checks/unlogged-tables.ts";
 import { readControlFile } from "./server/coupled-settings.ts";
 import { comparePasswords, isRefusedLogin } from "./server/passwords.ts";
@@ -115,6 +116,7 @@ export class Inspector {
   readonly #leftWal: LeftWal;
   readonly settings: SettingsWatch;
   readonly #connections: ConnectionsWatch;
+  readonly #unfenced: UnfencedRoles;
   readonly #unlogged: UnloggedTables;
   readonly #replay: ReplayWatch;
   readonly #postmaster: PostmasterWatch;
@@ -144,6 +146,7 @@ export class Inspector {
     this.#leftWal = new LeftWal(server);
     this.settings = new SettingsWatch(server);
     this.#connections = new ConnectionsWatch(server);
+    this.#unfenced = new UnfencedRoles(server);
     this.#unlogged = new UnloggedTables(server);
     this.#replay = new ReplayWatch(server);
     this.#postmaster = new PostmasterWatch(server.dataDir);
@@ -241,7 +244,10 @@ export class Inspector {
         timeoutMs,
       );
       await this.#lookForSettings(row, timeoutMs);
-      if (row.inserted !== null) this.#unlogged.look(row.inserted);
+      if (row.inserted !== null) {
+        this.#unlogged.look(row.inserted);
+        this.#unfenced.refresh(`${row.inserted} ${row.loaded}`);
+      }
       await this.#connections.look(timeoutMs);
       await this.settings.look(row.standby ? "standby" : "primary", row.loaded, timeoutMs);
       const passwords = await this.#lookForPasswords(timeoutMs);
@@ -291,9 +297,7 @@ export class Inspector {
       connections: this.#connections.count,
       ...(this.settings.coupled && { coupled: this.settings.coupled }),
       ...(!row.standby &&
-        this.#unlogged.found.length > 0 && {
-          remarks: [...this.#remarks, unloggedRemark(this.#unlogged.found)],
-        }),
+        this.#primaryRemarks.length > 0 && { remarks: [...this.#remarks, ...this.#primaryRemarks] }),
       ...(this.slots.known.length > 0 && { slots: this.slots.known }),
       ...(this.slots.lost.length > 0 && { lostSlots: this.slots.lost }),
       ...(row.standby && this.slots.copies && { slotCopies: this.slots.copies }),
@@ -405,6 +409,11 @@ export class Inspector {
     return [this.tails.beforeRestore, this.tails.otherVersion, unread, this.#replaced].filter(
       (remark) => remark !== null,
     );
+  }
+
+  get #primaryRemarks(): readonly Remark[] {
+    const { found } = this.#unlogged;
+    return [...(found.length > 0 ? [unloggedRemark(found)] : []), ...this.#unfenced.remarks];
   }
 
   #blank(): MemberInspection {

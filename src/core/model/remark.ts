@@ -38,6 +38,9 @@ const known = Object.keys(withField) as readonly KnownRemark[];
 /** The key of the diagnostic about unlogged tables, whose rows do not survive a failover. */
 export const unloggedKey = "unlogged";
 
+/** The key of the diagnostic about roles whose cancelled commits the gate cannot always detect. */
+export const unfencedRolesKey = "unfenced-roles";
+
 /** The key of the diagnostic about an unresponsive gate, which cuts its member off from clients. */
 export const gateKey = "gate";
 

@@ -10,6 +10,7 @@ import { compareSeverity, type Diagnostic, diagnostic, worstOf } from "../model/
 import { readinessJson, severityNames } from "../model/diagnostic-json.ts";
 import { sharedDomains } from "../model/failure-domain.ts";
 import { describeNames, describeSpan } from "../model/primitives/describe.ts";
+import { memberDiagnostics, unfencedRolesKey } from "../model/remark.ts";
 import type { Grade, ReadinessView } from "../model/review/readiness.ts";
 import type { SpanMs } from "../model/time.ts";
 import { version } from "../model/version.ts";
@@ -65,6 +66,7 @@ export function readinessOf(given: ReadinessFacts): ReadinessView {
       ),
     ),
     ...standbys.flatMap(({ findings }) => findings),
+    ...unfencedRoles(facts),
     ...failing.map(({ what, says, is, advice }) => {
       const text = `${what}: ${says} by the topology, and ${is} as measured`;
       return diagnostic("assumption", what, "notice", text, advice);
@@ -83,6 +85,26 @@ export function readinessOf(given: ReadinessFacts): ReadinessView {
       ...{ peakRps: peakDemand(facts.demand, now), bytes: facts.extents.at(-1)?.bytes ?? 0 },
     },
   };
+}
+
+/** An asynchronous data store acknowledges every commit before a standby has it. */
+function unfencedRoles({ view }: ReadinessFacts): readonly Diagnostic[] {
+  return view.dataStores
+    .filter(({ durable }) => 0 < (durable?.acknowledgements ?? 0))
+    .flatMap(({ name, members }) =>
+      members
+        .flatMap(memberDiagnostics)
+        .filter(({ code }) => code === unfencedRolesKey)
+        .map(({ code, text }) =>
+          diagnostic(
+            code,
+            name,
+            "warning",
+            `${name}: ${text}`,
+            "change these roles with ALTER ROLE or GRANT",
+          ),
+        ),
+    );
 }
 
 function ordered(findings: readonly Diagnostic[]): readonly Diagnostic[] {

@@ -458,3 +458,13 @@ test("a region with data and no services is a pilot light, and nothing is promis
   const { standbys, keys } = readiness({ topology: { ...topology, services } });
   assert.deepEqual([standbys[2]?.mode, standbys[2]?.servesAfterMs, keys], ["pilot-light", null, []]);
 });
+
+test("roles whose cancelled commits are not fenced make a synchronous data store weak", () => {
+  const remarks = [{ key: "unfenced-roles", urgency: null, text: "batch" }];
+  const members = store.members.map((member) =>
+    member.role === "primary" ? { ...member, remarks } : member,
+  );
+  const { grade, keys, findings } = readiness({ view: { ...view, dataStores: [{ ...store, members }] } });
+  assert.deepEqual([grade, keys], ["weak", [`unfenced-roles/${storeName}`]]);
+  assert.match(findings[0]?.text ?? "", /batch/);
+});
