@@ -16,11 +16,13 @@ set -eu
 # seaweedfs (an S3 server), age, helm and grpcurl come from conda-forge, if micromamba is installed
 # --peers: also what the benchmarks compare Holdfast with
 # --kubernetes: also a Kubernetes node, Gitea and a base image (1.5 GB), for test/full/kubernetes/
+# --lifecycle: also the disk of a host that boots systemd (600 MB), for test/full/lifecycle/
 parts="etcd-server etcd-client postgresql haproxy nginx wrk openssl git systemd man-db iproute2 nftables util-linux perl-base libfaketime"
 parts="$parts knot knot-dnsutils bind9 bind9-dnsutils unbound chromium prometheus-alertmanager prometheus pgbouncer python3-psycopg2 patroni python3-etcd tcpdump caddy zsh fish"
 parts="$parts golang-go golang-github-lib-pq-dev redis-server"
 
 kubernetes=false
+lifecycle=false
 for option in "$@"; do
   case $option in
     --peers) parts="$parts postgresql-15 pg-auto-failover-cli postgresql-15-auto-failover gdnsd dnsperf pgbackrest" ;;
@@ -28,8 +30,12 @@ for option in "$@"; do
       kubernetes=true
       parts="$parts mmdebstrap buildah containerd runc containernetworking-plugins catatonit"
       ;;
+    --lifecycle)
+      lifecycle=true
+      parts="$parts mmdebstrap dpkg-dev gcc libc6-dev"
+      ;;
     *)
-      echo "usage: $0 [--peers] [--kubernetes]" >&2
+      echo "usage: $0 [--peers] [--kubernetes] [--lifecycle]" >&2
       exit 2
       ;;
   esac
@@ -95,6 +101,12 @@ from_conda() {
 from_conda /opt/holdfast-parts seaweedfs age kubernetes-helm grpcurl
 # Major upgrades need a second version with pg_upgrade, which the npm package lacks.
 from_conda /opt/holdfast-postgres/18 postgresql=18
+
+image_script=$(dirname "$0")/../test/full/lifecycle/image.sh
+if $lifecycle && ! cmp -s "$image_script" /opt/holdfast-hosts/image.sh; then
+  bash "$image_script" /opt/holdfast-hosts
+  cp "$image_script" /opt/holdfast-hosts/
+fi
 $kubernetes || exit 0
 
 node_parts=/opt/holdfast-kubernetes

@@ -10,7 +10,7 @@ const help = `usage: npm test [-- WORD...]                  the fast tier; with 
        npm run test:update [-- WORD...]       regenerate transcripts and generated pages
 
   WORD              only files whose path contains one of the words, such as "edge" or "lab/load"
-  --shard K/N       with test:full: the K-th of N parts of what the first two tiers leave out, without the kubelet
+  --shard K/N       with test:full: the K-th of N parts of what the first two tiers leave out, without the kubelet and lifecycle tests
   --shard commit    the same in parts of about five minutes, of which the current commit chooses one
   --list            print the files and run nothing
   --save-durations  record how long each file took; the runner orders and shards files by that

@@ -34,10 +34,10 @@ const pure = /^test\/(core\/|features\/[^/]+\/decisions)/;
 /** What is mutated and run in memory would be written down as compiled code, hundreds of megabytes of it. */
 const simulated = /^test\/(integration\/|full\/)?sim\//;
 
-const withRegistry = /\/(sdk\/package|cli\/debian-package|kubernetes\/kubelet)/;
+const withRegistry = /\/(sdk\/package|cli\/debian-package|kubernetes\/kubelet|lifecycle\/lifecycle)/;
 
-/** Promises of 50 ms by a real clock, and a whole Kubernetes node. */
-const alone = /\/(fencer\/(fencer|postgres)|kubernetes\/kubelet)\./;
+/** Promises of 50 ms by a real clock, a whole Kubernetes node, and hosts that boot systemd. */
+const alone = /\/(fencer\/(fencer|postgres)|kubernetes\/kubelet|lifecycle\/lifecycle)\./;
 
 /** Starts the agents of several regions. On two cores only one such deployment runs at a time, beside one light job. */
 const deployment =

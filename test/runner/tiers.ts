@@ -30,13 +30,13 @@ export function select(root: string, tier: Tier | null, words: readonly string[]
 }
 
 /**
- * What shards divide: the files of test/full/, and files that do more when they are run thoroughly. Not the kubelet, which takes longer
- * than a shard and needs parts that CI does not install.
+ * What shards divide: the files of test/full/, and files that do more when they are run thoroughly. Not the kubelet and lifecycle
+ * tests, which take longer than a shard and need parts that CI does not install.
  */
 export function remainder(root: string): readonly string[] {
   const doesMore = /(\bof \(?|const \w+ = )await installations\(\)|\/thorough\.ts"/;
   return testFiles(root)
-    .filter((file) => !file.startsWith("test/full/kubernetes/"))
+    .filter((file) => !/^test\/full\/(kubernetes|lifecycle)\//.test(file))
     .filter((file) => tierOf(file) === "full" || doesMore.test(readFileSync(`${root}/${file}`, "utf8")));
 }
 

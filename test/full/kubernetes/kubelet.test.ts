@@ -10,7 +10,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { root } from "./cluster.ts";
-import { runIsolated } from "./isolation.ts";
+import { runInNamespaces } from "../isolation.ts";
 
 const isReady = process.getuid?.() === 0 && existsSync("/opt/holdfast-kubernetes/base.packages");
 const skip = !isReady && "a kubelet needs root, and scripts/install-test-parts.sh --kubernetes";
@@ -50,6 +50,11 @@ test("three releases lose no write when pods are deleted, cut off, upgraded and 
 test("edges on plain hosts find the pods of a headless Service", { skip }, () =>
   runScenario("plain-hosts.ts"),
 );
+
+/** `disk` holds the command's /etc, /var and /opt. */
+function runIsolated(disk: string, command: readonly string[]): Promise<number | null> {
+  return runInNamespaces(join(import.meta.dirname, "isolate.sh"), [disk, ...command]);
+}
 
 async function runScenario(file: string): Promise<void> {
   rmSync(node, { recursive: true, force: true });

@@ -1,15 +1,13 @@
-/** Runs a command in its own user, network, mount and process namespaces, where a kubelet cannot change the host. */
+/** Runs a shell script in its own user, network, mount and process namespaces, where a kubelet or systemd cannot change the host. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
-import { join } from "node:path";
 
-/** `directory` holds its /etc, /var and /opt. Resolves with the exit code. Only root can map the user ids. */
-export async function runIsolated(directory: string, command: readonly string[]): Promise<number | null> {
+/** Resolves with the exit code. Only root can map the user ids. */
+export async function runInNamespaces(script: string, args: readonly string[]): Promise<number | null> {
   const namespaces = "--net --ipc --uts --mount --pid --fork --mount-proc --kill-child";
   const afterMapping = `echo && read -r _ && exec unshare ${namespaces} sh "$@"`;
-  const script = join(import.meta.dirname, "isolate.sh");
-  const child = spawn("unshare", ["--user", "sh", "-c", afterMapping, "sh", script, directory, ...command], {
+  const child = spawn("unshare", ["--user", "sh", "-c", afterMapping, "sh", script, ...args], {
     stdio: ["pipe", "pipe", "inherit"],
     env: { PATH: "/usr/sbin:/usr/bin:/sbin:/bin" },
   });

@@ -1,0 +1,44 @@
+# boot.sh DIRECTORY ADDRESS: the first process of a host. Mounts its disk, protects the machine's kernel settings, and becomes systemd.
+set -eu
+[ $$ = 1 ] || { echo "boot.sh must be the first process of its own namespaces" >&2; exit 1; }
+image=/opt/holdfast-hosts share=$PWD/share
+
+# The caller creates eth0 in between.
+echo
+read -r _
+ip link set lo up
+ip address add "$2/8" dev eth0
+ip link set eth0 up
+
+cd "$1"
+mkdir -p disk work root
+mount -t overlay -o "userxattr,lowerdir=$image/disk,upperdir=disk,workdir=work" overlay root
+cd root
+mkdir -p share srv/apt opt/holdfast-postgres dev .machine
+mount --bind "$share" share
+mount --bind -o ro $image/apt srv/apt
+mount --bind -o ro /opt/holdfast-postgres opt/holdfast-postgres
+mount -t proc proc proc
+mount -t sysfs -o ro sysfs sys
+for path in run dev sys/fs/cgroup sys/fs/cgroup/systemd; do mount --mkdir -t tmpfs -o mode=755 tmpfs $path; done
+mount -o remount,bind,ro sys/fs/cgroup
+for path in proc/sys proc/sysrq-trigger; do [ ! -e $path ] || mount --bind -o ro $path $path; done
+for path in proc/sys/kernel/panic sys/fs/cgroup; do
+  [ ! -w $path ] || { echo "$path is still writable" >&2; exit 1; }
+done
+
+cat /proc/sys/kernel/random/uuid > run/boot_id
+mount --bind run/boot_id proc/sys/kernel/random/boot_id
+for device in null zero full random urandom tty; do
+  touch dev/$device
+  mount --bind /dev/$device dev/$device
+done
+mount --mkdir -t devpts -o newinstance,ptmxmode=666,gid=5 devpts dev/pts
+mount --mkdir -t tmpfs tmpfs dev/shm
+ln -s pts/ptmx dev/ptmx
+
+pivot_root . .machine
+cd /
+umount -l /.machine
+mount --make-rshared /
+exec env -i --default-signal container=other LD_PRELOAD=/share/cgroups.so /lib/systemd/systemd

@@ -1,0 +1,86 @@
+/** Operations that replace data or hosts. Each function follows the page of docs/guide/ that its comment names. */
+import assert from "node:assert/strict";
+import { exit } from "../../../src/cli/exit.ts";
+import { checkHealthy, checkProtected, checkTls } from "./checks.ts";
+import type { Host } from "./host.ts";
+import { createArchiveDirectory, defineCommands, installPostgres18 } from "./routine-steps.ts";
+import { joinCommands, type Site, secrets } from "./site.ts";
+import { within } from "./within.ts";
+
+/** major-upgrades.md */
+export async function majorUpgrade(site: Site): Promise<void> {
+  site.beforeUpgrade = site.restorePoint();
+  await site.onDatabaseHosts(installPostgres18);
+  const upgrade = "holdfast upgrade postgres shop-db";
+  await Promise.all([site.any.run(`${upgrade} --to 18 --rehearse`), checkProtected(site)]);
+  await site.any.run(`${upgrade} --to 18`);
+  site.expected.major = 18;
+  await checkProtected(site);
+  await site.any.run(`${upgrade} --drop-old`);
+}
+
+/** point-in-time-recovery.md: a restore in place, to before the major upgrade if there was one, and its undo. */
+export async function restore(site: Site): Promise<void> {
+  const { application, expected } = site;
+  const target = site.beforeUpgrade ?? site.restorePoint();
+  let command = `holdfast restore --to ${target.time} --in-place --reason 'wrong migration'`;
+  if (target.major !== expected.major) {
+    assert.equal((await site.any.attempt(command)).code, exit.refused);
+    command += ` --accept-version ${target.major}`;
+  }
+  await checkProtected(site);
+  const before = site.restorePoint();
+  await site.any.run(command);
+  application.acknowledged = [...target.acknowledged];
+  expected.major = target.major;
+  await checkHealthy(site);
+  assert.deepEqual(await site.sql(`select id from orders where id = ${before.acknowledged.at(-1)}`), []);
+
+  await site.any.run("holdfast restore --back --reason 'it was not the migration'");
+  application.acknowledged = [...before.acknowledged];
+  expected.major = before.major;
+}
+
+/** add-a-region.md, "Replace a lost host". The host takes one archive destination with it. */
+export async function replacedHost(site: Site): Promise<void> {
+  await site.host("central").cutPower();
+  const [host] = await Promise.all([site.provision("central"), checkProtected(site)]);
+  const command = await site.invite("central");
+  await prepare(site, host, command);
+  await host.run(defineCommands);
+  await site.join(host, command);
+  await host.run(createArchiveDirectory);
+  // The daily snapshot of etcd-recovery.md.
+  await host.run(`cd ${secrets}
+    etcdctl --endpoints https://${host.address}:2379 --cacert etcd-ca.pem --cert etcd-cert.pem --key etcd-key.pem snapshot save /root/store.db`);
+}
+
+/** point-in-time-recovery.md, "Recover from the loss of all members". Only the kit and the bucket are left. */
+export async function totalLoss(site: Site): Promise<void> {
+  await site.any.run("holdfast kit /share/shop.kit");
+  const archived = site.restorePoint();
+  await checkProtected(site);
+  await Promise.all(site.running.map((host) => host.cutPower()));
+  site.hosts.clear();
+
+  const [west, central, north] = await Promise.all([site.provision("west"), site.provision("central"), site.provision("north")]);
+  site.application.acknowledged = [...archived.acknowledged];
+  const init = "holdfast init --kit /share/shop.kit";
+  await prepare(site, west, init);
+  const commands = joinCommands(await west.run(`${init} --install`));
+  site.hosts.set("west", west);
+  await west.run("holdfast restore --to latest --as-first");
+  await prepare(site, central, commands[0]);
+  await central.run(defineCommands);
+  await site.join(central, commands[0]);
+  await central.run(createArchiveDirectory);
+  await site.join(north, commands[1]);
+  await within(60, () => checkTls(site));
+}
+
+/** Debian 12 offers only PostgreSQL 15, so a setup command must refuse a host for data of version 18. */
+async function prepare(site: Site, host: Host, setupCommand: string | undefined): Promise<void> {
+  if (site.expected.major === 15) return;
+  assert.equal((await host.attempt(`${setupCommand} --install`)).code, exit.refused);
+  await host.run(`${installPostgres18}; apt-get install -qq postgresql-common`);
+}
