@@ -42,8 +42,7 @@ export { PeersClient } from "./http/peers-client.ts";
 export { HttpProber } from "./http/prober.ts";
 export { migrate, undo } from "./migration/migrate.ts";
 export { openChannel } from "./notify/open.ts";
-export { lackingFolders } from "./objects/folder.ts";
-export { lackingKeys, longJob, openPlace } from "./objects/open.ts";
+export { longJob, openPlace } from "./objects/open.ts";
 export { adoptionOf, type LookedAt, lookAtCluster, markForAdoption, unmark } from "./postgres/adopt/adopt.ts";
 export type { Obstacle } from "./postgres/adopt/cluster-obstacles.ts";
 export { maskUnit } from "./postgres/adopt/former.ts";
@@ -75,9 +74,16 @@ export { testBackup } from "./postgres/backup/restore-test.ts";
 export { findBackup, listBackups } from "./postgres/backup/shelf.ts";
 export { pruneBackups, takeBackup } from "./postgres/backup/take.ts";
 export { askPrograms, isDiskFailure, openMember, type Programs } from "./postgres/open.ts";
-export { findLacks } from "./postgres/server/checks/host-requirements.ts";
+export { findRefusedSettings } from "./postgres/server/checks/refused-settings.ts";
+export { findExtensions, lacksExtension } from "./postgres/server/checks/used-extensions.ts";
 export { findOsUser } from "./postgres/server/os-user.ts";
-export { discover, majorOf } from "./postgres/server/process/binaries.ts";
+export {
+  discover,
+  type Installation,
+  listInstallations,
+  majorOf,
+  packageAdvice,
+} from "./postgres/server/process/binaries.ts";
 export { endTree, findTree } from "./postgres/server/process/process-tree.ts";
 export { endForGood } from "./postgres/server/process/terminate.ts";
 export { memoryFor } from "./postgres/server/settings/sized-settings.ts";
@@ -101,10 +107,10 @@ export {
 export { surveyProvider } from "./survey/provider-names.ts";
 export { timeCommits, timeReads } from "./survey/store.ts";
 export { FileAuditCopy } from "./system/audit-file.ts";
-export { canIssue, issueLeaf, makeAuthority } from "./system/authority.ts";
+export { canIssue, extendCertificate, issueLeaf, makeAuthority } from "./system/authority.ts";
 export { systemClock } from "./system/clock.ts";
 export { findFreePorts } from "./system/free-port.ts";
-export { openHostCommands } from "./system/host-commands.ts";
+export { findCommand, openHostCommands } from "./system/host-commands.ts";
 export { HostTrust } from "./system/host-trust.ts";
 export { FileJournal } from "./system/journal.ts";
 export { createLogger } from "./system/logger.ts";

@@ -22,6 +22,7 @@ import { startArchiving } from "../features/archive/controller.ts";
 import { createLiveDrills, type LiveDrills } from "../features/drills/live-drills.ts";
 import { createRehearsals, type Rehearsals } from "../features/drills/record.ts";
 import { startFeatureLevel } from "../features/feature-level/controller.ts";
+import { startHostChecks } from "../features/host-checks/controller.ts";
 import { type MajorUpgrades, startMajorUpgrades } from "../features/major-upgrade/controller.ts";
 import { startPackageUpdates } from "../features/package-updates/controller.ts";
 import { startRestoring } from "../features/restore/controller.ts";
@@ -223,7 +224,21 @@ export function startAgent(options: AgentOptions): Agent {
   startFeatureLevel(runtime, controller.state);
   const losses = createLosses(runtime);
   const archiving = startArchiving(runtime, { region, parts, state: controller.state, wasHeard });
-  if (parts.runArchiveTask) startRestoring(runtime, controller.state, archiving.view, parts.runArchiveTask);
+  const hostChecks =
+    parts.checkHost &&
+    startHostChecks(runtime, {
+      state: controller.state,
+      readRequirements: (member) => parts.members.get(member)?.database.requirements?.(),
+      checkHost: parts.checkHost,
+    });
+  if (parts.runArchiveTask)
+    startRestoring(
+      runtime,
+      controller.state,
+      archiving.view,
+      parts.runArchiveTask,
+      () => view().hostChecks ?? [],
+    );
   const majorUpgrades = startMajorUpgrades(runtime, { ...controller, parts, archiving });
   const healthProblems = new Map<string, string>();
   const view = (): StatusView => {
@@ -238,6 +253,7 @@ export function startAgent(options: AgentOptions): Agent {
       ...(journeys.view().length > 0 && { journeys: journeys.view() }),
       ...(dependencies.view().length > 0 && { dependencies: dependencies.view() }),
       ...(archives.length > 0 && { archives }),
+      ...hostChecks?.status(livingOf(hostViews(status))),
       ...planning.told(),
       ...liveDrills.told(),
       ...parts.toldOfAccess?.(),

@@ -36,3 +36,15 @@ export function requireStore({ dataStores }: Topology, name: string, file: strin
   const store = dataStores.find((one) => one.name === name);
   return store ?? fail(`no data store ${name} in ${file}; there is: ${names}`, exit.invalid);
 }
+
+export const usualCommandsFile = "/etc/holdfast/commands.yaml";
+
+export function commandsFile(): Option {
+  return new Option(
+    "--commands <file>",
+    "commands that plans, hooks and singletons may run on this host, by name",
+  )
+    .env("HOLDFAST_COMMANDS")
+    .argParser(fromHere)
+    .default(usualCommandsFile);
+}

@@ -29,7 +29,11 @@ export async function statusOfAll(topology: Topology, tokenFile: string): Promis
   return { ...view, regions };
 }
 
-async function statusAt(address: Address, tokenFile: string, timeoutMs: number): Promise<StatusView | null> {
+export async function statusAt(
+  address: Address,
+  tokenFile: string,
+  timeoutMs: number,
+): Promise<StatusView | null> {
   try {
     const token = readToken(tokenFile);
     if (token === null) return null;

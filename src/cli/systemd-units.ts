@@ -4,19 +4,12 @@
  * The first line of each carries a digest of the rest. It tells a unit that a person has changed from one that an older
  * version of Holdfast wrote.
  */
+
 import { createHash } from "node:crypto";
-import {
-  accessSync,
-  constants,
-  copyFileSync,
-  existsSync,
-  readdirSync,
-  readFileSync,
-  statSync,
-  writeFileSync,
-} from "node:fs";
-import { delimiter, dirname, join } from "node:path";
+import { copyFileSync, existsSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { preparedConfigFile } from "../agent/prepared-edge.ts";
+import { findProgram } from "../host/find-program.ts";
 import { packageFolder, programFile } from "../host/program-file.ts";
 
 export const unitNames = ["fencer", "agent", "edge", "backup", "etcd"] as const;
@@ -117,20 +110,6 @@ function wordsOf(line: string): readonly string[] {
 function word(text: string): string {
   const escaped = text.replaceAll("%", "%%").replaceAll("$", "$$$$");
   return /[\s"'\\;]/.test(text) ? `"${escaped.replace(/["\\]/g, "\\$&")}"` : escaped;
-}
-
-export function findProgram(name: string): string | null {
-  const files = (process.env.PATH ?? "").split(delimiter).map((folder) => join(folder, name));
-  return files.find(isExecutable) ?? null;
-}
-
-function isExecutable(file: string): boolean {
-  try {
-    accessSync(file, constants.X_OK);
-    return true;
-  } catch {
-    return false;
-  }
 }
 
 function markOf(file: string, text: string): string {

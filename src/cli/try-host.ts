@@ -21,6 +21,7 @@ import { whyUsedBefore } from "./setup/earlier.ts";
 import { type GivenHost, withUser } from "./setup/host.ts";
 import { askInviter, timeInviter } from "./setup/inviter.ts";
 import { closedPorts } from "./setup/reach.ts";
+import { unmetHere } from "./setup/requirements.ts";
 import { surveyHost } from "./setup/survey.ts";
 import { readToken, wrongToken } from "./setup/token.ts";
 import { requireValid } from "./topology/topology-file.ts";
@@ -43,16 +44,9 @@ export async function tryHost(text: string, given: GivenHost): Promise<void> {
   process.stderr.write(`measuring this host as ${region} of ${topology.name}; nothing is changed\n`);
   const isOurEtcd = seen.hasOwnEtcd !== false;
   const member = isOurEtcd ? ownMember(topology, region) : null;
-  const { obstacles, lacks, installer } = await surveyHost(
-    topology,
-    region,
-    member,
-    withUser(given),
-    false,
-    seen.etcdVersion,
-  );
+  const { obstacles, lacks } = await surveyHost(topology, region, member, withUser(given), false, seen);
   // A new host has neither PostgreSQL nor etcd, and fits all the same.
-  const isInstalledLater = installer !== null;
+  const isInstalledLater = lacks !== "";
   const usedBefore = whyUsedBefore(given, topology, region, member);
   const loop = watchLoop(topology);
   const [links] = await Promise.all([
@@ -70,6 +64,9 @@ export async function tryHost(text: string, given: GivenHost): Promise<void> {
       ...obstacles,
       ...(await closedPorts(topology, region, token.address.host, isOurEtcd)),
     ].map((obstacle) => (obstacle === lacks && isInstalledLater ? laterLine(lacks) : problemLine(obstacle))),
+    ...(await unmetHere(topology, region, seen, false))
+      .filter(({ requirement }) => ["singleton", "hook", "directory"].includes(requirement.kind))
+      .map(({ text, advice }): Diagnostic => ({ ...problemLine(text), severity: "warning", advice })),
     ...links.flat(),
     loop(),
     // It would disturb the links.

@@ -1,6 +1,8 @@
 /** Port to what an agent has done in a process of its own, because it takes long and much: nothing of it may disturb a lease. */
+
 import type { ArchiveProof, ArchiveRecord, RestoreRates } from "../core/model/archive.ts";
 import type { Lsn } from "../core/model/database/lsn.ts";
+import type { HostCheck } from "../core/model/host-requirements.ts";
 import type { Epoch, RegionName } from "../core/model/id.ts";
 import type { SpanMs, WallMs } from "../core/model/time.ts";
 import type { ArchivePlace, DataStore } from "../core/model/topology.ts";
@@ -43,6 +45,8 @@ export interface RestoreOrder extends Order {
   readonly request: string;
   /** null: what the last restore has set aside. */
   readonly to: WallMs | null;
+  /** For data of another major version: the consent of the operator, and what the hosts have installed. */
+  readonly versionChange: { readonly isAccepted: boolean; readonly hosts: readonly HostCheck[] };
   /** The epoch that began with the last restore. Absent: the lease does not say. */
   readonly restoredAt?: Epoch | undefined;
   /** Of the last trial restore. Absent: none was made. */

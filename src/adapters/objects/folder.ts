@@ -1,11 +1,8 @@
 /** Objects as files below a folder. A file appears whole and synced, or not at all. */
 
-import { access, constants, link, mkdir, open, readdir, readFile, rm, rmdir, stat } from "node:fs/promises";
+import { link, mkdir, open, readdir, readFile, rm, rmdir, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { HoldfastError } from "../../core/model/error-code.ts";
-import { hostOf } from "../../core/model/hosts.ts";
-import type { RegionName } from "../../core/model/id.ts";
-import type { Topology } from "../../core/model/topology.ts";
 import { userName } from "../../host/accounts.ts";
 import { makeId } from "../../host/random.ts";
 import type { ObjectSight, Objects } from "../../ports/objects.ts";
@@ -178,17 +175,6 @@ export class FolderObjects implements Objects {
     const because = withAdvice(error, this.#base);
     return new HoldfastError("HOLDFAST_ARCHIVE_PLACE", `${this.title}: ${because}`, error);
   }
-}
-
-/** A sentence for each folder of an archive in `region` that this process cannot write. */
-export async function lackingFolders({ dataStores }: Topology, region: RegionName): Promise<string[]> {
-  const lacking: string[] = [];
-  for (const { name, to } of dataStores.flatMap(({ archive }) => archive?.places ?? []))
-    if (to.kind === "folder" && hostOf(to) === region)
-      await access(to.path, constants.W_OK).catch((error: unknown) =>
-        lacking.push(`the host of ${region} cannot write the archive ${name}: ${withAdvice(error, to.path)}`),
-      );
-  return lacking;
 }
 
 function withAdvice(error: unknown, base: string): string {

@@ -1,11 +1,8 @@
 /** Opens one place of an archive, with its keys. */
 
-import { accessSync, constants, existsSync } from "node:fs";
 import { HoldfastError } from "../../core/model/error-code.ts";
-import { hostOf } from "../../core/model/hosts.ts";
-import type { RegionName, StoreName } from "../../core/model/id.ts";
-import type { ArchivePlace, Topology } from "../../core/model/topology.ts";
-import { userName } from "../../host/accounts.ts";
+import type { StoreName } from "../../core/model/id.ts";
+import type { ArchivePlace } from "../../core/model/topology.ts";
 import { readTextFile } from "../../host/files/text-file.ts";
 import type { Objects } from "../../ports/objects.ts";
 import { type AgeKeys, parseKeyFile } from "./age.ts";
@@ -35,25 +32,6 @@ export function openPlace(
   const Bucket = includeDeleted ? OldestVersions : BucketObjects;
   const place = to.kind === "folder" ? new FolderObjects(to.path, store) : new Bucket(to, store, outage);
   return new PackedObjects(place, keyFile === undefined ? undefined : keyReader(keyFile));
-}
-
-/** A sentence for each file with keys of an archive that this process, the agent of `region`, cannot read. */
-export function lackingKeys({ dataStores }: Topology, region: RegionName): readonly string[] {
-  const files = dataStores
-    .filter(({ members }) => members.some((member) => hostOf(member) === region))
-    .flatMap(({ archive }) => [
-      archive?.keyFile,
-      ...(archive?.places ?? []).map(({ to }) => (to.kind === "s3" ? to.credentialsFile : undefined)),
-    ]);
-  return [...new Set(files)].flatMap((file) => {
-    try {
-      if (file !== undefined) accessSync(file, constants.R_OK);
-      return [];
-    } catch {
-      const mend = existsSync(file ?? "") ? `chown ${userName()} ${file}` : `put it there, for ${userName()}`;
-      return [`the host of ${region} cannot read ${file}, which an archive needs: ${mend}`];
-    }
-  });
 }
 
 function keyReader(path: string): () => Promise<AgeKeys> {

@@ -38,6 +38,7 @@ import { Ownership } from "./ownership.ts";
 import { Commits } from "./replication/commits.ts";
 import { WarmReplicationPool } from "./replication/warm-replication-pool.ts";
 import { MemberCheckpoints } from "./server/checkpoints.ts";
+import { readRequirements } from "./server/checks/used-extensions.ts";
 import { oneValue } from "./server/checks/user-query.ts";
 import { DeclaredObjects } from "./server/declared.ts";
 import { initializeMember } from "./server/initialize.ts";
@@ -156,6 +157,10 @@ export class PostgresMember implements Database {
       this.#operations.abort("the copy was cancelled", ["copy the old primary"]);
     if (this.#operations.isIdle) this.#upkeep.tend(seen);
     return seen;
+  }
+
+  requirements() {
+    return readRequirements(this.#server);
   }
 
   onLost(tell: () => void): void {

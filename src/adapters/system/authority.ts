@@ -52,6 +52,13 @@ export type IssuingOrder =
       readonly forMs: SpanMs;
     }
   | {
+      readonly kind: "extension";
+      readonly authority: Authority;
+      readonly certificate: string;
+      readonly at: WallMs;
+      readonly forMs: SpanMs;
+    }
+  | {
       readonly kind: "revocation";
       readonly authority: Authority;
       /** Hexadecimal. */
@@ -97,6 +104,17 @@ export async function issueLeaf(
     ...{ kind: "leaf", authority, commonName, uri, hosts, publicKey, at, forMs },
   });
   return { certificate, key };
+}
+
+/** PEM: the same certificate, valid until `at + forMs`. */
+export async function extendCertificate(
+  authority: Authority,
+  certificate: string,
+  at: WallMs,
+  forMs: SpanMs,
+): Promise<string> {
+  const [extended = ""] = await order({ kind: "extension", authority, certificate, at, forMs });
+  return extended;
 }
 
 /** PEM: the list of certificates that nobody believes any more, by their serial numbers. */

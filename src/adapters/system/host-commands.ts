@@ -52,13 +52,16 @@ export function openHostCommands(file: string): HostCommands {
   };
 }
 
-/** A sentence: why it is not allowed. */
-export function findCommand(file: string, name: string): AllowedCommand | string {
+/** A sentence: why it is not allowed. `own`: the user id of the agent. */
+export function findCommand(
+  file: string,
+  name: string,
+  own = process.getuid?.() ?? -1,
+): AllowedCommand | string {
   try {
     const text = readTextIfAny(file);
     if (text === null) return `this host allows no commands: there is no ${file}`;
     const { uid, mode } = statSync(file);
-    const own = process.getuid?.() ?? -1;
     if ((uid !== 0 && uid !== own) || (mode & 0o022) !== 0)
       return `${file} counts only if it belongs to root and no other user can write to it`;
     const command = commandsFile.parse(parse(text))[name];

@@ -77,6 +77,24 @@ async function fulfil(order: IssuingOrder): Promise<readonly string[]> {
       );
       return [pemOf(certificate.toString("pem")), own === null ? "" : await privatePem(own.privateKey)];
     }
+    case "extension": {
+      const old = new X509Certificate(order.certificate);
+      const certificate = await X509CertificateGenerator.create(
+        {
+          ...term(order),
+          // A clock that is years ahead must not produce a certificate that is not valid yet.
+          notBefore: old.notBefore,
+          subject: old.subjectName,
+          issuer: old.issuerName,
+          publicKey: old.publicKey,
+          signingKey: await importPrivate(order.authority.key),
+          signingAlgorithm: algorithm,
+          extensions: old.extensions,
+        },
+        webcrypto,
+      );
+      return [pemOf(certificate.toString("pem"))];
+    }
     case "revocation": {
       const authority = new X509Certificate(order.authority.certificate);
       const list = await X509CrlGenerator.create(

@@ -91,15 +91,15 @@ export function openSingletons({ commandsFile, directory, dataDir }: SingletonPl
 }
 
 /** Why this host does not allow the command as a singleton; empty: it does. */
-export function whyNoSingleton(commandsFile: string, name: string): string {
-  const found = findSingleton(commandsFile, name);
+export function whyNoSingleton(commandsFile: string, name: string, agentUid?: number): string {
+  const found = findSingleton(commandsFile, name, agentUid);
   return typeof found === "string" ? found : "";
 }
 
 /** A singleton is often application code, so it never gets the agent's account, with its secrets and the database, by default. */
-function findSingleton(commandsFile: string, name: string): AllowedCommand | string {
+function findSingleton(commandsFile: string, name: string, agentUid?: number): AllowedCommand | string {
   if (process.platform !== "linux") return "singletons need Linux";
-  const command = findCommand(commandsFile, name);
+  const command = findCommand(commandsFile, name, agentUid);
   if (typeof command === "string" || command.namesUser) return command;
   return `${name} in ${commandsFile} would run as the agent's user, which can read Holdfast's secrets and the database's files: to allow that for a singleton, name this user with "as:"`;
 }

@@ -125,7 +125,9 @@ export function actOf(
 
 function sayRequest({ kind, restore }: RequestBody): string {
   if (!restore) return kind;
-  return restore.to === null ? "undo the last restore" : `restore to ${new Date(restore.to).toISOString()}`;
+  const action =
+    restore.to === null ? "undo the last restore" : `restore to ${new Date(restore.to).toISOString()}`;
+  return restore.acceptsVersionChange ? `${action}, with another major version of PostgreSQL` : action;
 }
 
 function sayChange(change: PeopleChange): string {

@@ -300,6 +300,7 @@ function isSameRequest(record: RequestRecord, body: RequestBody): boolean {
     record.toRegion === body.toRegion &&
     record.toMember === body.toMember &&
     record.restore?.to === body.restore?.to &&
+    record.restore?.acceptsVersionChange === body.restore?.acceptsVersionChange &&
     (body.ifEpoch === 0 ||
       record.ifEpoch === body.ifEpoch ||
       // A restart that outlives a failover goes on in the next epoch (`core/machine/restart-request.ts`).

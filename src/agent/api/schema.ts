@@ -31,6 +31,10 @@ export const requestBodySchema = z
           .nullable()
           .describe("the moment, since 1970; null: what the last restore set aside"),
         from: name.nullable().default(null).describe("place of the archive; null: the first that can"),
+        acceptsVersionChange: z
+          .boolean()
+          .optional()
+          .describe("needed if that data has another major version of PostgreSQL"),
       })
       .optional()
       .describe("restore: which data all members begin with"),

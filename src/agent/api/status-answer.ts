@@ -3,6 +3,7 @@
 import { z } from "zod";
 import { accessAnswer } from "../../features/auth/routes.ts";
 import { faultAnswer } from "../../features/drills/routes.ts";
+import { dataRequirements, hostCheck } from "../../features/host-checks/record.ts";
 import { millis, text, whole, word } from "../../runtime/routes.ts";
 import { drainOrder, levelOrder, requestAnswer } from "./answers.ts";
 
@@ -410,6 +411,11 @@ export const statusAnswer = z.looseObject({
     )
     .optional()
     .describe("lists of revoked certificates that this agent uses"),
+  requirements: z
+    .record(text, dataRequirements.loose())
+    .optional()
+    .describe("what the data of each data store needs of a host"),
+  hostChecks: z.array(hostCheck.loose()).optional().describe("the last check of each host whose agent runs"),
   unpublished: text.optional().describe("why edges go by an older table than this agent has"),
   runs: z
     .array(z.looseObject({ id: text, plan: text, by: text, at: z.number(), now: text, asks: z.array(text) }))

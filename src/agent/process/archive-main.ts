@@ -103,6 +103,7 @@ async function restore(
     {
       ...{ member: memberIn(store, region), request, binDir: pgBin, runAs: pgUser, clock: systemClock },
       ...{ rates: order.rates, restoredAt: order.restoredAt },
+      versionChange: { ...order.versionChange, store },
       passwords: readOwnPasswords(secretsDir),
       from: to === null ? null : { place, plan: await planRestore(place, to, signal) },
       onProgress: (progress) => tell({ progress: describeProgress(progress) }),

@@ -1,11 +1,13 @@
 /**
- * What binds this host's member of etcd to its data.
+ * The settings of this host's etcd member that Holdfast changes after it has written them.
  *
  * MEMBER-1. A member with a vote has settings that are bound to its data: without the data it does not start. "holdfast join" binds them
  *     before it asks for the vote, and the agent of the host does the same after an interruption.
  */
+
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import type { LeaseProfile } from "../../core/model/profile.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import type { OwnMember } from "./own-member.ts";
 
@@ -37,3 +39,22 @@ export function firstStart(all: InitialMembers, state: InitialState): string {
 /** What `firstStart` writes, and nothing that a person wrote. */
 const ofFirstStart =
   /^# Read at its first start only:\nETCD_INITIAL_CLUSTER=.*\nETCD_INITIAL_CLUSTER_STATE=.*$/m;
+
+const cautiousTiming =
+  "# For the lease profile cautious:\nETCD_HEARTBEAT_INTERVAL=300\nETCD_ELECTION_TIMEOUT=3000\n";
+
+/**
+ * etcd's default timing suits round trips up to 100 ms. Only the `cautious` lease outlasts the slower elections that longer ones need.
+ * Takes effect when etcd starts. An operator's own values stay.
+ */
+export function setTiming(file: string, profile: LeaseProfile["name"]): void {
+  if (!existsSync(file)) return;
+  const text = readFileSync(file, "utf8");
+  const others = text.replace(cautiousTiming, "");
+  const isWanted =
+    profile === "cautious" &&
+    ofFirstStart.test(others) &&
+    !/^\s*ETCD_(HEARTBEAT_INTERVAL|ELECTION_TIMEOUT)=/m.test(others);
+  if (isWanted !== text.includes(cautiousTiming))
+    replaceFile(file, isWanted ? `${others.trimEnd()}\n${cautiousTiming}` : others, 0o644);
+}

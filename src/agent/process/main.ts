@@ -7,17 +7,14 @@ import { setFlagsFromString } from "node:v8";
 import {
   createLogger,
   FileJournal,
-  findLacks,
-  lackingFolders,
-  lackingKeys,
-  openHostCommands,
+  findRefusedSettings,
   SecretsFolder,
   sealOf,
   systemClock,
-  whyNoSingleton,
 } from "../../adapters/adapters.ts";
+import { withAdvice } from "../../core/model/diagnostic.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
-import { hostOf, hostsOf } from "../../core/model/hosts.ts";
+import { hostsOf } from "../../core/model/hosts.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
 import { startRollout } from "../../features/rollout/controller.ts";
@@ -31,6 +28,8 @@ import type { Log } from "../../runtime/log.ts";
 import { createRuntime } from "../../runtime/runtime.ts";
 import { membersIn, reachedHosts, renewEdgeConfigs, walCopiesIn } from "../units.ts";
 import { describeHidden, hiddenNames, meetingHosts } from "./addresses.ts";
+import { renewEtcdCertificates } from "./etcd-renewal.ts";
+import { findUnmet, withLocalData } from "./host-checks/requirements.ts";
 import { welcomeGuests } from "./join/welcome.ts";
 import { KeptMembers } from "./kept-members.ts";
 import { compileAside, keepApplied } from "./kept-topology.ts";
@@ -76,14 +75,8 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
       : [
           `${region} was a witness, and a member needs the passwords: copy postgres.json, roles.json and passwords.key into ${secrets.folder} from a host with a database`,
         ];
-  const lackingCommands = ({ dataStores }: Topology) =>
-    dataStores
-      .filter(({ members }) => members.some((member) => hostOf(member) === region))
-      .flatMap(({ singletons = [], onRoleChange = [] }) => [
-        ...singletons.map(({ name }) => [name, whyNoSingleton(options.commandsFile, name)]),
-        ...onRoleChange.map((name) => [name, openHostCommands(options.commandsFile).whyNot(name)]),
-      ])
-      .flatMap(([name, because]) => (because ? [`${region} cannot run ${name}: ${because}`] : []));
+  const requirements = (topology: Topology) =>
+    withLocalData(topology, region, life.agent.view().requirements ?? {});
   const [unfit] = lackingPasswords(inForce.topology);
   if (unfit !== undefined) throw new HoldfastError("HOLDFAST_SECRET_INVALID", unfit);
   const trust = await AgentTrust.open(inForce.topology, region, secrets, log);
@@ -111,16 +104,19 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
     keep: () => keepApplied(stateDir, file, inForce),
     whyNoStore: (next) => whyNoStore(inForce.topology, next, options.secretsDir),
     lacks: async (next) => {
-      const { refused, missing } = await findLacks(next, region, {
+      const refused = await findRefusedSettings(next, region, {
         binDir: options.pgBin,
         runAs: options.pgUser,
         settings: options.pgSettings,
       });
-      const ofArchives = [...(await lackingFolders(next, region)), ...lackingKeys(next, region)];
-      return {
-        refused: [...refused, ...lackingPasswords(next)],
-        missing: [...missing, ...ofArchives, ...lackingCommands(next)],
+      const host = {
+        name: region,
+        commandsFile: options.commandsFile,
+        pgBin: options.pgBin,
+        runsEtcd: false,
       };
+      const unmet = await findUnmet(next, requirements(next), host);
+      return { refused: [...refused, ...lackingPasswords(next)], missing: unmet.map(withAdvice) };
     },
     healthProblems: () => life.agent.healthProblems,
     runningSteps: () => life.agent.planning.runs?.runningSteps() ?? "",
@@ -235,10 +231,15 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
     get topologyText() {
       return inForce.text;
     },
+    requirements: () => requirements(inForce.topology),
     async needs(joining) {
       const load = await life.agent.demand.ofCopies(joining);
       return load && { ...load, cores: availableParallelism() };
     },
+  });
+  background.every("renewing the certificates of etcd", 3_600_000, async () => {
+    for (const file of await renewEtcdCertificates(options.secretsDir, Date.now()))
+      log("info", `renewed ${file}`);
   });
   trust.keep(() => life.agent.state(), background);
   await askedToEnd;

@@ -43,6 +43,7 @@ import { awaitedByEdges, membersIn } from "../units.ts";
 import { archiveTasks } from "./archive-task.ts";
 import { runPeople } from "./auth.ts";
 import { openPlanes, prepareRouters } from "./data-planes.ts";
+import { createHostCheck } from "./host-checks/host-checks.ts";
 import { keepPlans, openRunMarks } from "./kept-plans.ts";
 import { livePasswords, withToken } from "./live-secrets.ts";
 import { openerOf } from "./member-unit.ts";
@@ -169,6 +170,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
     isSigned: (signed) => isSignedBy(secrets.verifyingKeys, signed),
     certificates: trust,
     openPlace,
+    checkHost: createHostCheck(options, options.commandsFile),
     runArchiveTask: archiveTasks(options),
     log,
   };

@@ -250,7 +250,13 @@ const requestRecord = z.looseObject({
       turn: z.looseObject({ member: z.string(), how: word(["start", "hand-over", "in-place"]) }).nullable(),
     })
     .optional(),
-  restore: z.looseObject({ to: z.number().nullable(), from: z.string().nullable() }).optional(),
+  restore: z
+    .looseObject({
+      to: z.number().nullable(),
+      from: z.string().nullable(),
+      acceptsVersionChange: z.boolean().optional(),
+    })
+    .optional(),
 });
 
 /** Checks only that the record is a table. Every data plane checks its content (TABLE-1, TABLE-2). */

@@ -7,7 +7,7 @@ import { votersOf } from "../../core/model/voters.ts";
 import { comeFirst } from "../../host/priority.ts";
 import { complain, exit, fail } from "../exit.ts";
 import { describeFailure } from "../failure.ts";
-import { fromHere, onHost, requireHost, secretsDir, stateDir } from "../place.ts";
+import { commandsFile, fromHere, onHost, requireHost, secretsDir, stateDir } from "../place.ts";
 import { logDoubts } from "../topology/topology-file.ts";
 import { topologyInForce } from "../topology/topology-in-force.ts";
 
@@ -35,15 +35,7 @@ export function register(program: Command): void {
         "directory with token, keys and passwords; the same in all regions. The first start creates it if it does not exist. For etcd it may contain etcd-ca.pem, etcd-cert.pem, etcd-key.pem and etcd-user.json",
       ),
     )
-    .addOption(
-      new Option(
-        "--commands <file>",
-        "commands that plans, hooks and singletons may run on this host, by name",
-      )
-        .env("HOLDFAST_COMMANDS")
-        .argParser(fromHere)
-        .default("/etc/holdfast/commands.yaml"),
-    )
+    .addOption(commandsFile())
     .option(
       "--pg-bin <dir>",
       "directory of PostgreSQL's programs; default: HOLDFAST_PG_BIN, else the newest installed PostgreSQL (15 to 19), else the npm package. Existing data always runs with its own major version",

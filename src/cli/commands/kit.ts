@@ -1,16 +1,21 @@
 /** `holdfast kit`: write down what a restore from nothing needs besides the archive. */
+import { dirname, join } from "node:path";
 import { type Command, Option } from "commander";
+import { withLocalData } from "../../agent/process/host-checks/requirements.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { whyNoPasswords } from "../../host/witness-secrets.ts";
 import { complain, exit } from "../exit.ts";
-import { fromHere, secretsDir } from "../place.ts";
-import { makeKit, publicOnlyKeyFiles } from "../setup/kit.ts";
+import { commandsFile, fromHere, secretsDir } from "../place.ts";
+import { regionOf } from "../setup/host.ts";
+import { makeKit, neededBesides, publicOnlyKeyFiles } from "../setup/kit.ts";
+import { statusOf } from "../status-of.ts";
 import { defaultFile } from "../topology/topology-file.ts";
 import { runningToActBy } from "../topology/topology-in-force.ts";
 
 interface Options {
   readonly topology: string;
   readonly secretsDir: string;
+  readonly commands: string;
 }
 
 export function register(program: Command): void {
@@ -20,19 +25,29 @@ export function register(program: Command): void {
     .argument("<file>", "file to write, to keep in a location that survives the loss of all hosts", fromHere)
     .addOption(new Option("--topology <file>", "topology file").env("HOLDFAST_TOPOLOGY").default(defaultFile))
     .addOption(secretsDir("secrets directory of this host"))
+    .addOption(commandsFile())
     .action(write);
 }
 
-function write(file: string, { topology: named, secretsDir }: Options): void {
+async function write(file: string, { topology: named, secretsDir, commands }: Options): Promise<void> {
   const loaded = runningToActBy(named);
   const lacking = whyNoPasswords(secretsDir);
   if (lacking !== "") return complain(`${lacking}: make the kit on a host with a database`, exit.refused);
   const { topology, text } = loaded;
-  replaceFile(file, `${JSON.stringify(makeKit(topology, text, secretsDir), null, 2)}\n`, 0o600);
+  const status = await statusOf(topology, join(secretsDir, "token"));
+  const requirements = withLocalData(
+    topology,
+    regionOf(dirname(secretsDir)) ?? "",
+    status?.requirements ?? {},
+  );
+  const kit = makeKit(topology, text, { secretsDir, commandsFile: commands, requirements });
+  replaceFile(file, `${JSON.stringify(kit, null, 2)}\n`, 0o600);
   const places = topology.dataStores.flatMap(({ archive }) => archive?.places ?? []);
   process.stdout.write(
-    `${file} has the topology, the passwords and the keys of ${topology.name}. Move it off this host, to where the loss of all regions does not reach it, and keep it as secret as a password. Make a new one after each "holdfast apply" and "holdfast secrets rotate"\n`,
+    `${file} has the topology, ${commands in kit.files ? "this host's commands.yaml, " : ""}the passwords and the keys of ${topology.name}. Move it off this host, to where the loss of all regions does not reach it, and keep it as secret as a password. Make a new one after each "holdfast apply", "holdfast secrets rotate" and major upgrade\n`,
   );
+  const needed = neededBesides(kit, topology, secretsDir);
+  if (needed.length > 0) process.stdout.write(`New hosts also need: ${needed.join(", ")}\n`);
   for (const keyFile of publicOnlyKeyFiles(topology))
     process.stderr.write(
       `note: ${keyFile} has only public keys, so the kit cannot decrypt the archive: keep the secret key as safe as the kit\n`,

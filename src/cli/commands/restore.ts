@@ -10,8 +10,8 @@ import { parseMoment } from "../input/moment.ts";
 import { reasonOption } from "../input/reason.ts";
 import { spanOption } from "../input/span.ts";
 import { fromHere, secretsDir } from "../place.ts";
-import { askInPlace, planInPlace, restoreAsFirst } from "../restore/begin-again.ts";
 import { endCopy, restoreBeside } from "../restore/beside.ts";
+import { askInPlace, planInPlace, restoreAsFirst } from "../restore/in-place.ts";
 import { type Options, usualFolder } from "../restore/options.ts";
 import { copyBack } from "../restore/table.ts";
 import { verify } from "../restore/verify.ts";
@@ -64,6 +64,12 @@ export function register(program: Command): void {
     )
     .option("--back", "undo the last restore in place: return to the data that it set aside")
     .addOption(reasonOption("needed with --in-place and --back: reason, recorded with the request"))
+    .addOption(
+      new Option(
+        "--accept <risk>",
+        "with --in-place, --back or --as-first: accept data of another major version of PostgreSQL",
+      ).choices(["version-change"]),
+    )
     .option("--verify", "read all that a restore could need, and say what is missing or altered")
     .option(
       "--include-deleted",

@@ -214,7 +214,7 @@ async function membersLines(
         {
           fit: "warning",
           fits: "far below its quota (2 GiB by default), at which etcd refuses all writes",
-          advice: "compact and defragment it (--auto-compaction-retention=1h)",
+          advice: "compact and defragment it (--auto-compaction-retention=5m)",
         },
         { bytes },
       ),

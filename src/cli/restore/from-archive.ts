@@ -4,6 +4,7 @@ import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import {
+  findExtensions,
   longJob,
   openPlace,
   planRestore,
@@ -108,6 +109,8 @@ export function tellPlan(store: DataStore, { place, plan, rates }: Chosen, into:
   say(
     `${store.name} as it was at ${until}, from ${place.title}: the base backup ${backup.name} (${describeSize(backup.bytes)}) and ${describeSize(walBytes)} of WAL, into ${into}; ${describeEstimate(estimateMs)}`,
   );
+  if (backup.major !== (plan.latestMajor ?? backup.major))
+    say(`${store.name} ran PostgreSQL ${backup.major} at that moment`);
   if (plan.isLeft) {
     const end = `; the archive has it up to ${stop.lastCommitAt ?? "its base backup"}, and may lack its last seconds`;
     say(`that moment is in a history which ${store.name} has left since${plan.isProven ? "" : end}`);
@@ -115,12 +118,26 @@ export function tellPlan(store: DataStore, { place, plan, rates }: Chosen, into:
   return until;
 }
 
-export function carryOut(chosen: Chosen, folder: string, { pgBin, pgUser }: Options, signal: AbortSignal) {
+export async function carryOut(
+  chosen: Chosen,
+  folder: string,
+  { pgBin, pgUser }: Options,
+  signal: AbortSignal,
+) {
   const request = { ...chosen, folder, binDir: pgBin, runAs: pgUser, clock: systemClock };
-  return restoreFromArchive(
+  const restored = await restoreFromArchive(
     { ...request, onProgress: (progress) => say(describeProgress(progress)) },
     signal,
   );
+  // The restore is complete, so a failure of this check must not discard it.
+  const extensions = await findExtensions((database = "postgres", sql) =>
+    restored.server.ask<"name">(database, sql, 10_000, signal),
+  ).catch(() => null);
+  for (const name of extensions?.unavailable ?? [])
+    say(
+      `warning: the data uses the extension ${name}, which this host lacks: install its package for PostgreSQL ${chosen.plan.backup.major}`,
+    );
+  return restored;
 }
 
 export function say(text: string): void {

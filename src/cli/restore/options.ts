@@ -19,6 +19,7 @@ export interface Options {
   readonly asFirst?: boolean;
   readonly inPlace?: boolean;
   readonly back?: boolean;
+  readonly accept?: "version-change";
   readonly reason?: string;
   readonly tokenFile?: string;
   readonly verify?: boolean;

@@ -79,7 +79,7 @@ export function belongingsOf(host: HostFolders, topology: Topology | null, regio
     ...[...databases].flatMap((dataDir) => [
       {
         path: dataDir,
-        what: 'a database; to start that of the last primary without Holdfast, see "Take it off all hosts" in the guide',
+        what: "a database; to start that of the last primary without Holdfast, see docs/guide/uninstall.md#run-the-database-without-holdfast",
       },
       {
         path: `${dataDir}.holdfast`,

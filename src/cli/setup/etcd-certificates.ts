@@ -4,10 +4,12 @@
  * They have an authority of their own: etcd reads the authorities that it believes only when it starts, so it must not depend on one that
  * is replaced while everything runs.
  */
+
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { issueLeaf, makeAuthority } from "../../adapters/adapters.ts";
 import { ownAddresses } from "../../agent/process/addresses.ts";
+import { etcdCertificateMs, renewEtcdCertificates } from "../../agent/process/etcd-renewal.ts";
 import { hostNamed } from "../../core/model/hosts.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
@@ -21,7 +23,6 @@ const files = {
   certificate: "etcd-cert.pem",
   key: "etcd-key.pem",
 };
-const validForMs = 10 * 365 * 24 * 3_600_000;
 
 /** On the first host. */
 export async function makeEtcdAuthority(secretsDir: string, topology: Topology): Promise<void> {
@@ -37,6 +38,8 @@ export async function makeEtcdCertificate(
   topology: Topology,
   hostName: string,
 ): Promise<void> {
+  // A recovery kit, or the Secret of a pod, may be years old.
+  await renewEtcdCertificates(secretsDir, Date.now());
   const [keyFile, certificateFile] = [join(secretsDir, files.key), join(secretsDir, files.certificate)];
   if (existsSync(certificateFile) || !existsSync(join(secretsDir, files.authorityKey))) return;
   const authority = {
@@ -48,7 +51,7 @@ export async function makeEtcdCertificate(
     identity: agentOf(topology.name, hostName),
     // A member compares the address that another one connects from, which may be any of its host.
     hosts: [...new Set([host, "127.0.0.1", ...ownAddresses()])],
-    forMs: validForMs,
+    forMs: etcdCertificateMs,
   });
   replaceFile(keyFile, key);
   replaceFile(certificateFile, certificate, 0o644);

@@ -7,7 +7,8 @@ import { filesReadBy, whyNotShared } from "../../agent/prepared-edge.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { Edge, Topology } from "../../core/model/topology.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
-import { edgeUser, findProgram, unitFolder } from "../systemd-units.ts";
+import { findProgram } from "../../host/find-program.ts";
+import { edgeUser, unitFolder } from "../systemd-units.ts";
 import {
   ensureUser,
   filesIn,

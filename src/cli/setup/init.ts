@@ -1,4 +1,5 @@
 /** The steps of `holdfast init`. Each leaves alone what exists, so that the command can be repeated after an interruption. */
+
 import { lookup } from "node:dns/promises";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -40,9 +41,10 @@ import {
 } from "./host.ts";
 import { surveyAndInstall } from "./install.ts";
 import { invite } from "./invite.ts";
-import { readKit, unpackKit } from "./kit.ts";
+import { bindingRequirements, readKit, unpackKit } from "./kit.ts";
 import { emptyStore, nextSteps } from "./next-steps.ts";
 import { ask, canAsk, whyApart } from "./questions.ts";
+import { reportUnmet } from "./requirements.ts";
 import { say } from "./say.ts";
 import { startHost } from "./start.ts";
 import type { HostSurvey } from "./survey.ts";
@@ -104,7 +106,9 @@ export async function init(given: GivenInit): Promise<void> {
   const member = isOurEtcd ? ownMember(topology, region) : null;
   const usedBefore = isNew ? whyUsedBefore(given, topology, region, member) : "";
   if (usedBefore !== "") return complain(`${usedBefore}. Nothing was changed.`, exit.refused);
-  const { found, obstacles, clusters } = await surveyAndInstall(topology, region, member, given);
+  const { found, obstacles, clusters } = await surveyAndInstall(topology, region, member, given, {
+    requirements: await bindingRequirements(kit),
+  });
   for (const line of found) say("found", line);
   if (obstacles.length > 0)
     return complain(
@@ -135,6 +139,7 @@ export async function init(given: GivenInit): Promise<void> {
     writeFirstMember(configDir, member);
   }
   giveToRunner(options);
+  await reportUnmet(topology, region, kit ?? {}, member !== null, options);
   if (options.start) say("started", startHost(topology, region, options));
   await inviteOthers(topology, region, clusters, options);
 }

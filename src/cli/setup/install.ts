@@ -1,13 +1,15 @@
 /** Installs the programs that a host lacks, with the package manager of its distribution, if the person wants it. */
+
 import { spawnSync } from "node:child_process";
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { OwnMember } from "../../agent/process/own-member.ts";
 import type { Topology } from "../../core/model/topology.ts";
+import { findProgram } from "../../host/find-program.ts";
 import { askPerson } from "../input/prompt.ts";
-import { findProgram } from "../systemd-units.ts";
 import { type GivenHost, isRoot, withUser } from "./host.ts";
 import { canAsk } from "./questions.ts";
+import type { Existing } from "./requirements.ts";
 import { isHostRunning } from "./start.ts";
 import { type HostSurvey, hasSystemd, surveyHost } from "./survey.ts";
 
@@ -17,11 +19,10 @@ export async function surveyAndInstall(
   hostName: string,
   member: OwnMember | null,
   given: GivenHost,
-  etcdVersion?: string,
+  existing?: Existing,
 ): Promise<HostSurvey> {
   // PostgreSQL's package brings the user who runs everything.
-  const look = () =>
-    surveyHost(topology, hostName, member, withUser(given), isHostRunning(given), etcdVersion);
+  const look = () => surveyHost(topology, hostName, member, withUser(given), isHostRunning(given), existing);
   const first = await look();
   const { installer } = first;
   if (installer === null || !(given.install || (await wants(installer.join(" "))))) return first;

@@ -1,29 +1,28 @@
 /** The steps of `holdfast join`. Each leaves alone what exists, so that the command can be repeated after an interruption. */
+
 import { existsSync, rmSync } from "node:fs";
 import { join as pathOf } from "node:path";
 import { makeId } from "../../adapters/adapters.ts";
 import { writeBaggage } from "../../agent/process/join/baggage.ts";
 import type { Answer } from "../../agent/process/join/question.ts";
 import { hasOwnEtcd, ownMember } from "../../agent/process/own-member.ts";
-import type { StatusView } from "../../core/model/status.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { readTextFile } from "../../host/files/text-file.ts";
 import { complain, exit, fail } from "../exit.ts";
+import { statusOf } from "../status-of.ts";
 import { saveHostNetwork } from "../topology/host-network.ts";
 import { requireValid } from "../topology/topology-file.ts";
 import { topologyInForce } from "../topology/topology-in-force.ts";
 import { setEarlierWalAside, whyUsedBefore } from "./earlier.ts";
 import { makeEtcdCertificate } from "./etcd-certificates.ts";
 import { giveVote, joinCluster } from "./etcd-member.ts";
-import { absentAgents, follow, isProtected } from "./follow.ts";
 import { hardenNewHost } from "./harden.ts";
 import {
   filesIn,
   type GivenHost,
   giveToRunner,
-  type HostFolders,
   prepareHost,
   regionOf,
   whyUnwritable,
@@ -32,8 +31,9 @@ import {
 } from "./host.ts";
 import { surveyAndInstall } from "./install.ts";
 import { askInviter } from "./inviter.ts";
-import { whyInLog } from "./last-complaint.ts";
+import { followJoin } from "./join-progress.ts";
 import { closedPorts } from "./reach.ts";
+import { type Existing, reportUnmet } from "./requirements.ts";
 import { say } from "./say.ts";
 import { startHost } from "./start.ts";
 import { readToken, type Token, wrongToken } from "./token.ts";
@@ -46,8 +46,7 @@ export interface GivenJoin extends GivenHost {
 const voteWithinMs = 60_000;
 /** What comes sooner is not worth a line. */
 const quietMs = 1000;
-/** The first primary is created, and copied to this host. */
-const protectedWithinMs = 300_000;
+const repeatMs = 15_000;
 
 /** Without a token, on a host that has joined: starts what the topology has given it since, such as a member of etcd. */
 export async function join(text: string | undefined, given: GivenJoin): Promise<void> {
@@ -60,7 +59,7 @@ export async function join(text: string | undefined, given: GivenJoin): Promise<
   const isKnown = existsSync(files.topology) && !existsSync(guestFile(configDir));
   if (!isKnown && !token)
     return complain('this host has not joined yet, and needs a token from "holdfast invite"', exit.usage);
-  const host = token && !isKnown ? await arrive(token, given) : await knownHost(token, given);
+  const host = token && !isKnown ? await acceptInvitation(token, given) : await knownHost(token, given);
   const options = withUser(given);
   const { topology, region } = host;
   // It was on a disk that was lost.
@@ -69,8 +68,13 @@ export async function join(text: string | undefined, given: GivenJoin): Promise<
 
   const member = hasOwnEtcd(files.secrets) ? ownMember(topology, region) : null;
   await makeEtcdCertificate(files.secrets, topology, region);
-  if (member !== null) await joinCluster({ configDir, stateDir }, topology, member);
+  if (member !== null)
+    await whileWaiting(
+      "the other etcd members must accept this host",
+      joinCluster(options, topology, member),
+    );
   giveToRunner(options);
+  await reportUnmet(topology, region, host, member !== null, options);
   if (!options.start) {
     if (member !== null)
       say("waiting", "etcd of this host gets its vote when you run this command again, without --no-start");
@@ -78,17 +82,14 @@ export async function join(text: string | undefined, given: GivenJoin): Promise<
   }
   say("started", startHost(topology, region, options));
   if (member !== null) {
-    const slow = setTimeout(
-      () => say("waiting", `etcd of this host copies the control store; at most ${voteWithinMs / 1000} s`),
-      quietMs,
-    );
-    await giveVote(options, topology, member, voteWithinMs).finally(() => clearTimeout(slow));
+    const text = `etcd of this host copies the control store; at most ${voteWithinMs / 1000} s`;
+    await whileWaiting(text, giveVote(options, topology, member, voteWithinMs));
     giveToRunner(options);
   }
-  await tellProgress(topology, region, options);
+  await followJoin(topology, region, options);
 }
 
-interface KnownHost {
+interface KnownHost extends Existing {
   readonly topology: Topology;
   readonly region: string;
 }
@@ -96,7 +97,8 @@ interface KnownHost {
 /** It is there until this host has all that it was promised: its name for the one that invited it. */
 const guestFile = (configDir: string) => pathOf(configDir, "joining");
 
-async function knownHost(token: Token | undefined, { configDir, stateDir }: HostFolders): Promise<KnownHost> {
+async function knownHost(token: Token | undefined, given: GivenJoin): Promise<KnownHost> {
+  const { configDir, stateDir } = given;
   const files = filesIn(configDir);
   const { topology } = topologyInForce(files.topology, stateDir);
   const region = regionOf(configDir);
@@ -113,11 +115,15 @@ async function knownHost(token: Token | undefined, { configDir, stateDir }: Host
       exit.refused,
     );
   say("kept", `${files.topology}: this host is ${region} of ${topology.name} already`);
-  return { topology, region };
+  // The topology may have given it a member of etcd or PostgreSQL since.
+  const requirements = (await statusOf(topology, files.token))?.requirements;
+  const member = hasOwnEtcd(files.secrets) ? ownMember(topology, region) : null;
+  if (given.install) await surveyAndInstall(topology, region, member, given, { requirements });
+  return { topology, region, requirements };
 }
 
-/** Looks first, and takes the invitation only if this host has all that it needs. */
-async function arrive(token: Token, given: GivenJoin): Promise<KnownHost> {
+/** Uses up the invitation only if this host has all that it needs. */
+async function acceptInvitation(token: Token, given: GivenJoin): Promise<KnownHost> {
   const { configDir } = given;
   const files = filesIn(configDir);
   const guest = existsSync(guestFile(configDir))
@@ -134,7 +140,7 @@ async function arrive(token: Token, given: GivenJoin): Promise<KnownHost> {
   const usedBefore = whyUsedBefore(given, topology, region, member);
   if (usedBefore !== "")
     fail(`${usedBefore}. Nothing was changed, and the invitation is still valid.`, exit.refused);
-  const { found, obstacles: own } = await surveyAndInstall(topology, region, member, given, seen.etcdVersion);
+  const { found, obstacles: own } = await surveyAndInstall(topology, region, member, given, seen);
   for (const line of found) say("found", line);
   const obstacles = [...own, ...(await closedPorts(topology, region, token.address.host, isOurEtcd))];
   if (obstacles.length > 0)
@@ -153,35 +159,19 @@ async function arrive(token: Token, given: GivenJoin): Promise<KnownHost> {
   replaceFile(files.topology, seen.topology, 0o644);
   rmSync(guestFile(configDir));
   say("joined", `${topology.name} as ${region}, with its topology, secrets and certificates in ${configDir}`);
-  return { topology, region };
+  return { topology, region, requirements: seen.requirements };
 }
 
 function refused(answer: Answer): never {
   fail(answer.kind === "refused" ? answer.because : "the other host gave an unexpected answer", exit.refused);
 }
 
-async function tellProgress(topology: Topology, region: string, host: HostFolders): Promise<void> {
-  const { view, isEnough } = await follow(
-    topology,
-    region,
-    filesIn(host.configDir).token,
-    protectedWithinMs,
-    (now) =>
-      (isProtected(now) && !absentAgents(now).includes(region)) || othersAbsent(now, region).length > 0,
-    (text) => say("waiting", text),
-  );
-  if (view === null || !isEnough)
-    return complain(
-      `this is taking longer than usual: "holdfast status" shows what is missing. On this host: ${whyInLog(host)}`,
-      exit.unknown,
-    );
-  const missing = othersAbsent(view, region);
-  if (isProtected(view)) process.stdout.write(`\n${view.servedBy}\n`);
-  else say("next", `${missing.join(" and ")} must join too: type the command that was printed for it there`);
-}
-
-/** Without this region, once its agent has been heard of. */
-function othersAbsent(view: StatusView, region: string): readonly string[] {
-  const absent = absentAgents(view);
-  return absent.includes(region) ? [] : absent;
+/** Prints the text while the work takes long. */
+async function whileWaiting(text: string, work: Promise<void>): Promise<void> {
+  const report = () => {
+    say("waiting", text);
+    timer = setTimeout(report, repeatMs);
+  };
+  let timer = setTimeout(report, quietMs);
+  await work.finally(() => clearTimeout(timer));
 }

@@ -2,13 +2,21 @@
  * The recovery kit: one file with all that a restore from nothing needs besides the archive. It is plain JSON, so that a person can take
  * keys out of it by hand.
  */
+
 import { chownSync, existsSync, mkdirSync } from "node:fs";
-import { dirname, join, resolve } from "node:path";
+import { dirname, join, relative, resolve } from "node:path";
+import { discover } from "../../adapters/adapters.ts";
+import { filesNamedIn } from "../../agent/prepared-edge.ts";
 import { readBaggage, writeBaggage } from "../../agent/process/join/baggage.ts";
 import { compileTopology } from "../../core/config/spec.ts";
 import type { StarterRegion } from "../../core/config/starter.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
-import { hostNamed } from "../../core/model/hosts.ts";
+import {
+  describeRequirement,
+  type RequirementsByStore,
+  requirementsOf,
+} from "../../core/model/host-requirements.ts";
+import { hostNamed, hostsOf } from "../../core/model/hosts.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
 import { digest } from "../../host/digest.ts";
@@ -24,25 +32,68 @@ export interface Kit {
   readonly topology: string;
   /** Name in the secrets folder -> text. */
   readonly secrets: Readonly<Record<string, string>>;
-  /** Path -> text: keys of archives that are elsewhere. */
+  /** Path -> text: `commands.yaml`, and keys of archives outside the secrets directory. */
   readonly files: Readonly<Record<string, string>>;
+  /** Absent: a version before 0.5.0 wrote the kit. */
+  readonly requirements?: RequirementsByStore;
+}
+
+interface KitSources {
+  readonly secretsDir: string;
+  readonly commandsFile: string;
+  readonly requirements: RequirementsByStore;
 }
 
 /** Rejects if a key of an archive cannot be read: nothing could be restored without it. */
-export function makeKit(topology: Topology, text: string, secretsDir: string): Kit {
+export function makeKit(
+  topology: Topology,
+  text: string,
+  { secretsDir, commandsFile, requirements }: KitSources,
+): Kit {
   const keys = topology.dataStores.flatMap(({ archive }) => [
     ...(archive?.keyFile === undefined ? [] : [archive.keyFile]),
     ...(archive?.places ?? []).flatMap(({ to }) => (to.kind === "s3" ? (to.credentialsFile ?? []) : [])),
   ]);
   const isElsewhere = (path: string) => !resolve(path).startsWith(`${resolve(secretsDir)}/`);
+  const paths = [...keys, ...(existsSync(commandsFile) ? [commandsFile] : [])].filter(isElsewhere);
   return {
     schema: 1,
     about: `all that ${topology.name} needs, besides its archives, to begin again on new hosts: "holdfast init --kit FILE". Keep it as secret as a password`,
     by: version,
     topology: text,
     secrets: readBaggage(secretsDir),
-    files: Object.fromEntries(keys.filter(isElsewhere).map((path) => [path, readTextFile(path)])),
+    files: Object.fromEntries(paths.map((path) => [path, readTextFile(path)])),
+    requirements,
   };
+}
+
+/** What new hosts need that the kit does not contain. */
+export function neededBesides(kit: Kit, topology: Topology, secretsDir: string): readonly string[] {
+  const requirements = hostsOf(topology)
+    .flatMap(({ name }) => requirementsOf(topology, name, kit.requirements ?? {}, false))
+    .filter(({ kind }) => kind !== "file");
+  const files = filesNamedIn(topology)
+    .filter((path) => !(path in kit.files || relative(secretsDir, path) in kit.secrets))
+    .map((name) => ({ kind: "file", name }) as const);
+  return [...new Set([...requirements, ...files].map(describeRequirement))];
+}
+
+/**
+ * The requirements without which `init` refuses a host. An outdated kit must not prevent a recovery: the data may have been upgraded, or
+ * an extension dropped. So a newer version is accepted, and the restore checks the data itself.
+ */
+export async function bindingRequirements(
+  kit: Pick<Kit, "requirements"> | null,
+): Promise<RequirementsByStore> {
+  if (!kit?.requirements) return {};
+  const { found } = await discover({ account: { name: "", uid: -1, gid: -1, switches: false } });
+  const installed = found === null || found.origin === "embedded" ? 0 : found.major;
+  return Object.fromEntries(
+    Object.entries(kit.requirements).map(([name, { major }]) => [
+      name,
+      { major: Math.max(major, installed), extensions: [] },
+    ]),
+  );
 }
 
 /** The archives' key files that have only public keys: the kit alone restores nothing from those archives. */

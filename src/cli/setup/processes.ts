@@ -100,5 +100,5 @@ export function commandsOf(
 
 /** As in the unit. */
 function etcdArguments(stateDir: string): readonly string[] {
-  return ["--data-dir", join(stateDir, "etcd"), "--pre-vote", "--auto-compaction-retention", "1h"];
+  return ["--data-dir", join(stateDir, "etcd"), "--pre-vote", "--auto-compaction-retention", "5m"];
 }

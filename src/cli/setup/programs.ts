@@ -2,7 +2,7 @@
 import { spawnSync } from "node:child_process";
 import { discover } from "../../adapters/adapters.ts";
 import { supportedMajors } from "../../core/model/database/postgres.ts";
-import { findProgram } from "../systemd-units.ts";
+import { findProgram } from "../../host/find-program.ts";
 
 export type Program = "postgresql" | "etcd";
 type Manager = "apt-get" | "dnf";
@@ -13,6 +13,8 @@ export interface Need {
   readonly installed: readonly string[];
   /** Of the etcd cluster that the host joins. */
   readonly cluster?: string | undefined;
+  /** Of the PostgreSQL data that the host gets. */
+  readonly major?: number | undefined;
 }
 
 export interface Packages {
@@ -33,12 +35,13 @@ const usualPackages = {
 } as const;
 
 /** A line about the usable program, or what the host needs. */
-export async function findPostgres(): Promise<string | Need> {
+export async function findPostgres(major?: number): Promise<string | Need> {
   const { found, unsupported = [] } = await discover({
     account: { name: "", uid: -1, gid: -1, switches: false },
+    major,
   });
   return found === null || found.origin === "embedded"
-    ? { program: "postgresql", installed: unsupported }
+    ? { program: "postgresql", installed: unsupported, major }
     : `PostgreSQL ${found.version} in ${found.binDir}`;
 }
 
@@ -70,11 +73,11 @@ export function findPackages(): Packages | null {
 }
 
 export function remedyFor(need: Need, packages: Packages | null): Remedy {
-  const { program, installed } = need;
+  const { program, installed, major } = need;
   const title = titles[program];
   const has =
     installed.length === 0
-      ? `this host lacks ${title}`
+      ? `this host lacks ${title}${major ? ` ${major}, which the data needs` : ""}`
       : `this host has ${title} ${installed.join(" and ")}, and needs ${wantedBy(need)}`;
   if (packages === null) return { kind: "manual", because: has, steps: stepsFor(need, null) };
   const usual = usualPackages[packages.manager][program];
@@ -85,7 +88,8 @@ export function remedyFor(need: Need, packages: Packages | null): Remedy {
   // Debian's packages of several versions can be installed side by side.
   const versioned = program === "postgresql" && packages.manager === "apt-get" ? supportedMajors : [];
   const other = versioned
-    .map((major) => `postgresql-${major}`)
+    .filter((one) => one === (major ?? one))
+    .map((one) => `postgresql-${one}`)
     .findLast((name) => packages.offered(name) !== null);
   if (other !== undefined) return { kind: "install", packages: [other], because: has };
   const because =
@@ -98,15 +102,17 @@ export function remedyFor(need: Need, packages: Packages | null): Remedy {
 const minorOf = (version: string) => Number(version.split(".")[1]);
 
 /** An etcd member that is older than its cluster does not start, and etcd supports a difference of one minor version. */
-function fits({ program, cluster }: Need, version: string): boolean {
-  if (program === "postgresql") return supportedMajors.includes(Number.parseInt(version, 10));
+function fits({ program, cluster, major }: Need, version: string): boolean {
+  if (program === "postgresql")
+    return (major ? [major] : supportedMajors).includes(Number.parseInt(version, 10));
   if (!version.startsWith("3.")) return false;
   return cluster === undefined
     ? oldestEtcdMinor <= minorOf(version)
     : [0, 1].includes(minorOf(version) - minorOf(cluster));
 }
 
-function wantedBy({ program, cluster }: Need): string {
+function wantedBy({ program, cluster, major }: Need): string {
+  if (major) return `version ${major}, like the data`;
   if (program === "postgresql") return `version ${supportedMajors[0]} to ${supportedMajors.at(-1)}`;
   return cluster === undefined
     ? `version 3.${oldestEtcdMinor} or later`
@@ -115,12 +121,12 @@ function wantedBy({ program, cluster }: Need): string {
 
 function stepsFor(need: Need, manager: Manager | null): string {
   if (need.program === "etcd")
-    return `download ${wantedBy(need).split(",")[0]} from https://github.com/etcd-io/etcd/releases, and copy the program etcd to /usr/local/bin, or to another folder that comes first in PATH`;
-  const newest = supportedMajors.at(-1);
+    return `download ${wantedBy(need).split(",")[0]} from https://github.com/etcd-io/etcd/releases, and copy the programs etcd and etcdctl to /usr/local/bin, or to another folder that comes first in PATH`;
+  const major = need.major ?? supportedMajors.at(-1);
   if (manager === "apt-get")
     return 'add PostgreSQL\'s own repository ("apt-get install -y postgresql-common && /usr/share/postgresql-common/pgdg/apt.postgresql.org.sh"), and add --install to this command';
   return manager === "dnf"
-    ? `add PostgreSQL's own repository (https://www.postgresql.org/download/linux/redhat/), and run "dnf install -y postgresql${newest}-server postgresql${newest}-contrib"`
+    ? `add PostgreSQL's own repository (https://www.postgresql.org/download/linux/redhat/), and run "dnf install -y postgresql${major}-server postgresql${major}-contrib"`
     : `install ${wantedBy(need)} (https://www.postgresql.org/download/), the same on every host`;
 }
 

@@ -1,6 +1,8 @@
 /** Starts what a region needs on its host: as systemd's units, or else in the background. */
+
 import { execFileSync } from "node:child_process";
 import { existsSync } from "node:fs";
+import { setTiming } from "../../agent/process/etcd-settings.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import {
@@ -30,6 +32,7 @@ export function isHostRunning({ configDir, stateDir }: HostFolders): boolean {
 
 /** Leaves alone what runs. Returns a sentence that says how it was started. */
 export function startHost(topology: Topology, region: string, host: HostOptions): string {
+  setTiming(filesIn(host.configDir).etcd, topology.profile.name);
   const names: readonly UnitName[] = [
     ...(existsSync(filesIn(host.configDir).etcd) ? (["etcd"] as const) : []),
     ...processesIn(topology, region),
@@ -55,7 +58,8 @@ export function startHost(topology: Topology, region: string, host: HostOptions)
   keepFromNeedrestart();
   const files = units.map(({ file }) => file);
   systemctl("daemon-reload");
-  systemctl("enable", "--now", ...files);
+  // etcd's unit stays in its start until the member has reached the others. The caller waits for that, and reports it.
+  systemctl("enable", "--now", "--no-block", ...files);
   return `${files.join(", ")}, now and after each reboot; log: journalctl -u "holdfast-*"`;
 }
 

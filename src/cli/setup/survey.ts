@@ -1,4 +1,5 @@
 /** What a host has and lacks before Holdfast is set up on it. Changes nothing. */
+
 import { spawnSync } from "node:child_process";
 import { existsSync, readdirSync, statfsSync } from "node:fs";
 import { createServer } from "node:net";
@@ -8,13 +9,17 @@ import { describeHidden, hiddenNames, ownAddresses } from "../../agent/process/a
 import type { OwnMember } from "../../agent/process/own-member.ts";
 import { membersIn } from "../../agent/units.ts";
 import { formatAddress } from "../../core/config/decoding/units.ts";
+import { withAdvice } from "../../core/model/diagnostic.ts";
+import { requirementsOf } from "../../core/model/host-requirements.ts";
 import { hostOf, hostsOf } from "../../core/model/hosts.ts";
 import type { Address, Topology } from "../../core/model/topology.ts";
+import { findProgram } from "../../host/find-program.ts";
 import { localHost } from "../../host/network/nat.ts";
-import { findClosedFolder, findProgram } from "../systemd-units.ts";
+import { findClosedFolder } from "../systemd-units.ts";
 import { type HostOptions, isRoot } from "./host.ts";
 import { findEtcd, findPackages, findPostgres, remedyFor } from "./programs.ts";
 import { silentStore } from "./reach.ts";
+import { type Existing, unmetHere } from "./requirements.ts";
 
 export interface HostSurvey {
   readonly found: readonly string[];
@@ -41,7 +46,6 @@ export const hasSystemd = () => existsSync("/run/systemd/system");
 
 /**
  * `member`: of etcd, which is to run here. `isRunning`: Holdfast already runs here, and uses its ports and its disk.
- * `etcdVersion`: of the cluster that the member joins.
  */
 export async function surveyHost(
   topology: Topology,
@@ -49,12 +53,16 @@ export async function surveyHost(
   member: OwnMember | null,
   { user, stateDir }: HostOptions,
   isRunning: boolean,
-  etcdVersion?: string,
+  existing: Existing = {},
 ): Promise<HostSurvey> {
   const hasData = membersIn(topology, hostName).length > 0;
+  const data = existing.requirements ?? {};
+  const majors = requirementsOf(topology, hostName, data, false).flatMap((one) =>
+    one.kind === "postgres" ? [one.major] : [],
+  );
   const programs = [
-    ...(hasData ? [await findPostgres()] : []),
-    ...(member === null ? [] : [findEtcd(etcdVersion)]),
+    ...(await Promise.all([...new Set(majors)].map((major) => findPostgres(major)))),
+    ...(member === null ? [] : [findEtcd(existing.etcdVersion)]),
   ];
   const found = programs.filter((one) => typeof one === "string");
   const packages = findPackages();
@@ -63,14 +71,22 @@ export async function surveyHost(
     one.kind === "manual" ? [`${one.because}: ${one.steps}`] : [],
   );
   const installable = remedies.filter((one) => one.kind === "install");
-  const installer =
-    packages && installable.length > 0
-      ? [packages.manager, "install", "-y", ...installable.flatMap((one) => one.packages)]
-      : null;
-  const lacks = installer
-    ? `${installable.map(({ because }) => because).join("; ")}: ${installer.join(" ")}, or add --install`
-    : "";
+  const unmet = await unmetHere(topology, hostName, existing, member !== null);
+  const wanted = installable.flatMap((one) => one.packages);
+  // A host runs without etcdctl, so it is no obstacle. Other distributions have it in etcd's package.
+  if (packages?.manager === "apt-get" && unmet.some(({ requirement }) => requirement.kind === "tool"))
+    wanted.push("etcd-client");
+  const installer = packages && wanted.length > 0 ? [packages.manager, "install", "-y", ...wanted] : null;
+  const lacks =
+    installer && installable.length > 0
+      ? `${installable.map(({ because }) => because).join("; ")}: ${installer.join(" ")}, or add --install`
+      : "";
   if (lacks !== "") obstacles.push(lacks);
+  // A standby streams without them, and would fail its queries after a failover.
+  const used = Object.values(data).flatMap(({ extensions }) => extensions);
+  for (const one of unmet)
+    if (remedies.length === 0 && one.requirement.kind === "extension" && used.includes(one.requirement.name))
+      obstacles.push(withAdvice(one));
   if (!canIssue())
     obstacles.push(
       "this installation of Holdfast cannot make certificates: install it again, without --omit=optional",

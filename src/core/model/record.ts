@@ -370,6 +370,8 @@ export interface RestoreWish {
   readonly to: WallMs | null;
   /** Place of the archive; null: the first that can. */
   readonly from: string | null;
+  /** The data store may run another major version of PostgreSQL afterwards. */
+  readonly acceptsVersionChange?: boolean | undefined;
 }
 
 /** Members that are started again one after the other. */
@@ -431,6 +433,9 @@ export const recordKeys = {
   run: (id: string) => `run/${id}`,
   /** What the host of a region found when it last tried the steps of plans. Read by `features/plans/diagnostics.ts` alone. */
   planChecks: (region: RegionName) => `plan-checks/${region}`,
+  /** See `host-requirements.ts`. Only `features/host-checks/` reads these two. */
+  requirements: (store: StoreName) => `requirements/${store}`,
+  hostCheck: (host: HostName) => `host-check/${host}`,
 } as const;
 
 /** Parts of a key: `lease/orders-db` -> ["lease", "orders-db"]. */

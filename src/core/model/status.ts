@@ -8,6 +8,7 @@ import type { SharedReport } from "./database/active-active.ts";
 import type { LossView } from "./database/loss.ts";
 import type { Lsn } from "./database/lsn.ts";
 import type { CommitWait } from "./database/storage.ts";
+import type { HostCheck, RequirementsByStore } from "./host-requirements.ts";
 import type { Epoch, Generation, HostName, MemberName, RegionName, ServiceName, StoreName } from "./id.ts";
 import type { PlanTrouble } from "./plan.ts";
 import type { LeaseProfile } from "./profile.ts";
@@ -106,6 +107,10 @@ export interface StatusView {
   readonly account?: AccountView;
   /** Steps of people's own plans that would fail, as this agent found in the last day. Absent: none. */
   readonly planTroubles?: readonly PlanTrouble[];
+  /** Absent, like `hostChecks`: the agent is older than 0.5.0. */
+  readonly requirements?: RequirementsByStore;
+  /** Of the hosts whose agent runs. */
+  readonly hostChecks?: readonly HostCheck[];
   /** Not finished yet. */
   readonly requests: readonly RequestRecord[];
 }

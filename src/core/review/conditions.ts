@@ -4,7 +4,7 @@
  * CONDITION-1. The same fault has the same key for as long as it lasts, whichever agent sees it.
  */
 
-import { bySeverity, type Diagnostic } from "../model/diagnostic.ts";
+import { bySeverity, type Diagnostic, diagnostic } from "../model/diagnostic.ts";
 import type { StatusView } from "../model/status.ts";
 import { ofArchives, ofMember, ofStore, ofWalCopy } from "./conditions/data.ts";
 import { ofPeople, ofTrust } from "./conditions/people.ts";
@@ -29,5 +29,12 @@ export function conditionsOf(view: StatusView): readonly Diagnostic[] {
     ...ofControl(view),
     ...ofPeople(view),
     ...ofTrust(view),
+    ...ofHosts(view),
   ]);
+}
+
+function ofHosts({ hostChecks = [] }: StatusView): readonly Diagnostic[] {
+  return hostChecks
+    .flatMap(({ problems }) => problems)
+    .map(({ code, subject, severity, text, advice }) => diagnostic(code, subject, severity, text, advice));
 }

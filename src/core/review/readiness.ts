@@ -127,9 +127,8 @@ const byPeople = ["emergency-access", "second-person", "plan-asks", "degraded", 
 
 /** What is wrong now, whichever failure comes next. */
 function standing({ view, certificateLateMs, now }: ReadinessFacts): readonly Diagnostic[] {
-  const conditions = conditionsOf(view).filter(
-    ({ code, severity }) => severity !== "notice" && !byPeople.includes(code),
-  );
+  const all = conditionsOf(view);
+  const conditions = all.filter(({ code, severity }) => severity !== "notice" && !byPeople.includes(code));
   const late = (view.certificates ?? []).filter(
     ({ endsAt, hasEnded }) => !hasEnded && endsAt - now < certificateLateMs,
   );
@@ -141,6 +140,7 @@ function standing({ view, certificateLateMs, now }: ReadinessFacts): readonly Di
         advice: one.advice || "holdfast status",
       }),
     ),
+    ...all.filter(({ code, severity }) => code === "host-lacks" && severity === "notice"),
     ...late.map(({ process, endsAt }) => {
       const text = `the certificate of ${process} ends in ${describeSpan(endsAt - now)}, and was not renewed`;
       return diagnostic("certificate-late", process, "warning", text, "holdfast trust");

@@ -2,6 +2,7 @@
 
 import type { AgentState } from "../../core/machine/state.ts";
 import type { ArchiveView } from "../../core/model/archive.ts";
+import type { HostCheck } from "../../core/model/host-requirements.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { RequestRecord } from "../../core/model/record.ts";
 import type { RunArchiveTask } from "../../ports/archive-tasks.ts";
@@ -15,6 +16,7 @@ export function startRestoring(
   state: () => AgentState,
   archives: () => readonly ArchiveView[],
   run: RunArchiveTask,
+  hostChecks: () => readonly HostCheck[],
 ): void {
   const { topology, self: region } = state();
   const archived = topology.dataStores.filter(({ archive }) => archive !== undefined);
@@ -37,9 +39,13 @@ export function startRestoring(
         say(to === null ? "preparing what was set aside" : `restoring from ${place.name}`);
         const rates = archives().find((one) => one.dataStore === name && one.place === place.name)?.rates;
         const restoredAt = lease?.record.restored?.at;
+        const versionChange = {
+          isAccepted: request.restore?.acceptsVersionChange === true,
+          hosts: hostChecks(),
+        };
         try {
           await run(
-            { ...order, kind: "restore", place, request: request.id, to, restoredAt, rates },
+            { ...order, kind: "restore", place, request: request.id, to, restoredAt, rates, versionChange },
             signal,
             say,
           );

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { findProgram } from "../../../src/cli/systemd-units.ts";
+import { findProgram } from "../../../src/host/find-program.ts";
 import { holdfast } from "../../cli/run.ts";
 
 const home = mkdtempSync(join(tmpdir(), "completion-"));

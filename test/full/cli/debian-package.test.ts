@@ -10,7 +10,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { findProgram } from "../../../src/cli/systemd-units.ts";
+import { findProgram } from "../../../src/host/find-program.ts";
 
 const root = fileURLToPath(new URL("../../..", import.meta.url));
 const missing = ["dpkg-deb", "etcd", "man"].filter((name) => findProgram(name) === null);

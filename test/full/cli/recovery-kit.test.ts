@@ -6,7 +6,7 @@ import { after, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";
 import { openPlace, planRestore, readCatalogue } from "../../../src/adapters/adapters.ts";
-import { findProgram } from "../../../src/cli/systemd-units.ts";
+import { findProgram } from "../../../src/host/find-program.ts";
 import { Hosts, tokensIn } from "../../cli/hosts.ts";
 import { holdfast } from "../../cli/run.ts";
 

@@ -9,8 +9,8 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { root } from "./cluster.ts";
 import { runInNamespaces } from "../isolation.ts";
+import { root } from "./cluster.ts";
 
 const isReady = process.getuid?.() === 0 && existsSync("/opt/holdfast-kubernetes/base.packages");
 const skip = !isReady && "a kubelet needs root, and scripts/install-test-parts.sh --kubernetes";

@@ -46,7 +46,11 @@ async function checkRows(site: Site): Promise<void> {
   await within(settleSeconds, () => assert.ok(before < application.acknowledged.length, "no write succeeds"));
   const acknowledged = [...application.acknowledged];
   const stored = new Set(await within(settleSeconds, () => site.sql("select id from orders")));
-  assert.deepEqual(acknowledged.filter((id) => !stored.has(id)), [], "acknowledged rows are lost");
+  assert.deepEqual(
+    acknowledged.filter((id) => !stored.has(id)),
+    [],
+    "acknowledged rows are lost",
+  );
 }
 
 export async function checkTls(site: Site): Promise<void> {
@@ -91,7 +95,8 @@ function checkQuorum(site: Site, members: readonly Member[]): Member {
   assert.ok(primary && others.length === 0, JSON.stringify(members));
   for (const { major } of members) assert.equal(major, site.expected.major);
   for (const { name } of site.running.filter((host) => host.name !== primary.host)) {
-    const standbys: readonly string[] = regionOf(name) === regionOf(primary.host) ? primary.streaming : primary.synchronous;
+    const standbys: readonly string[] =
+      regionOf(name) === regionOf(primary.host) ? primary.streaming : primary.synchronous;
     assert.ok(standbys.includes(standbyOn(name)), `${name} is missing: ${JSON.stringify(primary)}`);
   }
   return primary;
@@ -103,15 +108,22 @@ function checkStatus(site: Site, status: StatusView, primary: Member): void {
   assert.deepEqual(
     {
       primary: store.primary?.member,
-      alive: hostViews(status).flatMap(({ name, agentAlive }) => (agentAlive ? name : [])).sort(),
-      streaming: copiesOf(store).flatMap(({ name, streaming }) => (streaming ? name : [])).sort(),
+      alive: hostViews(status)
+        .flatMap(({ name, agentAlive }) => (agentAlive ? name : []))
+        .sort(),
+      streaming: copiesOf(store)
+        .flatMap(({ name, streaming }) => (streaming ? name : []))
+        .sort(),
       synchronous: store.durable.standbys.toSorted(),
       acknowledgements: store.durable.acknowledgements,
     },
     {
       primary: `pg-${primary.host}`,
       alive: running.toSorted(),
-      streaming: running.filter((name) => name !== primary.host).map(standbyOn).sort(),
+      streaming: running
+        .filter((name) => name !== primary.host)
+        .map(standbyOn)
+        .sort(),
       synchronous: primary.synchronous.toSorted(),
       acknowledgements: 1,
     },
@@ -128,7 +140,10 @@ function checkArchive(site: Site, { archives = [] }: StatusView, since: number):
   }
   if (!central) return;
   const timelines = globSync(central.pathOf("/srv/archive/shop-db/wal/*"));
-  assert.ok(timelines.some((path) => since <= statSync(path).mtimeMs), "near receives no WAL");
+  assert.ok(
+    timelines.some((path) => since <= statSync(path).mtimeMs),
+    "near receives no WAL",
+  );
 }
 
 async function checkSingleton(site: Site, status: StatusView, primary: Member): Promise<void> {
@@ -139,5 +154,8 @@ async function checkSingleton(site: Site, status: StatusView, primary: Member): 
   const shown = status.dataStores[0]?.members.filter(({ remarks = [] }) =>
     remarks.some(({ key }) => key.startsWith("singleton")),
   );
-  assert.deepEqual(shown?.map(({ name }) => name), [`pg-${primary.host}`]);
+  assert.deepEqual(
+    shown?.map(({ name }) => name),
+    [`pg-${primary.host}`],
+  );
 }

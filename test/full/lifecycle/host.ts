@@ -109,10 +109,19 @@ export class Host {
   async #execute(command: string): Promise<Result> {
     assert.ok(this.#systemd, `${this.name} is off`);
     const shell = ["timeout", `${commandSecondsMax}`, "bash", "-ec", `cd; ${command}`];
-    const child = spawn("nsenter", ["--target", this.#systemd.pid, ...namespaces, "--root", "--wd", ...shell], {
-      stdio: ["ignore", "pipe", "pipe"],
-      env: { PATH: "/usr/sbin:/usr/bin", HOME: "/root", LANG: "C.UTF-8", DEBIAN_FRONTEND: "noninteractive" },
-    });
+    const child = spawn(
+      "nsenter",
+      ["--target", this.#systemd.pid, ...namespaces, "--root", "--wd", ...shell],
+      {
+        stdio: ["ignore", "pipe", "pipe"],
+        env: {
+          PATH: "/usr/sbin:/usr/bin",
+          HOME: "/root",
+          LANG: "C.UTF-8",
+          DEBIAN_FRONTEND: "noninteractive",
+        },
+      },
+    );
     const [stdout, stderr] = await Promise.all([text(child.stdout), text(child.stderr), once(child, "exit")]);
     return { code: child.exitCode, stdout, stderr };
   }

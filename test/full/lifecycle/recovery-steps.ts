@@ -23,20 +23,20 @@ export async function majorUpgrade(site: Site): Promise<void> {
 export async function restore(site: Site): Promise<void> {
   const { application, expected } = site;
   const target = site.beforeUpgrade ?? site.restorePoint();
-  let command = `holdfast restore --to ${target.time} --in-place --reason 'wrong migration'`;
-  if (target.major !== expected.major) {
-    assert.equal((await site.any.attempt(command)).code, exit.refused);
-    command += ` --accept-version ${target.major}`;
-  }
+  const accept = target.major === expected.major ? "" : "--accept version-change";
+  const command = `holdfast restore --to ${target.time} --in-place --reason 'wrong migration'`;
+  if (accept) assert.equal((await site.any.attempt(command)).code, exit.refused);
   await checkProtected(site);
   const before = site.restorePoint();
-  await site.any.run(command);
+  await site.any.run(`${command} ${accept}`);
   application.acknowledged = [...target.acknowledged];
   expected.major = target.major;
   await checkHealthy(site);
   assert.deepEqual(await site.sql(`select id from orders where id = ${before.acknowledged.at(-1)}`), []);
 
-  await site.any.run("holdfast restore --back --reason 'it was not the migration'");
+  const undo = "holdfast restore --back --reason 'it was not the migration'";
+  if (accept) assert.equal((await site.any.attempt(undo)).code, exit.failed);
+  await site.any.run(`${undo} ${accept}`);
   application.acknowledged = [...before.acknowledged];
   expected.major = before.major;
 }
@@ -63,7 +63,11 @@ export async function totalLoss(site: Site): Promise<void> {
   await Promise.all(site.running.map((host) => host.cutPower()));
   site.hosts.clear();
 
-  const [west, central, north] = await Promise.all([site.provision("west"), site.provision("central"), site.provision("north")]);
+  const [west, central, north] = await Promise.all([
+    site.provision("west"),
+    site.provision("central"),
+    site.provision("north"),
+  ]);
   site.application.acknowledged = [...archived.acknowledged];
   const init = "holdfast init --kit /share/shop.kit";
   await prepare(site, west, init);

@@ -11,11 +11,16 @@ import { within } from "./within.ts";
 export const defineCommands =
   "mkdir -p /etc/holdfast; echo 'scheduler: { run: [/usr/bin/sleep, infinity], as: postgres }' > /etc/holdfast/commands.yaml";
 export const createArchiveDirectory = "install -d -o postgres /srv/archive";
-export const installPostgres18 = "mkdir -p /usr/lib/postgresql; ln -sfn /opt/holdfast-postgres/18 /usr/lib/postgresql/18";
+export const installPostgres18 =
+  "mkdir -p /usr/lib/postgresql; ln -sfn /opt/holdfast-postgres/18 /usr/lib/postgresql/18";
 
 /** installation.md. Nothing is protected halfway, as the guide says. */
 export async function install(site: Site): Promise<void> {
-  const [west, central, north] = await Promise.all([site.provision("west"), site.provision("central"), site.provision("north")]);
+  const [west, central, north] = await Promise.all([
+    site.provision("west"),
+    site.provision("central"),
+    site.provision("north"),
+  ]);
   const regions = `--region west=${west.address} --region central=${central.address} --witness north=${north.address}`;
   const commands = joinCommands(await west.run(`holdfast init --name shop --install ${regions}`));
   site.hosts.set("west", west);
@@ -30,7 +35,9 @@ export async function install(site: Site): Promise<void> {
 /** backups.md and singletons.md */
 export async function backups(site: Site): Promise<void> {
   await site.any.run("age-keygen > /share/archive.key");
-  await site.onDatabaseHosts(`install -o postgres -m 600 /share/archive.key /share/archive-s3 ${secrets}; ${defineCommands}`);
+  await site.onDatabaseHosts(
+    `install -o postgres -m 600 /share/archive.key /share/archive-s3 ${secrets}; ${defineCommands}`,
+  );
   await site.host("central").run(createArchiveDirectory);
   const s3 = {
     endpoint: "http://10.0.0.1:9000",
@@ -90,7 +97,11 @@ export async function packageUpdate(site: Site): Promise<void> {
   await checkProtected(site);
   await within(300, async () => {
     for (const host of site.databaseHosts)
-      assert.equal(await queryMember(host, `select '${updatedAt}' < pg_postmaster_start_time()`), "t", `${host.name} runs the replaced programs`);
+      assert.equal(
+        await queryMember(host, `select '${updatedAt}' < pg_postmaster_start_time()`),
+        "t",
+        `${host.name} runs the replaced programs`,
+      );
   });
 }
 
@@ -103,10 +114,13 @@ export async function newHost(site: Site): Promise<void> {
   const placement = { region: "west", host: "west-b" };
   await site.apply((named, all) => {
     named("west").deleteIn(["spec", "agent"]);
-    named("west").setIn(["spec", "hosts"], [
-      { name: "west", zone: "a", agent: `${addresses.west}:7400` },
-      { name: "west-b", zone: "b", agent: `${address}:7400` },
-    ]);
+    named("west").setIn(
+      ["spec", "hosts"],
+      [
+        { name: "west", zone: "a", agent: `${addresses.west}:7400` },
+        { name: "west-b", zone: "b", agent: `${address}:7400` },
+      ],
+    );
     named("shop-db").addIn(["spec", "members"], {
       ...placement,
       name: "pg-west-b",
@@ -114,8 +128,15 @@ export async function newHost(site: Site): Promise<void> {
       gate: `${address}:7433`,
       dataDir: "/var/lib/holdfast/pg-west-b",
     });
-    const spec = { ...placement, tcp: { "shop-db": `${address}:7432` }, admin: `${address}:7401`, stateDir: "/var/lib/holdfast/edge" };
-    all.push(new Document({ apiVersion: "holdfast/v1", kind: "Edge", metadata: { name: "edge-west-b" }, spec }));
+    const spec = {
+      ...placement,
+      tcp: { "shop-db": `${address}:7432` },
+      admin: `${address}:7401`,
+      stateDir: "/var/lib/holdfast/edge",
+    };
+    all.push(
+      new Document({ apiVersion: "holdfast/v1", kind: "Edge", metadata: { name: "edge-west-b" }, spec }),
+    );
   });
   const delay = sleep(joinDelayMs);
   const host = await site.provision("west-b");
@@ -133,7 +154,8 @@ export async function rotations(site: Site): Promise<void> {
   await site.any.run("holdfast trust rotate");
   await site.logIn("app_b");
   await checkProtected(site);
-  for (const secret of ["token", "signing-key", "app"]) await site.any.run(`holdfast secrets retire ${secret}`);
+  for (const secret of ["token", "signing-key", "app"])
+    await site.any.run(`holdfast secrets retire ${secret}`);
   await site.any.run("holdfast trust retire");
 }
 
@@ -163,7 +185,8 @@ export async function uninstall(site: Site): Promise<void> {
   for (const host of [...site.running.filter((one) => one !== primary), primary])
     await host.run("holdfast uninstall --force; apt-get purge -qq holdfast");
   for (const host of hosts) {
-    const leftovers = "find /etc/systemd/system -name 'holdfast*'; pgrep -a 'postgres|pg_|etcd|node|holdfast|sleep' || true";
+    const leftovers =
+      "find /etc/systemd/system -name 'holdfast*'; pgrep -a 'postgres|pg_|etcd|node|holdfast|sleep' || true";
     assert.equal(await host.read(leftovers), "");
   }
   const output = await primary.run(`cd /var/lib/holdfast/pg-${primary.name}
@@ -172,5 +195,8 @@ export async function uninstall(site: Site): Promise<void> {
     runuser -u postgres -- /usr/lib/postgresql/$(cat PG_VERSION)/bin/pg_ctl start -s -D . -l server.log
     runuser -u postgres -- /usr/lib/postgresql/$(cat PG_VERSION)/bin/psql -h /tmp -p 7434 -U holdfast shop -Atc 'select json_agg(id) from orders'`);
   const stored = new Set(JSON.parse(output) as number[]);
-  assert.deepEqual(site.application.acknowledged.filter((id) => !stored.has(id)), []);
+  assert.deepEqual(
+    site.application.acknowledged.filter((id) => !stored.has(id)),
+    [],
+  );
 }

@@ -6,7 +6,17 @@ import { pipeline } from "node:stream";
 import { startS3 } from "../../adapters/objects/s3-server.ts";
 import { checkHealthy } from "./checks.ts";
 import { majorUpgrade, replacedHost, restore, totalLoss } from "./recovery-steps.ts";
-import { backups, holdfastUpgrade, install, newHost, packageUpdate, reboots, removedHost, rotations, uninstall } from "./routine-steps.ts";
+import {
+  backups,
+  holdfastUpgrade,
+  install,
+  newHost,
+  packageUpdate,
+  reboots,
+  removedHost,
+  rotations,
+  uninstall,
+} from "./routine-steps.ts";
 import { Site } from "./site.ts";
 
 const optionalSteps = {
@@ -22,12 +32,16 @@ const optionalSteps = {
   uninstall,
 };
 const chosen = process.argv.slice(2);
-for (const name of chosen) assert.ok(name in optionalSteps, `the steps are ${Object.keys(optionalSteps).join(", ")}`);
+for (const name of chosen)
+  assert.ok(name in optionalSteps, `the steps are ${Object.keys(optionalSteps).join(", ")}`);
 
 const s3 = await startS3();
 copyFileSync(s3.place.credentialsFile ?? "", "share/archive-s3");
 const s3Port = Number(new URL(s3.place.endpoint ?? "").port);
-createServer((client) => pipeline(client, connect(s3Port, "127.0.0.1"), client, () => {})).listen(9000, "10.0.0.1");
+createServer((client) => pipeline(client, connect(s3Port, "127.0.0.1"), client, () => {})).listen(
+  9000,
+  "10.0.0.1",
+);
 
 const site = new Site();
 const isFromRelease = existsSync("share/released.deb");
@@ -42,7 +56,10 @@ try {
   console.error(error);
   process.exitCode = 1;
   for (const host of site.running)
-    writeFileSync(`${host.name}.log`, await host.read("holdfast status 2>&1 || true; journalctl -u 'holdfast-*'"));
+    writeFileSync(
+      `${host.name}.log`,
+      await host.read("holdfast status 2>&1 || true; journalctl -u 'holdfast-*'"),
+    );
 } finally {
   await s3[Symbol.asyncDispose]();
 }

@@ -88,7 +88,10 @@ export class Site {
   }
 
   async logIn(user: string): Promise<void> {
-    const passwords = JSON.parse(await this.any.read(`cat ${secrets}/postgres.json`)) as Record<string, string>;
+    const passwords = JSON.parse(await this.any.read(`cat ${secrets}/postgres.json`)) as Record<
+      string,
+      string
+    >;
     this.application.login = { user, password: passwords[user] ?? "" };
   }
 
@@ -105,5 +108,7 @@ export function joinCommands(output: string): readonly string[] {
 export function queryMember(host: Host, sql: string): Promise<string> {
   const state = `/var/lib/holdfast/pg-${host.name}.holdfast`;
   const psql = "/opt/holdfast-postgres/18/bin/psql";
-  return host.read(`PGPASSFILE=${state}/pgpass ${psql} -Atw -h ${state}/socket -p 7434 -U holdfast shop -c "${sql}"`);
+  return host.read(
+    `cd /; runuser -u postgres -- ${psql} -Atw -h ${state}/socket -p 7434 -U holdfast shop -c "${sql}"`,
+  );
 }

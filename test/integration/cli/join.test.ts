@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { findProgram } from "../../../src/cli/systemd-units.ts";
+import { findProgram } from "../../../src/host/find-program.ts";
 import { Hosts, tokensIn } from "../../cli/hosts.ts";
 import { holdfast } from "../../cli/run.ts";
 

@@ -189,7 +189,7 @@ test("folder and key of a new archive that are not there are in the plan", async
   const [now] = await views();
   writeFileSync(file, (now?.text ?? "").replace(dataStore, `${dataStore}  ${archive}\n`));
   const { stdout } = await command("apply", file, "--dry-run");
-  assert.match(stdout, /eu-north cannot write the archive near: .*make the folder \/no\/such\/folder/);
+  assert.match(stdout, /eu-north cannot write the archive directory \/no\/such\/folder/);
   assert.match(stdout, /eu-west cannot read \/no\/key, which an archive needs: put it there/);
 });
 

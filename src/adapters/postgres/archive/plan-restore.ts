@@ -44,6 +44,8 @@ export interface RestorePlan {
   readonly isLeft: boolean;
   /** The timeline of its next commit; infinite: it has none. */
   readonly goesOnIn: number;
+  /** The major version at the end of the archive. Absent: that of `backup`. */
+  readonly latestMajor?: number | undefined;
 }
 
 /** `to`: null: the end. Rejects with HOLDFAST_RESTORE_IMPOSSIBLE and what is possible. */
@@ -76,7 +78,7 @@ async function planOnce(place: Objects, to: WallMs | null, signal: AbortSignal):
   }
   if (plan.stop.isIncluded && !plan.isLeft) await requireNewest(place, catalogue, signal);
   requireWitnessed(place, catalogue, plan);
-  return plan;
+  return { ...plan, latestMajor: catalogue.timelines.get(newest)?.major };
 }
 
 /** A place that took nothing for a while may have missed a whole timeline, which has left no trace but its number. */

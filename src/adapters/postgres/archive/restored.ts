@@ -4,11 +4,13 @@
  * RESTORE-6. What the member had is kept as a whole, on the same disk, until a person removes it. Each move is written down before it
  *     begins, and goes on where it was.
  */
+
 import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
 import { mkdir, readdir, readFile, realpath, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
+import { refuseVersionChange, type VersionChange } from "../../../core/archive/version-change.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import type { Epoch, Incarnation } from "../../../core/model/id.ts";
 import type { MemberInspection } from "../../../core/model/inspection.ts";
@@ -22,7 +24,7 @@ import { writeCanary } from "../server/canary.ts";
 import { readControlFile } from "../server/coupled-settings.ts";
 import { findOsUser, type OsUser } from "../server/os-user.ts";
 import { verifierOf } from "../server/passwords.ts";
-import { findBinaries } from "../server/process/binaries.ts";
+import { findBinaries, majorOf } from "../server/process/binaries.ts";
 import { treePlace } from "../server/process/postmaster.ts";
 import { endTree } from "../server/process/process-tree.ts";
 import { quoteText } from "../server/quote.ts";
@@ -82,6 +84,8 @@ export interface InPlaceRequest extends Omit<RestoreRequest, "folder" | "plan" |
   readonly passwords: { readonly admin: string; readonly replicator: string };
   /** null: what the last restore has set aside. */
   readonly from: Pick<RestoreRequest, "plan" | "place"> | null;
+  /** Absent: data of another major version is refused. */
+  readonly versionChange?: Omit<VersionChange, "from" | "to">;
   /** The epoch that began with the last restore. Absent: the lease does not say. */
   readonly restoredAt?: Epoch | undefined;
 }
@@ -116,6 +120,7 @@ export async function restoreBeside(order: InPlaceRequest, signal: AbortSignal):
     };
     return writeDurable(markOf(stateDir), `${JSON.stringify(next)}\n`, account);
   };
+  if (from) requireVersion(order, from.plan.backup.major);
   if (readRestored(stateDir)?.request !== request) await dropRestored(member);
   const folder = await prepareFolder(member, order.runAs);
   await mark("begun", "");
@@ -131,6 +136,12 @@ export async function restoreBeside(order: InPlaceRequest, signal: AbortSignal):
   await addHistories(member, data, account);
   await syncTree(data, signal);
   await mark("ready", data);
+}
+
+function requireVersion({ member, versionChange }: InPlaceRequest, to: number): void {
+  const change = versionChange ?? { store: { name: member.name, members: [] }, isAccepted: false, hosts: [] };
+  const refusal = refuseVersionChange({ ...change, from: majorOf(member.dataDir) ?? to, to });
+  if (refusal) throw new HoldfastError("HOLDFAST_RESTORE_IMPOSSIBLE", refusal.because);
 }
 
 /** Stops the scratch server, and reverts what kept it isolated, so that a member and its standbys can run on the data. */
@@ -174,11 +185,12 @@ async function setPasswords(
 
 /** Starts a server on the data that the last restore has set aside. It goes on in a timeline of its own. */
 async function recoverKept(
-  { member, binDir, restoredAt }: InPlaceRequest,
+  order: InPlaceRequest,
   folder: string,
   account: OsUser,
   signal: AbortSignal,
 ): Promise<Pick<Recovered, "server" | "walEdits"> & { readonly data: string }> {
+  const { member, binDir, restoredAt } = order;
   const all = await findKept(asideIn(stateFolderOf(member)), join(member.dataDir, asideName));
   // What an earlier restore has set aside lacks everything that was written after it.
   const data = all.findLast((kept) => {
@@ -194,6 +206,7 @@ async function recoverKept(
     );
   await endTree(treePlace(data), signal);
   const major = Number(await readFile(join(data, "PG_VERSION"), "utf8"));
+  requireVersion(order, major);
   const binaries = await findBinaries({ binDir, account, major });
   const histories = new Map<string, string>();
   for (const walDir of [join(member.dataDir, "pg_wal"), join(data, "pg_wal")])

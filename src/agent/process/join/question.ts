@@ -1,5 +1,7 @@
 /** What an invited host asks, and what it is answered. */
+
 import { z } from "zod";
+import type { RequirementsByStore } from "../../../core/model/host-requirements.ts";
 
 /**
  * `look` and `load` use nothing up, so that a host can first see whether it has what it needs. `load`: as many bytes as arrive in a moment,
@@ -36,6 +38,8 @@ export type Answer =
       readonly etcdVersion?: string;
       /** Absent: not known yet, or the host is of an earlier version. */
       readonly needs?: HostNeeds;
+      /** Absent: the inviting host is older than 0.5.0. */
+      readonly requirements?: RequirementsByStore | undefined;
     }
   /** `secrets`: name in the secrets folder -> text. */
   | { readonly kind: "welcome"; readonly secrets: Readonly<Record<string, string>> };

@@ -4,6 +4,7 @@
  *
  * A host without a certificate must be able to ask, so this is a listener of its own, over TLS, and it knows one question.
  */
+
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import type { ServerResponse } from "node:http";
@@ -14,13 +15,14 @@ import { askEtcd } from "../../../adapters/adapters.ts";
 import { formatAddress } from "../../../core/config/decoding/units.ts";
 import { joinRefusal } from "../../../core/model/feature-level.ts";
 import type { FeatureLevel } from "../../../core/model/formats.ts";
+import type { RequirementsByStore } from "../../../core/model/host-requirements.ts";
 import type { RegionName } from "../../../core/model/id.ts";
 import type { Address, Topology } from "../../../core/model/topology.ts";
 import { version } from "../../../core/model/version.ts";
 import { localHost } from "../../../host/network/nat.ts";
 import type { Log } from "../../../runtime/log.ts";
 import type { Runtime } from "../../../runtime/runtime.ts";
-import { bindToData } from "../etcd-settings.ts";
+import { bindToData, setTiming } from "../etcd-settings.ts";
 import { hasOwnEtcd, ownMember } from "../own-member.ts";
 import { readBaggageFor } from "./baggage.ts";
 import {
@@ -43,6 +45,7 @@ export interface Host {
   readonly secretsDir: string;
   readonly log: Log;
   readonly featureLevel?: () => FeatureLevel | undefined;
+  readonly requirements?: () => RequirementsByStore;
   /** What a host of that region would need. Absent, or null: not known. */
   readonly needs?: (region: RegionName) => Promise<HostNeeds | null>;
 }
@@ -56,7 +59,10 @@ export function welcomeGuests({ every, signal }: Runtime, host: Host): void {
   let at = "";
   every("keeping etcd of this host from starting without its data", lookEveryMs, () => {
     const member = ownMember(host.topology, host.region);
-    if (member !== null) bindToData(join(dirname(host.secretsDir), "etcd"), host.stateDir, member);
+    if (member === null) return;
+    const settings = join(dirname(host.secretsDir), "etcd");
+    bindToData(settings, host.stateDir, member);
+    setTiming(settings, host.topology.profile.name);
   });
   every("listening for invited hosts", lookEveryMs, async () => {
     const [first] = readInvitations(invitationsIn(host.stateDir), Date.now());
@@ -155,6 +161,7 @@ function answer(host: Host, { secret, guest, step, version: installed }: Questio
     return {
       ...{ kind: "seen", region: invitation.region, version, topology: host.topologyText },
       hasOwnEtcd: hasOwnEtcd(secretsDir),
+      requirements: host.requirements?.(),
     };
   if (takeInvitation(folder, secret, guest, now).guest !== guest)
     return refuse("another host has just used this invitation, which works once");

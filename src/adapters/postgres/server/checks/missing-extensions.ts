@@ -1,12 +1,5 @@
-/**
- * Finds extensions of the topology whose packages this host lacks. A standby follows without them, so nobody would notice before it
- * is the primary, and its queries fail.
- */
-import { existsSync } from "node:fs";
-import { join, resolve } from "node:path";
 import type { PostgresWishes } from "../../../../core/model/database/postgres.ts";
 import type { Member } from "../../../../core/model/topology.ts";
-import type { Binaries } from "../process/binaries.ts";
 import type { Server } from "../server.ts";
 import type { Prepared } from "../session.ts";
 
@@ -24,20 +17,6 @@ export async function missingExtensions(server: Server, timeoutMs: number): Prom
   return describeMissing(
     member,
     wanted.filter((one) => !installed.some(({ name }) => name === one)),
-  );
-}
-
-/** The same for programs whose server does not run, or has not taken the topology yet. */
-export function missingPackages(member: Member, store: PostgresWishes, { binDir, major }: Binaries): string {
-  const places = ["../share", "../share/postgresql", "../share/pgsql", `/usr/share/postgresql/${major}`];
-  const folder = places
-    .map((place) => resolve(binDir, place, "extension"))
-    // Every server has this one.
-    .find((place) => existsSync(join(place, "plpgsql.control")));
-  if (folder === undefined) return "";
-  return describeMissing(
-    member,
-    extensionsOf(store).filter((name) => !existsSync(join(folder, `${name}.control`))),
   );
 }
 

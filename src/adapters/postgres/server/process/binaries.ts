@@ -5,7 +5,7 @@
 import { execFile } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, realpathSync } from "node:fs";
-import { chmod, cp, mkdir, mkdtemp, readlink, rename, rm, symlink } from "node:fs/promises";
+import { chmod, cp, mkdir, mkdtemp, readlink, rename, rm, stat, symlink } from "node:fs/promises";
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { basename, delimiter, dirname, join } from "node:path";
@@ -148,6 +148,34 @@ export async function findBinaries(
   throw new DatabaseError("HOLDFAST_PG_NOT_FOUND", `${fact}${places && ` (${places})`}; ${discovery.advice}`);
 }
 
+export type Installation = Pick<Binaries, "binDir" | "major">;
+
+/** The major version of each `postgres` program, by its path and modification time. */
+const knownMajors = new Map<string, number>();
+
+/** All installations, in the order in which `discover` prefers them. Runs each program once, so it is cheap to repeat. */
+export async function listInstallations(
+  configured = process.env.HOLDFAST_PG_BIN,
+): Promise<readonly Installation[]> {
+  const inspect = async (binDir: string): Promise<Installation[]> => {
+    const program = await stat(join(binDir, "postgres")).catch(() => null);
+    const key = `${binDir} ${program?.mtimeMs}`;
+    const tried = knownMajors.has(key) ? "" : await inspectFolder(binDir, "system");
+    if (typeof tried !== "string") knownMajors.set(key, tried.major);
+    const major = knownMajors.get(key);
+    return major === undefined ? [] : [{ binDir, major }];
+  };
+  const system = (await Promise.all(systemFolders(process.env).map(inspect))).flat();
+  const embedded = embeddedFolder();
+  return [
+    ...(configured ? await inspect(configured) : []),
+    ...system.sort((a, b) => b.major - a.major),
+    ...(embedded
+      ? [{ binDir: join(embedded, "bin"), major: Number.parseInt(embeddedVersion(embedded), 10) }]
+      : []),
+  ];
+}
+
 /** For existing data: installing programs would not help. */
 function unsupportedAdvice(major: number): string {
   const step = major < oldestMajor ? "upgrade the data with pg_upgrade first" : "install a newer Holdfast";
@@ -161,7 +189,7 @@ export function majorOf(dataDir: string): number | undefined {
 }
 
 /** Versions of PostgreSQL are installed side by side, each from its own package. */
-function packageAdvice(major: number): string {
+export function packageAdvice(major: number): string {
   return `install PostgreSQL ${major} beside what is there (Debian and Ubuntu: "apt-get install postgresql-${major}"; Red Hat, from PostgreSQL's own packages: "dnf install postgresql${major}-server"; Homebrew: "brew install postgresql@${major}"), or name its programs with binDir or HOLDFAST_PG_BIN`;
 }
 

@@ -12,8 +12,8 @@ import { verifyArchive } from "../../../../../src/adapters/postgres/archive/veri
 import { findOsUser } from "../../../../../src/adapters/postgres/server/os-user.ts";
 import { endForGood } from "../../../../../src/adapters/postgres/server/process/terminate.ts";
 import { until } from "../../../../../src/adapters/postgres/until.ts";
-import { findProgram } from "../../../../../src/cli/systemd-units.ts";
 import type { RestoreProgress } from "../../../../../src/core/archive/estimate.ts";
+import { findProgram } from "../../../../../src/host/find-program.ts";
 import type { Database } from "../../../../../src/ports/database.ts";
 import type { Objects } from "../../../../../src/ports/objects.ts";
 import {

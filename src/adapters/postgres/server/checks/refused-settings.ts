@@ -1,14 +1,12 @@
-/** Tells what this host cannot give to the members of a topology, before any server is changed for it. */
+/** Finds the settings of a topology that this host's PostgreSQL refuses, before any server is changed for it. */
 
 import { hostOf } from "../../../../core/model/hosts.ts";
 import type { RegionName } from "../../../../core/model/id.ts";
-import type { HostLacks } from "../../../../core/model/rollout.ts";
 import type { Topology } from "../../../../core/model/topology.ts";
 import { findOsUser } from "../os-user.ts";
 import { findBinaries, majorOf } from "../process/binaries.ts";
 import { findRefused, givenSettings } from "../settings/given-settings.ts";
 import type { Settings } from "../settings/settings.ts";
-import { missingPackages } from "./missing-extensions.ts";
 
 /** `settings`: for this host alone. */
 export interface HostOptions {
@@ -17,13 +15,12 @@ export interface HostOptions {
   readonly settings?: Settings | undefined;
 }
 
-export async function findLacks(
+export async function findRefusedSettings(
   topology: Topology,
   region: RegionName,
   { binDir, runAs, settings: own = {} }: HostOptions,
-): Promise<HostLacks> {
+): Promise<readonly string[]> {
   const refused: string[] = [];
-  const missing: string[] = [];
   for (const store of topology.dataStores)
     for (const member of store.members.filter((one) => hostOf(one) === region)) {
       const account = findOsUser(runAs);
@@ -32,10 +29,9 @@ export async function findLacks(
         const settings = givenSettings(store, own);
         const { told } = await findRefused({ member, settings, store }, { binaries, account });
         refused.push(...told);
-        missing.push(missingPackages(member, store, binaries));
-      } catch (error) {
-        missing.push(`${member.name}: ${(error as Error).message}`);
+      } catch {
+        // The check of the host's requirements reports missing programs.
       }
     }
-  return { refused, missing: missing.filter(Boolean) };
+  return refused;
 }

@@ -1,12 +1,14 @@
-/** A data store itself begins again with restored data: in place, or after the loss of every member. */
+/** Restores that replace the data of the data store itself: in place, or after the loss of every member. */
 
 import { join } from "node:path";
-import { beginWithRestored, prepareFolder, requireEmpty } from "../../adapters/adapters.ts";
+import { beginWithRestored, prepareFolder, type RestorePlan, requireEmpty } from "../../adapters/adapters.ts";
+import { describeVersionChange, refuseVersionChange } from "../../core/archive/version-change.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { hostOf } from "../../core/model/hosts.ts";
+import type { StatusView } from "../../core/model/status.ts";
 import type { WallMs } from "../../core/model/time.ts";
 import type { ArchivePlace, DataStore } from "../../core/model/topology.ts";
-import { complain, exit } from "../exit.ts";
+import { complain, exit, fail } from "../exit.ts";
 import { regionsHere } from "../regions-here.ts";
 import { askAndFollow } from "../request.ts";
 import { statusOf } from "../status-of.ts";
@@ -15,17 +17,34 @@ import type { Options, RestoreJob } from "./options.ts";
 
 /** Rejects if the archive does not have that moment. */
 export async function planInPlace(job: RestoreJob): Promise<void> {
-  const store = await asPrimaryHas(job);
+  const status = await statusOf(job.topology, join(job.options.secretsDir, "token"));
+  const store = reachedByPrimary(job, status);
   const chosen = await choose({ ...job, store });
   tellPlan(store, chosen, "the host of the primary");
+  checkVersion(job, chosen.plan, status);
   say(
     `${store.name} goes on meanwhile. Then writes pause for some seconds, and all regions go on from that moment; until a copy follows, commits wait for none. What was written after it is kept beside the data of the primary, until "holdfast restore ${store.name} --back --reason REASON" begins with it again or you remove it`,
   );
 }
 
+/** Announces a change of the major version, and stops the command unless that is accepted and possible. */
+function checkVersion({ store, options }: RestoreJob, plan: RestorePlan, status: StatusView | null): void {
+  const to = plan.backup.major;
+  const from = status?.requirements?.[store.name]?.major ?? plan.latestMajor ?? to;
+  const change = {
+    store,
+    from,
+    to,
+    isAccepted: options.accept !== undefined,
+    hosts: status?.hostChecks ?? [],
+  };
+  const refusal = refuseVersionChange(change);
+  if (refusal && !options.plan) fail(`${refusal.because}. Nothing was changed.`, exit.refused);
+  if (from !== to) say(refusal?.because ?? describeVersionChange(change));
+}
+
 /** With the places that the host of the primary reaches. Whether it has mounted a folder of another region can be seen only there. */
-async function asPrimaryHas({ topology, store, options }: RestoreJob): Promise<DataStore> {
-  const status = await statusOf(topology, join(options.secretsDir, "token"));
+function reachedByPrimary({ store, options }: RestoreJob, status: StatusView | null): DataStore {
   const primary = status?.dataStores.find(({ name }) => name === store.name)?.primary;
   const leader = primary ? hostOf(primary) : undefined;
   const here = regionHere(options);
@@ -56,8 +75,9 @@ export async function askInPlace({ name }: DataStore, to: WallMs | null, options
     );
     process.exit();
   });
+  const restore = { to, from: options.from ?? null, ...(options.accept && { acceptsVersionChange: true }) };
   await askAndFollow(
-    { kind: "restore", dataStore: name, toRegion: null, restore: { to, from: options.from ?? null } },
+    { kind: "restore", dataStore: name, toRegion: null, restore },
     { topology, reason, wait: true, ...(file !== undefined && { tokenFile: file }) },
   );
 }
@@ -74,6 +94,7 @@ export async function restoreAsFirst(job: RestoreJob): Promise<void> {
   await requireEmpty(member);
   const chosen = await choose(job);
   const until = tellPlan(store, chosen, member.dataDir);
+  checkVersion(job, chosen.plan, null);
   say(
     `${store.name} begins with it on ${member.name}, and the other members copy it. Missing will be what was written after that moment`,
   );

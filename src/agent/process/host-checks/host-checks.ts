@@ -1,0 +1,53 @@
+/** What an agent checks on its own host: its requirements, the expiry of CAs, and the size of its etcd member. */
+import { listInstallations } from "../../../adapters/adapters.ts";
+import type { HostProblem, Requirement } from "../../../core/model/host-requirements.ts";
+import type { CheckHost } from "../../../features/host-checks/controller.ts";
+import { membersIn } from "../../units.ts";
+import { hasOwnEtcd, ownMember } from "../own-member.ts";
+import type { AgentSetup } from "../setup.ts";
+import { checkEtcdSize } from "./etcd-size.ts";
+import { checkExpiry } from "./expiry.ts";
+import { findUnmet } from "./requirements.ts";
+
+/** Certificates and etcd's size change slowly. */
+const slowChecksEveryMs = 60_000;
+
+export function createHostCheck(setup: AgentSetup, commandsFile: string): CheckHost {
+  const { topology, region: host, secretsDir, stateDir, pgBin, trust } = setup;
+  const runsEtcd = hasOwnEtcd(secretsDir) && ownMember(topology, host) !== null;
+  let slow = { nextAt: 0, problems: [] as readonly HostProblem[] };
+  return async (data) => {
+    if (slow.nextAt <= performance.now()) {
+      const expiry = await checkExpiry(host, secretsDir, trust.live.credentials?.texts, Date.now());
+      const size = runsEtcd ? await checkEtcdSize(host, secretsDir, stateDir) : [];
+      slow = { nextAt: performance.now() + slowChecksEveryMs, problems: [...expiry, ...size] };
+    }
+    const unmet = await findUnmet(
+      topology,
+      data,
+      { name: host, commandsFile, runsEtcd, pgBin },
+      hasNoOtherAlert,
+    );
+    const problems = unmet.map(
+      ({ requirement: { kind, name }, text, advice }): HostProblem => ({
+        code: "host-lacks",
+        subject: `${host}/${kind}/${name}`,
+        severity: kind === "tool" ? "notice" : "warning",
+        text,
+        advice,
+      }),
+    );
+    const installations = membersIn(topology, host).length > 0 ? await listInstallations(pgBin) : [];
+    return {
+      host,
+      majors: [...new Set(installations.map(({ major }) => major))],
+      problems: [...problems, ...slow.problems],
+    };
+  };
+}
+
+/** Members report their commands and the topology's extensions, and an archive reports its directory, which may be a mount that hangs. */
+function hasNoOtherAlert(requirement: Requirement): boolean {
+  if (requirement.kind === "extension") return !requirement.isDeclared;
+  return ["postgres", "file", "tool"].includes(requirement.kind);
+}

@@ -1,0 +1,80 @@
+/** What a host needs besides Holdfast. `init`, `join`, `apply`, the recovery kit and the agents all use this one list. */
+import type { Diagnostic } from "./diagnostic.ts";
+import { hostOf } from "./hosts.ts";
+import type { HostName, MemberName, StoreName } from "./id.ts";
+import type { DataStore, Topology } from "./topology.ts";
+
+/** What the data of a data store needs. The topology cannot say it, so the primary's agent records it. */
+export interface DataRequirements {
+  readonly major: number;
+  /** Of all databases, including extensions that were created with SQL. */
+  readonly extensions: readonly string[];
+}
+
+/** A data store without an entry has had no primary yet, or its primary's agent is older than 0.5.0. */
+export type RequirementsByStore = Readonly<Record<StoreName, DataRequirements>>;
+
+export type Requirement =
+  | { readonly kind: "postgres"; readonly name: StoreName; readonly major: number | undefined }
+  | {
+      readonly kind: "extension";
+      readonly name: string;
+      readonly major: number | undefined;
+      readonly member: MemberName;
+      readonly isDeclared: boolean;
+    }
+  /** Commands of `commands.yaml`. */
+  | { readonly kind: "singleton" | "hook"; readonly name: string }
+  /** An archive's directory, and a file with its keys or credentials. */
+  | { readonly kind: "directory" | "file"; readonly name: string }
+  | { readonly kind: "tool"; readonly name: "etcdctl" };
+
+/** The result of an agent's last check of its host. */
+export interface HostCheck {
+  readonly host: HostName;
+  /** The installed major versions of PostgreSQL. Empty on a host without a member. */
+  readonly majors: readonly number[];
+  readonly problems: readonly HostProblem[];
+}
+
+export type HostProblem = Pick<Diagnostic, "code" | "subject" | "severity" | "text" | "advice">;
+
+/** `runsEtcd`: the host has a member of the etcd that `holdfast init` set up. */
+export function requirementsOf(
+  { dataStores }: Pick<Topology, "dataStores">,
+  host: HostName,
+  data: RequirementsByStore,
+  runsEtcd: boolean,
+): readonly Requirement[] {
+  const all = dataStores.flatMap((store) => ofDataStore(store, host, data[store.name]));
+  if (runsEtcd) all.push({ kind: "tool", name: "etcdctl" });
+  return [...new Map(all.map((one) => [JSON.stringify(one), one])).values()];
+}
+
+function ofDataStore(store: DataStore, host: HostName, data: DataRequirements | undefined): Requirement[] {
+  const destinations = (store.archive?.places ?? []).map(({ to }) => to);
+  const all: Requirement[] = [];
+  for (const to of destinations)
+    if (to.kind === "folder" && hostOf(to) === host) all.push({ kind: "directory", name: to.path });
+  const member = store.members.find((one) => hostOf(one) === host)?.name;
+  if (member === undefined) return all;
+
+  const { major, extensions = [] } = data ?? {};
+  all.push({ kind: "postgres", name: store.name, major });
+  const declared = (store.databases ?? []).flatMap((database) => database.extensions);
+  for (const name of [...declared, ...extensions])
+    all.push({ kind: "extension", name, major, member, isDeclared: declared.includes(name) });
+  for (const { name } of store.singletons ?? []) all.push({ kind: "singleton", name });
+  for (const name of store.onRoleChange ?? []) all.push({ kind: "hook", name });
+  const credentials = destinations.map((to) => (to.kind === "s3" ? to.credentialsFile : undefined));
+  for (const name of [store.archive?.keyFile, ...credentials]) if (name) all.push({ kind: "file", name });
+  return all;
+}
+
+export function describeRequirement(requirement: Requirement): string {
+  const { kind, name } = requirement;
+  if (kind === "postgres") return `PostgreSQL ${requirement.major ?? `in the version of ${name}`}`;
+  return kind === "singleton" || kind === "hook"
+    ? `the program of the ${kind} ${name}`
+    : `the ${kind} ${name}`;
+}
