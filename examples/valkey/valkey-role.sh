@@ -4,6 +4,7 @@
 #   valkey-role.sh PORT [REGION=HOST:PORT ...]
 #
 # PORT is that of the local Valkey. A region without an argument has its Valkey at the same port, on the host of its PostgreSQL.
+# In a region with several hosts, write a member's host, as in its address, instead of REGION.
 # If Valkey has a password, it is read from /etc/valkey/password.
 set -eu
 
@@ -11,7 +12,7 @@ port=$1
 shift
 primary=$HOLDFAST_PRIMARY_HOST:$port
 for pair in "$@"; do
-  if [ "${pair%%=*}" = "$HOLDFAST_PRIMARY_REGION" ]; then primary=${pair#*=}; fi
+  case ${pair%%=*} in "$HOLDFAST_PRIMARY_REGION" | "$HOLDFAST_PRIMARY_HOST") primary=${pair#*=} ;; esac
 done
 
 if [ -r /etc/valkey/password ]; then

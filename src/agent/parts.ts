@@ -8,6 +8,7 @@ import type { CertificateView, LinkView, RevocationListView } from "../core/mode
 import type { AlertParts } from "../features/alerts/controller.ts";
 import type { ArchiveParts } from "../features/archive/controller.ts";
 import type { ToldOfAccess } from "../features/auth/handlers.ts";
+import type { CheckHost } from "../features/host-checks/controller.ts";
 import type { PlansOptions } from "../features/plans/catalog.ts";
 import type { EffectParts } from "../features/plans/effects.ts";
 import type { RecordParts } from "../features/plans/record.ts";
@@ -54,6 +55,8 @@ export interface AgentParts extends Ports, ArchiveParts, AlertParts, SingletonPa
   readonly isSigned: (signed: SignedTable) => boolean;
   /** Of this agent and what is beside it. Absent: there are none. */
   readonly certificates?: Certificates;
+  /** Absent: the host is not checked. */
+  readonly checkHost?: CheckHost;
 }
 
 export type PlanParts = RecordParts & Pick<EffectParts, "commands" | "note"> & Pick<PlansOptions, "keep">;

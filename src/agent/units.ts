@@ -53,7 +53,12 @@ export function reachedHosts({ regions, dataStores, services, edges, store }: To
   const addresses = [
     ...hostsOf({ regions }).map(({ agent }) => agent),
     ...dataStores.flatMap(({ members }) => members.flatMap(({ address, gate }) => [address, gate])),
-    ...dataStores.flatMap(({ tcpRoutes = [] }) => tcpRoutes.flatMap(({ targets }) => Object.values(targets))),
+    ...dataStores.flatMap(({ tcpRoutes = [] }) =>
+      tcpRoutes.flatMap(({ targets, memberTargets = {} }) => [
+        ...Object.values(targets),
+        ...Object.values(memberTargets),
+      ]),
+    ),
     ...edges.flatMap(({ http, admin, tcp, tcpReads = {} }) => [
       ...(http ? [http] : []),
       admin,

@@ -112,6 +112,7 @@ const edgeConfig = z.strictObject({
         dataStore: z.string().min(1),
         listen: address,
         targets: z.record(z.string(), address),
+        memberTargets: z.record(z.string(), address).optional(),
       }),
     )
     .default([]),

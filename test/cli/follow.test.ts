@@ -1,8 +1,10 @@
 /** Until when `init` and `join` wait. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { absentAgents, isProtected } from "../../src/cli/setup/follow.ts";
-import { led, region, regions, unprotected } from "../core/review/worlds.ts";
+import { awaitedBy } from "../../src/cli/setup/join-progress.ts";
+import { led, member, region, regions, unprotected } from "../core/review/worlds.ts";
 
 test("the last host waits for a successor, also one that a person has to approve", () => {
   const approved = { region: "north", needs: "approval", text: "" } as const;
@@ -25,4 +27,29 @@ test("nobody waits for the agent of a region that has none", () => {
   const all = [...regions, region("south", { agentAlive: false, hasAgent: false })];
   assert.deepEqual(absentAgents({ regions: all }), []);
   assert.equal(isProtected({ regions: all, dataStores: [] }), true);
+});
+
+test("join waits for its own standby, although another one could take over", () => {
+  const awaited = (streaming: boolean) => {
+    const members = [...led.members, member("pg-south", "south", { role: "standby", streaming })];
+    return awaitedBy(
+      "south",
+      { regions: [...regions, region("south")], dataStores: [{ ...led, members }], servedBy: "" },
+      [],
+    )?.kind;
+  };
+  assert.deepEqual([awaited(false), awaited(true)], ["standby", undefined]);
+});
+
+test("join leaves a host to the operator only if its agent is down, and always has a reason to wait", () => {
+  const view = {
+    regions: [...regions, region("south", { agentAlive: false })],
+    dataStores: [{ ...led, primary: null }],
+    servedBy: "",
+  };
+  assert.equal(awaitedBy("west", view, ["south"]), null);
+  assert.equal(awaitedBy("west", view, [])?.kind, "other-agents");
+  assert.equal(awaitedBy("south", view, [])?.kind, "agent");
+  assert.equal(awaitedBy("south", null, [])?.kind, "agent");
+  assert.equal(awaitedBy("west", { ...view, regions }, [])?.kind, "takeover");
 });

@@ -41,6 +41,15 @@ test("a package is installed only if its version is supported", () => {
   assert.equal(planFor({ ...etcd, cluster: "3.4.23" }, apt({ "etcd-server": "3.5.16" })), "etcd-server");
 });
 
+test("a host for existing data gets exactly its major version", () => {
+  const need: Need = { program: "postgresql", installed: [], major: 17 };
+  assert.equal(planFor(need, apt({ postgresql: "15", "postgresql-15": "15.18" })), "manual");
+  assert.equal(
+    planFor(need, apt({ postgresql: "18", "postgresql-17": "17.6", "postgresql-18": "18.1" })),
+    "postgresql-17",
+  );
+});
+
 test("without lists of packages an installation is tried, unless it has already brought a wrong version", () => {
   assert.equal(planFor({ program: "postgresql", installed: [] }, apt({})), "postgresql");
   assert.equal(planFor({ program: "postgresql", installed: ["14.19"] }, apt({})), "manual");

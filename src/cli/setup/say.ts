@@ -9,6 +9,7 @@ export type Deed =
   | "started"
   | "waiting"
   | "next"
+  | "missing"
   | "joined"
   | "moved"
   | "ended"
@@ -17,6 +18,6 @@ export type Deed =
 export function say(deed: Deed, text: string): void {
   const paint = paintFor(process.stdout);
   process.stdout.write(
-    `${paint(deed === "waiting" || deed === "next" ? "yellow" : "green", deed.padEnd(8))} ${text}\n`,
+    `${paint(["waiting", "next", "missing"].includes(deed) ? "yellow" : "green", deed.padEnd(8))} ${text}\n`,
   );
 }

@@ -36,6 +36,7 @@ export const formats = {
   hosts: "0.4.0",
   "feature-level": "0.5.0",
   "follow-primary": "0.5.0",
+  "member-targets": "0.5.0",
 } as const satisfies Record<string, `${number}.${number}.${number}`>;
 
 /** Formats that edges read too. An agent lists one only if every edge to which it sends tables does. */
@@ -47,6 +48,7 @@ const ofTables: ReadonlySet<string> = new Set<FormatName>([
   "faults",
   "instances",
   "hosts",
+  "member-targets",
   "singletons",
 ]);
 

@@ -180,13 +180,15 @@ export interface TcpRoute {
   readonly name: string;
   readonly listen: Readonly<Record<EdgeName, Address>>;
   readonly targets: Readonly<Record<RegionName, Address>>;
+  /** Replaces the region's target while that member is the primary. */
+  readonly memberTargets?: Readonly<Record<MemberName, Address>>;
 }
 
 /** The TCP routes for which an edge listens. */
 export function tcpRoutesAt({ dataStores }: Pick<Topology, "dataStores">, edge: EdgeName) {
   return dataStores.flatMap(({ name: dataStore, tcpRoutes = [] }) =>
-    tcpRoutes.flatMap(({ name, listen, targets }) =>
-      Object.hasOwn(listen, edge) ? [{ name, dataStore, listen: listen[edge] as Address, targets }] : [],
+    tcpRoutes.flatMap(({ name, listen, ...targets }) =>
+      Object.hasOwn(listen, edge) ? [{ name, dataStore, listen: listen[edge] as Address, ...targets }] : [],
     ),
   );
 }

@@ -3,15 +3,20 @@ import type { MemberName, RegionName } from "../model/id.ts";
 import type { StoreRoute } from "../model/routing.ts";
 import type { Address } from "../model/topology.ts";
 
+interface RouteTargets {
+  readonly targets: Readonly<Record<RegionName, Address>>;
+  readonly memberTargets?: Readonly<Record<MemberName, Address>> | undefined;
+}
+
 /**
  * null: hold the connections, since the primary is changing or there is none. `isFenced`: this edge runs the member's gate, and that is
  * closed. An edge whose agent is dead gets no new table, and would otherwise keep writing to the server of a former primary.
  */
 export function tcpRouteTarget(
-  targets: Readonly<Record<RegionName, Address>>,
+  { targets, memberTargets }: RouteTargets,
   store: StoreRoute | undefined,
   isFenced: (member: MemberName) => boolean,
 ): Address | null {
   if (!store?.writer || store.changing || isFenced(store.writer.member)) return null;
-  return targets[store.writer.region] ?? null;
+  return memberTargets?.[store.writer.member] ?? targets[store.writer.region] ?? null;
 }

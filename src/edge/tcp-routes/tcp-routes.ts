@@ -72,7 +72,7 @@ export class TcpRoutes {
   }
 
   #targetOf({ config }: Route): Address | null {
-    return tcpRouteTarget(config.targets, this.#table?.stores[config.dataStore], this.#isFenced);
+    return tcpRouteTarget(config, this.#table?.stores[config.dataStore], this.#isFenced);
   }
 
   async #open(key: string, config: RouteConfig): Promise<void> {

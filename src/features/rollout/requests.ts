@@ -63,6 +63,10 @@ export function beginRollout(
     return conflict(
       'follow-primary and writes-follow-primary need version 0.5.0 of every agent and edge: "holdfast status" shows which to upgrade',
     );
+  if (isTooNew(hasMemberTargets, "member-targets"))
+    return conflict(
+      'memberTargets needs version 0.5.0 of every agent and edge: "holdfast status" shows which to upgrade',
+    );
   if (isTooNew(listsHosts, "hosts"))
     return conflict(
       'hosts need version 0.4.0 of every agent and edge: "holdfast status" shows which to upgrade',
@@ -97,6 +101,10 @@ export function beginRollout(
 /** Or hooks or TCP routes, which share their capability. */
 function hasSingletons({ dataStores }: Topology): boolean {
   return dataStores.some((one) => one.singletons ?? one.onRoleChange ?? one.tcpRoutes);
+}
+
+function hasMemberTargets({ dataStores }: Topology): boolean {
+  return dataStores.some(({ tcpRoutes }) => tcpRoutes?.some((route) => route.memberTargets));
 }
 
 function hasInstances({ services }: Topology): boolean {

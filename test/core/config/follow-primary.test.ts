@@ -1,11 +1,14 @@
 /** Singletons, role-change hooks and TCP routes in `holdfast.yaml`, and the rules that follow from them. */
+
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { compileTopology } from "../../../src/core/config/spec.ts";
 import { hookRole, singletonOrder } from "../../../src/core/machine/singletons/singletons.ts";
+import type { StoreRoute } from "../../../src/core/model/routing.ts";
 import { tcpRoutesAt } from "../../../src/core/model/topology.ts";
 import { unprotectedIn } from "../../../src/core/review/unprotected.ts";
+import { tcpRouteTarget } from "../../../src/core/traffic/tcp-route.ts";
 import { topologyOf } from "./text.ts";
 
 const example = readFileSync(
@@ -19,6 +22,21 @@ const edge = topologyOf(example).edges[0]?.name ?? "";
 const two = "eu-west: 127.0.0.1:7001, eu-central: 127.0.0.1:7002";
 const route = (listen: string, targets = `${two}, eu-north: 127.0.0.1:7003`) =>
   `tcpRoutes: [{ name: cache, listen: { ${listen} }, targets: { ${targets} } }]`;
+
+const withMemberTarget = (target: string) =>
+  route(`${edge}: 127.0.0.1:7000`).replace("targets:", `memberTargets: { ${target} }, targets:`);
+
+test("a route follows a switchover inside a region if the new primary has its own target", () => {
+  const [config] = tcpRoutesAt(topologyOf(textWith(withMemberTarget("pg-west: 127.0.0.1:7004"))), edge);
+  const portFor = (member: string) =>
+    tcpRouteTarget(
+      config ?? assert.fail(),
+      { writer: { member, region: "eu-west" } } as StoreRoute,
+      () => false,
+    )?.port;
+  assert.deepEqual([portFor("pg-west"), portFor("pg-neighbour")], [7004, 7001]);
+  assert.ok(topologyOf(textWith(withMemberTarget("pg-west: 127.0.0.1:7001"))));
+});
 
 test("a singleton has a default timeout, and only the named edge listens for a route", () => {
   const topology = topologyOf(textWith(`singletons: [{ run: cron }]\n  ${route(`${edge}: 127.0.0.1:7000`)}`));
@@ -41,6 +59,8 @@ test("each mistake is reported with its field, its line and a fix", () => {
     ["onRoleChange: [a, a]", "onRoleChange[1]"],
     ["onRoleChange: [a, b, c, d, e, f, g, h, i]", "onRoleChange"],
     [route(`${edge}: 127.0.0.1:7000`, two), "tcpRoutes[0].targets"],
+    [withMemberTarget("pg-south: 127.0.0.1:7004"), "tcpRoutes[0].memberTargets.pg-south"],
+    [withMemberTarget("pg-west: 127.0.0.1:7000"), "tcpRoutes[0].memberTargets.pg-west"],
     [route(""), "tcpRoutes[0].listen"],
     [route(`${edge}: 127.0.0.1:6411`), `tcpRoutes[0].listen.${edge}`],
     [route(`${edge}: 127.0.0.1:7001`), "tcpRoutes[0].targets.eu-west"],

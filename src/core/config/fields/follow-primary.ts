@@ -46,6 +46,10 @@ export const followPrimaryFields = {
           map({ kind: "reference", to: "Region" }, { kind: "address", example: "10.1.0.6:6379" }),
           "The server in each region that can have the primary.",
         ),
+        memberTargets: optional(
+          map(name, { kind: "address", example: "10.1.1.6:6379" }),
+          "For a region with several hosts: the server beside a member, which replaces the region's while that member is the primary. Absent: none.",
+        ),
       }),
     ),
     "TCP listeners at the edges that forward to a server in the region of the primary, such as Valkey. Absent: none.",
@@ -65,6 +69,10 @@ export function assembleFollowPrimary({
       singletons: singletons.map(({ run, stopTimeout }) => ({ name: run, stopTimeoutMs: stopTimeout })),
     }),
     ...(onRoleChange?.length && { onRoleChange }),
-    ...(tcpRoutes?.length && { tcpRoutes }),
+    ...(tcpRoutes?.length && {
+      tcpRoutes: tcpRoutes.map(({ memberTargets, ...route }) =>
+        memberTargets ? { ...route, memberTargets } : route,
+      ),
+    }),
   };
 }

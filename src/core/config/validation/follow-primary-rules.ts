@@ -70,7 +70,7 @@ function incompleteRoutes(draft: Draft<"DataStore">): readonly Breach[] {
     (draft.spec.members ?? []).flatMap((one) => (one?.promotable === false ? [] : (one?.region ?? []))),
   );
   return (draft.spec.tcpRoutes ?? []).flatMap((route, at) => {
-    const { listen, targets } = route ?? {};
+    const { listen, targets, memberTargets } = route ?? {};
     const found: Breach[] = [];
     const missing = targets ? [...regions].filter((region) => !Object.hasOwn(targets, region)) : [];
     if (missing.length > 0)
@@ -79,6 +79,14 @@ function incompleteRoutes(draft: Draft<"DataStore">): readonly Breach[] {
         path: ["spec", "tcpRoutes", at, "targets"],
         message: `the route has no target in ${missing.join(" and ")}, where the primary can be`,
         hint: `add the address of the server there, such as "${missing[0]}: 10.2.0.6:6379"`,
+      });
+    const members = (draft.spec.members ?? []).flatMap((one) => one?.name ?? []);
+    for (const member of Object.keys(memberTargets ?? {}).filter((one) => !members.includes(one)))
+      found.push({
+        draft,
+        path: ["spec", "tcpRoutes", at, "memberTargets", member],
+        message: `${quote(member)} is not a member of this data store`,
+        hint: `its members are ${members.join(", ")}`,
       });
     if (listen && Object.keys(listen).length === 0)
       found.push({

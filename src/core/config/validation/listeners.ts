@@ -146,13 +146,22 @@ function endpointsOf(drafts: Drafts, machines: Machines): readonly Listener[] {
 /** A target that is a listener of an edge would connect the route to itself. */
 function routeTargetsOf(drafts: Drafts, machines: Machines): readonly Listener[] {
   return drafts.DataStore.flatMap((draft) =>
-    (draft.spec.tcpRoutes ?? []).flatMap((route, index) =>
-      Object.entries(route?.targets ?? {}).flatMap(([region, target]): readonly Listener[] => {
-        const { host, port } = target ?? {};
-        if (host === undefined || port === undefined) return [];
-        const path = ["spec", "tcpRoutes", index, "targets", region];
-        return [{ draft, path, address: { host, port }, machine: machines.of(region, [host]) }];
-      }),
-    ),
+    (draft.spec.tcpRoutes ?? []).flatMap((route, index) => {
+      const found: Listener[] = [];
+      for (const field of ["targets", "memberTargets"] as const)
+        for (const [key, target] of Object.entries(route?.[field] ?? {})) {
+          const { host, port } = target ?? {};
+          const owner =
+            field === "targets" ? key : writtenHost(draft.spec.members?.find((one) => one?.name === key));
+          // A member's target may repeat that of its region.
+          const isRepeated =
+            field === "memberTargets" &&
+            found.some(({ address }) => address.host === host && address.port === port);
+          if (host === undefined || port === undefined || owner === undefined || isRepeated) continue;
+          const path = ["spec", "tcpRoutes", index, field, key];
+          found.push({ draft, path, address: { host, port }, machine: machines.of(owner, [host]) });
+        }
+      return found;
+    }),
   );
 }

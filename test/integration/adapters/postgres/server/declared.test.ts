@@ -42,6 +42,8 @@ for (const { name, binDir } of await installations())
     const { rows } = await owner.query("select name from cities where name ilike 'köln'");
     assert.deepEqual(rows, [{ name: "KÖLN" }]);
     await assert.rejects(owner.query("select pg_cancel_backend(1)"), /permission denied/);
+    await owner.query("create extension hstore");
+    assert.deepEqual((await first.requirements?.())?.extensions, ["hstore", "pg_trgm"]);
     await owner.end();
     const analyst = await login("analyst", "a");
     assert.equal((await analyst.query("select count(*)::int as count from cities")).rows[0].count, 2);
