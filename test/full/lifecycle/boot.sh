@@ -11,8 +11,10 @@ ip address add "$2/8" dev eth0
 ip link set eth0 up
 
 cd "$1"
+# volatile: all hosts share one disk, so their syncs would wait for each other. Such a mount needs a new work directory.
+rm -rf work
 mkdir -p disk work root
-mount -t overlay -o "userxattr,lowerdir=$image/disk,upperdir=disk,workdir=work" overlay root
+mount -t overlay -o "userxattr,volatile,lowerdir=$image/disk,upperdir=disk,workdir=work" overlay root
 cd root
 mkdir -p share srv/apt opt/holdfast-postgres dev .machine
 mount --bind "$share" share

@@ -1,3 +1,4 @@
+/** Finds the topology's extensions that a standby's host lacks. It streams without them, but its queries would fail after a failover. */
 import type { PostgresWishes } from "../../../../core/model/database/postgres.ts";
 import type { Member } from "../../../../core/model/topology.ts";
 import type { Server } from "../server.ts";
