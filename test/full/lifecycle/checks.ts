@@ -19,7 +19,7 @@ export async function checkProtected(site: Site): Promise<void> {
     const primary = checkQuorum(site, members);
     const status = await site.status();
     checkStatus(site, status, primary);
-    if (site.expected.hasArchive) checkArchive(site, status, since);
+    checkArchive(site, status, since);
     if (site.expected.hasSingleton) await checkSingleton(site, status, primary);
   });
 }
@@ -134,11 +134,12 @@ function checkStatus(site: Site, status: StatusView, primary: Member): void {
 /** Each reachable destination has everything up to `since`. The step `total-loss` proves that by a restore. */
 function checkArchive(site: Site, { archives = [] }: StatusView, since: number): void {
   const central = site.running.find(({ name }) => name === "central");
-  for (const name of central ? ["far", "near"] : ["far"]) {
+  const reachable = site.expected.destinations.filter((name) => name !== "near" || central);
+  for (const name of reachable) {
     const archive = archives.find(({ place }) => place === name);
     assert.ok(since <= (archive?.completeAt ?? 0), `${name} is stale: ${JSON.stringify(archive)}`);
   }
-  if (!central) return;
+  if (!central || !reachable.includes("near")) return;
   const timelines = globSync(central.pathOf("/srv/archive/shop-db/wal/*"));
   assert.ok(
     timelines.some((path) => since <= statSync(path).mtimeMs),

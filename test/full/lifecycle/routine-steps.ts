@@ -5,7 +5,7 @@ import { Document } from "yaml";
 import { hostViews } from "../../../src/core/model/status.ts";
 import { version } from "../../../src/core/model/version.ts";
 import { checkHealthy, checkProtected, checkTls } from "./checks.ts";
-import { addresses, joinCommands, queryMember, type Site, secrets } from "./site.ts";
+import { addresses, currentPackage, joinCommands, queryMember, type Site, secrets } from "./site.ts";
 import { within } from "./within.ts";
 
 export const defineCommands =
@@ -39,6 +39,13 @@ export async function backups(site: Site): Promise<void> {
     `install -o postgres -m 600 /share/archive.key /share/archive-s3 ${secrets}; ${defineCommands}`,
   );
   await site.host("central").run(createArchiveDirectory);
+  // In 0.4.0, the restore tests of two destinations destroy each other.
+  await applyArchive(site, site.package === currentPackage ? ["far", "near"] : ["far"]);
+  await checkHealthy(site);
+  await site.host("central").run("holdfast backup verify");
+}
+
+async function applyArchive(site: Site, destinations: readonly string[]): Promise<void> {
   const s3 = {
     endpoint: "http://10.0.0.1:9000",
     bucket: "archive",
@@ -49,29 +56,30 @@ export async function backups(site: Site): Promise<void> {
   const places = [
     { name: "far", to: { s3 } },
     { name: "near", to: { folder: { region: "central", path: "/srv/archive" } } },
-  ];
+  ].filter(({ name }) => destinations.includes(name));
   await site.apply((named) => {
     named("shop-db").setIn(["spec", "archive"], { places, keyFile: `${secrets}/archive.key` });
     named("shop-db").setIn(["spec", "singletons"], [{ run: "scheduler" }]);
   });
-  site.expected.hasArchive = true;
+  site.expected.destinations = destinations;
   site.expected.hasSingleton = true;
-  await checkHealthy(site);
-  await site.host("central").run("holdfast backup verify");
 }
 
 /** upgrades.md, from a released package to this checkout's. */
 export async function holdfastUpgrade(site: Site): Promise<void> {
-  site.package = "/share/current.deb";
+  site.package = currentPackage;
   for (const host of site.running.toReversed()) {
     const units = host.name === "north" ? "holdfast-agent" : "holdfast-fencer holdfast-edge holdfast-agent";
     await host.run(`holdfast maintenance ${host.name} --begin --reason upgrade`);
     await host.run(`apt-get install -qq ${site.package}; systemctl restart ${units}`);
+    // The upgrade steps of the changelog.
+    await host.run("apt-get install -qq etcd-client; systemctl restart holdfast-etcd");
     await host.run(`holdfast maintenance ${host.name} --end`);
     await host.run("holdfast upgrade --wait");
     await checkProtected(site);
   }
   for (const host of hostViews(await site.status())) assert.equal(host.version, version);
+  await applyArchive(site, ["far", "near"]);
 }
 
 /** maintenance.md, and then a reboot without warning. */

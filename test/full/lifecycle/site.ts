@@ -8,6 +8,7 @@ import { Host } from "./host.ts";
 
 export const addresses = { west: "10.1.0.5", central: "10.2.0.5", north: "10.3.0.5", "west-b": "10.1.1.5" };
 export type Name = keyof typeof addresses;
+export const currentPackage = "/share/current.deb";
 export const secrets = "/etc/holdfast/secrets";
 
 interface RestorePoint {
@@ -21,9 +22,9 @@ export class Site {
   /** The hosts that have joined, whether on or off. */
   readonly hosts = new Map<string, Host>();
   /** The package that new hosts install. */
-  package = "/share/current.deb";
+  package = currentPackage;
   /** What the steps so far have set up, and the checks therefore expect. */
-  readonly expected = { major: 15, hasArchive: false, hasSingleton: false };
+  readonly expected = { major: 15, destinations: [] as readonly string[], hasSingleton: false };
   beforeUpgrade: RestorePoint | null = null;
 
   /** The present, and what a restore to it must contain. */
