@@ -76,7 +76,8 @@ interface Member {
 }
 
 async function inspect(host: Host): Promise<Member> {
-  const standbys = "select split_part(application_name, '_', 1) from pg_stat_replication where state = 'streaming'";
+  const standbys =
+    "select split_part(application_name, '_', 1) from pg_stat_replication where state = 'streaming'";
   const sql = `select json_build_object(
     'host', '${host.name}',
     'major', current_setting('server_version_num')::int / 10000,

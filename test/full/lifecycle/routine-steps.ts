@@ -70,7 +70,7 @@ export async function holdfastUpgrade(site: Site): Promise<void> {
   site.package = currentPackage;
   for (const host of site.running.toReversed()) {
     const units = host.name === "north" ? "holdfast-agent" : "holdfast-fencer holdfast-edge holdfast-agent";
-    await host.run(`holdfast maintenance ${host.name} --begin --reason upgrade`);
+    await host.run(`holdfast maintenance ${host.name} --begin --grace 1s --reason upgrade`);
     await host.run(`apt-get install -qq ${site.package}; systemctl restart ${units}`);
     // The upgrade steps of the changelog.
     await host.run("apt-get install -qq etcd-client; systemctl restart holdfast-etcd");
@@ -85,7 +85,7 @@ export async function holdfastUpgrade(site: Site): Promise<void> {
 /** maintenance.md, and then a reboot without warning. */
 export async function reboots(site: Site): Promise<void> {
   const host = await site.primary();
-  await host.run(`holdfast maintenance ${host.name} --begin --reason 'new kernel'`);
+  await host.run(`holdfast maintenance ${host.name} --begin --grace 1s --reason 'new kernel'`);
   await host.shutDown();
   await checkProtected(site);
   await host.boot();
@@ -170,7 +170,7 @@ export async function rotations(site: Site): Promise<void> {
 /** add-a-host.md: removes the host that `newHost` added. */
 export async function removedHost(site: Site): Promise<void> {
   const host = site.host("west-b");
-  await host.run("holdfast maintenance west-b --begin --reason decommission");
+  await host.run("holdfast maintenance west-b --begin --grace 1s --reason decommission");
   await host.run("apt-get purge -qq holdfast");
   await host.shutDown();
   site.hosts.delete(host.name);
