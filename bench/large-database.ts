@@ -8,13 +8,15 @@
  * A client of each member's edge commits every 50 ms. The table has one row per page, which makes it cheap to load and to dirty.
  *
  * - absent: the standby's agent and PostgreSQL are down while WAL of a fifth of the data's size is written.
- * - clone: the standby is cloned while the primary writes twice its `max_slot_wal_keep_size`, which is lowered to a twentieth of the data.
+ * - clone: the standby's data is deleted, and cloned while the primary writes twice its `max_slot_wal_keep_size`, which is lowered to a twentieth of the data.
  * - switchover: with a fifth of the data in dirty buffers, and pg_recvlogical on a logical slot.
  *
  * Exits 1 if a request fails, a row is lost, or a phase does not take the expected path.
  */
+
 import { spawn } from "node:child_process";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { rm } from "node:fs/promises";
 import { loadavg } from "node:os";
 import { dirname, join } from "node:path";
 import { Client } from "pg";
@@ -121,7 +123,8 @@ async function writeWal(megabytes: number): Promise<number> {
   return Math.round(await since(`'${from}'::pg_lsn`));
 }
 
-async function request(kind: "reseed" | "switchover"): Promise<boolean> {
+async function requestSwitchover(): Promise<boolean> {
+  const kind = "switchover";
   const ifEpoch = lease()?.epoch ?? 0;
   await observer.submit({
     id: kind,
@@ -141,10 +144,15 @@ async function request(kind: "reseed" | "switchover"): Promise<boolean> {
 
 const secondsSince = (at: number) => Math.round((performance.now() - at) / 1000);
 
-async function absent() {
-  const before = incarnation();
+async function stopStandby() {
   const startAgain = world.one(standby.region, "agent").stop();
   await endTree(treePlace(standby.dataDir), signal);
+  return startAgain;
+}
+
+async function absent() {
+  const before = incarnation();
+  const startAgain = await stopStandby();
   const walMb = await writeWal(fifthMb);
   const from = performance.now();
   startAgain();
@@ -157,15 +165,24 @@ async function clone() {
   const limitMb = Math.ceil(dataMb / 20);
   await sql(`alter system set max_slot_wal_keep_size = ${limitMb}`);
   await sql("select pg_reload_conf()");
+  const startAgain = await stopStandby();
+  await rm(standby.dataDir, { recursive: true });
+  startAgain();
   const [from, logFrom] = [performance.now(), agentLog(standby).length];
   const logged = (text: string) => agentLog(standby).includes(text, logFrom);
-  const writing = waitFor(() => logged("seeded ")).then(() => writeWal(2 * limitMb));
-  const [isDone, walMb] = await Promise.all([request("reseed"), writing]);
+  await waitFor(() => logged("seeded "));
+  const walMb = await writeWal(2 * limitMb);
   await untilReplayed();
   const usedArchive = logged("catching up from");
   await sql("alter system reset max_slot_wal_keep_size");
   await sql("select pg_reload_conf()");
-  return { limitMb, walMb, seconds: secondsSince(from), usedArchive, isExpected: isDone && usedArchive };
+  return {
+    limitMb,
+    walMb,
+    seconds: secondsSince(from),
+    usedArchive,
+    isExpected: usedArchive && !logged("rejoin of"),
+  };
 }
 
 async function switchover() {
@@ -196,7 +213,7 @@ async function switchover() {
     await untilReplayed();
     const dirtyMb = Number(await sql(`select count(*) / ${pagesPerMb} from pg_buffercache where isdirty`));
     const from = performance.now();
-    const isDone = await request("switchover");
+    const isDone = await requestSwitchover();
     const seconds = secondsSince(from);
     const steps = /stopped for the handover: ([^"\n]*)/.exec(agentLog(primary))?.[1];
     if (isDone) await waitFor(() => hasSlot("active", standby));
@@ -213,6 +230,8 @@ const throttle = (rate: number) => {
 
 try {
   throttle(0);
+  // The first trial restore would otherwise run on the primary's disk during a measurement.
+  await waitFor(() => agentLog(primary).includes("restored on trial"));
   await sql(`create table ticks (id int primary key); grant all on ticks to app; create table bulk (pad text);
     create table filler (n int, pad text) with (fillfactor = 10, autovacuum_enabled = off);
     create extension pg_buffercache; create publication feed for table ticks; alter role app replication`);

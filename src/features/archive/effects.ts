@@ -107,8 +107,9 @@ export function createUpkeep(
 ) {
   const { region, dataStore: store, place, objects, state, update } = destination;
   const order = { region, store, place, keyFile: store.archive?.keyFile, topology: state().topology.name };
-  let [isBusy, hasFailed] = [false, false];
-  let againAt: InstantMs = 0;
+  let isBusy = false;
+  /** For each kind of task whose last attempt failed. A failing restore test must not delay a base backup. */
+  const retryAt = new Map<Upkeep["kind"], InstantMs>();
   let findLossAt: InstantMs = 0;
 
   const perform = async (task: Upkeep, wal: MemberWal, source: Source) => {
@@ -118,7 +119,6 @@ export function createUpkeep(
         await update(() => ({ backingUp: { by: region, since: now } }));
         const { backups } = await run({ ...order, ...task }, signal);
         log("info", `${objects.title} has the base backup ${backups?.last.name} of ${store.name}`);
-        hasFailed = false;
         return await update(() => ({ backups, undone: undefined, backingUp: undefined }));
       }
       case "find-loss": {
@@ -137,7 +137,6 @@ export function createUpkeep(
         return await update(({ marks }) => ({ marks: withMark(marks, mark) }));
       }
       case "prove": {
-        if (restoreTest.isRunning) return;
         restoreTest.isRunning = true;
         const folder = `${own.dataDir}.holdfast/proof-${place.name}`;
         const { proof } = await run({ ...order, ...task, folder }, signal).finally(() => {
@@ -145,7 +144,6 @@ export function createUpkeep(
         });
         const text = `${objects.title} was restored on trial to ${new Date(task.to).toISOString()}`;
         log(proof?.problem ? "alarm" : "info", `${text}: ${proof?.problem || "everything was there"}`);
-        hasFailed = false;
         return await update(() => ({ proof, undone: undefined }));
       }
       default:
@@ -155,9 +153,8 @@ export function createUpkeep(
 
   const fail = async ({ kind }: Upkeep, because: string, before: Undone | undefined) => {
     if (signal.aborted) return;
-    const isFirst = !hasFailed;
-    hasFailed = true;
-    againAt = clock.now() + (isFirst ? taskSoonMs : taskAgainMs);
+    const isFirst = !retryAt.has(kind);
+    retryAt.set(kind, clock.now() + (isFirst ? taskSoonMs : taskAgainMs));
     if (isFirst) return log("info", `work on ${objects.title} was cut short, and is repeated: ${because}`);
     const text = `the last try of a ${kind === "back-up" ? "base backup" : "trial restore"} of ${store.name} in ${objects.title} failed, and is repeated later; it ended with: ${because}`;
     if (text !== before?.text) log("warning", text);
@@ -167,7 +164,7 @@ export function createUpkeep(
   return {
     isBusy: () => isBusy,
     async runDue(wal: MemberWal, source: Source, record: ArchiveRecord) {
-      if (!store.archive || isBusy || clock.now() < againAt) return;
+      if (!store.archive || isBusy) return;
       const task = nextTask(record, store.archive, {
         self: region,
         now: clock.wall(),
@@ -175,9 +172,13 @@ export function createUpkeep(
         isLossCheckDue: findLossAt <= clock.now(),
         chance: Math.random(),
       });
-      if (!task) return;
+      if (!task || clock.now() < (retryAt.get(task.kind) ?? 0)) return;
+      if (task.kind === "prove" && restoreTest.isRunning) return;
       isBusy = true;
-      await perform(task, wal, source).catch((error) => fail(task, messageOf(error), record.undone));
+      await perform(task, wal, source).then(
+        () => retryAt.delete(task.kind),
+        (error) => fail(task, messageOf(error), record.undone),
+      );
       isBusy = false;
     },
   };

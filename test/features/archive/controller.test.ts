@@ -290,3 +290,18 @@ test("restore tests of two destinations run one after the other, in separate dir
   t.mock.timers.reset();
   await agent.end();
 });
+
+test("a failed restore test does not delay a base backup", async (t) => {
+  const kinds: string[] = [];
+  const backup = { name: "20260101T000000Z", takenAt: 9e7, endedAt: 9e7, bytes: 3, end: 4 };
+  const runArchiveTask = async ({ kind }: BackUpOrder | ProveOrder) => {
+    kinds.push(kind);
+    if (kind === "prove") throw new Error("no free space");
+    return { backups: { first: backup, last: backup } };
+  };
+  const agent = withRounds(t, {}, { runArchiveTask });
+  for (let round = 0; round < 15; round++) await agent.round();
+  agent.rewrite({ backups: undefined });
+  await agent.round();
+  assert.deepEqual(kinds, ["back-up", "prove", "back-up"]);
+});
