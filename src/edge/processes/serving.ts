@@ -213,7 +213,7 @@ export class Serving implements Front {
   /** Resolves with what could not be changed yet; empty: nothing is left. */
   async changeSql(addresses: SqlAddresses): Promise<string> {
     await this.#sql.change(addresses);
-    return this.#sql.trouble;
+    return this.#sql.listenError;
   }
 
   async listen(): Promise<ServingAddresses> {
@@ -282,7 +282,7 @@ export class Serving implements Front {
         limit,
       })),
       stores: this.#sql.stores,
-      sqlTrouble: this.#sql.trouble,
+      sqlTrouble: this.#sql.listenError,
       certificates: [...(this.#certificates?.state ?? []), ...(this.#sqlTls?.state ?? [])],
       traffic: this.traffic(),
     };

@@ -1,8 +1,8 @@
 /**
- * How a PostgreSQL client learns that its session ends though nothing is lost: an ErrorResponse, then an orderly close.
+ * The errors that an edge or gate sends to a PostgreSQL client, and how an edge recognizes the loss of a session.
  *
- * A reset leaves the outcome of a statement unknown, also of one that was never executed. SQLSTATE 57P03 (cannot_connect_now)
- * is what PostgreSQL itself says while it cannot serve; pools drop the connection upon it, and what failed may be repeated.
+ * A reset leaves the outcome of a statement unknown. Where the outcome is known, the client gets an ErrorResponse and an orderly close.
+ * PostgreSQL itself uses SQLSTATE 57P03 (cannot_connect_now) while it cannot serve: pools drop the connection, and a retry is safe.
  */
 import type { Socket } from "node:net";
 import type { SpanMs } from "../../core/model/time.ts";
@@ -10,7 +10,7 @@ import { errorIn } from "../../host/postgres-messages.ts";
 import { reset } from "../clients/reset.ts";
 import { offerType } from "./move-offer.ts";
 
-/** What the client may have on its way meanwhile is read and dropped: unread, it would turn the close into a reset. */
+/** For this long, input is read and discarded after a close. Unread input would turn the close into a reset. */
 export const lingerMs: SpanMs = 1000;
 
 export const notExecuted = fatal(
@@ -25,7 +25,7 @@ export const noSession = fatal(
   "the primary is changing: this session was not begun",
   "Connect again in a moment.",
 );
-/** SESSIONMOVE-4. As PostgreSQL answers, and ready for the next statement. */
+/** SESSIONMOVE-4. PostgreSQL's response to a cancelled statement, with its ReadyForQuery. */
 export const cancelled = Buffer.concat([
   error("ERROR", "canceling statement due to user request", "It was waiting for the next primary.", "57014"),
   Buffer.from("Z\0\0\0\x05I"),
@@ -68,7 +68,7 @@ export const noPosition = fatal(
   "Set it to what pg_current_wal_insert_lsn() returned at the primary, such as 0/16B3748.",
   "22023",
 );
-/** As PostgreSQL says it where its pg_hba.conf wants TLS. */
+/** With PostgreSQL's SQLSTATE for a connection that `pg_hba.conf` rejects. */
 export const plainRefused = fatal(
   "this edge takes SQL clients over TLS only",
   "Connect with sslmode=require or stricter.",
@@ -96,8 +96,8 @@ function error(
 }
 
 /**
- * PostgreSQL reads `pg_hba.conf` before it looks for the database or the role, so a misspelt name gets an answer about a file that nobody here
- * may edit. The advice goes into the message, since most drivers show no hint. Any other chunk stays as it is.
+ * PostgreSQL checks `pg_hba.conf` first, so a misspelt database or role gets an error about a file that Holdfast generates. This appends
+ * advice to that error's message, since most drivers show no hint. Any other chunk is returned unchanged.
  */
 export function withAdvice(chunk: Buffer): Buffer {
   if (chunk[0] !== errorType || chunk.length < 5 || chunk.length !== 1 + chunk.readUInt32BE(1)) return chunk;
@@ -114,8 +114,8 @@ const advice = Buffer.from(
   ": database or role is misspelt, or the topology does not admit them (databases, roles and hba of the DataStore)",
 );
 
-/** Of a gate whose PostgreSQL has gone, or of a PostgreSQL that ends all sessions since one has crashed. The latter is only a warning. */
-export function isLastWord(chunk: Buffer): boolean {
+/** Whether the chunk is a gate's error that nothing was executed, or PostgreSQL's warning that another process has crashed. */
+function isFinalMessage(chunk: Buffer): boolean {
   if (chunk.equals(notExecuted)) return true;
   if (chunk.length < 5 || !["E", "N"].includes(chunk.toString("latin1", 0, 1))) return false;
   return errorIn(chunk.subarray(5, 1 + chunk.readUInt32BE(1))).code === "57P02";
@@ -129,7 +129,7 @@ export function lossAt(chunk: Buffer): number {
   for (const last of [notExecuted, rolledBack, backendExited])
     if (last.length <= chunk.length && last.equals(chunk.subarray(-last.length)))
       return chunk.length - last.length;
-  return isLastWord(chunk) || isOrphaned(chunk) ? 0 : -1;
+  return isFinalMessage(chunk) || isOrphaned(chunk) ? 0 : -1;
 }
 
 /** The postmaster was killed or shut down immediately. `pg_terminate_backend` has the same SQLSTATE, from another routine. */
@@ -138,12 +138,12 @@ function isOrphaned(chunk: Buffer): boolean {
   return /^[EN].*\0C57P01(?=\0).*\0R(?:secure_read|quickdie)\0/s.test(text);
 }
 
-/** Of a gate that was left: neither its last word nor the same offer again. */
-export function isAnswer(chunk: Buffer): boolean {
-  return chunk[0] !== offerType.charCodeAt(0) && !isLastWord(chunk);
+/** LEFTGATE-1. Whether a chunk from the previous gate is a response, and neither its final message nor a repeated offer. */
+export function isResponse(chunk: Buffer): boolean {
+  return chunk[0] !== offerType.charCodeAt(0) && !isFinalMessage(chunk);
 }
 
-/** What was written still goes out; the socket is gone `withinMs` from now at the latest. Its owner must not use it any more. */
+/** Sends the remaining output and closes, or resets the socket after `withinMs`. The caller must not use the socket afterwards. */
 export function closeInOrder(socket: Socket, withinMs: SpanMs = lingerMs): void {
   const late = setTimeout(() => reset(socket), withinMs);
   socket.on("close", () => clearTimeout(late));

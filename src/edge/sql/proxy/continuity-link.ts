@@ -12,7 +12,7 @@ import { backendExited, notExecuted, rolledBack } from "../session-end.ts";
 import type { SessionHost } from "./session-host.ts";
 
 export interface LinkedSession {
-  /** Of the client. */
+  /** The client's address, for the log. */
   readonly address: string;
   readonly sequenceUse: SequenceUse;
   /** Whether the edge can log in for the client. */
@@ -22,23 +22,23 @@ export interface LinkedSession {
   toClient(piece: string | Buffer): void;
   pauseClient(): void;
   resumeClient(): void;
-  /** Tells the gate that the client sends nothing more. */
+  /** Closes the sending side of the connection to the gate. */
   endServer(): void;
-  /** `lastWord`: the error for the client; null: the outcome is unknown, and the connection is reset. */
-  close(lastWord: Buffer | null): void;
+  /** `finalMessage`: the error for the client; null: the outcome is unknown, and the connection is reset. */
+  close(finalMessage: Buffer | null): void;
 }
 
 /** From the loss of a session until its client is served again. */
 interface Loss {
-  /** Of the lost primary. */
+  /** The epoch of the lost primary. */
   readonly epoch: Epoch;
   /** For `close`, if the recovery fails. */
-  readonly lastWord: Buffer | null;
+  readonly finalMessage: Buffer | null;
   readonly crashRole: () => CrashRole;
   readonly timer: NodeJS.Timeout;
 }
 
-/** For the rest of a request. Shorter: more writes that arrive in several packets would get no commit ticket. */
+/** How long the edge waits for the rest of a request. Shorter: more writes that arrive in several packets get no commit ticket. */
 const restWithinMs: SpanMs = 50;
 
 export class ContinuityLink {
@@ -47,9 +47,9 @@ export class ContinuityLink {
   readonly #continuity: Continuity;
   #loss: Loss | null = null;
   #isClientPaused = false;
-  /** The client has closed its side, and the gate is not told before it has all requests. */
+  /** The client has closed its side. The edge passes that on after the last request. */
   #owesEnd = false;
-  #isToldClosed = false;
+  #hasLoggedClose = false;
   #restTimer: NodeJS.Timeout | undefined;
 
   constructor(session: LinkedSession, host: SessionHost<unknown>) {
@@ -58,7 +58,7 @@ export class ContinuityLink {
     this.#continuity = new Continuity({
       budget: host.journals,
       sequenceUse: session.sequenceUse,
-      isProtected: () => host.hasContinuity && host.outlivesPrimary && session.mayLogInAgain(),
+      isProtected: () => host.hasContinuity && host.isSynchronous && session.mayLogInAgain(),
       now: monotonicNow,
     });
   }
@@ -120,32 +120,32 @@ export class ContinuityLink {
     this.#flush();
   }
 
-  /** The session at the primary of `epoch` is lost. `lastWord`: of its gate. Returns what a new session needs; null: there can be none. */
-  interrupt(epoch: Epoch, lastWord: Buffer | null): Restore | null {
+  /** The session at the primary of `epoch` is lost. `finalMessage`: of its gate. Returns what a new session needs; null: there can be none. */
+  interrupt(epoch: Epoch, finalMessage: Buffer | null): Restore | null {
     const continuity = this.#continuity;
     const restore = continuity.interrupt();
-    const crashRole = this.#host.crashes.record(this.#lossAfter(lastWord), monotonicNow());
+    const crashRole = this.#host.crashes.record(this.#lossAfter(finalMessage), monotonicNow());
     if ("because" in restore) {
-      this.#tellClosed(restore.because);
+      this.#logClosed(restore.because);
       return null;
     }
-    const isProven = lastWord?.equals(notExecuted) || !continuity.mayHaveCommitted;
+    const isProven = finalMessage?.equals(notExecuted) || !continuity.mayHaveCommitted;
     this.#loss ??= {
       epoch,
       crashRole,
-      lastWord: isProven ? (continuity.hasOpenBlock ? rolledBack : notExecuted) : null,
+      finalMessage: isProven ? (continuity.hasOpenBlock ? rolledBack : notExecuted) : null,
       timer: setTimeout(() => this.giveUp("its recovery took too long"), this.#host.holdMaxMs),
     };
     return restore;
   }
 
-  #lossAfter(lastWord: Buffer | null): SessionLoss {
+  #lossAfter(finalMessage: Buffer | null): SessionLoss {
     const { loss } = this.#continuity;
-    if (loss === "warned" || lastWord?.includes(crashWarning)) return "warned";
-    return lastWord?.equals(backendExited) ? "exited" : loss;
+    if (loss === "warned" || finalMessage?.includes(crashWarning)) return "warned";
+    return finalMessage?.equals(backendExited) ? "exited" : loss;
   }
 
-  /** A new session has taken the place of another. `parameters`: as it has reported them. */
+  /** A new session has replaced the old one. `parameters`: its ParameterStatus values. */
   resume(parameters: ReadonlyMap<string, string>): void {
     const failover = {
       forks: this.#loss && this.#host.forksSince(this.#loss.epoch),
@@ -157,8 +157,8 @@ export class ContinuityLink {
   }
 
   giveUp(because: string): void {
-    this.#tellClosed(because);
-    this.#session.close(this.#loss?.lastWord ?? null);
+    this.#logClosed(because);
+    this.#session.close(this.#loss?.finalMessage ?? null);
   }
 
   /** The session is over. */
@@ -208,10 +208,10 @@ export class ContinuityLink {
     }, restWithinMs);
   }
 
-  /** Once: a gate's last word and the end of its connection are the same loss. */
-  #tellClosed(because: string): void {
-    if (this.#isToldClosed) return;
-    this.#isToldClosed = true;
+  /** Logs once, although both the gate's final message and its close report the loss. */
+  #logClosed(because: string): void {
+    if (this.#hasLoggedClose) return;
+    this.#hasLoggedClose = true;
     announce({ event: "session-not-moved", client: this.#session.address, because });
     this.#host.recovered("closed");
   }

@@ -1,4 +1,4 @@
-/** What a client's session at an edge asks of the listener that it came to. */
+/** The interface between a client's session and the listener that accepted it. */
 import type { Epoch, RegionName } from "../../../core/model/id.ts";
 import type { TimelineFork } from "../../../core/model/record.ts";
 import type { StoreRoute } from "../../../core/model/routing.ts";
@@ -25,10 +25,9 @@ export type CancelTarget =
   /** `copy`: null at the primary. */
   | { readonly kind: "sent"; readonly copy: Copy | null };
 
-/** Tells the session that a cancel request names; null: it was not found. */
+/** Notifies the session that a cancel request names; null: it was not found. */
 export type CancelSession = (request: Buffer) => Promise<CancelTarget | null>;
 
-/** The listener that it came to. */
 export interface SessionHost<Session> {
   readonly config: {
     readonly region: RegionName;
@@ -40,11 +39,11 @@ export interface SessionHost<Session> {
   /** How long a connection waits for a writer, at most. */
   readonly holdMaxMs: number;
   readonly route: StoreRoute | null;
-  /** null: its clients write, at the primary. */
+  /** The replicas of a read-only listener; null: it connects to the primary. */
   readonly copies: Copies | null;
-  /** SESSIONMOVE-2: whatever was acknowledged is there. */
-  readonly outlivesPrimary: boolean;
-  /** Whether sessions are followed, so that they can go on after a failover in the middle of their work (ADR 0055). */
+  /** SESSIONMOVE-2. A failover of this data store loses no acknowledged write. */
+  readonly isSynchronous: boolean;
+  /** Whether sessions are tracked, so that busy ones continue after a failover (ADR 0055). */
   readonly hasContinuity: boolean;
   readonly journals: JournalBudget;
   readonly crashes: CrashEvidence;
@@ -53,18 +52,18 @@ export interface SessionHost<Session> {
   /** The promotions after `epoch` up to the route's, in order; null: not all are known. */
   forksSince(epoch: Epoch): readonly TimelineFork[] | null;
   recovered(outcome: RecoveryEnd["kind"]): void;
-  /** What PostgreSQL keeps of the role's password (RFC 5802: StoredKey); null: not known. */
+  /** The role's SCRAM StoredKey (RFC 5802); null: not known. */
   storedKeyOf(role: string): Buffer | null;
-  /** RFC 5802: ServerKey; null: not known. */
+  /** The role's SCRAM ServerKey; null: not known. */
   serverKeyOf(role: string): Buffer | null;
-  /** A session has taken the place of another, or could not, after so long. */
+  /** Records the outcome and duration of a session's move. */
   moved(outcome: "moved" | "failed", tookMs: SpanMs): void;
   readonly expected: ExpectedWriter | null;
-  /** Its writer ended a session that its client had not ended. */
+  /** The primary has closed a session unexpectedly. */
   lost(): void;
   leave(session: Session): void;
 }
 
-export function isIt({ member, epoch }: ExpectedWriter, route: StoreRoute): boolean {
+export function isWriterOf({ member, epoch }: ExpectedWriter, route: StoreRoute): boolean {
   return route.writer?.member === member && route.epoch === epoch;
 }

@@ -1,4 +1,4 @@
-/** A client of PostgreSQL at an edge: what it says before its session begins is answered here, over TLS or not. */
+/** The socket of an SQL client at an edge. Negotiates TLS and reads the startup packet, and then passes all bytes to its session. */
 
 import type { Socket } from "node:net";
 import type { SpanMs } from "../../../core/model/time.ts";
@@ -15,44 +15,43 @@ import { closeInOrder, plainRefused } from "../session-end.ts";
 const opensWithinMs: SpanMs = 10_000;
 
 export interface SqlClientOwner {
-  /** `packet`: its start-up packet, or its request to cancel a statement, which is answered by closing. */
+  /** `packet`: the startup packet, or a cancel request. */
   opened(packet: Buffer, isCancel: boolean): void;
   /** SLAB-1 holds for `bytes`. */
-  said(bytes: Buffer): void;
-  /** It takes more. */
+  fromClient(bytes: Buffer): void;
+  /** The socket accepts writes again. */
   drained(): void;
-  /** It says nothing more, and still listens. */
+  /** The client has closed its sending side, and may still read. */
   ended(): void;
-  /** Its connection is gone. */
   closed(): void;
 }
 
 export class SqlClient {
-  readonly #carrier: Socket;
+  readonly #tcp: Socket;
   readonly #owner: SqlClientOwner;
   readonly #tls: SqlTls | null;
   readonly #opening: ClientOpening;
   readonly #openingTimer: NodeJS.Timeout;
-  /** What it is written to and read from: its TCP connection, or TLS over that. */
+  /** The TCP socket, or the TLS socket on top of it. */
   #socket: Socket;
   #isOpen = false;
-  /** What it still says is dropped. */
-  #isLeaving = false;
-  readonly #onBytes = withLocalDelivery((bytes) => this.#take(bytes));
+  /** Further input is discarded. */
+  #isClosing = false;
+  readonly #onBytes = withLocalDelivery((bytes) => this.#receive(bytes));
 
   constructor(accepted: Socket, owner: SqlClientOwner, tls: SqlTls | null) {
     this.#owner = owner;
     this.#tls = tls;
     this.#opening = new ClientOpening(tls !== null);
-    this.#carrier = acceptWithSlab(accepted, true, this.#onBytes);
-    this.#socket = this.#carrier;
-    this.#carrier.setKeepAlive(true, 10_000);
-    silentPeers.watch(this.#carrier);
-    this.#listenTo(this.#carrier);
+    this.#tcp = acceptWithSlab(accepted, true, this.#onBytes);
+    this.#socket = this.#tcp;
+    this.#tcp.setKeepAlive(true, 10_000);
+    silentPeers.watch(this.#tcp);
+    this.#listenTo(this.#tcp);
     this.#openingTimer = setTimeout(() => this.destroy(), opensWithinMs);
   }
 
-  /** False: wait until it has `drained`. */
+  /** False: the caller must wait for `drained`. */
   write(piece: Piece): boolean {
     return send(this.#socket, piece);
   }
@@ -65,16 +64,16 @@ export class SqlClient {
     this.#socket.resume();
   }
 
-  /** With a reset: what it has not read yet does not reach it any more. */
+  /** Resets the connection, which discards unsent output. */
   destroy(): void {
     clearTimeout(this.#openingTimer);
-    reset(this.#carrier);
+    reset(this.#tcp);
   }
 
-  /** What was written still goes out, and nothing comes in any more. */
+  /** Sends the remaining output, and then closes. */
   closeInOrder(): void {
-    if (this.#isLeaving) return;
-    this.#isLeaving = true;
+    if (this.#isClosing) return;
+    this.#isClosing = true;
     clearTimeout(this.#openingTimer);
     closeInOrder(this.#socket);
   }
@@ -83,7 +82,7 @@ export class SqlClient {
     socket
       .on("drain", () => this.#owner.drained())
       .on("end", () => {
-        if (this.#isLeaving) return;
+        if (this.#isClosing) return;
         if (this.#isOpen) this.#owner.ended();
         else this.destroy();
       })
@@ -94,9 +93,9 @@ export class SqlClient {
       });
   }
 
-  #take(bytes: Buffer): void {
-    if (this.#isLeaving) return;
-    if (this.#isOpen) return this.#owner.said(bytes);
+  #receive(bytes: Buffer): void {
+    if (this.#isClosing) return;
+    if (this.#isOpen) return this.#owner.fromClient(bytes);
     this.#opening.take(kept(bytes));
     this.#open();
   }
@@ -127,13 +126,13 @@ export class SqlClient {
   }
 
   #begin(tls: SqlTls, handshake: Buffer | null): void {
-    const secure = tls.begin(this.#carrier, handshake);
+    const secure = tls.begin(this.#tcp, handshake);
     this.#socket = secure;
     this.#listenTo(secure.on("data", this.#onBytes));
   }
 
   #enter(packet: Buffer, rest: Buffer, isCancel: boolean): void {
-    // A request to cancel tells nothing and comes in plain text from libpq before 17, whatever the session does.
+    // libpq before 17 sends cancel requests in plain text, even for a TLS session.
     if (this.#tls?.isRequired && !this.#opening.isSecure && !isCancel) {
       this.#socket.write(plainRefused);
       return this.closeInOrder();
@@ -141,6 +140,6 @@ export class SqlClient {
     clearTimeout(this.#openingTimer);
     this.#isOpen = true;
     this.#owner.opened(packet, isCancel);
-    if (rest.length > 0) this.#owner.said(rest);
+    if (rest.length > 0) this.#owner.fromClient(rest);
   }
 }

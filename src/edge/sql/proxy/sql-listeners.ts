@@ -1,8 +1,7 @@
 /**
- * The addresses of one process for SQL clients: new ones open and old ones close while the others go on.
+ * The SQL listeners of one edge process. A configuration change opens and closes listeners without disturbing the others.
  *
- * - What has not changed is not touched: no connection there is refused or lost.
- * - SQLPORT-2. A closed address takes no new clients. Sessions that came by it go on, and follow their writer as before.
+ * - SQLPORT-2. A closed listener accepts no new clients. Its open sessions continue, and still follow the primary.
  */
 import type { StoreName } from "../../../core/model/id.ts";
 import type { RoutingTable } from "../../../core/model/routing.ts";
@@ -22,30 +21,30 @@ export interface SqlAddresses {
   >;
 }
 
-type Own = Pick<TcpProxyConfig, "store" | "listen" | "copies" | "or">;
+type ListenerConfig = Pick<TcpProxyConfig, "store" | "listen" | "copies" | "or">;
 
 export class SqlListeners {
-  readonly #common: Omit<TcpProxyConfig, keyof Own>;
+  readonly #common: Omit<TcpProxyConfig, keyof ListenerConfig>;
   readonly #metrics: Metrics;
   readonly #onLost: (store: StoreName) => void;
   readonly #open = new Map<string, TcpProxy>();
-  /** SQLPORT-2. Until their last session has ended. */
+  /** SQLPORT-2. Closed listeners that still have sessions. */
   readonly #retired = new Set<TcpProxy>();
   readonly #terms = new Map<StoreName, MoveTerms>();
   #table: RoutingTable | null = null;
-  /** Why not all is as it was last configured; empty: it is. */
-  trouble = "";
+  /** Why the last change could not open all listeners; empty: it could. */
+  listenError = "";
 
   constructor(
     addresses: SqlAddresses,
-    common: Omit<TcpProxyConfig, keyof Own>,
+    common: Omit<TcpProxyConfig, keyof ListenerConfig>,
     metrics: Metrics,
     onLost: (store: StoreName) => void,
   ) {
     this.#common = common;
     this.#metrics = metrics;
     this.#onLost = onLost;
-    for (const [key, own] of eachOf(addresses)) this.#open.set(key, this.#make(own));
+    for (const [key, own] of configsOf(addresses)) this.#open.set(key, this.#make(own));
   }
 
   /** Opens the listeners one after the other, because processes that share ports identify them by their order. */
@@ -57,16 +56,16 @@ export class SqlListeners {
     return { tcp, tcpReads };
   }
 
-  /** Opens and closes until it is as `addresses` say, as far as that is possible. */
+  /** Opens and closes listeners to match `addresses`. Failures are recorded in `listenError`. */
   async change(addresses: SqlAddresses): Promise<void> {
-    const wanted = eachOf(addresses);
-    // First, since another one may get its port.
+    const wanted = configsOf(addresses);
+    // Close first, because a new listener may need the port.
     for (const [key, { config }] of this.#open) {
       const own = wanted.get(key);
       const isPassedOn = [...wanted.values()].some(({ listen }) => overlaps(listen, config.listen));
       if (!own || (isPassedOn && !isSame(own.listen, config.listen))) this.#retire(key);
     }
-    const troubles: string[] = [];
+    const errors: string[] = [];
     for (const [key, own] of wanted) {
       const before = this.#open.get(key);
       if (before && isSame(before.config.listen, own.listen)) {
@@ -78,14 +77,14 @@ export class SqlListeners {
       try {
         await listener.listen();
       } catch (error) {
-        troubles.push((error as Error).message);
+        errors.push((error as Error).message);
         await listener.close();
         continue;
       }
       this.#retire(key);
       this.#open.set(key, listener);
     }
-    this.trouble = troubles.join("; ");
+    this.listenError = errors.join("; ");
   }
 
   follow(table: RoutingTable): void {
@@ -103,7 +102,7 @@ export class SqlListeners {
     for (const listener of this.#all) if (listener.config.store === store) listener.knowRoles(terms);
   }
 
-  /** Tells the session that a cancel request names; null: it is not in this process. */
+  /** Notifies the session that a cancel request names; null: it is not in this process. */
   cancel(request: Buffer): CancelTarget | null {
     for (const listener of this.#all) {
       const session = listener.sessionToCancel(request);
@@ -112,7 +111,7 @@ export class SqlListeners {
     return null;
   }
 
-  /** Those for clients that write. */
+  /** The status of the read-write listeners. */
   get stores() {
     return [...this.#open.values()]
       .filter(({ copies }) => copies === null)
@@ -137,7 +136,7 @@ export class SqlListeners {
     return [...this.#open.values(), ...this.#retired];
   }
 
-  #make(own: Own): TcpProxy {
+  #make(own: ListenerConfig): TcpProxy {
     const { store, copies } = own;
     const listener = new TcpProxy({ ...own, ...this.#common }, this.#metrics, () => this.#onLost(store));
     const terms = this.#terms.get(store);
@@ -163,9 +162,9 @@ export class SqlListeners {
   }
 }
 
-/** By whom it is for, and its data store. */
-function eachOf({ tcp, tcpReads }: SqlAddresses): ReadonlyMap<string, Own> {
-  return new Map<string, Own>([
+/** The listeners to open, keyed by kind and data store. */
+function configsOf({ tcp, tcpReads }: SqlAddresses): ReadonlyMap<string, ListenerConfig> {
+  return new Map<string, ListenerConfig>([
     ...Object.entries(tcp).map(
       ([store, { or = [], ...listen }]) => [`tcp ${store}`, { store, listen, or }] as const,
     ),
@@ -177,8 +176,8 @@ export function isSame(a: Address, b: Address): boolean {
   return a.host === b.host && a.port === b.port;
 }
 
-/** Whether one cannot be opened while the other is open. */
+/** Whether the two addresses cannot be bound at the same time. */
 export function overlaps(a: Address, b: Address): boolean {
-  const isEvery = ({ host }: Address) => host === "0.0.0.0" || host === "::";
-  return a.port === b.port && (a.host === b.host || isEvery(a) || isEvery(b));
+  const isWildcard = ({ host }: Address) => host === "0.0.0.0" || host === "::";
+  return a.port === b.port && (a.host === b.host || isWildcard(a) || isWildcard(b));
 }

@@ -1,9 +1,9 @@
 /**
- * A data store's TCP listener: splices clients to the gate of the current writer, and ends them when the writer changes.
+ * A data store's SQL listener: accepts clients, and informs their sessions when the primary changes.
  *
- * - SAFE-4, SAFE-5. A session to a writer that the table no longer names ends at once.
- * - A member beside us that is about to be the writer is known before the table that names it. Who waits may log in there
- *   meanwhile: its gate lets nothing else pass (GATE-5).
+ * - SAFE-4, SAFE-5. A connection to a primary that the routing table no longer names is closed at once.
+ * - The edge learns of a promotion in its own region before the routing table arrives. Waiting clients may already log in there, because
+ *   the gate passes nothing but the login (GATE-5).
  */
 import { createServer, type Server, type Socket } from "node:net";
 import type { Epoch, RegionName, StoreName } from "../../../core/model/id.ts";
@@ -23,14 +23,14 @@ import type { GateDialer } from "../gate-dialer.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
 import { tooMany } from "../session-end.ts";
 import { Copies, type Copy } from "./read-routing.ts";
-import { type CancelSession, type ExpectedWriter, isIt, type SessionHost } from "./session-host.ts";
+import { type CancelSession, type ExpectedWriter, isWriterOf, type SessionHost } from "./session-host.ts";
 import { TcpSession } from "./tcp-session.ts";
 
 export const tcpSessionsMax = 10_000;
 /** Sessions beyond `sessionsMax` that get an error at a time. Further ones are reset. */
 const refusedMax = 100;
 
-/** Of sessions that go over to TLS at a time: each is a log-in at the primary, and takes it some milliseconds. */
+/** Sessions that reconnect at a time. Each login costs the primary some milliseconds. */
 const movesMax = 50;
 const movesEveryMs = 1000;
 /** More failovers than fit into the time that a session waits. */
@@ -39,7 +39,7 @@ const sequenceUsesMax = 10_000;
 
 export interface TcpProxyConfig {
   readonly store: string;
-  /** Of this edge. */
+  /** The region of this edge. */
   readonly region: RegionName;
   /** Absent: its host has the name of the region. */
   readonly hostName?: string | undefined;
@@ -52,9 +52,9 @@ export interface TcpProxyConfig {
   readonly gates: GateDialer;
   /** Searches all listeners and processes of the edge. */
   readonly cancel: CancelSession;
-  /** The nearest first, for clients that only read. Absent: they write. */
+  /** The replicas of a read-only listener, nearest first. Absent: the listener connects to the primary. */
   readonly copies?: readonly Copy[];
-  /** Data stores that clients get while this one has no writer, the nearest first. */
+  /** Fallback data stores for when this one has no primary, nearest first. */
   readonly or?: readonly StoreName[];
 }
 
@@ -65,26 +65,26 @@ export class TcpProxy implements SessionHost<TcpSession> {
   readonly #sessions = new Set<TcpSession>();
   readonly #heartbeat: EdgeHeartbeat;
   readonly #metrics: Metrics;
-  readonly #forget: () => void;
+  readonly #unsubscribe: () => void;
   copies: Copies | null;
   /** See `TcpProxyConfig`. */
   or: readonly StoreName[];
-  /** Of roles. In memory alone (LOGIN-1). */
+  /** SCRAM keys by role. They are never written to disk (LOGIN-1). */
   #storedKeys: ReadonlyMap<string, Buffer> = new Map();
   #serverKeys: ReadonlyMap<string, Buffer> = new Map();
-  outlivesPrimary = false;
+  isSynchronous = false;
   readonly journals = { freeBytes: journalsMaxBytes };
   readonly crashes = new CrashEvidence();
   readonly #sequenceUses = new Map<string, SequenceUse>();
-  /** Of the last epochs. */
+  /** The timeline forks of the latest promotions. */
   readonly #forks = new Map<Epoch, TimelineFork>();
-  #goingOver: NodeJS.Timeout | null = null;
-  /** Since TLS began. */
+  #reconnectTimer: NodeJS.Timeout | null = null;
+  /** A session has moved successfully since the dialer's last change. */
   #hasMoved = false;
   #route: StoreRoute | null = null;
   #expected: ExpectedWriter | null = null;
 
-  /** `onLost`: the writer ended a session that its client had not ended, and no table has announced that. */
+  /** `onLost`: called when the primary closes a session unexpectedly. */
   constructor(config: TcpProxyConfig, metrics: Metrics, onLost: () => void) {
     this.config = config;
     this.#onLost = onLost;
@@ -93,16 +93,16 @@ export class TcpProxy implements SessionHost<TcpSession> {
     this.#heartbeat = new EdgeHeartbeat(config.hostName ?? config.region, config.gates, () => {
       const writer = this.#route?.writer;
       if (!writer || this.#sessions.size === 0) return null;
-      // Its own host's gate is lost with it. In a lab, several hosts of a region share the loopback interface.
+      // A gate on this host needs no heartbeat. In a lab, several hosts of a region share the loopback interface.
       const isElsewhere =
         config.hostName === undefined
           ? config.gates.isRemote(writer.gate, writer.region)
           : !config.gates.isOwn(writer.gate);
       return isElsewhere ? writer.gate : null;
     });
-    this.#forget = config.gates.onChange(() => {
+    this.#unsubscribe = config.gates.onChange(() => {
       this.#hasMoved = false;
-      this.#goOverToTls();
+      this.#reconnectOutdated();
     });
     this.or = config.or ?? [];
     this.copies = config.copies ? new Copies(config.region, config.copies) : null;
@@ -134,19 +134,20 @@ export class TcpProxy implements SessionHost<TcpSession> {
     for (const epoch of this.#forks.keys()) if (this.#forks.size > forksMax) this.#forks.delete(epoch);
     this.copies?.follow(table, next?.writer?.member);
     if (before && next && isSameWriter(before, next)) {
-      if (before.changing && !next.changing) for (const session of this.#sessions) session.writerStays();
+      if (before.changing && !next.changing)
+        for (const session of this.#sessions) session.switchoverCancelled();
       return;
     }
     this.#expected = null;
     // The gate has ended the sessions of the last epoch itself, and opens before this table comes.
     const isInPlace =
       before?.changing === true && next !== null && isSameWriter({ ...before, epoch: next.epoch }, next);
-    for (const session of this.#sessions) session.writerNamed(next, isInPlace);
+    for (const session of this.#sessions) session.writerChanged(next, isInPlace);
     this.#heartbeat.start();
   }
 
   expectWriter(expected: ExpectedWriter | null): void {
-    if (expected === this.#expected || (expected && this.#route && isIt(expected, this.#route))) return;
+    if (expected === this.#expected || (expected && this.#route && isWriterOf(expected, this.#route))) return;
     this.#expected = expected;
     for (const session of this.#sessions) session.writerExpected();
   }
@@ -165,15 +166,15 @@ export class TcpProxy implements SessionHost<TcpSession> {
     if (table) this.copies.follow(table, this.#route?.writer?.member);
   }
 
-  /** Accepts no more clients. Those that are here stay as long as they like. */
+  /** Stops accepting clients. Open sessions continue. */
   retire(): void {
     this.#server.close();
   }
 
-  /** Those of a data store's roles: what was known before holds no longer. */
+  /** Replaces the SCRAM keys of the data store's roles, and its replication mode. */
   knowRoles({ storedKeys, serverKeys = {}, isSynchronous }: MoveTerms): void {
-    this.outlivesPrimary = isSynchronous;
-    // Start-up packets are read byte by byte.
+    this.isSynchronous = isSynchronous;
+    // Role names in startup packets are decoded as latin1.
     const bytesOf = (role: string) => Buffer.from(role).toString("latin1");
     this.#storedKeys = new Map(
       Object.entries(storedKeys).map(([role, key]) => [bytesOf(role), Buffer.from(key, "base64")]),
@@ -204,17 +205,17 @@ export class TcpProxy implements SessionHost<TcpSession> {
     return use;
   }
 
-  /** The first one goes alone: where TLS does not get through, the others stay in plain text, and are served. */
-  #goOverToTls(): void {
-    if (this.#goingOver) clearTimeout(this.#goingOver);
-    let [underWay, busy] = [0, 0];
-    for (const session of this.#sessions) if (session.isMoving) underWay++;
+  /** One session moves first: if the new kind of connection fails, the others keep their working ones. */
+  #reconnectOutdated(): void {
+    if (this.#reconnectTimer) clearTimeout(this.#reconnectTimer);
+    let [moving, busy] = [0, 0];
+    for (const session of this.#sessions) if (session.isMoving) moving++;
     for (const session of this.#sessions) {
-      const outcome = underWay < (this.#hasMoved ? movesMax : 1) ? session.goOverToTls() : "busy";
-      if (outcome === "moved") underWay++;
+      const outcome = moving < (this.#hasMoved ? movesMax : 1) ? session.reconnectIfOutdated() : "busy";
+      if (outcome === "moved") moving++;
       if (outcome === "busy") busy++;
     }
-    if (0 < busy) this.#goingOver = setTimeout(() => this.#goOverToTls(), movesEveryMs).unref();
+    if (0 < busy) this.#reconnectTimer = setTimeout(() => this.#reconnectOutdated(), movesEveryMs).unref();
   }
 
   moved(outcome: "moved" | "failed", tookMs: number): void {
@@ -249,7 +250,7 @@ export class TcpProxy implements SessionHost<TcpSession> {
   }
 
   close(): Promise<void> {
-    this.#forget();
+    this.#unsubscribe();
     return new Promise((resolve) => {
       if (this.#server.listening) this.#server.close(() => resolve());
       else resolve();

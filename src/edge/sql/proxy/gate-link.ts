@@ -1,0 +1,322 @@
+/**
+ * Connects one SQL session to a gate: selects the gate, retries until a deadline, and restores a moving session there.
+ *
+ * - The client's bytes are buffered until PostgreSQL responds, so the client does not notice a gate that closes at once.
+ * - A cancel request is sent to a gate at most once: a second one could cancel a later statement.
+ * - LEFTGATE-1. A request that was in transit when its session left a gate is sent elsewhere only after that gate has closed the connection
+ *   without a response, or another member is primary. A response means that the switchover was cancelled and the statement ran there: the
+ *   client's connection is reset, and the outcome is unknown.
+ */
+import type { Socket } from "node:net";
+import { TLSSocket } from "node:tls";
+import type { RegionName } from "../../../core/model/id.ts";
+import type { StoreRoute } from "../../../core/model/routing.ts";
+import type { NextPrimary } from "../../../core/model/session.ts";
+import type { Address } from "../../../core/model/topology.ts";
+import { monotonicNow } from "../../../host/monotonic.ts";
+import { reset } from "../../clients/reset.ts";
+import { EarlyLogin } from "../handover/early-login.ts";
+import type { Login } from "../handover/login.ts";
+import type { SessionMove } from "../handover/session-move.ts";
+import { closeInOrder, isResponse } from "../session-end.ts";
+import type { Attempt, GateTarget, LinkPhase, Search } from "./link-phase.ts";
+import type { Copy } from "./read-routing.ts";
+import { isWriterOf, type SessionHost } from "./session-host.ts";
+
+const connectTimeoutMs = 500;
+/** A new routing table ends the backoff. This limit is for a primary that returns without one. */
+const backoffMaxMs = 200;
+/** From the promotion until an early login must respond. A hundred sessions that resume at once share the primary's CPU. */
+const earlyLoginTimeoutMs = 3000;
+
+/** The session that a link connects. */
+export interface GateLinkOwner {
+  readonly isRecovering: boolean;
+  /** Called before each attempt. `abandon`: the owner has closed the link, or begun another search. */
+  beforeAttempt(search: Search): "dial" | "wait" | "abandon";
+  /** The gate has accepted the connection. */
+  sendStartup(socket: Socket, move: SessionMove | null): void;
+  /** A moved session is established. `settings`: as PostgreSQL has reported them. */
+  moved(socket: Socket, move: SessionMove, settings: ReadonlyMap<string, string>): void;
+  fromGate(target: GateTarget, chunk: Buffer): void;
+  /** The link accepts more bytes. */
+  writable(): void;
+  /** An established connection has ended. `isOrderly`: the gate has closed it without a reset. */
+  gateLost(target: GateTarget, isOrderly: boolean): void;
+  /** No gate has accepted the session in time, or it cannot be restored `because` of an error. */
+  searchFailed(search: Search, because?: string): void;
+  /** Closes the client's connection in order. */
+  finish(): void;
+  /** Resets the client's connection. */
+  destroy(): void;
+}
+
+export class GateLink {
+  readonly #owner: GateLinkOwner;
+  readonly #host: SessionHost<unknown>;
+  #phase: LinkPhase = { kind: "new" };
+  #isCancel = false;
+  /** The replica that runs the statement to cancel; null: the primary; undefined: not known. */
+  #cancelsAt: Copy | null | undefined;
+  /** A login at the next primary, before a switchover. */
+  #early: EarlyLogin | null = null;
+  /** LEFTGATE-1. null: no earlier gate can still execute a request. */
+  #previousGate: Socket | null = null;
+
+  constructor(owner: GateLinkOwner, host: SessionHost<unknown>) {
+    this.#owner = owner;
+    this.#host = host;
+  }
+
+  get target(): GateTarget | null {
+    return "target" in this.#phase ? this.#phase.target : null;
+  }
+
+  get established(): GateTarget | null {
+    return this.#phase.kind === "established" ? this.#phase.target : null;
+  }
+
+  /** Where the client's bytes go; null: they are only buffered. */
+  get output(): Socket | null {
+    const phase = this.#phase;
+    const isOpen = phase.kind === "established" || (phase.kind === "starting" && phase.search.move === null);
+    return isOpen ? phase.target.socket : null;
+  }
+
+  get isMoving(): boolean {
+    return this.#search !== null && this.#search.move !== null;
+  }
+
+  get isClosed(): boolean {
+    return this.#phase.kind === "closed";
+  }
+
+  /** LEFTGATE-1. */
+  get hasRequestInDoubt(): boolean {
+    return this.#previousGate !== null;
+  }
+
+  get #search(): Search | null {
+    return "search" in this.#phase ? this.#phase.search : null;
+  }
+
+  /** Leaves the current gate, if any, and searches for one. See `Search` for the arguments. */
+  connect(move: SessionMove | null, avoided: Copy | null): void {
+    const search = this.#beginSearch(move, avoided);
+    this.#dropEarlyLogin();
+    this.#attempt(search);
+  }
+
+  connectToCancel(replica: Copy | null | undefined): void {
+    this.#isCancel = true;
+    this.#cancelsAt = replica;
+    this.connect(null, null);
+  }
+
+  /** SESSIONMOVE-1. Leaves a gate that has offered a move, and uses the early login if there is one. */
+  switchOver({ replica, socket }: GateTarget, move: SessionMove, hasRequestInTransit: boolean): void {
+    if (hasRequestInTransit) this.#previousGate = socket;
+    const withinMs = hasRequestInTransit ? this.#host.holdMaxMs : undefined;
+    const search = this.#beginSearch(move, replica, (left) => closeInOrder(left, withinMs));
+    const early = this.#early;
+    // An edge whose table does not show the switchover would not learn of its cancellation either.
+    if (!early?.isBegun || !this.#host.route?.changing) {
+      this.#dropEarlyLogin();
+      return this.#attempt(search);
+    }
+    this.#early = null;
+    const expected = { ...early.next, epoch: this.#host.route.epoch + 1 };
+    const { gate, region, epoch } = expected;
+    const target = { socket: early.upstream, gate, region, replica: null, expected, epoch };
+    this.#enter({ kind: "starting", search, target });
+    move.goOnWith(early);
+  }
+
+  /** EARLY-1. */
+  logInEarly(next: NextPrimary, login: Login, startup: Buffer): void {
+    this.#dropEarlyLogin();
+    const socket = this.#dial(next.gate, next.region, () => early.begin(startup));
+    const early = new EarlyLogin(next, socket, login);
+    this.#early = early;
+  }
+
+  /** The host's `expected` has changed. An established session stays until a routing table names another primary. */
+  writerExpected(): void {
+    const next = this.#host.expected;
+    const own = this.target?.expected;
+    const isThere = next !== null && next.member === own?.member && next.epoch === own.epoch;
+    if (this.#search !== null && !isThere) this.#restart(this.#search);
+  }
+
+  /** A routing table names another primary or epoch. Returns the established connection to the old one, if any. */
+  writerChanged(route: StoreRoute | null): GateTarget | null {
+    const phase = this.#phase;
+    const { target } = this;
+    // A replica's gate closes its sessions itself before a promotion.
+    if (target !== null && target.replica !== null) return null;
+    this.#previousGate = null;
+    if (target?.expected && route !== null && isWriterOf(target.expected, route)) {
+      target.expected = null;
+      if (phase.kind === "restored") phase.resume();
+      else if (phase.kind === "starting" && phase.search.move?.isEarly)
+        this.#enter({ ...phase, timer: setTimeout(() => this.#lost(target.socket), earlyLoginTimeoutMs) });
+      return null;
+    }
+    if ("search" in phase) this.#restart(phase.search);
+    return phase.kind === "established" ? phase.target : null;
+  }
+
+  switchoverCancelled(): void {
+    this.#dropEarlyLogin();
+    if (this.#search !== null && this.target?.expected !== null) this.#restart(this.#search);
+  }
+
+  close(): void {
+    this.#enter({ kind: "closed" });
+    this.#dropEarlyLogin();
+    if (this.#previousGate !== null) reset(this.#previousGate);
+  }
+
+  /** Handles bytes from any of its sockets. The owner passes back the rest of a chunk during which the phase may have changed. */
+  receive(socket: Socket, chunk: Buffer): void {
+    const phase = this.#phase;
+    if (phase.kind === "established" && socket === phase.target.socket)
+      this.#owner.fromGate(phase.target, chunk);
+    else if (phase.kind === "starting" && socket === phase.target.socket) {
+      clearTimeout(phase.timer);
+      const { move } = phase.search;
+      if (move !== null) return this.#restore(phase, move, chunk);
+      this.#enter({ kind: "established", target: phase.target });
+      this.#owner.writable();
+      this.receive(socket, chunk);
+    } else if (socket === this.#previousGate && isResponse(chunk)) this.#owner.destroy();
+    else if (socket === this.#early?.upstream && !this.#early.hear(chunk)) this.#dropEarlyLogin();
+  }
+
+  /** Releases the timers and the socket that the next phase does not keep. */
+  #enter(next: LinkPhase, close: (socket: Socket) => void = reset): void {
+    const last = this.#phase;
+    this.#phase = next;
+    if ("timer" in last) clearTimeout(last.timer);
+    if ("search" in last && last.search !== this.#search) clearTimeout(last.search.timer);
+    if ("target" in last && last.target !== this.target) close(last.target.socket);
+  }
+
+  #beginSearch(move: SessionMove | null, avoided: Copy | null, close?: (socket: Socket) => void): Search {
+    const timer = setTimeout(() => this.#owner.searchFailed(search), this.#host.holdMaxMs);
+    const search: Search = { move, avoided, timer, retries: 0 };
+    this.#enter({ kind: "backoff", search }, close);
+    return search;
+  }
+
+  #restart(search: Search): void {
+    if (this.#isCancel && this.#phase.kind === "starting") return this.#owner.finish();
+    search.retries = 0;
+    this.#attempt(search);
+  }
+
+  #attempt(search: Search): void {
+    const { config, expected, route } = this.#host;
+    const action = this.#owner.beforeAttempt(search);
+    if (action === "abandon") return;
+    if (action === "wait") return this.#backOff(search);
+    const replica = this.#chooseReplica(search);
+    const gate = replica?.gate ?? expected?.gate ?? route?.writer?.gate;
+    if (!gate) return this.#backOff(search);
+    // An expected primary is always in the edge's own region.
+    const primaryRegion = expected ? config.region : (route?.writer?.region ?? config.region);
+    const region = replica?.region ?? primaryRegion;
+    const socket = this.#dial(gate, region, () => {
+      if (target !== this.target) return;
+      this.#enter({ kind: "starting", search, target });
+      this.#owner.sendStartup(socket, search.move);
+    });
+    const epoch = (expected ?? route)?.epoch ?? 0;
+    const target: GateTarget = { socket, gate, region, replica, expected, epoch };
+    // A TLS handshake takes another round trip, and some CPU time.
+    const withinMs =
+      (socket instanceof TLSSocket ? 2 : 1) * connectTimeoutMs + config.gates.extraConnectMs(gate);
+    this.#enter({ kind: "dialing", search, target, timer: setTimeout(() => this.#lost(socket), withinMs) });
+  }
+
+  #chooseReplica({ avoided }: Search): Copy | null {
+    const { copies } = this.#host;
+    if (copies === null) return null;
+    return this.#cancelsAt === undefined ? copies.choose(avoided, monotonicNow()) : this.#cancelsAt;
+  }
+
+  #backOff(search: Search): void {
+    // During a switchover no gate accepts sessions, and the next routing table ends the backoff.
+    const delayMs = this.#host.route?.changing ? backoffMaxMs : 5 * 2 ** search.retries++;
+    const timer = setTimeout(() => this.#attempt(search), Math.min(backoffMaxMs, delayMs));
+    this.#enter({ kind: "backoff", search, timer });
+  }
+
+  #dial(gate: Address, region: RegionName, onConnected: () => void): Socket {
+    const socket = this.#host.config.gates.connect(
+      gate,
+      region,
+      (bytes) => this.receive(socket, bytes),
+      () => {
+        socket.setKeepAlive(true, 10_000);
+        onConnected();
+      },
+    );
+    return socket
+      .on("drain", () => this.#owner.writable())
+      .on("end", () => {
+        if (socket !== this.#previousGate) return this.#lost(socket, true);
+        this.#previousGate = null;
+        if (this.#phase.kind === "restored") this.#phase.resume();
+      })
+      .on("error", () => this.#lost(socket))
+      .on("close", () => this.#lost(socket));
+  }
+
+  /** An unused early login would occupy a connection of the next primary for as long as the client stays. */
+  #dropEarlyLogin(): void {
+    const early = this.#early;
+    this.#early = null;
+    if (early !== null) reset(early.upstream);
+  }
+
+  #restore({ search, target }: Attempt, move: SessionMove, chunk: Buffer): void {
+    const { socket } = target;
+    const step = move.hear(socket, chunk);
+    switch (step.kind) {
+      case "goes-on":
+        return;
+      case "failed":
+        // EARLY-2: a primary may accept what it refused as a standby.
+        if (step.mayTryAgain || move.isEarly) return this.#lost(socket);
+        return this.#owner.searchFailed(search, step.because);
+      case "ready": {
+        const resume = () => {
+          this.#enter({ kind: "established", target });
+          this.#owner.moved(socket, move, step.settings);
+          if (step.rest.length > 0) this.receive(socket, step.rest);
+        };
+        // Only a routing table shows whether the next primary has all acknowledged writes.
+        const awaitsTable = this.#owner.isRecovering && target.expected !== null;
+        if (this.#previousGate === null && !awaitsTable) return resume();
+        socket.pause();
+        return this.#enter({ kind: "restored", search, target, resume });
+      }
+      default:
+        return step satisfies never;
+    }
+  }
+
+  #lost(socket: Socket, isOrderly = false): void {
+    if (socket === this.#early?.upstream) this.#dropEarlyLogin();
+    const phase = this.#phase;
+    if (!("target" in phase) || socket !== phase.target.socket) return;
+    if (phase.kind === "established") return this.#owner.gateLost(phase.target, isOrderly);
+    const { replica } = phase.target;
+    if (this.#isCancel && (phase.kind === "starting" || replica !== null)) return this.#owner.finish();
+    if (replica === null) return this.#backOff(phase.search);
+    // Another replica, or the primary, can be tried at once.
+    this.#host.copies?.refused(replica, monotonicNow());
+    this.#attempt(phase.search);
+  }
+}

@@ -1,0 +1,49 @@
+/** The states of a session's connection to a gate (`gate-link.ts`). */
+import type { Socket } from "node:net";
+import type { Epoch, RegionName } from "../../../core/model/id.ts";
+import type { Address } from "../../../core/model/topology.ts";
+import type { SessionMove } from "../handover/session-move.ts";
+import type { Copy } from "./read-routing.ts";
+import type { ExpectedWriter } from "./session-host.ts";
+
+/** One connection to a gate. */
+export interface GateTarget {
+  readonly socket: Socket;
+  readonly gate: Address;
+  readonly region: RegionName;
+  /** null: the gate is the primary's. */
+  readonly replica: Copy | null;
+  /** The next primary, while no routing table names it yet; null: the table names this gate. */
+  expected: ExpectedWriter | null;
+  /** The epoch of that primary. */
+  epoch: Epoch;
+}
+
+/** A series of attempts to find a gate that accepts the session. */
+export interface Search {
+  /** The session to restore; null: the client is still logging in. */
+  readonly move: SessionMove | null;
+  /** The replica that the session has left, and does not return to. */
+  readonly avoided: Copy | null;
+  /** The deadline for all attempts. */
+  readonly timer: NodeJS.Timeout;
+  retries: number;
+}
+
+export interface Attempt {
+  readonly search: Search;
+  readonly target: GateTarget;
+}
+
+/** During a `search`, the client's bytes are buffered, so any attempt can be abandoned. */
+export type LinkPhase =
+  /** The client has not sent its startup packet. */
+  | { readonly kind: "new" }
+  | { readonly kind: "backoff"; readonly search: Search; readonly timer?: NodeJS.Timeout }
+  | (Attempt & { readonly kind: "dialing"; readonly timer: NodeJS.Timeout })
+  /** The gate has the startup packet. PostgreSQL has not responded, or the session's state is being restored. */
+  | (Attempt & { readonly kind: "starting"; readonly timer?: NodeJS.Timeout })
+  /** The session waits until the previous gate has closed (LEFTGATE-1), or for the routing table. */
+  | (Attempt & { readonly kind: "restored"; readonly resume: () => void })
+  | { readonly kind: "established"; readonly target: GateTarget }
+  | { readonly kind: "closed" };
