@@ -14,6 +14,7 @@ import {
   whyNotBack,
 } from "../core/model/needed.ts";
 import { lostByChange } from "../core/model/planned-change.ts";
+import { recoveryNeeds, unprotectedIn } from "../core/model/protection.ts";
 import type { RunView } from "../core/model/run.ts";
 import { isHostScope, type Scope } from "../core/model/scope.ts";
 import type { RequestBody, StatusView } from "../core/model/status.ts";
@@ -120,6 +121,26 @@ export async function endMaintenance(asked: Maintenance, keepPrimaries: boolean)
       if (!movesNoRequests(view, region)) print(`${region} gets requests again${late && `, but ${late}`}`);
     }
   }
+}
+
+/** For a takeover that waits only for the next publication of the lease. */
+const publishedWithinMs = 10_000;
+
+/** After `endMaintenance`: waits until edges route to the region and a standby can take over, so that the next maintenance is safe. */
+export async function awaitProtection(asked: Maintenance): Promise<void> {
+  const { region } = asked;
+  const left = await waitOut(asked, (view) => recoveryNeeds(view, region).map(passing));
+  if (left.length > 0)
+    fail(
+      `the maintenance of ${region} has ended, but ${left.map(({ because }) => because).join("; ")}: check "holdfast status" before you take another host out`,
+      exit.objectivesNotMet,
+    );
+  // What remains has another cause, such as a second maintenance or too few regions.
+  const briefly = { ...asked, timeoutMs: Math.min(asked.timeoutMs, publishedWithinMs) };
+  const lasting = await waitOut(briefly, (view) =>
+    unprotectedIn(view, region).map(({ because }) => passing(because)),
+  );
+  for (const { because } of lasting) process.stderr.write(`warning: ${because}\n`);
   print(`the maintenance of ${region} has ended`);
 }
 

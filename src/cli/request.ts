@@ -81,8 +81,16 @@ export async function askAndFollow(
   };
   const key = randomUUID();
   const asked = await connection.ask((client) => client.submit(body, key));
-  if (!options.wait) return tell(asked, options);
-  tell(await follow(connection, asked), options);
+  await reportOutcome(connection, asked, options);
+}
+
+/** Waits for an accepted request unless `--no-wait` is given, prints it, and sets the exit code. */
+export async function reportOutcome(
+  connection: Connection,
+  accepted: RequestRecord,
+  options: WishOptions,
+): Promise<void> {
+  tell(options.wait ? await follow(connection, accepted) : accepted, options);
 }
 
 /** The member that the name of a host or a member selects. The name of a region means the region. */

@@ -10,7 +10,7 @@ import { type ConnectOptions, connect } from "./connect.ts";
 import { complain, exit, fail } from "./exit.ts";
 import { print } from "./output/print.ts";
 import { certificatePlaces } from "./process-certificates.ts";
-import { surveyOf, untilEverywhere } from "./secrets/everywhere.ts";
+import { connectToAll, requireSurvey, untilEverywhere } from "./secrets/everywhere.ts";
 import { numberOf } from "./secrets/survey.ts";
 import { defaultFile } from "./topology/topology-file.ts";
 import { runningTopology } from "./topology/topology-in-force.ts";
@@ -31,12 +31,7 @@ export async function revoke(words: readonly string[], options: RevokeOptions): 
   const connection = connect(options);
   const topologyFile = options.topology ?? connection.state?.topologyFile ?? defaultFile;
   const found = file === undefined ? await shownBy(name, topologyFile) : certificateIn(file);
-  const survey = await surveyOf(connection);
-  if (survey.every(({ view }) => view === null))
-    return complain(
-      `no agent answers: ${survey.map(({ region, because }) => `${region}: ${because}`).join("; ")}`,
-      exit.unreachable,
-    );
+  const survey = await requireSurvey(connection);
   const body = {
     ...{ act: "revoke" as const, name: "authority" as const, certificates: [found] },
     ...{ after: numberOf(survey), by: userName() },
@@ -44,7 +39,7 @@ export async function revoke(words: readonly string[], options: RevokeOptions): 
   const { because } = await connection.ask((client) => client.changeSecrets(body));
   if (because !== "") return complain(`nothing changed: ${because}`, exit.refused);
   const what = `certificate ${found.serial} of ${found.process}`;
-  if (options.wait) await untilEverywhere(connection);
+  if (options.wait) await untilEverywhere(connectToAll(options));
   print(options.wait ? `${what} is refused everywhere` : `${what}: the regions refuse it within seconds`);
 }
 

@@ -794,3 +794,13 @@ test("the pause of a major upgrade raises no alert until it exceeds its limit", 
     );
   }
 });
+
+test("a silent host is not shown as running its singleton", () => {
+  const running = { key: "singleton-jobs", code: "healthy", urgency: null, text: "" };
+  const state = stateWith({ west: { remarks: [running] } }, committedLease);
+  const isShownAt = (at: number) =>
+    viewStatus({ ...state, storeSeenAt: at }, at).dataStores[0]?.members[0]?.remarks?.some(
+      ({ key }) => key === running.key,
+    );
+  assert.deepEqual([isShownAt(1010), isShownAt(60_000)], [true, false]);
+});

@@ -6,9 +6,10 @@ import { systemClock } from "../../src/adapters/system/clock.ts";
 import { createApi } from "../../src/agent/api/api.ts";
 import { createGuard } from "../../src/agent/api/guard.ts";
 import type { Connection } from "../../src/cli/connect.ts";
-import { endMaintenance } from "../../src/cli/maintenance.ts";
+import { exit } from "../../src/cli/exit.ts";
+import { awaitProtection, endMaintenance } from "../../src/cli/maintenance.ts";
 import type { Guardrail } from "../../src/core/model/access/guardrail.ts";
-import type { StatusView } from "../../src/core/model/status.ts";
+import type { DataStoreView, StatusView } from "../../src/core/model/status.ts";
 import { expandMaintenance } from "../../src/features/plans/decisions/expand.ts";
 import { storeName } from "../../src/sim/shapes.ts";
 import { fakeHandlers } from "../agent/api/fake-handlers.ts";
@@ -64,4 +65,31 @@ test("GUARD-2: a guardrail against the failback does not keep a region in mainte
     [["central", 0]],
   );
   assert.equal(handlers.records.size, 0, "no failback was requested");
+});
+
+test("--end fails while a standby has yet to become able to take over, but not for another cause", async () => {
+  const end = (change: Partial<DataStoreView>, dead: readonly string[] = []) => {
+    const base = seen({ dead });
+    const view = { ...base, dataStores: base.dataStores.map((store) => ({ ...store, ...change })) };
+    const connection = { ask: async () => view } as unknown as Connection;
+    return awaitProtection({
+      connection,
+      region: "central",
+      why: "",
+      alone: false,
+      timeoutMs: 0,
+      graceMs: 0,
+      storeNeeds: async () => "",
+    });
+  };
+  const takeover = { region: null, needs: "repair", text: "no member can take over" } as const;
+  const members = seen({ dead: ["east"] }).dataStores[0]?.members ?? [];
+  for (const change of [
+    { primary: null },
+    { takeover, members },
+    { takeover, durable: { acknowledgements: 0, standbys: [] } },
+  ])
+    await assert.rejects(end(change), { exitCode: exit.objectivesNotMet });
+  await end({});
+  await end({ takeover }, ["east"]);
 });

@@ -22,6 +22,8 @@ export interface MemberFacts {
   readonly report: MemberReport | undefined;
   /** Whether its agent has ever been heard. */
   readonly isHeard: boolean;
+  /** Whether its agent has stopped reporting, so that `report` may be outdated. */
+  readonly isSilent: boolean;
   readonly reports: ReadonlyMap<MemberName, MemberReport | undefined>;
   /** Of the primary. */
   readonly leader: MemberReport | undefined;
@@ -50,7 +52,9 @@ export function remarksOn(facts: MemberFacts): readonly Remark[] {
       "replay-held": report?.replay?.isPausedByUser ? "replay-paused" : undefined,
     },
   );
-  return [...own, ...(report?.remarks ?? [])];
+  // The problems of a silent host probably persist, but its report that a singleton runs proves nothing.
+  const reported = (report?.remarks ?? []).filter(({ code }) => !(facts.isSilent && code === "healthy"));
+  return [...own, ...reported];
 }
 
 function oldPrimaryText({ dataStore, member, report }: MemberFacts): string {

@@ -213,7 +213,8 @@ function viewStore(state: AgentState, known: DataStoreState, now: InstantMs): Da
     members: dataStore.members.map((member): MemberView => {
       const report = reports.get(member.name);
       const isHeard = state.agents[hostOf(member)] !== undefined;
-      const facts = { dataStore, member, report, isHeard, reports, leader, head, lease: record };
+      const isSilent = hostOf(member) !== state.self && !wasHeard(state, hostOf(member));
+      const facts = { dataStore, member, report, isHeard, isSilent, reports, leader, head, lease: record };
       const remarks = [
         ...unheardRemark(state, hostOf(member), now),
         ...storageRemarks(member.name, reports, record),

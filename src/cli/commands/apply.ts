@@ -7,6 +7,7 @@ import { compileFor } from "../../agent/process/kept-topology.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import type { HostLacks, RolloutView, TopologyView } from "../../core/model/rollout.ts";
 import { userName } from "../../host/accounts.ts";
+import { poll } from "../../host/poll.ts";
 import {
   agentCommand,
   type Connection,
@@ -110,8 +111,19 @@ async function apply(file: string, options: Options): Promise<void> {
   };
   if (options.json && options.dryRun) process.stdout.write(`${JSON.stringify(plan, null, 2)}\n`);
   const keepsProfile = before.profile.name === loaded.topology.profile.name;
-  if (keepsProfile && told.every(({ digest }) => digest === loaded.topology.digest)) {
-    const silent = asked.filter(({ answer }) => answer === null).map(({ region }) => region);
+  if (keepsProfile && [running, ...told].every(({ digest }) => digest === loaded.topology.digest)) {
+    // Until its rollout has ended, the topology can still be rolled back.
+    const { rollout } = running;
+    if (
+      rollout?.number === running.number &&
+      rollout.ended?.how !== "kept" &&
+      options.wait &&
+      !options.dryRun
+    )
+      return await follow(connection, rollout.number, options, false);
+    const silent = asked
+      .filter(({ answer, region }) => answer === null && region !== running.region)
+      .map(({ region }) => region);
     if (options.json && !options.dryRun) printJson(running.rollout);
     return say(
       silent.length === 0
@@ -190,6 +202,11 @@ async function follow(
     if (rollout?.ended) {
       if (options.json) printJson(rollout);
       const isDone = (rollout.ended.how === "taken-back") === wantsBack;
+      if (isDone && wantsBack && !(await poll(200, silentMaxMs, () => isRolledBack(connection, number))))
+        return complain(
+          `the rollback is recorded, but an agent may still run topology ${number}: see "holdfast status"`,
+          exit.unknown,
+        );
       if (rollout.ended.how === "kept" && rollout.confirmWithinMs === 0) await tellRefused(connection);
       return isDone ? say(lastSentence(rollout)) : complain(lastSentence(rollout), exit.failed);
     }
@@ -216,6 +233,12 @@ async function follow(
 }
 
 const silentMaxMs = 30_000;
+
+async function isRolledBack(connection: Connection, number: number): Promise<boolean> {
+  const responses = (await orNotYet(connection.askEach((client) => client.topology()))) ?? [];
+  const running = responses.flatMap(({ answer }) => answer?.number ?? []);
+  return running.length > 0 && !running.includes(number);
+}
 
 /** What a member could not have of its topology, such as an extension that its host lacks: it goes on without. */
 async function tellRefused(connection: Connection): Promise<void> {

@@ -1,25 +1,31 @@
 /** `holdfast confirm`: be the second person for an act that takes two. */
 import type { Command } from "commander";
 import type { RequestRecord } from "../../core/model/record.ts";
-import { agentCommand, type ConnectOptions, connect } from "../connect.ts";
+import { agentCommand, connect } from "../connect.ts";
+import { reportOutcome, type WishOptions } from "../request.ts";
 
 export function register(program: Command): void {
   agentCommand(program, "confirm")
     .description("confirm what another user asked for, so that it is done now")
     .argument("<id>", 'id of what waits for a second user, from "holdfast status"')
+    .option("--no-wait", "do not wait for the outcome of a switchover, failover, restart, reseed or restore")
     .option("--json", "print the agent's response as JSON")
-    .action(async (id: string, options: ConnectOptions) => {
+    .action(async (id: string, options: WishOptions) => {
       const connection = connect(options);
       const answer = await connection.ask((client) => client.confirm(id));
+      if (isRequest(answer)) return await reportOutcome(connection, answer, options);
       process.stdout.write(options.json ? `${JSON.stringify(answer, null, 2)}\n` : tell(id, answer));
     });
 }
 
-/** It is the answer to whatever was asked for. */
-function tell(id: string, answer: unknown): string {
-  const { kind, dataStore, token } = (answer ?? {}) as Partial<RequestRecord> & { readonly token?: string };
+function isRequest(response: unknown): response is RequestRecord {
+  return typeof response === "object" && response !== null && "ifEpoch" in response && "status" in response;
+}
+
+/** `response`: that of the confirmed action. */
+function tell(id: string, response: unknown): string {
+  const { token } = (response ?? {}) as { readonly token?: string };
   if (typeof token === "string")
     return `confirmed. The new token is shown once; give it to its owner:\n${token}\n`;
-  const what = kind && dataStore ? `${kind} of ${dataStore}` : id;
-  return `${what} is confirmed and under way; follow it with "holdfast status"\n`;
+  return `${id} is confirmed and under way; follow it with "holdfast status"\n`;
 }

@@ -32,7 +32,7 @@ export function register(program: Command): void {
       parseSpan,
     )
     .option("--reason <text>", "reason, recorded with the order")
-    .option("--no-wait", "do not wait until the routing table contains the order")
+    .option("--no-wait", "do not wait until edges and routers follow")
     .option("--json", "print the order as JSON")
     .action(async (service: string, options: Options) => {
       const level = options.off ? 0 : options.level;
@@ -52,7 +52,7 @@ export function register(program: Command): void {
       const isRouted = options.wait && (await untilRouted(connection, record));
       if (options.wait && !isRouted)
         return complain(
-          `level ${level} of ${service} is ordered, but no routing table contains it after ${waitMaxMs / 1000} s; see the routing table and the agents in "holdfast status"`,
+          `level ${level} of ${service} is ordered, but not every edge and router has applied it after ${waitMaxMs / 1000} s; see the routing table and the agents in "holdfast status"`,
           exit.unknown,
         );
       if (!options.json) process.stdout.write(`${sentence(record, isRouted)}\n`);
@@ -62,7 +62,8 @@ export function register(program: Command): void {
 async function untilRouted(connection: Connection, { service, order }: LevelRecord): Promise<boolean> {
   const isRouted = async () => {
     const view = await orNotYet(connection.ask((client) => client.status()));
-    return view?.services.find(({ name }) => name === service)?.level === order.level;
+    const isInTable = view?.services.find(({ name }) => name === service)?.level === order.level;
+    return isInTable && (view?.routing?.waitsFor ?? []).length === 0;
   };
   return (await poll(50, waitMaxMs, isRouted)) !== null;
 }

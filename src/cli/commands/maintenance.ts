@@ -4,7 +4,7 @@ import { hostScope, scopeView } from "../../core/model/scope.ts";
 import { agentCommand, type ConnectOptions, connect } from "../connect.ts";
 import { complain, exit } from "../exit.ts";
 import { spanOption } from "../input/span.ts";
-import { beginMaintenance, endMaintenance } from "../maintenance.ts";
+import { awaitProtection, beginMaintenance, endMaintenance } from "../maintenance.ts";
 import { whyStoreNeeds } from "../store-without.ts";
 
 interface Options extends ConnectOptions {
@@ -62,7 +62,8 @@ export function register(program: Command): void {
       const region = scopeView(view, name) ? name : hostScope(view, name);
       const storeNeeds = () => whyStoreNeeds(region, connection, options);
       const asked = { connection, region, why: reason, alone, timeoutMs, graceMs, storeNeeds };
-      if (begin) await beginMaintenance(asked);
-      else await endMaintenance(asked, options.keepPrimaries === true);
+      if (begin) return await beginMaintenance(asked);
+      await endMaintenance(asked, options.keepPrimaries === true);
+      await awaitProtection(asked);
     });
 }

@@ -18,7 +18,7 @@ import { agentCommand, type Connection, type ConnectOptions, connect } from "../
 import { complain, exit, exitWith, fail } from "../exit.ts";
 import { print, printJson } from "../output/print.ts";
 import { secretsDir } from "../place.ts";
-import { surveyOf, untilEverywhere } from "../secrets/everywhere.ts";
+import { connectToAll, requireSurvey, surveyOf, untilEverywhere } from "../secrets/everywhere.ts";
 import {
   countOf,
   hasAppRole,
@@ -29,6 +29,7 @@ import {
   type Survey,
   sessionsAs,
   whatLags,
+  whatPasswordAwaits,
 } from "../secrets/survey.ts";
 
 export interface ChangeOptions extends ConnectOptions {
@@ -103,12 +104,8 @@ export async function change(
   options: ChangeOptions,
 ): Promise<void> {
   const connection = connect(options);
-  const survey = await surveyOf(connection);
-  const known = survey.find(({ view }) => view !== null)?.view;
-  if (!known) {
-    const each = survey.map(({ region, because }) => `  ${region}: ${because}`).join("\n");
-    return complain(`no agent could report its secrets:\n${each}`, exit.unreachable);
-  }
+  const allAgents = connectToAll(options);
+  const survey = await requireSurvey(allAgents);
   const outdated = survey.find(({ isOutdated }) => isOutdated);
   if (outdated) return complain(`${outdated.region}: ${outdated.because}`, exit.refused);
   if (name === "app" && !hasAppRole(survey))
@@ -117,20 +114,34 @@ export async function change(
       exit.refused,
     );
   requireChangeable(act, name, survey);
-  const refused = act === "retire" && known.alsoBefore.includes(name) ? whyNotYet(name, survey, options) : "";
+  const isRepeated = newestOf(survey)?.did === `${act} ${name}`;
+  const hasOld = survey.some(({ view }) => view?.alsoBefore.includes(name));
+  const shown = roleOf(name) ?? name;
+  if (act === "retire" && !hasOld && !isRepeated)
+    return complain(
+      `nothing changed: there is no old ${shown} to retire, and the current one stays valid. To replace it: holdfast secrets rotate ${shown}`,
+      exit.refused,
+    );
+  if (act === "rotate" && hasOld && !isRepeated)
+    return complain(
+      `nothing changed: the old ${shown} of the last rotation is still valid. First: holdfast secrets retire ${shown}`,
+      exit.refused,
+    );
+  const refused = act === "retire" && hasOld && !isRepeated ? whyNotYet(name, survey, options) : "";
   if (refused !== "") return complain(refused, exit.refused);
-  // Begun and not yet everywhere: it goes on, instead of another on top of it.
-  const goesOn = newestOf(survey)?.did === `${act} ${name}` && whatLags(survey).length > 0;
+  const pendingIn = stagedNames.some((one) => one === name) ? whatLags : whatPasswordAwaits;
+  // A repeated command continues an unfinished change, and starts no second one.
+  const goesOn = isRepeated && pendingIn(survey).length > 0;
   if (!goesOn) await ask(connection, act, name, survey);
   if (!options.wait) {
     process.stdout.write(`the change is under way; "holdfast secrets status" shows its progress\n`);
     return;
   }
-  let after = await untilEverywhere(connection);
+  let after = await untilEverywhere(allAgents, pendingIn);
   // Accepted everywhere: now it can be used.
   if (act === "rotate" && after.some(({ view }) => view?.staged.includes(name))) {
     await ask(connection, act, name, after);
-    after = await untilEverywhere(connection);
+    after = await untilEverywhere(allAgents);
   }
   process.stdout.write(`${whatNow(act, name, after)}\n`);
 }
@@ -228,7 +239,7 @@ async function fetchSecrets(options: FetchOptions): Promise<void> {
       `there is no holdfast.key in ${secretsDir}: copy the whole folder from a region once; from then on this command keeps it up to date`,
       exit.invalid,
     );
-  const newest = newestOf(await surveyOf(connection));
+  const newest = newestOf(await requireSurvey(connection));
   const folder = new SecretsFolder(secretsDir);
   if (newest === null || newest.number <= folder.number) {
     process.stdout.write(`${secretsDir} has the newest secrets\n`);

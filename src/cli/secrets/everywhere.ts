@@ -1,7 +1,7 @@
 /** Asks all regions which secrets they have, until a change has reached them. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { HoldfastError } from "../../core/model/error-code.ts";
-import type { Connection } from "../connect.ts";
+import { type Connection, type ConnectOptions, connect } from "../connect.ts";
 import { exit, fail } from "../exit.ts";
 import { progress } from "../output/print.ts";
 import { type Survey, whatLags } from "./survey.ts";
@@ -33,12 +33,26 @@ export async function surveyOf(connection: Connection): Promise<Survey> {
   );
 }
 
-export async function untilEverywhere(connection: Connection): Promise<Survey> {
+/** Stops the command if no agent responds: an empty survey would confirm anything. */
+export async function requireSurvey(connection: Connection): Promise<Survey> {
+  const survey = await surveyOf(connection);
+  if (survey.some(({ view }) => view !== null)) return survey;
+  const each = survey.map(({ region, because }) => `  ${region}: ${because}`).join("\n");
+  fail(`no agent could report its secrets:\n${each}`, exit.unreachable);
+}
+
+/** `--agent` chooses where a change is sent. Whether it has arrived is still asked of every agent. */
+export function connectToAll({ agent: _agent, ...options }: ConnectOptions): Connection {
+  return connect(options);
+}
+
+/** `pendingIn`: what the change still waits for. */
+export async function untilEverywhere(connection: Connection, pendingIn = whatLags): Promise<Survey> {
   const until = Date.now() + waitMaxMs;
   const tell = progress();
   for (;;) {
     const survey = await surveyOf(connection);
-    const lags = whatLags(survey);
+    const lags = pendingIn(survey);
     if (lags.length === 0) return survey;
     const text = lags.join("\n  ");
     if (until < Date.now())

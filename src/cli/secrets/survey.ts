@@ -53,6 +53,14 @@ export function whatLags(survey: Survey): readonly string[] {
   ]);
 }
 
+/** Like `whatLags`, for a password: only a primary can change it in the database. */
+export function whatPasswordAwaits(survey: Survey): readonly string[] {
+  const members = survey.flatMap(({ view }) => view?.members ?? []);
+  const withoutPrimary = new Set(members.map(({ dataStore }) => dataStore));
+  for (const { dataStore, isPrimary } of members) if (isPrimary) withoutPrimary.delete(dataStore);
+  return [...whatLags(survey), ...[...withoutPrimary].map((name) => `${name} has no primary`)];
+}
+
 /** Regions by the secret that they have. */
 export function groupsOf(survey: Survey, name: SecretName): readonly (readonly string[])[] {
   const groups = new Map<string, string[]>();

@@ -32,16 +32,24 @@ export interface Guarded {
   readonly because: string;
 }
 
-/** The first that is against one of the acts; null: none is. */
+/**
+ * Judges every act by every guardrail; null if none objects. The result names all objections, and carries the guardrail that is
+ * hardest to lift: a user who may lift that one may lift the others too.
+ */
 export function judgeGuardrails(acts: readonly PlannedAct[], facts: GuardFacts): Guarded | null {
-  for (const guardrail of facts.topology.guardrails ?? [])
-    for (const planned of acts) {
-      if (planned.isEnd || !isAbout(guardrail, planned, facts)) continue;
-      const why = whyRefused(guardrail, planned, facts);
-      if (why !== "")
-        return { guardrail, because: `guardrail "${guardrail.name}" (${guardrail.about}): ${why}` };
-    }
-  return null;
+  const objections = (facts.topology.guardrails ?? [])
+    .toSorted((a, b) => liftersOf(a).length - liftersOf(b).length)
+    .flatMap((guardrail) => {
+      const why = acts
+        .filter((planned) => !planned.isEnd && isAbout(guardrail, planned, facts))
+        .map((planned) => whyRefused(guardrail, planned, facts))
+        .find((reason) => reason !== "");
+      return why
+        ? [{ guardrail, because: `guardrail "${guardrail.name}" (${guardrail.about}): ${why}` }]
+        : [];
+    });
+  const [strictest] = objections;
+  return strictest ? { ...strictest, because: objections.map(({ because }) => because).join("; ") } : null;
 }
 
 /** Roles that may lift it; empty: nobody may. */

@@ -146,3 +146,29 @@ test("the approval of a plan takes another person than the one who has started i
   assert.match(why(actor("robot", "approver")), /not a user/);
   assert.equal(why(actor("anna", "admin", "break-glass")), "");
 });
+
+test("lifting one guardrail does not lift a stricter one, in either order", () => {
+  const against = (act: "drain" | "switchover", liftedBy: Guardrail["liftedBy"]): Guardrail => ({
+    ...everything,
+    name: liftedBy,
+    about: "",
+    acts: [act],
+    refuse: { kind: "always" },
+    liftedBy,
+  });
+  const steps = [
+    { act: "drain", on: west },
+    { act: "switchover", on: west },
+  ] as const;
+  for (const stricter of ["admin", "nobody"] as const) {
+    const both = [against("drain", "approver"), against("switchover", stricter)];
+    for (const guardrails of [both, both.toReversed()]) {
+      const guarded =
+        judgeGuardrails(steps, { topology: { ...topology, guardrails }, view: seen({}), now: "" }) ??
+        assert.fail();
+      const lifts = (confirmedAs: string) => isLifted(guarded, { confirmedAs } as Actor);
+      assert.deepEqual([lifts("approver"), lifts("admin")], [false, stricter === "admin"]);
+      for (const { name } of both) assert.ok(guarded.because.includes(`"${name}"`));
+    }
+  }
+});
