@@ -190,12 +190,15 @@ export class Operations {
 
   #promote(op: Extract<MemberOp, { kind: "promote" }>, takes: Takes, succeed: Succeed, fail: Fail): void {
     const { disk } = this.#member;
-    const done = () =>
+    const done = () => {
+      const { number: timeline = 0, parent, forkedAt: at = 0 } = disk.timeline ?? {};
       succeed({
         position: disk.position,
         incarnation: disk.incarnation as string,
-        timeline: disk.timeline?.number ?? 0,
+        timeline,
+        ...(parent && { fork: { timeline, parent: parent.number, at } }),
       });
+    };
     const isPromoted = () => this.#member.isPrimary && disk.ledEpoch === op.epoch;
     // A repeated order may come from a restarted agent and have another synchronous set.
     const again = () => {

@@ -74,6 +74,7 @@ const leaseRecord = z.looseObject({
   handover: z.looseObject({ to: z.string().min(1), request: z.string() }).nullable(),
   voters: z.array(z.string()).optional(),
   lossAt: whole.optional(),
+  timelineReusedAt: whole.optional(),
   lossMaxMs: z.number().nonnegative().optional(),
   cutover: z
     .looseObject({

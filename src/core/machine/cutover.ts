@@ -13,9 +13,7 @@
 import { hasLastPosition } from "../decide/proof.ts";
 import { basisOf, type SeenLease } from "../lease/lease.ts";
 import type { CutoverOrder } from "../model/database/cutover.ts";
-import type { Lsn } from "../model/database/lsn.ts";
 import { hostOf } from "../model/hosts.ts";
-import type { Epoch } from "../model/id.ts";
 import type { Cutover, LeaseRecord } from "../model/record.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 import { disarm } from "./guards.ts";
@@ -55,19 +53,6 @@ export function isInPlannedPause({ cutover, lease }: DataStoreState, now: Instan
   return (
     now < lease.seenAt + (isStoppedFor(lease.record, cutover.id) ? cutover.pauseMaxMs : 0) + startWithinMs
   );
-}
-
-/** PROOF-9, for the commit of a claim. Without it, a primary that is lost before its standbys stream would need an operator. */
-export function promotionOf({ cutover, primary, durable }: LeaseRecord, to: Lsn) {
-  const isFirst = cutover !== undefined && cutover.epoch === primary?.epoch && durable.final;
-  return isFirst ? { promotion: { from: durable.position, to } } : {};
-}
-
-/** For a claim by PROOF-9. Its timeline may get the lost primary's number, so no SQL session may continue across it. */
-export function withoutPromotion({ cutover, durable }: LeaseRecord, position: Lsn, epoch: Epoch) {
-  return cutover && position < (durable.promotion?.to ?? 0)
-    ? { cutover: { ...cutover, intactSince: epoch } }
-    : {};
 }
 
 /** The switch that the local member still has to make, if any (CUTOVER-2). */

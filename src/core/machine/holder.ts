@@ -16,13 +16,13 @@ import type { Lsn } from "../model/database/lsn.ts";
 import type { CopyRef, LeaseRecord } from "../model/record.ts";
 import type { InstantMs } from "../model/time.ts";
 import { whyForeign } from "./bootstrap.ts";
-import { promotionOf } from "./cutover.ts";
 import { watchRoom } from "./disk-space.ts";
 import { withFollowers } from "./followers.ts";
 import { confirmedAt, freeze, gateModeOf, orderGate, profileOf, sendKeepalive } from "./guards.ts";
 import { companions } from "./initial-quorum.ts";
 import { advanceAsking } from "./lease-extension.ts";
 import { nextRenewalAt, writeLease } from "./lease-write.ts";
+import { promotionOf } from "./promotion-wal.ts";
 import { relinquish } from "./relinquish.ts";
 import { advanceQuorum, publishedPosition, tracksRpo, withFlushed } from "./replication-quorum.ts";
 import { takeUpReseed } from "./reseed.ts";
@@ -227,7 +227,7 @@ function advancePromotion(turn: Transition, draft: DataStoreDraft, record: Lease
         ...tenure.configured,
         position: promoted.position,
         final: false,
-        ...promotionOf(record, promoted.position),
+        ...promotionOf(turn.state, record, promoted),
       },
       handover: null,
       because: record.because,

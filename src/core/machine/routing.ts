@@ -230,7 +230,12 @@ function factsOf(turn: Transition): RoutingFacts {
     }
     const fork = record.primary?.fork;
     const history = {
-      intactSince: Math.max(record.lossAt ?? 0, record.restored?.at ?? 0, record.cutover?.intactSince ?? 0),
+      intactSince: Math.max(
+        record.lossAt ?? 0,
+        record.restored?.at ?? 0,
+        record.cutover?.intactSince ?? 0,
+        record.timelineReusedAt ?? 0,
+      ),
       ...(fork && { fork }),
     };
     const holdMs = extraHoldMs(current);

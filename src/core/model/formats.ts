@@ -37,6 +37,7 @@ export const formats = {
   "feature-level": "0.5.0",
   "follow-primary": "0.5.0",
   "member-targets": "0.5.0",
+  "promotion-wal": "0.5.0",
 } as const satisfies Record<string, `${number}.${number}.${number}`>;
 
 /** Formats that edges read too. An agent lists one only if every edge to which it sends tables does. */

@@ -69,6 +69,8 @@ export interface LeaseRecord {
   readonly lossAt?: Epoch | undefined;
   /** How old these were at most. Absent: nobody knows. */
   readonly lossMaxMs?: SpanMs | undefined;
+  /** The last epoch whose timeline may have the same number as that of the primary before it (PROOF-9). */
+  readonly timelineReusedAt?: Epoch | undefined;
   /** The last epoch that was claimed with restored data, and the request for it (RESTORE-4). Absent: none, or that claim was given up. */
   readonly restored?: { readonly at: Epoch; readonly request: string } | undefined;
   /** The last replacement of all data directories. Absent: there was none. */
@@ -100,7 +102,7 @@ export interface DurableSet {
   readonly followers?: readonly CopyRef[] | undefined;
   /** SURVIVE-3. Absent: synchronous replication sets no limit on what a follower lacks. */
   readonly rpo?: RpoBound | undefined;
-  /** The WAL that the promotion itself wrote (PROOF-9). Only the first primary after a cutover publishes it. */
+  /** The WAL that the promotion itself wrote (PROOF-9). */
   readonly promotion?: { readonly from: Lsn; readonly to: Lsn } | undefined;
 }
 
