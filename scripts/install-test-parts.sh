@@ -101,6 +101,7 @@ from_conda() {
 from_conda /opt/holdfast-parts seaweedfs age kubernetes-helm grpcurl
 # Major upgrades need a second version with pg_upgrade, which the npm package lacks.
 from_conda /opt/holdfast-postgres/18 postgresql=18
+from_conda /opt/holdfast-postgres/17 postgresql=17
 
 image_script=$(dirname "$0")/../test/full/lifecycle/image.sh
 if $lifecycle && ! cmp -s "$image_script" /opt/holdfast-hosts/image.sh; then

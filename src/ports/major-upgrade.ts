@@ -6,6 +6,8 @@ import type { Incarnation } from "../core/model/id.ts";
 export interface StepContext {
   readonly signal: AbortSignal;
   readonly onProgress: (text: string) => void;
+  /** The risks that the operator has accepted. */
+  readonly accepted?: readonly string[];
 }
 
 export type ReadPiece = (index: number) => Promise<Buffer>;

@@ -32,6 +32,13 @@ function findingLines({ members }: UpgradeRecord): readonly string[] {
   );
 }
 
+/** The accepted risks that leave query results wrong until the operator acts. */
+function repairsOf({ members, primary }: UpgradeRecord): readonly string[] {
+  return (members[primary]?.findings ?? [])
+    .filter(({ code }) => ["text-search", "collations", "warnings"].includes(code))
+    .map(({ text }) => `To do now: ${text}`);
+}
+
 export function resultText(record: UpgradeRecord): string {
   const { dataStore, action, to, failure, stopped, resumed, pauseMaxMs } = record;
   const { major, expectedPauseMs = 0 } = record.members[record.primary] ?? {};
@@ -59,7 +66,7 @@ export function resultText(record: UpgradeRecord): string {
       return `a scratch copy of ${dataStore} was upgraded to PostgreSQL ${to} and removed: expect a pause of about ${describeSpan(expectedPauseMs)}${limit}`;
     }
     case "upgrade":
-      return `${runs}\nEvery member keeps its data of version ${major} for --roll-back. To free that space: ${command} --drop-old`;
+      return `${[runs, ...repairsOf(record)].join("\n")}\nEvery member keeps its data of version ${major} for --roll-back. To free that space: ${command} --drop-old`;
     case "roll-back":
       return `${runs}\nEvery member keeps its data of version ${major}, with the lost writes. To free that space: ${command} --drop-old`;
     case "drop-old":

@@ -99,7 +99,7 @@ export function startMajorUpgrades(
       try {
         if (!port) throw new Error("its agent could not open it");
         report({
-          ...(await runStep(port, effect, read, { signal, onProgress })),
+          ...(await runStep(port, effect, read, { signal, onProgress, accepted: effect.record.accept })),
           status: "succeeded",
           detail: "",
         });

@@ -1,30 +1,19 @@
 /** Finds what prevents a major upgrade on this host, and what it would lose. The member is only read. */
 import { existsSync } from "node:fs";
-import { stat, statfs } from "node:fs/promises";
+import { readFile, stat, statfs } from "node:fs/promises";
 import { join } from "node:path";
-import type { Finding, upgradeRisks } from "../../../core/model/database/major-upgrade.ts";
+import type { Finding } from "../../../core/model/database/major-upgrade.ts";
 import { describeSize } from "../../../core/model/primitives/describe.ts";
 import { loginTo } from "../backup/reader.ts";
-import { quoteText } from "../server/quote.ts";
 import type { Server } from "../server/server.ts";
 import { Session } from "../server/session.ts";
 import { findRefused } from "../server/settings/given-settings.ts";
 import { readAdoption } from "../server/storage/adoption.ts";
-import { askMember, type NewCluster, runPgUpgrade } from "./pg-upgrade.ts";
-
-export const obstacle = (code: string, text: string): Finding => ({ kind: "obstacle", code, text });
-const risk = (code: (typeof upgradeRisks)[number], text: string): Finding => ({ kind: "risk", code, text });
-const note = (code: string, text: string): Finding => ({ kind: "note", code, text });
-
-function listed(names: readonly string[]): string {
-  return names.slice(0, 10).join(", ") + (names.length > 10 ? ` and ${names.length - 10} more` : "");
-}
-
-/** One finding about all `names`, if there are any. */
-function about(names: Iterable<string>, create: (list: string) => Finding): readonly Finding[] {
-  const unique = [...new Set(names)];
-  return unique.length === 0 ? [] : [create(listed(unique))];
-}
+import { about, note, obstacle, risk } from "./findings.ts";
+import { askMember, inEachDatabase, namesIn } from "./member-queries.ts";
+import { type NewCluster, runPgUpgrade } from "./pg-upgrade.ts";
+import { checkCollations, checkTextSearch } from "./text-checks.ts";
+import { userCodeQuery, userCodeRisk } from "./user-code.ts";
 
 export async function checkUpgrade(
   server: Server,
@@ -34,13 +23,19 @@ export async function checkUpgrade(
   const findings = [
     ...(await checkSpace(server)),
     ...(await checkSettings(server, cluster)),
-    ...(await checkLosses(server)),
+    ...(await checkLosses(server, "upgrade")),
+    ...(await checkTextSearch(server, cluster.binaries.major)),
+    ...(await checkMinorRelease(server, cluster)),
+    ...userCodeRisk(await namesIn(server, userCodeQuery)),
     ...checkAdoption(server),
   ];
-  await runPgUpgrade(server, cluster, "check", signal).catch((error: Error) => {
+  try {
+    for (const warning of await runPgUpgrade(server, cluster, "check", signal))
+      findings.push(risk("warnings", `pg_upgrade: ${warning}`));
+  } catch (error) {
     signal.throwIfAborted();
-    findings.push(obstacle("pg_upgrade", error.message));
-  });
+    findings.push(obstacle("pg_upgrade", (error as Error).message));
+  }
   const { scratch, binaries, facts } = cluster;
   const because = await scratch.start(signal);
   if (because !== "")
@@ -61,14 +56,6 @@ export async function checkUpgrade(
       ),
     );
   return findings;
-}
-
-async function inEachDatabase<Row extends object>(server: Server, query: string): Promise<readonly Row[]> {
-  const databases = "select datname from pg_database where datallowconn and datconnlimit <> -2 order by 1";
-  const rows: Row[] = [];
-  for (const { datname } of await askMember<{ datname: string }>(server, databases))
-    rows.push(...(await askMember<Row>(server, query, datname)));
-  return rows;
 }
 
 /** For the new catalogs, and the WAL that the scratch copy replays. */
@@ -117,6 +104,32 @@ async function checkSettings(server: Server, { binaries }: NewCluster): Promise<
   ];
 }
 
+/**
+ * A minor release can add a column option, as 15.20 did with `pg_attver`, which an earlier release of the new version cannot restore.
+ * Version numbers do not show which release is earlier, so this looks for each option's name in the new programs.
+ */
+async function checkMinorRelease(server: Server, { binaries }: NewCluster): Promise<readonly Finding[]> {
+  const options = await namesIn(
+    server,
+    "select distinct split_part(unnest(attoptions), '=', 1) as name from pg_attribute where 16384 <= attrelid",
+  );
+  const added = options.filter((name) => !name.startsWith("n_distinct"));
+  if (added.length === 0) return [];
+  const programs = await Promise.all(
+    ["postgres", "pg_dump"].map((name) => readFile(join(binaries.binDir, name))),
+  );
+  // A wrapper script proves nothing.
+  if (!programs[0]?.includes("n_distinct")) return [];
+  return about(
+    added.filter((name) => !programs.some((program) => program.includes(name))),
+    (list) =>
+      obstacle(
+        "minor-release",
+        `PostgreSQL ${binaries.version} does not know the column option ${list} of ${server.place.binaries.version}: install the newest minor release of PostgreSQL ${binaries.major}`,
+      ),
+  );
+}
+
 function checkAdoption({ place }: Server): readonly Finding[] {
   const former = readAdoption(place.stateDir)?.former;
   if (!former) return [];
@@ -130,14 +143,21 @@ function checkAdoption({ place }: Server): readonly Finding[] {
 }
 
 /** What no change of version carries over. */
-export async function checkLosses(server: Server): Promise<readonly Finding[]> {
+export async function checkLosses(
+  server: Server,
+  action: "upgrade" | "roll-back",
+): Promise<readonly Finding[]> {
   const names = async (query: string) =>
     (await askMember<{ name: string }>(server, query)).map(({ name }) => name);
   const slots = await names(
     "select slot_name as name from pg_replication_slots where not temporary and slot_name !~ '^holdfast_'",
   );
-  const subscriptions =
-    server.place.binaries.major < 17 ? await names("select subname as name from pg_subscription") : [];
+  const keepsSubscriptions = action === "upgrade" && 17 <= server.place.binaries.major;
+  const subscriptions = keepsSubscriptions ? [] : await names("select subname as name from pg_subscription");
+  const subscriptionLoss =
+    action === "upgrade"
+      ? "will be disabled and lose their position, so create them again"
+      : "will never receive the changes since the upgrade again, so empty their tables and create them again";
   const archivers = await names(
     "select name from pg_settings where name in ('archive_command', 'archive_library') and setting <> '' and current_setting('archive_mode') <> 'off'",
   );
@@ -153,10 +173,7 @@ export async function checkLosses(server: Server): Promise<readonly Finding[]> {
       ),
     ),
     ...about(subscriptions, (list) =>
-      risk(
-        "subscriptions",
-        `these subscriptions will be disabled and lose their position, so create them again: ${list}`,
-      ),
+      risk("subscriptions", `these subscriptions ${subscriptionLoss}: ${list}`),
     ),
     ...about(archivers, (list) =>
       risk(
@@ -193,49 +210,6 @@ async function checkExtensions(server: Server, next: Session): Promise<readonly 
     ...about(
       other.filter((name) => available.has(name)),
       (list) => note("extensions", `run ALTER EXTENSION ... UPDATE afterwards for: ${list}`),
-    ),
-  ];
-}
-
-/** The ICU locales of this database, and of the collations that its objects use. The names of the columns differ between versions. */
-const usedLocales = `
-  select pg_database_collation_actual_version(d.oid) as version,
-    coalesce(to_jsonb(d) ->> 'datlocale', to_jsonb(d) ->> 'daticulocale') as locale
-  from pg_database d where datname = current_database() and datlocprovider = 'i'
-  union select pg_collation_actual_version(c.oid),
-    coalesce(to_jsonb(c) ->> 'colllocale', to_jsonb(c) ->> 'colliculocale')
-  from pg_collation c where collprovider = 'i'
-    and oid in (select refobjid from pg_depend where refclassid = 'pg_collation'::regclass)`;
-
-/** The new programs may be linked with another ICU, which sorts text differently from the existing indexes. Both use the host's libc. */
-async function checkCollations(server: Server, next: Session): Promise<readonly Finding[]> {
-  const used = await inEachDatabase<{ locale: string; version: string | null }>(server, usedLocales);
-  const changed: string[] = [];
-  const missing: string[] = [];
-  for (const [index, { locale, version }] of used.entries()) {
-    try {
-      await next.query(
-        `create collation public.probe${index} (provider = icu, locale = ${quoteText(locale)})`,
-        [],
-        30_000,
-      );
-      const [row] = await next.query<{ collversion: string }>(
-        "select collversion from pg_collation where collname = $1",
-        [`probe${index}`],
-        30_000,
-      );
-      if (row?.collversion !== version) changed.push(`${locale} (${version} to ${row?.collversion})`);
-    } catch (error) {
-      missing.push(`${locale} (${(error as Error).message})`);
-    }
-  }
-  return [
-    ...about(missing, (list) => obstacle("collations", `the new version lacks these ICU locales: ${list}`)),
-    ...about(changed, (list) =>
-      risk(
-        "collations",
-        `these ICU collations change, so their indexes may return wrong results until you REINDEX them: ${list}`,
-      ),
     ),
   ];
 }

@@ -8,18 +8,17 @@ import type { StepResult } from "../../../core/model/database/major-upgrade.ts";
 import type { Incarnation } from "../../../core/model/id.ts";
 import type { MajorUpgrade, ReadPiece, StepContext } from "../../../ports/major-upgrade.ts";
 import { readRecordEnd } from "../replication/wal-files.ts";
-import { toolOptions } from "../server/client.ts";
 import { readControlFile } from "../server/coupled-settings.ts";
 import { majorOf } from "../server/process/binaries.ts";
-import { runTool } from "../server/process/postmaster.ts";
 import type { Server } from "../server/server.ts";
 import { defaultsFile } from "../server/settings/settings.ts";
 import { adoptedFile } from "../server/storage/adopted-settings.ts";
 import { syncTree, writeUnsynced } from "../server/storage/durable-file.ts";
 import { type MemberFile, newIncarnation } from "../server/storage/member-file.ts";
 import { tablespacesOf } from "../server/storage/tablespaces.ts";
-import { checkLosses, checkUpgrade, obstacle } from "./checks.ts";
+import { checkLosses, checkUpgrade } from "./checks.ts";
 import { createWorkspace, keptDataOf, removeCopies, type Workspace } from "./directories.ts";
+import { obstacle } from "./findings.ts";
 import {
   createCluster,
   findUpgradePrograms,
@@ -27,8 +26,11 @@ import {
   readClusterFacts,
   runPgUpgrade,
 } from "./pg-upgrade.ts";
+import { hasSandbox } from "./sandbox.ts";
 import { ScratchCopy } from "./scratch-copy.ts";
 import { applyPieces, pieceFile, writePieces } from "./standby-files.ts";
+import { collectStatistics } from "./statistics.ts";
+import { userCodeQuery, userCodeRisk } from "./user-code.ts";
 
 /** The part of the pause that a rehearsal cannot measure: the stop, the standbys' links, the start and the promotion (`bench/major-upgrade.ts`). */
 const cutoverMs = 4000;
@@ -38,6 +40,8 @@ export class PostgresUpgrade implements MajorUpgrade {
   readonly #file: MemberFile;
   #copied: { readonly workspace: Workspace; readonly copy: ScratchCopy } | undefined;
   #cluster: NewCluster | undefined;
+  /** The functions of ordinary roles that pg_upgrade may run in the scratch copy. */
+  #userCode: readonly string[] = [];
 
   constructor(server: Server, file: MemberFile) {
     this.#server = server;
@@ -79,7 +83,7 @@ export class PostgresUpgrade implements MajorUpgrade {
     const binaries = await place.findPrograms(kept).catch((error: Error) => error);
     return binaries instanceof Error
       ? refuse("programs", binaries.message)
-      : { major, findings: await checkLosses(this.#server) };
+      : { major, findings: await checkLosses(this.#server, "roll-back") };
   }
 
   async rehearse(to: number, context: StepContext): Promise<StepResult> {
@@ -87,7 +91,7 @@ export class PostgresUpgrade implements MajorUpgrade {
     context.onProgress("running pg_upgrade");
     const { copy } = this.#requireCopy();
     const startedAt = performance.now();
-    await copy.finish(await copy.memberPosition(), context.signal);
+    await this.#finishCopy(await copy.memberPosition(), context.signal);
     await this.convert(context);
     return { expectedPauseMs: Math.round(performance.now() - startedAt) + cutoverMs };
   }
@@ -112,15 +116,20 @@ export class PostgresUpgrade implements MajorUpgrade {
   }
 
   async replay(position: Lsn, { signal }: StepContext): Promise<void> {
-    const end = await this.#requireCopy().copy.finish(position, signal);
-    if (end < position)
+    const end = await this.#finishCopy(position, signal);
+    if (end !== position)
       throw new Error(`its WAL ends at ${formatLsn(end)}, and the primary's at ${formatLsn(position)}`);
   }
 
-  async convert({ signal }: StepContext): Promise<StepResult> {
+  async convert({ signal, accepted = [] }: StepContext): Promise<StepResult> {
     const { workspace } = this.#requireCopy();
     if (!this.#cluster) throw new Error("it was not the primary when the upgrade began");
-    await runPgUpgrade(this.#server, this.#cluster, "link", signal);
+    const [risk] = userCodeRisk(this.#userCode);
+    if (risk && !accepted.includes(risk.code))
+      throw new Error(
+        `the schema has changed since the check, and now needs --accept ${risk.code}: ${risk.text}`,
+      );
+    await runPgUpgrade(this.#server, this.#cluster, risk && hasSandbox() ? "sandboxed" : "link", signal);
     for (const name of [adoptedFile, defaultsFile]) {
       const path = join(this.#server.dataDir, name);
       if (existsSync(path))
@@ -141,31 +150,8 @@ export class PostgresUpgrade implements MajorUpgrade {
     return { position: endOfWal(workspace.newData) };
   }
 
-  async analyze({ signal, onProgress }: StepContext): Promise<void> {
-    const { binaries, account, conf, stateDir } = this.#server.place;
-    onProgress("running vacuumdb");
-    // From version 18, pg_upgrade keeps all but extended statistics, and the first stages would replace them with worse ones.
-    const how = binaries.major < 18 ? "--analyze-in-stages" : "--analyze-only";
-    const args = [
-      "--all",
-      how,
-      "-h",
-      conf.socketDir,
-      "-p",
-      String(conf.member.address.port),
-      "-U",
-      "holdfast",
-    ];
-    const environment = { PGOPTIONS: toolOptions(binaries.major) };
-    await runTool({
-      binaries,
-      account,
-      program: join(binaries.binDir, "vacuumdb"),
-      args,
-      environment,
-      cwd: stateDir,
-      signal,
-    });
+  analyze(context: StepContext): Promise<void> {
+    return collectStatistics(this.#server, context);
   }
 
   async clean(drop: "all" | readonly Incarnation[]): Promise<void> {
@@ -179,6 +165,15 @@ export class PostgresUpgrade implements MajorUpgrade {
     await this.#cluster?.scratch[Symbol.asyncDispose]();
     this.#copied = undefined;
     this.#cluster = undefined;
+  }
+
+  /** Clients may change the schema after the check, so the primary's copy is checked again once it can no longer change. */
+  async #finishCopy(position: Lsn, signal: AbortSignal): Promise<Lsn> {
+    const { copy } = this.#requireCopy();
+    const end = await copy.promote(position, signal);
+    if (this.#cluster) this.#userCode = await copy.namesIn(userCodeQuery, signal);
+    await copy.stop(signal);
+    return end;
   }
 
   #requireCopy() {

@@ -3,6 +3,7 @@ import { existsSync } from "node:fs";
 import { readdir, readFile } from "node:fs/promises";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
+import { programFile } from "../../../host/program-file.ts";
 import { ScratchServer } from "../backup/scratch-server.ts";
 import { DatabaseError } from "../database-error.ts";
 import { toolOptions } from "../server/client.ts";
@@ -11,7 +12,10 @@ import { runTool } from "../server/process/postmaster.ts";
 import type { Server } from "../server/server.ts";
 import { quoteSetting, type Settings } from "../server/settings/settings.ts";
 import { writeUnsynced } from "../server/storage/durable-file.ts";
+import { tablespacesOf } from "../server/storage/tablespaces.ts";
 import type { Workspace } from "./directories.ts";
+import { askMember } from "./member-queries.ts";
+import type { Sandbox } from "./sandbox.ts";
 
 /** What the new cluster must have in common with the old one. */
 export interface ClusterFacts {
@@ -19,7 +23,7 @@ export interface ClusterFacts {
   readonly hasChecksums: boolean;
   readonly segmentMegabytes: number;
   readonly preload: string;
-  /** Limits that the data and its schema depend on. */
+  /** Settings that the data, its schema and its slots depend on. */
   readonly limits: Settings;
 }
 
@@ -31,23 +35,10 @@ export async function readClusterFacts(server: Server): Promise<ClusterFacts> {
       (pg_size_bytes(current_setting('wal_segment_size')) >> 20)::int as "segmentMegabytes",
       current_setting('shared_preload_libraries') as preload,
       (select json_object_agg(name, setting) from pg_settings where name in ('max_connections', 'max_locks_per_transaction',
-        'max_prepared_transactions', 'max_replication_slots', 'max_active_replication_origins', 'max_wal_senders', 'wal_level')) as limits`,
+        'max_prepared_transactions', 'max_replication_slots', 'max_active_replication_origins', 'max_wal_senders', 'wal_level')
+        or name = 'output_plugin_libraries' and setting <> boot_val) as limits`,
   );
   return facts as ClusterFacts;
-}
-
-/** In a session of its own, so that a slow query delays no failover. */
-export async function askMember<Row extends object>(
-  server: Server,
-  text: string,
-  database?: string,
-): Promise<readonly Row[]> {
-  const session = server.openSession("holdfast-upgrade", database);
-  try {
-    return await session.query<Row>(text, [], 300_000);
-  } finally {
-    session.close();
-  }
 }
 
 export async function findUpgradePrograms(server: Server, major: number): Promise<Binaries> {
@@ -82,11 +73,8 @@ export async function createCluster(
   const { root, newData } = workspace;
   const facts = await readClusterFacts(server);
   // Checksums are on by default from version 18.
-  const checksums = facts.hasChecksums
-    ? ["--data-checksums"]
-    : binaries.major < 18
-      ? []
-      : ["--no-data-checksums"];
+  const withoutChecksums = binaries.major < 18 ? [] : ["--no-data-checksums"];
+  const checksums = facts.hasChecksums ? ["--data-checksums"] : withoutChecksums;
   const args = [
     ...["-D", newData, "-U", facts.installUser, "-A", "trust", "-E", "UTF8", "--no-locale", "--no-sync"],
     ...[`--wal-segsize=${facts.segmentMegabytes}`, ...checksums],
@@ -104,17 +92,20 @@ function configure(server: Server, data: string, { limits, preload }: ClusterFac
   return writeUnsynced(join(data, "postgresql.auto.conf"), lines.join(""), server.place.account);
 }
 
-/** `check`: only reads the running member. `link`: upgrades the stopped scratch copy, without syncing it. */
+/**
+ * `check`: only reads the running member. `link`: upgrades the stopped scratch copy, without syncing it. `sandboxed`: the same, without
+ * access to the rest of the host. Resolves with the warnings of pg_upgrade.
+ */
 export async function runPgUpgrade(
   server: Server,
   cluster: NewCluster,
-  mode: "check" | "link",
+  mode: "check" | "link" | "sandboxed",
   signal: AbortSignal,
-): Promise<void> {
+): Promise<readonly string[]> {
   const { workspace, binaries, facts, scratch } = cluster;
-  const { account, binaries: old, conf } = server.place;
+  const { account, binaries: old, conf, stateDir } = server.place;
   const { port } = conf.member.address;
-  if (mode === "link") await configure(server, workspace.oldData, facts);
+  if (mode !== "check") await configure(server, workspace.oldData, facts);
   const args = [
     ...[
       "-b",
@@ -129,33 +120,57 @@ export async function runPgUpgrade(
       scratch.socketDir,
     ],
     ...(mode === "check"
-      ? ["--check", "-d", server.dataDir, "-p", String(port), "-P", String(port ^ 1)]
+      ? ["--check", "--retain", "-d", server.dataDir, "-p", String(port), "-P", String(port ^ 1)]
       : ["--link", "--no-sync", "-d", workspace.oldData, "-j", String(Math.min(8, availableParallelism()))]),
   ];
   const output: string[] = [];
   const program = join(binaries.binDir, "pg_upgrade");
   const environment = { PGOPTIONS: toolOptions(old.major) };
+  const sandbox: Sandbox = {
+    account,
+    binDirs: [old.binDir, binaries.binDir],
+    writable: [workspace.root, scratch.socketDir, tablespacesOf(stateDir, workspace.incarnation)],
+  };
+  const command = mode === "sandboxed" ? inSandbox(sandbox, [program, ...args]) : { account, program, args };
   try {
-    await runTool({
-      binaries,
-      account,
-      program,
-      args,
-      environment,
-      cwd: workspace.root,
-      signal,
-      onLine: (line) => output.push(line),
-    });
+    const onLine = (line: string) => output.push(line);
+    const printed = await runTool({ ...command, binaries, environment, cwd: workspace.root, signal, onLine });
+    const objects = (await readReports(workspace.newData)).join(" ");
+    return warningsIn(printed).map((warning) => oneLine(`${warning} ${objects}`));
   } catch (cause) {
     signal.throwIfAborted();
-    const last = output.slice(output.findLastIndex((line) => /(^| )ok\s*$/.test(line)) + 1);
-    const reasons = [
-      ...last.filter((line) => !/pg_upgrade_output\.d|^Failure, exiting/.test(line)),
-      ...(await readReports(workspace.newData)),
-    ];
-    const text = reasons.join(" ").replace(/\s+/g, " ").slice(0, 1800) || (cause as Error).message;
-    throw new DatabaseError("HOLDFAST_PG_TOOL", `pg_upgrade: ${text}`, { cause });
+    const reports = await readReports(workspace.newData);
+    const last = output
+      .slice(output.findLastIndex((line) => /(^| )ok\s*$/.test(line)) + 1)
+      .filter((line) => !/pg_upgrade_output\.d|^Failure, exiting/.test(line));
+    // After a failed restore, parallel workers repeat one another's output, and only the log has the cause.
+    const restoreErrors = reports.filter((line) => line.startsWith("pg_restore: "));
+    const reasons = restoreErrors.length > 0 ? [...new Set(restoreErrors)] : [...last, ...reports];
+    const advice =
+      restoreErrors.length > 0
+        ? `; change that object or, if ${binaries.version} was released before ${old.version}, install the newest minor release of PostgreSQL ${binaries.major}`
+        : "";
+    const text = oneLine(reasons.join(" ")) || (cause as Error).message;
+    throw new DatabaseError("HOLDFAST_PG_TOOL", `pg_upgrade: ${text}${advice}`, { cause });
   }
+}
+
+const oneLine = (text: string) => text.replace(/\s+/g, " ").trim().slice(0, 1800);
+
+function inSandbox(sandbox: Sandbox, command: readonly string[]) {
+  const launcher = programFile("src/adapters/postgres/major-upgrade/sandbox-main.ts");
+  return {
+    // The launcher switches the account itself: PostgreSQL's account may be unable to read Node or Holdfast.
+    account: { ...sandbox.account, switches: false },
+    program: process.execPath,
+    args: [launcher, JSON.stringify(sandbox), ...command],
+  };
+}
+
+/** The explanation under each check that ended with "warning", up to where it refers to a report file. */
+function warningsIn(output: string): readonly string[] {
+  const blocks = output.matchAll(/^Checking .* warning\n([\s\S]*?)(?=^Checking |^\*Clusters|A list of)/gm);
+  return [...blocks].map(([, text = ""]) => oneLine(text));
 }
 
 /** pg_upgrade names the offending objects only in files, which are removed with the scratch copy. */

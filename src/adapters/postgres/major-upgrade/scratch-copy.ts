@@ -21,6 +21,7 @@ import { makePrivateFolder, writeUnsynced } from "../server/storage/durable-file
 import { tablespacesOf } from "../server/storage/tablespaces.ts";
 import { until } from "../until.ts";
 import type { Workspace } from "./directories.ts";
+import { databasesQuery } from "./member-queries.ts";
 
 const queryWithinMs = 30_000;
 /** Segments that wait for the copy. The member keeps the rest. */
@@ -33,6 +34,8 @@ const recovery = {
   hot_standby: "off",
   // The copy is made again after a crash, and synced before it is used.
   fsync: "off",
+  // Compiling a catalog query would lengthen the pause.
+  jit: "off",
 };
 
 export class ScratchCopy {
@@ -98,8 +101,8 @@ export class ScratchCopy {
     return parseLsn(row?.lsn ?? "");
   }
 
-  /** Replays the WAL up to `position`, and shuts down as a primary, as pg_upgrade requires. Resolves with the end of what was replayed. */
-  async finish(position: Lsn, signal: AbortSignal): Promise<Lsn> {
+  /** Replays the WAL up to `position`, and ends recovery, as pg_upgrade requires. Resolves with the end of what was replayed. */
+  async promote(position: Lsn, signal: AbortSignal): Promise<Lsn> {
     const { oldData } = this.#workspace;
     this.#isFollowing = false;
     await this.#following;
@@ -120,8 +123,27 @@ export class ScratchCopy {
       queryWithinMs,
       signal,
     );
-    await this.#scratch.stop(signal);
     return parseLsn(row?.lsn ?? "");
+  }
+
+  /** After `promote`: the column `name` of `query`, from every database. */
+  async namesIn(query: string, signal: AbortSignal): Promise<readonly string[]> {
+    const scratch = this.#scratch;
+    if (!scratch) throw new Error("the scratch copy is not running");
+    const names: string[] = [];
+    for (const { datname } of await scratch.ask<"datname">(
+      "template1",
+      databasesQuery,
+      queryWithinMs,
+      signal,
+    ))
+      for (const { name } of await scratch.ask<"name">(datname, query, queryWithinMs, signal))
+        names.push(name);
+    return names;
+  }
+
+  async stop(signal: AbortSignal): Promise<void> {
+    await this.#scratch?.stop(signal);
   }
 
   async close(): Promise<void> {
@@ -173,7 +195,7 @@ export class ScratchCopy {
 
   async #follow(): Promise<void> {
     while (this.#isFollowing) {
-      // The primary stops before `finish` is called.
+      // The primary stops before `promote` is called.
       const position = await this.memberPosition().catch(() => 0);
       if (position < this.#next + this.#segmentBytes || inboxMax <= (await this.#waiting())) {
         await sleep(100, undefined, { signal: this.#closed.signal });

@@ -12,6 +12,13 @@ import type { OsUser } from "../server/os-user.ts";
 import { majorOf } from "../server/process/binaries.ts";
 import { makePrivateFolder } from "../server/storage/durable-file.ts";
 import type { Workspace } from "./directories.ts";
+import {
+  emptyRelation,
+  isMainFork,
+  measureRelation,
+  type RelationSize,
+  sizesMatch,
+} from "./relation-sizes.ts";
 
 interface Extent {
   readonly path: string;
@@ -24,6 +31,8 @@ interface Manifest {
   readonly directories: readonly string[];
   /** Old relation -> new relation. Each stands for all its forks and segments, which may differ between members. */
   readonly links: Readonly<Record<string, string>>;
+  /** Old path -> size, for each segment of the linked main forks. Absent before 0.5.0. */
+  readonly sizes?: Readonly<Record<string, RelationSize>>;
   /** The content of piece 1, 2 and so on. */
   readonly pieces: readonly (readonly Extent[])[];
 }
@@ -43,11 +52,14 @@ export async function writePieces(workspace: Workspace, signal: AbortSignal): Pr
     oldPaths.set(`${dev}/${ino}`, path);
   });
   const links: Record<string, string> = {};
+  const sizes: Record<string, RelationSize> = {};
   const pieces: Extent[][] = [];
   let filled = pieceBytes;
   await forEach(after.files, 32, signal, async (path) => {
     const { dev, ino, size } = await stat(join(newData, path), { bigint: true });
     const oldPath = oldPaths.get(`${dev}/${ino}`);
+    if (oldPath !== undefined && isMainFork(oldPath))
+      sizes[oldPath] = await measureRelation(join(oldData, oldPath));
     if (oldPath !== undefined) links[relationOf(oldPath)] = relationOf(path);
     else
       for (let offset = 0; offset === 0 || offset < size; offset += pieceBytes) {
@@ -62,7 +74,7 @@ export async function writePieces(workspace: Workspace, signal: AbortSignal): Pr
   });
   const write = async (index: number, bytes: Buffer | string) =>
     writeFile(pieceFile(workspace, index), await promisify(gzip)(bytes, { level: 1, chunkSize: 2 ** 20 }));
-  await write(0, JSON.stringify({ directories: after.directories, links, pieces } satisfies Manifest));
+  await write(0, JSON.stringify({ directories: after.directories, links, sizes, pieces } satisfies Manifest));
   await forEach([...pieces.entries()], 2, signal, async ([index, extents]) => {
     const bytes = Buffer.alloc(extents.reduce((sum, { length }) => sum + length, 0));
     await forEach(slicesOf(bytes, extents), 16, signal, async ({ path, offset, slice }) => {
@@ -81,7 +93,7 @@ export async function applyPieces(
   signal: AbortSignal,
 ): Promise<void> {
   const fetchPiece = async (index: number) => promisify(gunzip)(await read(index), { chunkSize: 2 ** 20 });
-  const { directories, links, pieces } = JSON.parse(String(await fetchPiece(0))) as Manifest;
+  const { directories, links, sizes, pieces } = JSON.parse(String(await fetchPiece(0))) as Manifest;
   const inside = (path: string) => {
     if (isAbsolute(path) || path.split("/").includes(".."))
       throw new Error(`${path} is outside the data directory`);
@@ -92,6 +104,17 @@ export async function applyPieces(
   const missing = Object.keys(links).find((path) => !present.has(path));
   if (missing !== undefined)
     throw new Error(`it lacks the primary's file ${missing}: run "holdfast reseed" for it`);
+  if (sizes) {
+    const linked = files.filter((path) => isMainFork(path) && links[relationOf(path)] !== undefined);
+    await forEach([...new Set([...Object.keys(sizes), ...linked])], 32, signal, async (path) => {
+      const own = present.has(path) ? await measureRelation(join(oldData, path)) : emptyRelation;
+      const primary = sizes[path] ?? emptyRelation;
+      if (!sizesMatch(own, primary))
+        throw new Error(
+          `its file ${path} has ${own.bytes} bytes, and the primary's ${primary.bytes}: run "holdfast reseed" for it`,
+        );
+    });
+  }
   for (const path of directories)
     if (isTablespace(path)) await symlink(await readlink(join(oldData, path)), inside(path));
     else await makePrivateFolder(inside(path), account);

@@ -25,6 +25,9 @@ export const upgradeRisks = [
   "collations",
   "archive-command",
   "data-loss",
+  "text-search",
+  "user-functions",
+  "warnings",
 ] as const;
 
 export type UpgradeStep = (typeof upgradeSteps)[number];
@@ -87,12 +90,13 @@ export interface UpgradeRecord extends UpgradeBody {
   readonly kept?: (DataCopies & { readonly major: number; readonly at: WallMs }) | undefined;
 }
 
-/** The findings that prevent the action. A rehearsal puts nothing at risk. */
+/** The findings that prevent the action. A rehearsal puts no data at risk, but it runs the same code as an upgrade. */
 export function blockersOf({ members, accept, action }: UpgradeRecord): readonly Finding[] {
   return Object.values(members)
     .flatMap(({ findings = [] }) => findings)
     .filter(
       ({ kind, code }) =>
-        kind === "obstacle" || (kind === "risk" && action !== "rehearse" && !accept.includes(code)),
+        kind === "obstacle" ||
+        (kind === "risk" && (action !== "rehearse" || code === "user-functions") && !accept.includes(code)),
     );
 }

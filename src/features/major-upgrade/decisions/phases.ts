@@ -34,8 +34,8 @@ export interface RunFacts extends StoreFacts {
 
 /** While no client waits, an agent has this long to restart. */
 const restartWithinMs: SpanMs = 60_000;
-/** For the checkpoint before the primary stops. */
-const stopWithinMs: SpanMs = 120_000;
+/** For the checkpoints before the primary stops. Clients are not held yet. */
+const stopWithinMs: SpanMs = 3_600_000;
 
 export function isSilent({ state, now }: StoreFacts, member: Member, forMs = state.timing.silentMs): boolean {
   const agent = hostOf(member);

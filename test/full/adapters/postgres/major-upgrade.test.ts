@@ -1,10 +1,21 @@
 /** The steps of a major upgrade on real members whose clusters differ from Holdfast's defaults. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { chownSync, mkdirSync, readdirSync, renameSync, statSync, symlinkSync, writeFileSync } from "node:fs";
+import {
+  chownSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  statSync,
+  symlinkSync,
+  truncateSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { keptDataOf, workspaceOf } from "../../../../src/adapters/postgres/major-upgrade/directories.ts";
+import { hasSandbox } from "../../../../src/adapters/postgres/major-upgrade/sandbox.ts";
 import { toolOptions } from "../../../../src/adapters/postgres/server/client.ts";
 import type { Database } from "../../../../src/ports/database.ts";
 import { Lab } from "../../../adapters/postgres/lab.ts";
@@ -12,8 +23,8 @@ import { ok } from "../../../contract/database.ts";
 import { programsOf } from "../../../lab/major-upgrade.ts";
 
 const options = {
-  timeout: 150_000,
-  skip: [15, 18].map(programsOf).includes("") && "needs PostgreSQL 15 and 18 with pg_upgrade",
+  timeout: 400_000,
+  skip: [15, 17, 18].map(programsOf).includes("") && "needs PostgreSQL 15, 17 and 18 with pg_upgrade",
 };
 process.env.PATH = `${process.env.PATH}:${programsOf(18)}`;
 
@@ -109,6 +120,9 @@ test(
       `create database "old shop" template template0 encoding LATIN1 locale 'C'`,
       "create table items as select generate_series(1, 1000) as n",
       "analyze items",
+      "create table events (n int) partition by list (n)",
+      "create table other_events partition of events default",
+      "insert into events values (1)",
       "alter database orders set default_transaction_read_only = on",
       "alter role all set statement_timeout = 1",
     );
@@ -123,10 +137,17 @@ test(
     const { incarnation: newB = "" } = await stepsOf(first).copy(18, context);
     // Several segments of WAL, and a new file for the table.
     await sql(lab, "pg-a", "insert into items select generate_series(1001, 200000)", "vacuum full items");
+    const [itemsFile] = await sql(lab, "pg-a", "select pg_relation_filepath('items')");
     const stopped = ok(await a.stopInOrder(signal));
     for (const member of [a, first]) await stepsOf(member).replay(stopped.position, context);
     const converted = await stepsOf(a).convert(context);
     const read = async (index: number) => (await stepsOf(a).readPiece(index)) ?? assert.fail();
+    // A standby's file may have further empty pages, but must not lack one with rows.
+    const copied = join(workspaceOf(lab.member("pg-b").dataDir, newB).oldData, String(itemsFile));
+    const pages = readFileSync(copied);
+    truncateSync(copied, pages.length - 8192);
+    await assert.rejects(stepsOf(first).link(read, context), new RegExp(`${itemsFile} has`));
+    writeFileSync(copied, Buffer.concat([pages, Buffer.alloc(8192)]));
     assert.deepEqual(await stepsOf(first).link(read, context), converted);
     ok(await a.switchData({ to: newA }, signal));
 
@@ -156,6 +177,16 @@ test(
     for (const name of ["pg-a", "pg-b"])
       assert.deepEqual(await sql(lab, name, facts), [18, "off", 200_000, 1]);
     await stepsOf(b).analyze(context);
+    assert.deepEqual(
+      await sql(lab, "pg-b", "select count(*)::int from pg_stats where tablename = 'events'"),
+      [1],
+    );
+    await sql(lab, "pg-b", "create subscription feed connection '' publication feed with (connect = false)");
+    const rollback = await stepsOf(b).checkKept(from ?? "", context);
+    assert.deepEqual(
+      rollback.findings?.map(({ code }) => code),
+      ["subscriptions"],
+    );
     assert.equal(String(execFileSync("find", [keptDataOf(dataDir, old), "-type", "f", "-links", "+1"])), "");
     await stepsOf(a).clean([]);
 
@@ -163,5 +194,70 @@ test(
     await stepsOf(a).clean("all");
     assert.equal(await promote(a, 4), stopped.position);
     assert.deepEqual(await sql(lab, "pg-a", facts), [15, "off", 200_000, 1]);
+  },
+);
+
+test(
+  "SQL-3: user functions and text search are named, and accepted functions cannot read the host's files",
+  options,
+  async ({ signal }) => {
+    const context = { signal, onProgress() {} };
+    await using lab = await Lab.make(programsOf(17), ["pg-a"]);
+    const member = await lab.open("pg-a");
+    ok(await member.initialize({ epoch: 1 }, signal));
+    const steps = stepsOf(member);
+    const secret = join(lab.root, "secret");
+    writeFileSync(secret, "a secret", { mode: 0o644 });
+    const uses = {
+      generated: "create table t1 (n int, m int generated always as (n * in_generated(1)) stored)",
+      check: "create table t2 (n int check (n < in_check(1)))",
+      domain: "create domain d as int check (0 < in_domain(value))",
+      key: "create table t3 (n int) partition by list (in_key(n))",
+      index: "create index on t2 (in_index(n))",
+      operator:
+        "create operator ### (rightarg = int, function = in_operator); alter table t2 add check (0 < ### n)",
+      default: "create table t4 (n int default in_default(1))",
+    };
+    await sql(
+      lab,
+      "pg-a",
+      "set search_path = public",
+      "create extension pg_trgm",
+      "set role app",
+      ...Object.entries(uses).flatMap(([name, use]) => [
+        `create function in_${name}(int) returns int immutable language plpgsql as $$ begin
+        raise 'it has read %', pg_read_file('${secret}');
+      exception when insufficient_privilege then return 1; end $$`,
+        use,
+      ]),
+      "create domain lucky as float8 check (value < random())",
+      "create table places (name text primary key, words tsvector)",
+      "create index by_words on places using gin (to_tsvector('simple', name))",
+      "create index by_trigrams on places using gin (name gin_trgm_ops)",
+      "create index by_lower on places (lower(name))",
+    );
+    const { findings = [] } = await steps.check(18, context);
+    const named = (wanted: string, names: RegExp) =>
+      findings
+        .filter(({ kind, code }) => kind === "risk" && code === wanted)
+        .flatMap(({ text }) => text.match(names) ?? [])
+        .sort();
+    assert.deepEqual(
+      [
+        named("user-functions", /in_\w+|random/g),
+        named("text-search", /by_\w+|places[\w.]+/g),
+        named("warnings", /by_\w+/g),
+      ],
+      [
+        ["in_check", "in_domain", "in_generated", "in_index", "in_key", "in_operator", "random"],
+        ["by_trigrams", "by_words", "places.words"],
+        ["by_lower"],
+      ],
+      JSON.stringify(findings),
+    );
+    await assert.rejects(steps.rehearse(18, context), /--accept user-functions/);
+    const converting = steps.convert({ ...context, accepted: ["user-functions"] });
+    await (hasSandbox() ? converting : assert.rejects(converting, /it has read a secret/));
+    await steps.clean([]);
   },
 );

@@ -1,0 +1,6 @@
+/** Arguments: a `Sandbox` as JSON, a program and its arguments. This process enters the sandbox and becomes that program. */
+import { enterSandbox, type Sandbox } from "./sandbox.ts";
+
+const [sandbox = "", program = "", ...args] = process.argv.slice(2);
+enterSandbox(JSON.parse(sandbox) as Sandbox);
+process.execve?.(program, [program, ...args], process.env);
