@@ -21,6 +21,8 @@ export interface Stage {
 export interface Scenario extends Pick<Hooks, "topology" | "effects" | "database" | "onSwitch"> {
   /** Each write to a key with this prefix is a step. */
   readonly prefix: string;
+  /** The time limit in seconds; 180 by default. */
+  readonly withinSeconds?: number;
   /** Called when an agent has sent a write to the control store. */
   onWrite?(agent: WholeAgent, key: string): void;
   /** Called twice a second with a running agent, from when the deployment is healthy. */
@@ -40,7 +42,7 @@ const deaths: readonly (readonly [FaultKind, number])[] = [
 ];
 
 /** Kind -> size. */
-const background: readonly (readonly [FaultKind, number])[] = [
+export const background: readonly (readonly [FaultKind, number])[] = [
   ["store-loses-replies", 0.5],
   ["store-deaf", 0],
   ["store-mute", 0],
@@ -100,7 +102,7 @@ export async function crashRun(create: (stage: Stage) => Scenario, seed: number,
   };
   /** Agents run their promises between two steps of 2 ms. */
   const until = async (missing: () => string, act = () => {}) => {
-    for (const deadline = kernel.now + seconds(180); !kernel.violation && missing() !== ""; act()) {
+    for (const deadline = kernel.now + seconds(scenario.withinSeconds ?? 180); !kernel.violation && missing() !== ""; act()) {
       for (let ms = 0; ms < 500; ms += 2) {
         kernel.run(kernel.now + millis(2));
         if (isWoken) await new Promise((resolve) => setImmediate(resolve));

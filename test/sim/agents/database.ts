@@ -70,6 +70,7 @@ export function simulatedDatabase(options: Options): Database {
     seal: (request, signal) => operate({ ...request, kind: "seal" }, signal),
     promote: (request, signal) => operate({ ...request, kind: "promote" }, signal),
     setQuorum: (request, signal) => operate({ ...request, kind: "set-quorum" }, signal),
+    restart: (request, signal) => operate({ ...request, kind: "restart" }, signal),
     freeze: (signal) => operate({ kind: "freeze" }, signal),
     thaw: (signal) => operate({ kind: "thaw" }, signal),
     prepareStop: (signal) => operate({ kind: "prepare-stop" }, signal),

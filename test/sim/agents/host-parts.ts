@@ -131,13 +131,14 @@ export function hostParts(world: World, site: Site, disk: HostDisk, life: Life, 
     prober: { http: probe, journey: probe, dependency: probe, close: async () => {} },
     peers: {
       ask: (to, question) =>
-        call((reply) =>
+        call((reply) => {
+          if (!world.sites.has(to)) return reply({ kind: "refused", because: "the host has not joined" });
           world.askPeer(region, to, question, (promised, because) =>
             reply(promised ? { kind: "promised" } : { kind: "refused", because }),
-          ),
-        ),
+          );
+        }),
       tell: (to, { member, ...told }) =>
-        ask(() => world.tellPeer(region, to, { kind: "seal-told", member, told })),
+        ask(() => { if (world.sites.has(to)) world.tellPeer(region, to, { kind: "seal-told", member, told }); }),
       readWal: () => Promise.reject(new Error("there is no copy of the WAL")),
       readUpgradePiece: async () => Buffer.alloc(0),
       keepNear: async () => {},

@@ -52,6 +52,7 @@ export function restoreInPlace(stage: Stage): Scenario {
           position: primary()?.position ?? 0,
           at: clock.wall(),
         };
+        if (read(recordKeys.archive(storeName, "bucket"))) return;
         const record = { schema: 1, by: "", beat: 1, upTo: null, completeAt: target.at, problem: "" };
         return stage.world.store.put(recordKeys.archive(storeName, "bucket"), record as never);
       }

@@ -5,7 +5,7 @@ import type { Secrets } from "../../../src/ports/secrets.ts";
 import { baseTopology, type Scenario, type Stage } from "./crash-run.ts";
 
 /** A retried request rotates once, no host saves a secret that the control store lacks, and every host gets it. */
-export function secretRotation(stage: Stage): Scenario {
+export function secretRotation(stage: Stage, rotations: "one" | "repeated" = "one"): Scenario {
   /** Region -> the change that is on its disk. */
   const saved = new Map<string, SecretsRecord>();
   const stored = () => stage.read<SecretsRecord>(recordKeys.secrets);
@@ -27,7 +27,7 @@ export function secretRotation(stage: Stage): Scenario {
           record: { schema: 1, ...told, at: 0, sealed: `password ${++made}` },
         }),
         async take(record) {
-          if (record.sealed !== stored()?.sealed)
+          if ((stored()?.number ?? 0) <= record.number && record.sealed !== stored()?.sealed)
             stage.violate("secrets", `${agent.region} saves ${record.sealed}, which is not stored`);
           if (life.isAlive()) stage.step(agent);
           if (life.isAlive()) saved.set(agent.region, record);
@@ -41,7 +41,8 @@ export function secretRotation(stage: Stage): Scenario {
         clock.timeout(2000),
       ),
     missing() {
-      if (1 < (stored()?.number ?? 0)) stage.violate("secrets", "one request rotated twice");
+      if (rotations === "repeated" && !stored()) return "";
+      if (rotations === "one" && 1 < (stored()?.number ?? 0)) stage.violate("secrets", "one request rotated twice");
       const late = stage.agents.find(
         ({ region }) => !stored() || saved.get(region)?.sealed !== stored()?.sealed,
       );

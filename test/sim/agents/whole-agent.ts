@@ -32,7 +32,7 @@ export interface Hooks {
     agent: WholeAgent,
     life: Life,
   ): { readonly run?: NonNullable<AgentParts["plans"]>["commands"]["run"] } & Partial<
-    Pick<AgentParts, "runArchiveTask" | "openPlace" | "secrets" | "channels">
+    Pick<AgentParts, "runArchiveTask" | "openPlace" | "secrets" | "channels" | "certificates">
   > & { readonly wal?: MemberWal };
 }
 
