@@ -102,7 +102,11 @@ export async function crashRun(create: (stage: Stage) => Scenario, seed: number,
   };
   /** Agents run their promises between two steps of 2 ms. */
   const until = async (missing: () => string, act = () => {}) => {
-    for (const deadline = kernel.now + seconds(scenario.withinSeconds ?? 180); !kernel.violation && missing() !== ""; act()) {
+    for (
+      const deadline = kernel.now + seconds(scenario.withinSeconds ?? 180);
+      !kernel.violation && missing() !== "";
+      act()
+    ) {
       for (let ms = 0; ms < 500; ms += 2) {
         kernel.run(kernel.now + millis(2));
         if (isWoken) await new Promise((resolve) => setImmediate(resolve));

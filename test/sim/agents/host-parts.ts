@@ -138,7 +138,9 @@ export function hostParts(world: World, site: Site, disk: HostDisk, life: Life, 
           );
         }),
       tell: (to, { member, ...told }) =>
-        ask(() => { if (world.sites.has(to)) world.tellPeer(region, to, { kind: "seal-told", member, told }); }),
+        ask(() => {
+          if (world.sites.has(to)) world.tellPeer(region, to, { kind: "seal-told", member, told });
+        }),
       readWal: () => Promise.reject(new Error("there is no copy of the WAL")),
       readUpgradePiece: async () => Buffer.alloc(0),
       keepNear: async () => {},

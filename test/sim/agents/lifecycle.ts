@@ -26,9 +26,18 @@ import type { WholeAgent } from "./whole-agent.ts";
 const bursts = 3;
 const burstLasts = seconds(12);
 const asked = { by: "operator", why: "a test" };
-const faults: readonly (readonly [FaultKind, number])[] = [...background, ["crash-agent", 0], ["kill-edge", 0], ["kill-region", 0]];
+const faults: readonly (readonly [FaultKind, number])[] = [
+  ...background,
+  ["crash-agent", 0],
+  ["kill-edge", 0],
+  ["kill-region", 0],
+];
 const withWitness = topologyOf({ ...plainShape, witnesses: 1 }).regions;
-const certificates = { sights: () => [{ process: "agent", endsAt: 8e12 }], revocationLists: () => [], lag: () => [] };
+const certificates = {
+  sights: () => [{ process: "agent", endsAt: 8e12 }],
+  revocationLists: () => [],
+  lag: () => [],
+};
 
 /** `completed` collects the kinds of operation that have succeeded, which shows that a set of seeds is not all refusals. */
 export function lifecycle(stage: Stage, seed: number, completed: Set<string>): Scenario {
@@ -48,8 +57,14 @@ export function lifecycle(stage: Stage, seed: number, completed: Set<string>): S
     inflictor.inflict(fault(kind, now, { a: region, size, lasts }));
     calmFrom = Math.max(calmFrom, now + lasts);
   };
-  const request = (kind: "switchover" | "failback" | "restart") => ({ running, clock }: WholeAgent) =>
-    running.planning.ordering.submit(`r${++serial}`, { kind, dataStore: storeName, toRegion: null, ifEpoch: 0, ...asked }, clock.timeout(2000));
+  const request =
+    (kind: "switchover" | "failback" | "restart") =>
+    ({ running, clock }: WholeAgent) =>
+      running.planning.ordering.submit(
+        `r${++serial}`,
+        { kind, dataStore: storeName, toRegion: null, ifEpoch: 0, ...asked },
+        clock.timeout(2000),
+      );
   const operations: Readonly<Record<string, (agent: WholeAgent) => unknown>> = {
     switchover: request("switchover"),
     failback: request("failback"),
@@ -59,17 +74,27 @@ export function lifecycle(stage: Stage, seed: number, completed: Set<string>): S
     "begin or end maintenance"({ running, clock }) {
       const [open] = scopesInMaintenance(running.view());
       const plan = open ? `return ${open}` : `leave ${chance.pick(stage.agents).region}`;
-      return running.planning.runs?.start(`m${++serial}`, { plan, maintenance: {}, ...asked }, clock.timeout(2000));
+      return running.planning.runs?.start(
+        `m${++serial}`,
+        { plan, maintenance: {}, ...asked },
+        clock.timeout(2000),
+      );
     },
     "declare or remove a host that never joins"({ rollout, disk, clock }) {
       const { topology } = disk.inForce;
       const regions = topology.regions.length < withWitness.length ? withWitness : archive.topology.regions;
       const text = JSON.stringify({ ...topology, regions, digest: `t${++serial}` } satisfies Topology);
-      return rollout.change({ act: "apply", text, after: topology.digest, confirmWithinMs: 0, ...asked }, clock.timeout(2000));
+      return rollout.change(
+        { act: "apply", text, after: topology.digest, confirmWithinMs: 0, ...asked },
+        clock.timeout(2000),
+      );
     },
     "rotate a password"({ running, clock }) {
       const after = stage.read<SecretsRecord>(recordKeys.secrets)?.number ?? 0;
-      return running.secrets.change({ act: "rotate", name: "replicator", after, by: asked.by }, clock.timeout(2000));
+      return running.secrets.change(
+        { act: "rotate", name: "replicator", after, by: asked.by },
+        clock.timeout(2000),
+      );
     },
   };
 
@@ -112,11 +137,15 @@ export function lifecycle(stage: Stage, seed: number, completed: Set<string>): S
       return perform(agent);
     },
     missing() {
-      const isInstalled = stage.agents.every(({ state }) => state?.featureLevel && everyAgentReads(state, "encrypted"));
+      const isInstalled = stage.agents.every(
+        ({ state }) => state?.featureLevel && everyAgentReads(state, "encrypted"),
+      );
       if (burst === 0 && !isInstalled) return "the installation is not complete";
       // Checks that the archive's record is never ahead of its bucket.
       archive.missing();
-      const pending = [...check(calmFrom), ...unfinished(stage, completed), secrets.missing()].filter(Boolean);
+      const pending = [...check(calmFrom), ...unfinished(stage, completed), secrets.missing()].filter(
+        Boolean,
+      );
       isSettled = pending.length === 0 && calmFrom + seconds(10) < stage.world.kernel.now;
       return isSettled && burst === bursts ? "" : `burst ${burst} waits for: ${pending.join("; ")}`;
     },
@@ -130,12 +159,16 @@ function unfinished({ world, agents, read }: Stage, completed: Set<string>): rea
     if (!isOver) open.push(name);
     else if (hasSucceeded) completed.add(name);
   };
-  const all = <R>(prefix: string) => [...world.store.records.keys()].flatMap((key) => (key.startsWith(prefix) ? (read<R>(key) ?? []) : []));
+  const all = <R>(prefix: string) =>
+    [...world.store.records.keys()].flatMap((key) => (key.startsWith(prefix) ? (read<R>(key) ?? []) : []));
   for (const { kind, status } of all<RequestRecord>(recordKeys.request("")))
     count(kind, status !== "pending" && status !== "running", status === "succeeded");
-  for (const { ended } of all<Run>(recordKeys.run(""))) count("maintenance", ended !== null, ended?.how === "done");
-  for (const { phase, failure } of all<UpgradeRecord>(recordKeys.majorUpgrade(""))) count("major upgrade", phase === "done", failure === "");
+  for (const { ended } of all<Run>(recordKeys.run("")))
+    count("maintenance", ended !== null, ended?.how === "done");
+  for (const { phase, failure } of all<UpgradeRecord>(recordKeys.majorUpgrade("")))
+    count("major upgrade", phase === "done", failure === "");
   const digests = new Set(agents.map(({ disk }) => disk.inForce.topology.digest));
-  for (const { ended } of all<RolloutRecord>(recordKeys.topology)) count("rollout", ended !== null && digests.size === 1, ended?.how === "kept");
+  for (const { ended } of all<RolloutRecord>(recordKeys.topology))
+    count("rollout", ended !== null && digests.size === 1, ended?.how === "kept");
   return open;
 }

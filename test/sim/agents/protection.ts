@@ -21,13 +21,15 @@ export function watchProtection(stage: Stage): (calmFrom: Micros) => readonly st
     for (const { state, region } of stage.agents) {
       if (state && !isTlsRequired(state, true)) stage.violate("FORMAT-4", `${region} accepts plain text`);
       for (const format of ["archives", "wal-copies", "drains", "encrypted"] as const)
-        if (state?.storeLoaded && !everyAgentReads(state, format)) stage.violate("FORMAT-4", `${region} has disabled ${format}`);
+        if (state?.storeLoaded && !everyAgentReads(state, format))
+          stage.violate("FORMAT-4", `${region} has disabled ${format}`);
     }
     const lapsed: string[] = [];
     for (const [property, holds] of Object.entries(propertiesOf(stage))) {
       if (holds) heldAt.set(property, now);
       else lapsed.push(property);
-      if (Math.max(calmFrom, heldAt.get(property) ?? 0) + repairedWithin < now) stage.violate("protection", `no longer true: ${property}`);
+      if (Math.max(calmFrom, heldAt.get(property) ?? 0) + repairedWithin < now)
+        stage.violate("protection", `no longer true: ${property}`);
     }
     return lapsed;
   };

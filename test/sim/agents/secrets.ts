@@ -42,7 +42,8 @@ export function secretRotation(stage: Stage, rotations: "one" | "repeated" = "on
       ),
     missing() {
       if (rotations === "repeated" && !stored()) return "";
-      if (rotations === "one" && 1 < (stored()?.number ?? 0)) stage.violate("secrets", "one request rotated twice");
+      if (rotations === "one" && 1 < (stored()?.number ?? 0))
+        stage.violate("secrets", "one request rotated twice");
       const late = stage.agents.find(
         ({ region }) => !stored() || saved.get(region)?.sealed !== stored()?.sealed,
       );

@@ -135,11 +135,11 @@ export async function runPgUpgrade(
   try {
     const onLine = (line: string) => output.push(line);
     const printed = await runTool({ ...command, binaries, environment, cwd: workspace.root, signal, onLine });
-    const objects = (await readReports(workspace.newData)).join(" ");
+    const objects = (await readReports(workspace.newData, /\.txt$/)).join(" ");
     return warningsIn(printed).map((warning) => oneLine(`${warning} ${objects}`));
   } catch (cause) {
     signal.throwIfAborted();
-    const reports = await readReports(workspace.newData);
+    const reports = await readReports(workspace.newData, /\.(txt|log)$/);
     const last = output
       .slice(output.findLastIndex((line) => /(^| )ok\s*$/.test(line)) + 1)
       .filter((line) => !/pg_upgrade_output\.d|^Failure, exiting/.test(line));
@@ -174,15 +174,18 @@ function warningsIn(output: string): readonly string[] {
 }
 
 /** pg_upgrade names the offending objects only in files, which are removed with the scratch copy. */
-async function readReports(data: string): Promise<readonly string[]> {
+async function readReports(data: string, wanted: RegExp): Promise<readonly string[]> {
   const directory = join(data, "pg_upgrade_output.d");
   const found: string[] = [];
   for (const name of await readdir(directory, { recursive: true }).catch(() => [])) {
-    if (!/\.(txt|log)$/.test(name)) continue;
+    if (!wanted.test(name)) continue;
     const lines = (await readFile(join(directory, name), "utf8")).split("\n");
-    found.push(
-      ...lines.filter((line) => name.endsWith(".txt") || /error:|ERROR:|FATAL:/.test(line)).slice(0, 20),
+    // pg_upgrade finds out that the member is running by trying to start it.
+    const errors = lines.filter(
+      (line) =>
+        /error:|ERROR:|FATAL:|^pg_restore: from TOC/.test(line) && !line.includes('"postmaster.pid" already'),
     );
+    found.push(...(name.endsWith(".txt") ? lines : errors).slice(0, 20));
   }
   return found;
 }

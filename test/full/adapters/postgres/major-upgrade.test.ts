@@ -244,7 +244,7 @@ test(
         .sort();
     assert.deepEqual(
       [
-        named("user-functions", /in_\w+|random/g),
+        named("user-functions", /\bin_\w+|random/g),
         named("text-search", /by_\w+|places[\w.]+/g),
         named("warnings", /by_\w+/g),
       ],
