@@ -256,7 +256,13 @@ export class Operations {
       !canFollow(disk.timeline, disk.position, primary.disk.timeline, primary.disk.position)
     ) {
       // Without a comparison PostgreSQL relies on the number of the timeline, which two timelines may share.
-      if (op.promotedAt !== null) this.#cluster.onDiverged(this.#member, upstream);
+      // An order that arrives after the upstream was restored is judged by the timeline of its own epoch.
+      const ordered = this.#cluster.timelines.findLast((one) => one.epoch === epoch);
+      const fitsOrder =
+        epoch < primary.disk.ledEpoch &&
+        ordered &&
+        canFollow(disk.timeline, disk.position, ordered, op.promotedAt ?? 0);
+      if (op.promotedAt !== null && !fitsOrder) this.#cluster.onDiverged(this.#member, upstream);
       return fail(`diverged from ${upstream}`, { mustRejoin: true });
     }
     this.#cluster.onFollowed(this.#member, upstream, epoch);
