@@ -14,7 +14,6 @@ import {
   whyNotBack,
 } from "../core/model/needed.ts";
 import { lostByChange } from "../core/model/planned-change.ts";
-import { recoveryNeeds, unprotectedIn } from "../core/model/protection.ts";
 import type { RunView } from "../core/model/run.ts";
 import { isHostScope, type Scope } from "../core/model/scope.ts";
 import type { RequestBody, StatusView } from "../core/model/status.ts";
@@ -29,6 +28,7 @@ import {
   movedWithinMs,
   whyNoMaintenance,
 } from "../features/plans/decisions/maintenance.ts";
+import { recoveryNeeds, unprotectedIn } from "../features/plans/decisions/protection.ts";
 import { userName } from "../host/accounts.ts";
 import { type Connection, orNotYet } from "./connect.ts";
 import { order, tellLate, untilRouted } from "./drains.ts";

@@ -3,6 +3,7 @@
 import { decideClaim } from "../decide/claim.ts";
 import { hasLastPosition, prove, type SealedCopy, trustedCopies } from "../decide/proof.ts";
 import { basisOf, inForce, type SeenLease } from "../lease/lease.ts";
+import { withoutPromotion } from "../lease/promotion-wal.ts";
 import { hostOfCopy } from "../model/hosts.ts";
 import type { HostName, Revision } from "../model/id.ts";
 import type { MemberInspection } from "../model/inspection.ts";
@@ -16,7 +17,6 @@ import { endHung } from "./follow-primary.ts";
 import { caughtUpBytes } from "./followers.ts";
 import { disarm } from "./guards.ts";
 import { writeLease } from "./lease-write.ts";
-import { withoutPromotion } from "./promotion-wal.ts";
 import { reportsOf } from "./reports.ts";
 import { approvalFor } from "./requests.ts";
 import { isRestoring } from "./restore.ts";

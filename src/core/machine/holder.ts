@@ -12,6 +12,7 @@
 
 import type { QuorumSet } from "../act/quorum.ts";
 import { holderDeadlines, observedMs, renewed } from "../lease/lease.ts";
+import { promotionOf } from "../lease/promotion-wal.ts";
 import type { Lsn } from "../model/database/lsn.ts";
 import type { CopyRef, LeaseRecord } from "../model/record.ts";
 import type { InstantMs } from "../model/time.ts";
@@ -22,7 +23,6 @@ import { confirmedAt, freeze, gateModeOf, orderGate, profileOf, sendKeepalive } 
 import { companions } from "./initial-quorum.ts";
 import { advanceAsking } from "./lease-extension.ts";
 import { nextRenewalAt, writeLease } from "./lease-write.ts";
-import { promotionOf } from "./promotion-wal.ts";
 import { relinquish } from "./relinquish.ts";
 import { advanceQuorum, publishedPosition, tracksRpo, withFlushed } from "./replication-quorum.ts";
 import { takeUpReseed } from "./reseed.ts";

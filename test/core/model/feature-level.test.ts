@@ -1,14 +1,10 @@
 /** The stored feature level: missing information never lowers it, and a downgrade does. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import {
-  isTlsRequired,
-  joinRefusal,
-  minimumVersion,
-  nextFeatureLevel,
-} from "../../../src/core/model/feature-level.ts";
+import { isTlsRequired, joinRefusal, minimumVersion } from "../../../src/core/model/access/feature-level.ts";
 import { everyAgentReads, type FormatName, formats, type Readers } from "../../../src/core/model/formats.ts";
 import { isOlder, version } from "../../../src/core/model/version.ts";
+import { nextFeatureLevel } from "../../../src/features/feature-level/decisions.ts";
 
 type Report = Readers["agents"][string]["record"];
 const names = Object.keys(formats) as FormatName[];

@@ -13,7 +13,7 @@ import { dirname, join } from "node:path";
 import { text } from "node:stream/consumers";
 import { askEtcd } from "../../../adapters/adapters.ts";
 import { formatAddress } from "../../../core/config/decoding/units.ts";
-import { joinRefusal } from "../../../core/model/feature-level.ts";
+import { joinRefusal } from "../../../core/model/access/feature-level.ts";
 import type { FeatureLevel } from "../../../core/model/formats.ts";
 import type { RequirementsByStore } from "../../../core/model/host-requirements.ts";
 import type { RegionName } from "../../../core/model/id.ts";

@@ -1,8 +1,8 @@
 /** Whether data stores can fail over again after hosts have returned from maintenance. */
-import { hostOf } from "./hosts.ts";
-import { scopesInMaintenance } from "./needed.ts";
-import { isInAnyScope, isInScope, type Scope } from "./scope.ts";
-import { copiesOf, type DataStoreView, hostViews, type StatusView } from "./status.ts";
+import { hostOf } from "../../../core/model/hosts.ts";
+import { scopesInMaintenance } from "../../../core/model/needed.ts";
+import { isInAnyScope, isInScope, type Scope } from "../../../core/model/scope.ts";
+import { copiesOf, type DataStoreView, hostViews, type StatusView } from "../../../core/model/status.ts";
 
 /** The replicated data stores on the hosts of `scope` that would not survive the loss of their primary. */
 export function unprotectedIn({ dataStores }: StatusView, scope: Scope) {
