@@ -4,6 +4,7 @@
  * HOLDFAST_TEST_STEPS: run only these steps of `scenario.ts`, such as `major-upgrade,restore`.
  * HOLDFAST_TEST_FROM: the package of a release, which is installed first and then upgraded.
  */
+import { applyPriorities } from "./priorities.ts";
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync } from "node:fs";
@@ -29,7 +30,9 @@ test("an installation stays protected from its first boot to its removal", { ski
   if (released) copyFileSync(released, join(share, "released.deb"));
 
   const scenario = [process.execPath, beside("scenario.ts"), ...(steps?.split(",") ?? [])];
+  const timer = setInterval(applyPriorities, 3000, process.pid).unref();
   const code = await runInNamespaces(beside("network.sh"), [directory, ...scenario]);
+  clearInterval(timer);
   // After a failure, the runner saves the logs.
   for (const name of readdirSync(directory))
     if (!name.endsWith(".log")) rmSync(join(directory, name), { recursive: true });
