@@ -48,7 +48,11 @@ export const requestAnswer = z.looseObject({
     .optional()
     .describe("progress of a rolling restart"),
   restore: z
-    .looseObject({ to: millis.nullable(), from: text.nullable() })
+    .looseObject({
+      to: millis.nullable(),
+      from: text.nullable(),
+      acceptsVersionChange: z.boolean().optional(),
+    })
     .optional()
     .describe("recovery target time and archive destination of a restore"),
 });

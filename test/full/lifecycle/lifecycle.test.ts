@@ -4,7 +4,7 @@
  * HOLDFAST_TEST_STEPS: run only these steps of `scenario.ts`, such as `major-upgrade,restore`.
  * HOLDFAST_TEST_FROM: the package of a release, which is installed first and then upgraded.
  */
-import { applyPriorities } from "./priorities.ts";
+
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync } from "node:fs";
@@ -13,6 +13,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { version } from "../../../src/core/model/version.ts";
 import { runInNamespaces } from "../isolation.ts";
+import { applyPriorities } from "./priorities.ts";
 
 const isReady = process.getuid?.() === 0 && existsSync("/opt/holdfast-hosts/image.sh");
 const skip = !isReady && "hosts with systemd need root, and scripts/install-test-parts.sh --lifecycle";

@@ -102,6 +102,11 @@ export async function packageUpdate(site: Site): Promise<void> {
   const updatedAt = new Date().toISOString();
   await site.onDatabaseHosts(`echo 'deb [trusted=yes] file:/srv/apt/updates ./' >> /etc/apt/sources.list
     apt-get update -qq; apt-get install -qq --reinstall postgresql-15 postgresql-client-15`);
+  await within(60, async () => {
+    const { dataStores } = await site.status();
+    const remarks = dataStores.flatMap(({ members }) => members.flatMap((one) => one.remarks ?? []));
+    assert.ok(remarks.some(({ key }) => key === "replaced-programs"));
+  });
   await checkProtected(site);
   await within(300, async () => {
     for (const host of site.databaseHosts)
