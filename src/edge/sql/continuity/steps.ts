@@ -3,6 +3,8 @@ import type { ClientMessage, Request } from "./request.ts";
 
 export type Role =
   | "client"
+  /** The Describe that the edge adds to a Parse of the client. */
+  | "description"
   /** The statements of a `Guard`: its probe, and the commit or rollback after it. */
   | "probe"
   | "ending"

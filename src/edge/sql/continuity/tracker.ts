@@ -11,11 +11,21 @@
  */
 import type { Execution } from "./execution.ts";
 import { Guard, type GuardMode } from "./guard.ts";
-import { type ClientMessage, clientMessage, type Request, RequestQueue } from "./request.ts";
+import { type ClientMessage, clientMessage, nameAt, type Request, RequestQueue } from "./request.ts";
 import { keepsValues, substitute } from "./sequence-values.ts";
 import { opaqueRollback, type Statement } from "./statement.ts";
 import { type Role, type Step, Steps } from "./steps.ts";
-import { closeStatement, Framer, flush, ownName, ownStatement, type Piece, parse, sync } from "./wire.ts";
+import {
+  closeStatement,
+  Framer,
+  flush,
+  ownName,
+  ownStatement,
+  type Piece,
+  parse,
+  sync,
+  wire,
+} from "./wire.ts";
 
 export interface TrackerOutput {
   toServer(text: string): void;
@@ -284,6 +294,8 @@ export class Tracker {
   }
 
   #sendAsItIs(request: Request): void {
+    if (this.#isInStep && request.isRepeatable && request.messages.some(isNamedParse))
+      return this.#send(request.messages, "client", request);
     this.#output.toServer(request.text);
     if (this.#isInStep) for (const message of request.messages) this.steps.add(message, "client", request);
   }
@@ -312,6 +324,9 @@ export class Tracker {
     for (const message of messages) {
       this.#output.toServer(message.text);
       this.steps.add(message, role, request);
+      // PREPARED-1. The client may know the statement's columns from another connection, as behind a pooler.
+      if (role === "client" && isNamedParse(message))
+        this.#send(own([wire("D", `S${nameAt(message.text, 5)}\0`)]), "description", request);
     }
   }
 
@@ -442,4 +457,8 @@ export class Tracker {
 /** False for Sync, Flush, COPY data and the rest of a long message: PostgreSQL may need these to respond to what is in flight. */
 function isStatementMessage({ messages }: Request): boolean {
   return "PBDECQF".includes(messages[0]?.type ?? "-");
+}
+
+function isNamedParse({ type, text }: ClientMessage): boolean {
+  return type === "P" && text[5] !== "\0" && !text.startsWith(ownName, 5);
 }

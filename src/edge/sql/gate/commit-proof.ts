@@ -11,6 +11,7 @@
  * - PROOFSQL-3. No proof is possible inside a transaction block, on a replication connection, or for a role that may call none of the
  *   proof's functions. Such a session is closed if its client has sent a cancel request and warnings may be hidden.
  */
+import { setTimeout as pause } from "node:timers/promises";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import { calledFunction, valueIn } from "../../../host/postgres-messages.ts";
@@ -28,6 +29,7 @@ const levelValidForMs: SpanMs = 1000;
 const cancelsWithinMs: SpanMs = 10_000;
 /** A client that cancels does not want to wait for the standbys to return. Shorter: a busy host closes sessions needlessly. */
 const provesWithinMs: SpanMs = 3000;
+const catalogWaitMaxMs: SpanMs = 100;
 /** insufficient_privilege, undefined_function, read_only_sql_transaction. */
 const notPermitted = ["42501", "42883", "25006"];
 const never = Number.NEGATIVE_INFINITY;
@@ -44,6 +46,7 @@ const proofs = [
   requestOf(
     "begin isolation level read committed, read write",
     `set local ${warningsSetting} = warning`,
+    "set local statement_timeout = 0",
     "savepoint holdfast",
     `select pg_catalog.${call}`,
     "rollback to holdfast",
@@ -75,6 +78,8 @@ export class CommitProof {
   #levelQueries = levelQueries;
   #proofs = proofs;
   #isOpen = false;
+  /** A pipeline may never be idle unless the gate holds a request. */
+  #isCheckOverdue = false;
 
   constructor(session: ProvenSession, start: Pick<SessionStart, "user" | "isReplication">) {
     this.#session = session;
@@ -90,7 +95,7 @@ export class CommitProof {
   get isStrict(): boolean {
     return (
       !this.#start.isReplication &&
-      (this.#mayHideWarnings || this.#mayBeCancelled || this.#uses("changesLevel"))
+      (this.#isCheckOverdue || this.#mayHideWarnings || this.#mayBeCancelled || this.#uses("changesLevel"))
     );
   }
 
@@ -135,11 +140,8 @@ export class CommitProof {
 
   /** For a response that ends a transaction while the next one is open or in flight. False: the session is closed. */
   mayForwardWhileBusy(): boolean {
-    const mayForward = this.#mayForwardUnproven();
-    // A pipeline may never be idle by itself.
-    if (this.#warnings === "visible" && this.#levelReadAt + levelValidForMs <= monotonicNow())
-      this.#warnings = "unknown";
-    return mayForward;
+    this.#isCheckOverdue = this.#levelReadAt + levelValidForMs <= monotonicNow();
+    return this.#mayForwardUnproven();
   }
 
   /** PROOFSQL-3. */
@@ -155,6 +157,7 @@ export class CommitProof {
 
   async #check(hasWriteTag: boolean): Promise<void> {
     this.#isOpen = true;
+    this.#isCheckOverdue = false;
     const cancelledAt = this.#cancelledAt;
     if (this.#mayBeCancelled) this.#limitWait();
     const isConfirmed = await this.#confirm(hasWriteTag);
@@ -172,9 +175,9 @@ export class CommitProof {
     const before = this.#warnings;
     const mayBeCancelled = this.#mayBeCancelled;
     await this.#readLevel();
-    await this.#refreshCatalog();
+    const hasCatalog = await this.#refreshCatalog();
     const wasVisible = before === "visible" || (before === "unknown" && !this.#uses("changesLevel"));
-    const mayBeHidden = !wasVisible || this.#mayHideWarnings;
+    const mayBeHidden = !wasVisible || (!hasCatalog && hasWriteTag) || this.#mayHideWarnings;
     if (!mayBeCancelled && !(mayBeHidden && (hasWriteTag || this.#uses("writes")))) return true;
     const outcome = await this.#prove();
     return outcome === "proven" || (outcome === "not-permitted" && !(mayBeCancelled && mayBeHidden));
@@ -196,11 +199,14 @@ export class CommitProof {
     }
   }
 
-  async #refreshCatalog(): Promise<void> {
+  /** False: another session is reading it, and takes too long. */
+  async #refreshCatalog(): Promise<boolean> {
     const { catalog, query } = this.#session;
     const { user } = this.#start;
-    if (!catalog.isDue(user, monotonicNow())) return;
-    await (catalog.reading ?? catalog.read(query, user));
+    if (!catalog.isDue(user, monotonicNow())) return true;
+    if (catalog.reading === null) await catalog.read(query, user);
+    else await Promise.race([catalog.reading, pause(catalogWaitMaxMs, undefined, { ref: false })]);
+    return catalog.reading === null;
   }
 
   async #prove(): Promise<"proven" | "not-permitted" | "failed"> {

@@ -168,3 +168,33 @@ test("psycopg goes on through planned changes, over TLS", {
   assert.deepEqual(await gone, [0, null], said);
   assert.match(said, /^in\n\d+\n$/);
 });
+
+test("behind PgBouncer, a session keeps a quoted setting and learns of a statement's new columns", {
+  skip,
+}, async (t) => {
+  using files = folder();
+  const world = new SqlWorld();
+  t.after(() => world.end());
+  await world.start();
+  await using pool = await startPgBouncer(files.path, world.edge.tcp["orders-db"]?.port ?? 0, [
+    "pool_mode = session",
+  ]);
+  await until(pool.answers, "PgBouncer accepts clients");
+  const client = clientOf(pool.port, { user: "app", query_timeout: 30_000 });
+  await client.connect();
+  await world.observer.query("create table items (id int); grant select on items to app");
+  for (const [name, change] of Object.entries({
+    switchover: () => world.change(),
+    failover: () => world.open(),
+  })) {
+    const statement = { name, text: "select * from items" };
+    await client.query(`set "app.tenant" = '${name}'`);
+    await client.query(statement);
+    await client.query(`select length('${"12 set 2025;Rua do Porto\n".repeat(9000)}')`);
+    await world.observer.query(`alter table items add ${name} int`);
+    await change();
+    assert.deepEqual((await client.query("select current_setting('app.tenant') as it")).rows, [{ it: name }]);
+    await assert.rejects(client.query(statement), { code: "0A000" });
+  }
+  await client.end();
+});

@@ -28,6 +28,9 @@ const cases: Readonly<Record<string, Case>> = {
   "other columns": { statement: named("select * from shop.items where id = $1", "1") },
   "another column type": { statement: named("select code from shop.items") },
   "another type modifier": { statement: named("select label from shop.items") },
+  "an inferred parameter type": {
+    statement: named("select price from shop.items where code = $1 and pg_typeof($1)::text = 'integer'", "5"),
+  },
   "the same columns": { statement: named("select price from shop.items where id = $1", "1") },
   "PREPARE and other columns": {
     before: "prepare it as select * from shop.items where id = $1",
