@@ -1,4 +1,4 @@
-/** PostgreSQL's messages made and read whole, where a session is not only passed on. Texts are bytes, one a character. */
+/** Builds and parses whole PostgreSQL messages. Strings have one byte per character. */
 
 export const headerBytes = 5;
 
@@ -23,14 +23,14 @@ function int16(value: number): Buffer {
   return bytes;
 }
 
-/** Object ids use the sign as well. */
+/** Also takes OIDs, which are unsigned. */
 export function int32(value: number): Buffer {
   const bytes = Buffer.allocUnsafe(4);
   bytes.writeInt32BE(value | 0);
   return bytes;
 }
 
-/** A value behind its length, as in Bind. */
+/** A value with a length prefix, as in Bind. */
 export function sized(value: string): Buffer {
   return Buffer.concat([int32(value.length), Buffer.from(value, "latin1")]);
 }
@@ -43,7 +43,7 @@ export interface Message {
   readonly body: Buffer;
 }
 
-/** Cuts what comes into whole messages. */
+/** Splits a stream into whole messages. */
 export class MessageReader {
   /** Of an incomplete message. They are joined only when it can be whole, so that a long one is copied once. */
   #parts: Buffer[] = [];
@@ -73,7 +73,7 @@ export class MessageReader {
     return found;
   }
 
-  /** Of a message that is still coming. */
+  /** The bytes of an incomplete message. */
   get rest(): Buffer {
     return Buffer.concat(this.#parts);
   }
@@ -83,12 +83,12 @@ export class MessageReader {
   }
 }
 
-/** Texts that end in a zero byte each. */
+/** The zero-terminated strings in a body. */
 export function textsIn(body: Buffer): readonly string[] {
   return body.toString("latin1").split("\0").slice(0, -1);
 }
 
-/** Calls one of PostgreSQL's own functions by its number, with arguments and a result in text. Outside a transaction it is one of its own. */
+/** A FunctionCall message for the function with this OID, in text format. Outside a block it is a transaction of its own. */
 export function calledFunction(id: number, ...values: readonly string[]): Buffer {
   return message("F", int32(id), 0, values.length, ...values.map(sized), 0);
 }

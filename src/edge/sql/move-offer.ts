@@ -1,10 +1,10 @@
 /**
- * What a gate tells the edge of a session before a planned change: how far it came, and how another session takes its place.
+ * The message in which a gate reports a session's state to its edge, so that the edge can move the session.
  *
- * - OFFER-1. It is a message of a type that PostgreSQL has not, sent between two of its messages, and only to an edge that has said in
- *   the start-up that it knows it. The edge keeps it from the client.
- * - OFFER-2. `passedBytes` counts what PostgreSQL was given of the client behind its start-up packet: all that came later was not
- *   executed, and goes to the next session.
+ * - OFFER-1. An offer has a message type that PostgreSQL does not use, and is inserted between two of its messages. It goes only to an
+ *   edge that has announced support in the startup packet, and the edge does not forward it.
+ * - OFFER-2. `passedBytes` counts the client's bytes that PostgreSQL has received after the startup packet. Later bytes were not
+ *   executed, and go to the next session.
  */
 import type { NextPrimary } from "../../core/model/session.ts";
 import type { Remake } from "../../core/sql/move.ts";
@@ -13,11 +13,11 @@ import { message } from "../../host/postgres-messages.ts";
 export const offerType = "~";
 
 export interface MoveOffer {
-  /** The session is about to end. Else it goes on, and what is said here holds until its client says more. */
+  /** True: the edge is to move the session now. False: the state is valid until the client's next message. */
   readonly isPlanned: boolean;
   readonly passedBytes: number;
   readonly remake: Remake;
-  /** A change to this member is near: who logs in there now need not do so while writes stand still. Absent: none is. */
+  /** The target of a coming switchover, for an early login (EARLY-1). Absent: there is none. */
   readonly next?: NextPrimary;
 }
 
@@ -25,7 +25,7 @@ export function offerMessage(offer: MoveOffer): Buffer {
   return message(offerType, Buffer.from(JSON.stringify(offer)));
 }
 
-/** Between edges and gates of one topology, which believe one another. */
+/** Not validated: the edges and gates of one topology trust each other. */
 export function offerIn(body: Buffer): MoveOffer {
   return JSON.parse(body.toString()) as MoveOffer;
 }

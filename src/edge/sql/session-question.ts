@@ -1,8 +1,8 @@
 /**
- * The question that a session is asked before a planned change: what it holds (`core/sql/move.ts` judges the answer).
+ * The queries that read the state of a session. `core/sql/move.ts` decides from their rows whether it can move.
  *
- * It is asked in the session itself, by a function call of the protocol: that leaves the client's unnamed statement alone, and
- * `pg_stat_activity` goes on showing the client's last statement.
+ * They run in the session itself, as a FunctionCall message. That preserves the client's unnamed statement, and its last query in
+ * `pg_stat_activity`.
  */
 import type { Holding } from "../../core/sql/move.ts";
 import {
@@ -14,12 +14,12 @@ import {
 } from "../../host/postgres-messages.ts";
 import { afterSetting } from "./text/effects.ts";
 
-/** `query_to_xml(query, nulls, tableforest, targetns)`: PostgreSQL's own function that executes a text. */
+/** The OID of `query_to_xml(query, nulls, tableforest, targetns)`, a built-in function that executes SQL. */
 const queryToXml = 2924;
-/** It may be empty: then it is nothing that another session would miss. */
+/** The kind of row for a session's temporary schema. An empty one does not prevent a move. */
 export const temporarySchema = "temporary-schema";
 
-/** Extensions that keep nothing in a session which another one would miss. */
+/** Extensions that keep no session state that a client depends on. */
 const stateless = [
   ..."plpgsql pg_trgm btree_gin btree_gist citext hstore pgcrypto uuid-ossp unaccent intarray ltree cube".split(
     " ",
@@ -46,10 +46,10 @@ export const extensionTableOfTrigger = (oid: string): string => `
   (select c.relname::text from pg_trigger t join pg_class c on c.oid = t.tgrelid
     join pg_depend m on m.classid = 'pg_class'::regclass and m.objid = c.oid and m.deptype = 'e' where t.oid = ${oid})`;
 
-/** Of a session that reads: the next one must show all that it has seen, and what it waits for. */
+/** Set for a read-only session. Its next standby must have replayed all that it has seen or waits for. */
 const onlyReads = "current_setting('holdfast.reads', true)";
 
-/** Names of settings that a session may have, though PostgreSQL does not list them as its own. */
+/** Settings that a session may have, although `pg_settings` does not list them as set by it. */
 interface MayBeSet {
   /** Its client or a function may have set them. */
   readonly names: readonly string[];
@@ -60,9 +60,9 @@ interface MayBeSet {
 const listOf = (names: readonly string[]): string => `'{${[...new Set(names)].join(",")}}'::text[]`;
 
 /**
- * Once a session. Functions and not the views over them: a session that has never seen those takes ten times as long.
+ * Calls functions instead of their system views, whose first use in a session takes ten times as long.
  *
- * It keeps the defaults that it began with, but for those that only a superuser may set: the next session has them as they are now.
+ * A moved session keeps the defaults that it began with, except those that only a superuser may set.
  */
 const ofSession = ({ names, defaults }: MayBeSet): string => `
 select 'user', session_user::text, null, null
@@ -90,7 +90,7 @@ union all (select 'lock', objid::text, null, null from pg_catalog.pg_lock_status
 union all select '${temporarySchema}', nspname, null, null from pg_catalog.pg_namespace
   where pg_my_temp_schema() <> 0 and oid = pg_my_temp_schema()`;
 
-/** Once in a session that has had temporary objects. */
+/** Only for a session that has a temporary schema. */
 const ofTemporarySchema = `
 (select 'temporary', relname, null, null from pg_catalog.pg_class where relnamespace = pg_my_temp_schema() limit 1)
 union all (select 'temporary', proname, null, null from pg_catalog.pg_proc where pronamespace = pg_my_temp_schema() limit 1)
@@ -98,8 +98,8 @@ union all (select 'temporary', typname, null, null from pg_catalog.pg_type
   where typnamespace = pg_my_temp_schema() and typrelid = 0 limit 1)`;
 
 /**
- * Whether a standby has replayed what its client must see; null: that is no position. If the last record ends with its page, the primary's
- * insert position is already behind the header of the next page: 24 bytes, or 40 in a new segment.
+ * Whether a standby has replayed `holdfast.after`; null: that is no valid position. If the last record ends with its page, the primary's
+ * insert position is already past the header of the next page: 24 bytes, or 40 in a new segment.
  */
 const ofReplay = `
 select 'replayed', '', case
@@ -134,7 +134,7 @@ export function asked(query: string, settings: Readonly<Record<string, string>> 
   return calledFunction(queryToXml, whole, "f", "f", "");
 }
 
-/** What comes back, with what PostgreSQL says to the client in between. */
+/** Collects the response to such a query. */
 export class SessionAnswer {
   readonly #reader = new MessageReader();
   readonly #said: Message[] = [];
@@ -156,7 +156,7 @@ export class SessionAnswer {
     return this.#said.some(({ type }) => type === "E");
   }
 
-  /** null: it refused to answer. */
+  /** null: the query failed. */
   get holdings(): readonly Holding[] | null {
     return stateItemsIn(this.#said);
   }

@@ -1,8 +1,8 @@
 /**
- * Which data stores' writers this edge has seen failing, and since when they take sessions again.
+ * Tracks which primaries this edge has seen failing, and probes them until they recover.
  *
- * A writer that is failing stays so until the table names another, or its own gate lets a client through again: the watch
- * asks it for TLS, as any PostgreSQL client may, and only an open gate answers.
+ * A primary counts as failing until the routing table names another, or its gate responds to a probe. The probe is an SSLRequest, to
+ * which only an open gate responds.
  */
 
 import { connect } from "node:net";
@@ -12,16 +12,16 @@ import type { Address } from "../../core/model/topology.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { GateDialer } from "./gate-dialer.ts";
 
-/** 50 looks a second at one address, only while something is wrong: what is held waits 10 ms longer on average. */
+/** Probes run only during a failure. Held requests wait half of this longer on average. */
 const lookEveryMs = 20;
 /**
- * A gate that has just answered is not asked again after another complaint: the writer is slow, not gone. Each question costs
- * PostgreSQL a process, and a crowd that is slow complains a hundred times a second.
+ * A gate that has just responded is not probed again for so long: its primary is slow, not down. Each probe costs PostgreSQL a process,
+ * and an overloaded service reports a hundred failures a second.
  */
 const trustedForMs = 500;
 /**
- * How long a gate has to answer. Who needs longer is given twice as much the next time: a PostgreSQL that is short of processors takes
- * more than 0.25 s for a session while all clients come back, and one that was asked each time was taken for gone for 10 s.
+ * The timeout of a probe. It doubles after each timeout, because a PostgreSQL that is short of CPU would otherwise count as down for as
+ * long as its clients keep reconnecting.
  */
 const patienceMs: SpanMs = 500;
 const patienceMaxMs: SpanMs = 2000;
@@ -29,15 +29,15 @@ const patienceMaxMs: SpanMs = 2000;
 const sslRequest = Buffer.from([0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f]);
 
 interface Watched {
-  /** null: there is no writer, and only a table can tell of one. */
+  /** null: there is no primary until the next routing table. */
   readonly gate: Address | null;
-  /** Its gate did not answer, once at least. */
+  /** At least one probe has failed. */
   wasShut: boolean;
-  /** If not, it is only suspected: its gate is asked, and nothing waits for the answer. */
+  /** False: it is only suspected, and no request waits for the probe. */
   isFailing: boolean;
-  /** For the next answer. */
+  /** The timeout of the next probe. */
   withinMs: SpanMs;
-  /** Ends the pause, or the question. */
+  /** Cancels the probe, or the pause before it. */
   stop: () => void;
 }
 
@@ -45,7 +45,7 @@ const nothingToStop = (): void => undefined;
 
 export class WriterWatch {
   readonly #watched = new Map<string, Watched>();
-  /** When the gate of a store's writer last answered. */
+  /** When the gate of each data store's primary last responded. */
   readonly #answeredAt = new Map<string, InstantMs>();
   readonly #tableOf: () => RoutingTable | null;
   readonly #onRecovered: (store: string, wasShut: boolean) => void;
@@ -54,10 +54,7 @@ export class WriterWatch {
   /** null: gates are always reached directly. */
   dialer: GateDialer | null = null;
 
-  /**
-   * `onRecovered`: the same writer takes sessions, again or (not `wasShut`) as ever. `withinMs`: a gate that has not answered
-   * by then is taken for shut, and asked again.
-   */
+  /** `onRecovered`: the same primary accepts sessions; `wasShut` is false if no probe had failed. `withinMs`: the timeout of the first probe. */
   constructor(
     tableOf: () => RoutingTable | null,
     onRecovered: (store: string, wasShut: boolean) => void,
@@ -73,7 +70,7 @@ export class WriterWatch {
     return stores.some((name) => this.#watched.get(name)?.isFailing);
   }
 
-  /** Whether the gates of all of them have just answered. */
+  /** Whether all their gates have just responded. */
   areWell(stores: readonly string[]): boolean {
     return stores.every((name) => this.#isTrusted(name));
   }
@@ -90,13 +87,13 @@ export class WriterWatch {
     }
   }
 
-  /** A write had no answer: its service may be ill, or the writer behind it. The gate knows. */
+  /** A write got no response. A probe shows whether the primary or the service is the cause. */
   suspect(stores: readonly string[]): void {
     for (const name of stores)
       if (!this.#watched.has(name) && !this.#isTrusted(name)) this.#watch(name, false);
   }
 
-  /** What was seen of a writer says nothing of the next. */
+  /** Forgets the observations of primaries that the table has replaced. */
   tableChanged(): void {
     this.#answeredAt.clear();
     for (const [name, watched] of this.#watched) {
@@ -136,7 +133,7 @@ export class WriterWatch {
   #ask(name: string, watched: Watched, gate: Address): void {
     const socket = this.dialer?.connectPlain(gate) ?? connect(gate);
     const answered = (isOpen: boolean): void => {
-      // The end of the connection is heard as well, after an answer or when nobody wants one any more.
+      // The close event also follows a response or a cancellation.
       if (watched.stop !== end) return;
       stop(watched);
       if (!isOpen) {

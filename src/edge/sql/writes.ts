@@ -1,4 +1,4 @@
-/** The writes of one service that are under way, how many there may be while a writer comes back, and what they tell of it. */
+/** Counts the HTTP writes of one service that are in flight, and limits them while a primary warms up after a failure or a change. */
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import {
   afterWriterBusy,
@@ -13,16 +13,16 @@ import {
 } from "../../core/traffic/return.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 
-/** One that has just ended. */
+/** A write that has just finished. */
 export interface WriteTry {
   readonly since: InstantMs;
   readonly elapsedMs: SpanMs;
-  /** How long it might have taken. */
+  /** Its timeout. */
   readonly patienceMs: SpanMs;
 }
 
 export class Writes {
-  /** Sent since the writer changed. Who was sent before is with a service that waits for the next writer: nobody waits for them. */
+  /** Counts only writes since the primary changed. Earlier ones may hang in the service, and must not block new ones. */
   #underWay = 0;
   #changedAt: InstantMs = Number.NEGATIVE_INFINITY;
   #returning: Returning = unlimited;
@@ -45,7 +45,7 @@ export class Writes {
     if (this.#changedAt <= since) this.#underWay--;
   }
 
-  /** A writer is coming back: who waits for room is woken by each write that ends. */
+  /** The limit is active, so each finished write must wake the waiting ones. */
   get areLimited(): boolean {
     return this.#returning !== unlimited;
   }
@@ -58,7 +58,7 @@ export class Writes {
     return isBesideWriter(this.#returning);
   }
 
-  /** It was sent when another writer led, or this one had not come back: what became of it says nothing of now. */
+  /** The write began before the primary changed or recovered, so its outcome says nothing about the present. */
   isBeforeChange({ since }: WriteTry): boolean {
     return since < this.#returning.since;
   }
@@ -67,7 +67,7 @@ export class Writes {
     this.#returning = afterWriteSucceeded(this.#returning, this.#endOf(one));
   }
 
-  /** More are under way than the writer can do. False: that is known already, from another that was under way with it. */
+  /** Lowers the limit because the primary is overloaded. False: a concurrent write has already lowered it. */
   areTooMany(one: WriteTry): boolean {
     const before = this.#returning;
     this.#returning = afterWriterBusy(before, this.#endOf(one));

@@ -1,4 +1,4 @@
-/** Who connects to PostgreSQL when its gate has just opened, and that nobody waits for good. */
+/** The order in which sessions connect to PostgreSQL when its gate has just opened. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { type Entrant, GateEntry } from "../../../src/edge/sql/gate/gate-entry.ts";
@@ -25,7 +25,7 @@ function crowd(t: TestContext, size: number, near: readonly number[] = []) {
   return { entry, entrants, inside, clock, ask, pass };
 }
 
-test("one connects after another, in the order in which they came", (t) => {
+test("sessions connect one at a time, in order of arrival", (t) => {
   const { entry, entrants, inside } = crowd(t, 3);
   assert.deepEqual(inside, [0]);
   entry.leave(entrants[0]!);
@@ -34,7 +34,7 @@ test("one connects after another, in the order in which they came", (t) => {
   assert.deepEqual(inside, [0, 1, 2]);
 });
 
-test("who takes long costs the others one turn, and ends nobody else's when it is in", (t) => {
+test("a slow session delays the others by one turn, and its login does not end another's turn", (t) => {
   const { entry, entrants, inside, pass } = crowd(t, 3);
   pass(100);
   assert.deepEqual(inside, [0, 1]);
@@ -42,7 +42,7 @@ test("who takes long costs the others one turn, and ends nobody else's when it i
   assert.deepEqual(inside, [0, 1]);
 });
 
-test("a client that lets PostgreSQL wait is far away, and the next connects meanwhile", (t) => {
+test("the next session connects while PostgreSQL waits for a remote client", (t) => {
   const { entry, entrants, inside, clock, pass } = crowd(t, 3);
   entry.awaitsClient(entrants[0]!);
   pass(4);
@@ -56,7 +56,7 @@ test("a client that lets PostgreSQL wait is far away, and the next connects mean
   assert.deepEqual(inside, [0, 1, 2]);
 });
 
-test("clients beside the writer come first, and have longer to answer", (t) => {
+test("local clients go first, and have more time to respond", (t) => {
   const { entry, entrants, inside, pass } = crowd(t, 5, [2, 4]);
   assert.deepEqual(inside, [0]);
   entry.leave(entrants[0]!);
@@ -70,7 +70,7 @@ test("clients beside the writer come first, and have longer to answer", (t) => {
   assert.deepEqual(inside, [0, 2, 4, 1]);
 });
 
-test("who goes while it waits is not let in, and who does not ask again keeps nobody out", (t) => {
+test("a session that closes or stops waiting blocks no other", (t) => {
   const { entry, entrants, inside } = crowd(t, 4);
   entry.leave(entrants[1]!);
   entrants[2]!.release = () => {};

@@ -1,4 +1,4 @@
-/** The phases of a session at a gate: what its client hears moves it on, and decides what it may hear last. */
+/** The phases of a session at a gate, and the final error of each. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { afterWords, type GatePhase, lastWordIn } from "../../../src/edge/sql/gate/gate-phase.ts";
@@ -10,7 +10,7 @@ const [asked, ready, busy] = [
   { hasStarted: true, isBusy: true },
 ];
 
-test("a log-in ends when PostgreSQL is ready; one that was made early takes its turn first", () => {
+test("a login ends with ReadyForQuery, and an early login first takes its turn", () => {
   const walk = (from: GatePhase, ...words: readonly (typeof ready)[]): readonly GatePhase[] => {
     let phase = from;
     return words.map((word) => {
@@ -29,7 +29,7 @@ test("a log-in ends when PostgreSQL is ready; one that was made early takes its 
   ]);
 });
 
-test("a session ends with a word only if that is true, and nobody repeats its log-in unseen", () => {
+test("a session gets a final error only if its outcome is known and its edge will not retry the login", () => {
   const rests = { isAnswered: true, isInTransaction: false, isBetweenAnswers: true, isAtEnd: false };
   const words = (more: Partial<typeof rests>) =>
     (["opening", "introduced", "logging-in", "called", "entering", "in"] as const).map((phase) =>

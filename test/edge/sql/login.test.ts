@@ -1,4 +1,4 @@
-/** A login that was seen is done once more without the password, and only while PostgreSQL keeps the same of it (RFC 5802). */
+/** A recorded login is repeated without the password, as long as the role's StoredKey is unchanged (RFC 5802). */
 import assert from "node:assert/strict";
 import { createHash, createHmac, pbkdf2Sync, timingSafeEqual } from "node:crypto";
 import { test } from "node:test";
@@ -41,7 +41,7 @@ function watch(password: string, header = "n"): LoginWitness {
 }
 
 for (const header of ["n", "y"])
-  test(`from a login of a client that says ${header} its key follows, and opens the door again`, () => {
+  test(`the ClientKey is derived from a login with the header ${header}, and logs in again`, () => {
     const scram = watch("secret", header).seen?.scram;
     assert.ok(scram);
     const clientKey = clientKeyOf(scram, storedKeyOf("secret"));
@@ -60,13 +60,13 @@ for (const header of ["n", "y"])
     assert.equal(answer(request(12, "v=x")), undefined);
   });
 
-test("after a new password the key is of no use", () => {
+test("no ClientKey is derived after a password change", () => {
   const scram = watch("secret").seen?.scram;
   assert.ok(scram);
   assert.equal(clientKeyOf(scram, storedKeyOf("other")), null);
 });
 
-test("a password in plain text, or by MD5, is not kept for another time", () => {
+test("a plain-text or MD5 password is not stored", () => {
   for (const kind of [3, 5]) {
     const witness = new LoginWitness();
     witness.fromServer(request(kind, "salt"));
@@ -76,7 +76,7 @@ test("a password in plain text, or by MD5, is not kept for another time", () => 
   }
 });
 
-test("who was let in without a question is let in so again, or not at all", () => {
+test("a login without a password is repeated only if none is required", () => {
   const witness = new LoginWitness();
   witness.fromServer(Buffer.concat([request(0), message("S", "TimeZone\0UTC\0"), message("K", "12345678")]));
   assert.equal(witness.seen?.scram, null);

@@ -1,4 +1,4 @@
-/** What becomes of a session once its edge may have begun another one for its client. */
+/** What the gate does with a session after it has offered its edge to move it. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { test } from "node:test";
@@ -9,7 +9,7 @@ import { answerOf, nothing, row, startAskedGate } from "./asked-gate.ts";
 
 const isTold = '"isPlanned":true';
 
-test("what came behind an offer is not executed here when the change is cancelled and its edge leaves", async () => {
+test("requests after an accepted offer are not executed here, even if the switchover is cancelled", async () => {
   await using gate = await startAskedGate();
   using client = await gate.connect();
   assert.equal(await gate.side.drain(5000), 0);
@@ -24,7 +24,7 @@ test("what came behind an offer is not executed here when the change is cancelle
   assert.deepEqual(gate.postgres.queries, []);
 });
 
-test("the process of a session that has moved is left to the stop, and ends when the change is cancelled", async (context) => {
+test("the backend of a moved session stays connected until the switchover is cancelled", async (context) => {
   await using gate = await startAskedGate();
   using client = await gate.connect();
   const moved = context.mock.method(gate.side, "moved");
@@ -43,7 +43,7 @@ test("the process of a session that has moved is left to the stop, and ends when
   await until(() => gate.postgres.sockets.size === 0, "PostgreSQL hears of it");
 });
 
-test("a session whose edge does not leave goes on when the change is cancelled", async () => {
+test("a session that its edge does not move continues when the switchover is cancelled", async () => {
   await using gate = await startAskedGate();
   using client = await gate.connect();
   assert.equal(await gate.side.drain(5000), 0);
@@ -52,7 +52,7 @@ test("a session whose edge does not leave goes on when the change is cancelled",
   await until(() => gate.postgres.queries.length === 1, "its statement arrives");
 });
 
-test("what PostgreSQL says of itself while it is asked comes before the offer, and whole", async () => {
+test("asynchronous messages during a state query are forwarded whole, before the offer", async () => {
   await using gate = await startAskedGate({ answer: null });
   using client = await gate.connect();
   const drained = gate.side.drain(5000);
@@ -79,7 +79,7 @@ test("what PostgreSQL says of itself while it is asked comes before the offer, a
   assert.ok(!order.includes(-1), said);
 });
 
-test("a session that hears a notification while a change begins is asked all the same", async () => {
+test("a session that receives a notification during a drain is still queried", async () => {
   await using gate = await startAskedGate({ answer: answerOf(row("user", "test"), row("listens", "news")) });
   using client = await gate.connect();
   client.socket.write(query("select 1"));
@@ -92,7 +92,7 @@ test("a session that hears a notification while a change begins is asked all the
   await until(() => client.received().includes(isTold), "its edge is told");
 });
 
-test("a session whose client has sent a large value goes on elsewhere as well, and with what it set right behind it", async () => {
+test("a session moves after a large parameter, with the setting that followed it", async () => {
   await using gate = await startAskedGate();
   using client = await gate.connect();
   await completeFirstWrite(client, gate.postgres);
@@ -118,7 +118,7 @@ test("a session whose client has sent a large value goes on elsewhere as well, a
   assert.match(gate.asked.at(-1) ?? "", /app\.tenant/);
 });
 
-test("a session whose PostgreSQL ends in the middle of a question ends as well, whatever it was told before", async () => {
+test("a session is closed if its backend exits during a state query", async () => {
   await using gate = await startAskedGate({ answer: null });
   using client = await gate.connect();
   const drained = gate.side.drain(5000);

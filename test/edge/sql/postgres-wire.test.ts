@@ -1,4 +1,4 @@
-/** Who has something under way, told from the bytes alone, however they are cut into chunks. */
+/** The protocol state of a session follows from its bytes, however they are split into chunks. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -127,7 +127,7 @@ for (const [name, steps] of Object.entries(stories)) {
   });
 }
 
-test("half a message on its way is something under way", () => {
+test("a partial message makes a session busy", () => {
   const follower = new SessionFollower();
   follower.fromServer(ready("I"));
   follower.fromServer(row.subarray(0, 20));
@@ -136,7 +136,7 @@ test("half a message on its way is something under way", () => {
   assert.equal(follower.isBusy, false);
 });
 
-test("first packets are told apart, and nonsense is not waited for", () => {
+test("each kind of first packet is recognized, and an invalid one is rejected at once", () => {
   assert.deepEqual(readFirstPacket(Buffer.alloc(0)), { kind: "incomplete" });
   assert.deepEqual(readFirstPacket(startup().subarray(0, 12)), { kind: "incomplete" });
   assert.deepEqual(readFirstPacket(sslRequest), { kind: "encryption", by: "TLS", bytes: 8 });
@@ -156,7 +156,7 @@ test("no bytes whatsoever make the follower throw or stall", () => {
   );
 });
 
-test("what belongs to a log-in is told from all that may come with it", () => {
+test("authentication messages are recognized only if nothing else is in their chunk", () => {
   const asking = (kind: number, rest = "") => {
     const body = Buffer.alloc(4);
     body.writeUInt32BE(kind);

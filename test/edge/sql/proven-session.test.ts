@@ -1,4 +1,4 @@
-/** A session whose answer is proven, between a client and a PostgreSQL that are streams of this test. */
+/** The commit proof in a gate session whose client and server are in-memory streams. */
 import assert from "node:assert/strict";
 import { syncBuiltinESMExports } from "node:module";
 import net, { type OnReadOpts, type Socket } from "node:net";
@@ -67,7 +67,7 @@ async function beginProof(t: TestContext) {
   return { side, session, renew, answer, told: () => told, asked: () => asked };
 }
 
-test("a request to cancel that comes late, and finds the proof of a write, costs no session", async (t) => {
+test("a late cancel request that hits the commit proof does not close the session", async (t) => {
   const { session, answer, told, asked } = await beginProof(t);
   await answer(value);
   assert.match(asked(), /commit proof/, "by a commit of the gate's own");

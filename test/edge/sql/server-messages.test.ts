@@ -1,4 +1,4 @@
-/** What a gate hears in PostgreSQL's words, wherever chunks end. */
+/** What the gate finds in PostgreSQL's responses, however they are split into chunks. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -20,7 +20,7 @@ const alarming = {
 };
 
 for (const [kind, alarm] of Object.entries(alarming))
-  test(`${kind}: heard wherever chunks end, and from nobody else`, () => {
+  test(`${kind} is found wherever chunks end, and not in similar messages`, () => {
     const others = Buffer.concat([
       fields("N", "01000", "RSyncRepWaitForLSN", "exec_stmt_raise"),
       fields("E", "42501", "permission denied for sequence", "lastval"),
@@ -51,7 +51,7 @@ for (const [kind, alarm] of Object.entries(alarming))
     );
   });
 
-test("a session is idle once its last word is whole, wherever chunks end, and not inside a transaction", () => {
+test("a session is idle only after a complete ReadyForQuery outside a transaction", () => {
   for (const [state, isIdle] of [
     ["I", true],
     ["T", false],

@@ -1,4 +1,4 @@
-/** When a gate asks a session what it holds, and how often. */
+/** When the gate queries a session, and how often it retries. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { CatalogCache } from "../../../src/edge/sql/gate/catalog-cache.ts";

@@ -1,4 +1,4 @@
-/** A session whose client has an answer before its gate knows that it went out, as over TLS on a busy host. */
+/** A client receives a response before the gate's write has completed, as over TLS on a busy host. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { until } from "../parts/edges.ts";
@@ -8,7 +8,7 @@ import { answerOf, row, startAskedGate } from "./asked-gate.ts";
 const replayed = answerOf(row("replayed", "", "true"));
 const set = query("set holdfast.after = '0/16B3748'");
 
-test("a statement right behind a named position waits for the standby", async () => {
+test("a statement right after SET holdfast.after waits for the standby", async () => {
   await using gate = await startAskedGate({ isForReaders: true, isSlowToTell: true, answer: null });
   const { postgres, asked } = gate;
   using client = await gate.connect();
@@ -25,7 +25,7 @@ test("a statement right behind a named position waits for the standby", async ()
   assert.equal(postgres.queries[1]?.sql, "select 1");
 });
 
-test("a statement that comes together with a named position waits for the standby", async () => {
+test("a statement in the same chunk as SET holdfast.after waits for the standby", async () => {
   for (const isSlowToTell of [false, true]) {
     await using gate = await startAskedGate({ isForReaders: true, isSlowToTell, answer: null });
     const { postgres, asked } = gate;
@@ -44,7 +44,7 @@ test("a statement that comes together with a named position waits for the standb
   }
 });
 
-test("inside a transaction, where nobody can ask, what comes together with a position goes on", async () => {
+test("inside a transaction, where the gate cannot query, a statement after SET holdfast.after is forwarded", async () => {
   await using gate = await startAskedGate({ isForReaders: true, answer: null });
   const { postgres } = gate;
   using client = await gate.connect();
@@ -55,7 +55,7 @@ test("inside a transaction, where nobody can ask, what comes together with a pos
   await until(() => postgres.queries.length === 3, "the next one");
 });
 
-test("a client that was answered just before its session ends has the answer, and hears that nothing else was done", async () => {
+test("a client receives its last response before the error that closes its session", async () => {
   await using gate = await startAskedGate({ isSlowToTell: true });
   using client = await gate.connect();
   client.socket.write(query("select 1"));
@@ -67,7 +67,7 @@ test("a client that was answered just before its session ends has the answer, an
   assert.match(client.received(), /57P03/);
 });
 
-test("a drain waits until a client has its last answer, and its edge hears how the session goes on", async () => {
+test("a drain waits until the client has its last response and the edge has the offer", async () => {
   await using gate = await startAskedGate({ isSlowToTell: true });
   using client = await gate.connect();
   client.socket.write(query("select 1"));

@@ -1,4 +1,4 @@
-/** What a gate reads in the texts of statements: names of settings that no view lists, and doubts. */
+/** What the gate finds in statements: custom settings, hidden state, and changes of the message level. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { StatementHistory } from "../../../src/edge/sql/gate/statement-history.ts";
@@ -35,7 +35,7 @@ const names: Readonly<Record<string, readonly string[]>> = {
   "insert into orders values (1) on conflict (id) do update set /* again */ state = 'new'": [],
 };
 for (const [text, expected] of Object.entries(names))
-  test(`read: ${text}`, () => {
+  test(`custom settings of: ${text}`, () => {
     const history = read(text);
     assert.deepEqual(history.settingNames, expected);
     assert.equal(history.hidesState, false);
@@ -78,13 +78,13 @@ for (const text of [
   "select set_config('seed', '0.3', false)",
   "load 'auto_explain'",
 ])
-  test(`in doubt: ${text}`, () => assert.equal(read(text).hidesState, true));
+  test(`may hide state: ${text}`, () => assert.equal(read(text).hidesState, true));
 
 test('a column in quotes is no setting: update "User" set "name" = $1', () => {
   assert.equal(read('update "User" set "name" = $1').hidesState, false);
 });
 
-test("a word that is cut in two by the end of a chunk is read all the same", () => {
+test("a setting is found wherever its message is split", () => {
   const whole = query("select set_config('app.tenant', '7', false)");
   for (let at = 1; at < whole.length; at++) {
     const history = read(whole.subarray(0, at), whole.subarray(at));
@@ -95,7 +95,7 @@ test("a word that is cut in two by the end of a chunk is read all the same", () 
 const parse = (name: string, text: string) =>
   message("P", Buffer.concat([Buffer.from(`${name}\0${text}\0`), Buffer.from([0, 1, 0, 0, 0, 23])]));
 
-test("the unnamed statement is known until another takes its place, or a simple query", () => {
+test("the unnamed statement is stored until another one or a simple query replaces it", () => {
   assert.deepEqual(read(parse("", "select $1")).unnamed, [
     { what: "unnamed", name: "", value: "select $1", types: [23] },
   ]);
@@ -116,7 +116,7 @@ const waits: Readonly<Record<string, boolean | null>> = {
 for (const [text, expected] of Object.entries(waits))
   test(`whether its commits wait after: ${text}`, () => assert.equal(read(text).isAsynchronous, expected));
 
-test("what a session has set is known of the one that takes its place too", () => {
+test("the next gate recognizes the settings that an edge restores", () => {
   const settings = [
     ["synchronous_commit", "off"],
     ["app.tenant", "it's \\ ours"],
@@ -131,7 +131,7 @@ test("what a session has set is known of the one that takes its place too", () =
   );
 });
 
-test("options of a connection let commits wait for no standby too, until its client says otherwise", () => {
+test("synchronous_commit is read from the options of a connection", () => {
   const start = (options: string) => {
     const text = `user\0app\0options\0${options}\0\0`;
     const packet = Buffer.concat([Buffer.alloc(8), Buffer.from(text)]);

@@ -1,4 +1,4 @@
-/** Who watches for a writer that takes sessions again asks the one that the table names, and waits for no other. */
+/** An edge probes a failing primary until it recovers or the routing table names another. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer, type Server, type Socket } from "node:net";
@@ -28,7 +28,7 @@ function named(server: Server | null): RoutingTable {
   return table(1, { services: {}, stores: { "orders-db": { epoch: 1, writer, changing: false } } });
 }
 
-test("a writer that never answers is left as soon as the table names another", {
+test("probes of an unresponsive primary stop when the table names another", {
   timeout: 60_000,
 }, async (t) => {
   const mute = await gateThat(t, () => undefined);
@@ -56,7 +56,7 @@ test("a writer that never answers is left as soon as the table names another", {
   assert.deepEqual(watch.failing, []);
 });
 
-test("a writer that is suspected is failing only when its gate is shut, and until it answers", async (t) => {
+test("a suspected primary counts as failing only from a failed probe until a successful one", async (t) => {
   let isMute = false;
   let questions = 0;
   const gate = await gateThat(t, (client) => {
@@ -85,7 +85,7 @@ test("a writer that is suspected is failing only when its gate is shut, and unti
   assert.deepEqual(recovered, orders);
 });
 
-test("a writer that needs longer to answer than it was given is waited for longer, not asked for ever", async (t) => {
+test("the probe's timeout grows for a slow primary", async (t) => {
   let questions = 0;
   // Each question is a process of PostgreSQL: a crowd of them would keep it as slow as it is.
   const gate = await gateThat(t, (client) => {
@@ -104,7 +104,7 @@ test("a writer that needs longer to answer than it was given is waited for longe
   assert.ok(questions <= 4, `it was asked ${questions} times`);
 });
 
-test("a writer whose gate has just answered is slow, not gone, and is not asked again for everybody who complains", async (t) => {
+test("a gate that has just responded is not probed again for each reported failure", async (t) => {
   let questions = 0;
   const gate = await gateThat(t, (client) => {
     questions++;

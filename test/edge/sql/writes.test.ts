@@ -1,10 +1,10 @@
-/** Which writes count while a writer comes back. */
+/** Which writes count towards the limit while a primary warms up. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Writes } from "../../../src/edge/sql/writes.ts";
 import { monotonicNow } from "../../../src/host/monotonic.ts";
 
-test("a new writer has room for its first write, whatever was sent to the one before and hangs", () => {
+test("writes that hang at the old primary do not block the first write to the new one", () => {
   const writes = new Writes();
   const hanging = { since: monotonicNow() - 500 };
   for (let count = 0; count < 8; count++) writes.began();

@@ -1,8 +1,8 @@
 /**
- * Lets edges log clients in at a standby that is about to lead (EARLY-1).
+ * Accepts the logins that edges make at a standby shortly before a switchover promotes it (EARLY-1).
  *
- * - EARLY-3. Such a session hears and says nothing but a log-in (GATE-5) until its member leads: it has read nothing of a standby, and writes
- *   nothing without a lease. It outlives the orders that end all others, since it has done nothing yet.
+ * - EARLY-3. Such a session exchanges only authentication messages (GATE-5) until its member is primary, so it reads nothing from a
+ *   standby and writes nothing without a lease. It survives the orders that close all other sessions.
  */
 import type { Socket } from "node:net";
 import type { SpanMs } from "../../../core/model/time.ts";
@@ -10,9 +10,9 @@ import { reset } from "../../clients/reset.ts";
 import { earlyGreeting } from "../handover/early-login.ts";
 import { GateSide, type GateSideOptions } from "./gate-side.ts";
 
-/** Of a connection to a gate that serves nobody: an edge says at once who it is. */
+/** An edge sends its greeting as soon as it has connected. */
 const greetsWithinMs: SpanMs = 1000;
-/** A change that has not come by then was cancelled. */
+/** A switchover that has not happened by then was cancelled. */
 const waitsForMs: SpanMs = 60_000;
 const greetingMax = 1000;
 
@@ -28,7 +28,7 @@ export class EarlyEntry {
     this.#side.order({ epoch: 0, mode: "login", ...forEver });
   }
 
-  /** Who comes to a gate that serves nobody, and may be such an edge. Any other is reset. */
+  /** For a connection to a closed gate: waits for an edge's greeting, and resets any other client. */
   await(client: Socket, carrier: Socket): void {
     if (greetingMax <= this.#greeting.size) return reset(carrier);
     this.#greeting.add(carrier);
@@ -47,7 +47,7 @@ export class EarlyEntry {
       });
   }
 
-  /** Takes over a connection on which `first` came. False: it is no such edge. */
+  /** Takes over a connection that began with `first`. False: that is not the greeting of an early login. */
   attend(client: Socket, first: Buffer, carrier: Socket): boolean {
     if (!first.subarray(0, earlyGreeting.length).equals(earlyGreeting)) return false;
     client.pause().removeAllListeners("data").removeAllListeners("end");
@@ -61,7 +61,7 @@ export class EarlyEntry {
     return true;
   }
 
-  /** Its member leads: its clients follow the orders for those of a primary. */
+  /** The member is primary now, so these sessions follow the orders for a primary. */
   enter(primary: GateSide): void {
     primary.takeOver(this.#side);
   }

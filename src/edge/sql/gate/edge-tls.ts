@@ -1,4 +1,4 @@
-/** A gate's side of TLS with edges of other regions: who is let in, and what the others hear. */
+/** Accepts TLS connections from the edges of other regions at a gate, and verifies their certificates. */
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { TlsAcceptor } from "../../../host/trust/accept-tls.ts";
@@ -8,7 +8,7 @@ import { reset } from "../../clients/reset.ts";
 import { handshakeIn, retiredForMs } from "../gate-dialer.ts";
 import { closeInOrder, fatal } from "../session-end.ts";
 
-/** At a time, since one that does not end lasts for 10 s. An edge that is reset tries again. Fewer: a crowd takes longer to come over. */
+/** Concurrent handshakes; a stalled one lasts 10 s. An edge that is reset retries. Fewer: a burst of connections takes longer. */
 const handshakesMax = 1000;
 
 export class EdgeTls {
@@ -16,12 +16,12 @@ export class EdgeTls {
   readonly #onEdge: (client: TLSSocket, carrier: Socket) => void;
   readonly #onRetired: (clients: ReadonlySet<Socket>) => void;
   readonly #handshakesMax: number;
-  /** Client -> the TCP connection below its handshake, until that ends. */
+  /** The TCP connections whose handshake is in progress, by peer address. */
   readonly #handshakes = new Map<string, Socket>();
   readonly #forget: () => void;
   #acceptor: TlsAcceptor | null = null;
 
-  /** `onRetired`: these connections end soon, since an authority was retired (GATETLS-4). */
+  /** `onRetired`: these connections will be closed soon, because their CA was retired (GATETLS-4). */
   constructor(
     trust: LiveTrust,
     onEdge: (client: TLSSocket, carrier: Socket) => void,
@@ -36,7 +36,7 @@ export class EdgeTls {
     this.#forget = trust.onChange(() => this.#follow());
   }
 
-  /** Takes over a connection on which `first` came. False: no edge greets so, or this gate has no certificate. */
+  /** Takes over a connection that began with `first`. False: that is not an edge's TLS greeting, or this gate has no certificate. */
   attend(socket: Socket, first: Buffer): boolean {
     const handshake = handshakeIn(first);
     if (handshake === null || this.#acceptor === null) return false;
@@ -54,7 +54,7 @@ export class EdgeTls {
     return true;
   }
 
-  /** Ends those that are in the middle of their handshake. */
+  /** Resets the connections whose handshake is in progress. */
   close(): void {
     this.#forget();
     for (const carrier of this.#handshakes.values()) reset(carrier);

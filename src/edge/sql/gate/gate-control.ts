@@ -7,18 +7,18 @@ import type { GateCommand, GateState, GateVerdict } from "../../../core/sql/gate
 
 export interface GateConfig {
   readonly member: string;
-  /** The data store that the member belongs to: an epoch of it in a routing table closes what is below (SAFE-5). */
+  /** The member's data store. A routing table with a higher epoch for it closes the gate (SAFE-5). */
   readonly dataStore: string | null;
   readonly listen: Address;
   readonly target: Address;
 }
 
 export interface ReadersOrder {
-  /** The highest that the agent knows: an order below the gate's own is too old. */
+  /** The highest epoch that the agent knows. The gate refuses an order below its own. */
   readonly epoch: Epoch;
-  /** What they read is new enough until then; in the past: they end at once. */
+  /** The standby is current enough until then. If that is in the past, its sessions are closed at once. */
   readonly until: InstantMs;
-  /** They go to another copy while there is time, each when it has nothing under way. Those that are to end have a moment for it. */
+  /** Each session moves to another member as soon as it is idle. Sessions that are to be closed get a moment to do so. */
   readonly leave: boolean;
 }
 
@@ -33,18 +33,18 @@ export interface GateControl {
   /** null: it does not listen. */
   readonly listensAt: Address | null;
   readonly state: GateState & { readonly verdict: GateVerdict };
-  /** Told of the epoch in which clients may log in from now on, and of null when they may no more. */
+  /** Called with the epoch in which clients may now log in, or with null when they no longer may. */
   onLogin: ((epoch: Epoch | null) => void) | null;
   listen(): Promise<Address>;
-  /** Empty when obeyed, else why it was refused. `lostRegions`: as the agents know it. */
+  /** Returns why the order was refused, or an empty string. `lostRegions`: those that the agents consider down. */
   order(command: GateCommand, lostRegions: readonly RegionName[]): Promise<string> | string;
-  /** READERS-1. Empty when obeyed, else why it was refused. */
+  /** READERS-1. Returns why the order was refused, or an empty string. */
   orderReaders(order: ReadersOrder): Promise<string>;
   /** Applies its data store's entry of a routing table. */
   follow(epoch: Epoch, isChanging: boolean): void;
   /** Resolves with the number of sessions that are still busy after `waitMs`. */
   drain(waitMs: SpanMs): Promise<number>;
-  /** EARLY-1. Resolves with the number of sessions that were told. */
+  /** EARLY-1. Resolves with the number of sessions whose edges were notified. */
   prepareMoves(next: NextPrimary): Promise<number>;
   counts(): Promise<GateCounts> | GateCounts;
   sessions(): Promise<readonly SessionSight[]> | readonly SessionSight[];

@@ -1,25 +1,25 @@
 /**
- * Who may go on at PostgreSQL when its gate has just opened, be it to log in or with what was logged in early: one session after another.
+ * Admits sessions to PostgreSQL one at a time when a gate has just opened.
  *
- * All that waited for a writer would come in the same millisecond, each a new process that takes a core for 5 to 20 ms,
- * just when the standby needs one to connect: and before it has, no commit completes. One by one, the first write returns
- * sooner and the last session hardly later. Clients beside the writer come first, since edges send the first writes there.
+ * Otherwise all waiting sessions would start in the same millisecond. Each takes a core for 5 to 20 ms, just when the standby needs one
+ * to connect, and no commit completes before it has. In turns, the first write returns sooner and the last session hardly later. Clients
+ * on the primary's host go first, because edges send the first writes there.
  */
 import type { InstantMs } from "../../../core/model/time.ts";
 
-/** From the gate's opening. By then a standby streams, or will not for a while; who still waits comes at once. */
+/** After this time from the gate's opening, all sessions are admitted at once. By then a standby streams, or will not soon. */
 const orderlyMs = 500;
-/** However long PostgreSQL takes. */
+/** The longest turn, however slow PostgreSQL is. */
 const turnMs = 100;
-/** A client far away takes several round trips, and PostgreSQL has nothing to do meanwhile. */
+/** How long a turn waits for a remote client. Its login takes several round trips, during which PostgreSQL is idle. */
 const farClientMs = 5;
-/** One beside us may be busy. Longer, and it is one from far away that came through the edge beside us. */
+/** The same for a local client, which may be busy. A slower one is probably a remote client of the local edge. */
 const nearClientMs = 20;
 
 export interface Entrant {
-  /** On the gate's own host: what it makes PostgreSQL wait for is the processors that they share. */
+  /** The client is on the gate's host, and shares its processors with PostgreSQL. */
   readonly isNear: boolean;
-  /** Asks again, if it still wants to enter. */
+  /** The session should call `mayEnter` again if it is still waiting. */
   release(): void;
 }
 
@@ -35,7 +35,7 @@ export class GateEntry {
     this.#openedAt = now;
   }
 
-  /** False: not yet; it is released when its turn has come. */
+  /** False: the session must wait, and is released when its turn comes. */
   mayEnter(entrant: Entrant, now: InstantMs): boolean {
     if (this.#openedAt + orderlyMs <= now || this.#entering === entrant) return true;
     if (this.#entering !== null) {
@@ -48,17 +48,17 @@ export class GateEntry {
     return true;
   }
 
-  /** PostgreSQL has answered, and waits for the client. */
+  /** PostgreSQL has responded, and waits for the client. */
   awaitsClient(entrant: Entrant): void {
     if (this.#entering === entrant) this.#endTurnIn(entrant, entrant.isNear ? nearClientMs : farClientMs);
   }
 
-  /** The client has answered in time: it goes on with what is left of its turn. */
+  /** The client has responded in time, and keeps the rest of its turn. */
   awaitsServer(entrant: Entrant, now: InstantMs): void {
     if (this.#entering === entrant) this.#endTurnIn(entrant, Math.max(0, this.#turnEndsAt - now));
   }
 
-  /** It is in, or gone, or takes longer than others should wait. */
+  /** The session has logged in, has closed, or has used up its turn. */
   leave(entrant: Entrant): void {
     this.#near.delete(entrant);
     this.#far.delete(entrant);

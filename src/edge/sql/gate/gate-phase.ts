@@ -1,31 +1,31 @@
-/** Where a client's session at a gate stands. Without sockets. */
+/** The phases of a session at a gate, and the error that its client may get in each. Without sockets. */
 import type { SessionFollower } from "../protocol/postgres-wire.ts";
 import { noSession, notExecuted, rolledBack } from "../session-end.ts";
 
 export type GatePhase =
-  /** Its client says who it is, and PostgreSQL knows nothing of it. */
+  /** The startup packet has not been forwarded yet. */
   | "opening"
-  /** PostgreSQL has its start-up packet, and its client has heard nothing of that: its edge can repeat it unseen. */
+  /** PostgreSQL has the startup packet, and the client has no response yet, so its edge can retry transparently. */
   | "introduced"
   | "logging-in"
-  /** It was logged in early, its member leads now (EARLY-3), and it waits for its turn to hear that it is in. */
+  /** An early login (EARLY-3) whose member is primary now. It waits for its turn to receive ReadyForQuery. */
   | "called"
-  /** Its edge makes again there what it held. */
+  /** The edge restores the session's state after an early login. */
   | "entering"
   | "in"
   | "over";
 
-/** PostgreSQL has been ready for it, and its client knows that. */
+/** The client has received its first ReadyForQuery. */
 export function isIn(phase: GatePhase): boolean {
   return phase === "entering" || phase === "in";
 }
 
-/** It has a turn among those that were logged in early, or waits for it. */
+/** An early login that has its turn at PostgreSQL, or waits for it (`gate-entry.ts`). */
 export function takesTurn(phase: GatePhase): boolean {
   return phase === "called" || phase === "entering";
 }
 
-/** After its client was told something. */
+/** The phase after a response was forwarded. */
 export function afterWords(
   phase: GatePhase,
   { hasStarted, isBusy }: Pick<SessionFollower, "hasStarted" | "isBusy">,
@@ -49,7 +49,7 @@ export function afterWords(
 
 type Following = Pick<SessionFollower, "isAnswered" | "isInTransaction" | "isBetweenAnswers" | "isAtEnd">;
 
-/** SESSION-7. What its client hears if it ends now; null: nothing, since that would not be true, or its edge begins it again. */
+/** SESSION-7. The error for a session that is closed now. null: it is reset, because its outcome is unknown or its edge retries the login. */
 export function lastWordIn(
   phase: GatePhase,
   { isAnswered, isInTransaction, isBetweenAnswers, isAtEnd }: Following,

@@ -1,4 +1,4 @@
-/** The sessions of a gate that follow the same orders: those of the primary's clients, or those that read from a standby. */
+/** A group of a gate's sessions that follow the same orders: those on a primary, those on a standby, or early logins. */
 
 import type { Socket } from "node:net";
 import { setTimeout as pause } from "node:timers/promises";
@@ -32,14 +32,14 @@ import { GateSession } from "./gate-session.ts";
 import { LeftBackends } from "./left-backends.ts";
 import type { SessionOwner } from "./session-owner.ts";
 
-/** More than PostgreSQL's usual max_connections; beyond, a connection is refused and costs nothing. */
+/** More than PostgreSQL's usual `max_connections`. Further connections are reset. */
 const mostSessions = 5000;
 const reasonsMax = 20;
-/** Twice what a question, a log-in, and its first answer take: clients need the processors as well. */
+/** Twice the time of a state report, a login and its first query, so that clients get CPU time too. */
 const loginTakesMs: SpanMs = 50;
-/** Of sessions that begin again here: a log-in takes 15 ms of a core. */
+/** Between sessions that reconnect to this gate. A login takes 15 ms of a core. */
 const againEveryMs: SpanMs = 20;
-/** Longer: a change of thousands of sessions has a shorter pause, and begins later. */
+/** For all early logins. Longer: a switchover with thousands of sessions begins later, and has a shorter pause. */
 const prepareWithinMs: SpanMs = 5000;
 
 export interface GateSideOptions {
@@ -53,7 +53,7 @@ export interface GateSideOptions {
   readonly metrics: Metrics;
   /** Whether its clients only read, from a standby. */
   readonly isForReaders: boolean;
-  /** Its member does not lead yet (`early-entry.ts`). */
+  /** Its member is not primary yet (`early-entry.ts`). */
   readonly isEarly?: boolean;
   readonly sessionsMax?: number;
   readonly siblings?: GateSiblings | undefined;
@@ -71,10 +71,10 @@ export class GateSide implements SessionOwner<GateSession> {
   readonly #entry = new GateEntry();
   readonly #left = new LeftBackends();
   readonly #waiters = new Waiters();
-  /** Why sessions cannot move in this drain, each told once. */
+  /** Why sessions cannot move in this drain. Each reason is logged once. */
   readonly #reasons = new Set<string>();
   #state: GateState = closedGate;
-  /** Cuts sessions that have nothing to write; those that have are stopped at the write itself. */
+  /** Closes idle sessions at the deadline. Busy ones are stopped by the check before each write. */
   #cutTimer: NodeJS.Timeout | null = null;
 
   constructor(options: GateSideOptions) {
@@ -102,7 +102,7 @@ export class GateSide implements SessionOwner<GateSession> {
     return busy;
   }
 
-  /** null: there are too many, and it was reset. */
+  /** null: there are too many sessions, and the connection was reset. */
   admit(client: Socket, carrier: Socket): GateSession | null {
     if ((this.#options.sessionsMax ?? mostSessions) <= this.#sessions.size) {
       reset(carrier);
@@ -113,7 +113,7 @@ export class GateSide implements SessionOwner<GateSession> {
     return session;
   }
 
-  /** The sessions of another side follow our orders from now on. */
+  /** The sessions of `other` follow this group's orders from now on. */
   takeOver(other: GateSide): void {
     for (const session of other.#sessions) {
       other.#sessions.delete(session);
@@ -153,15 +153,15 @@ export class GateSide implements SessionOwner<GateSession> {
     this.#entry.open(monotonicNow());
   }
 
-  /** Who is asked for the first time takes five times as long to answer: now, and not in the drain. */
+  /** The first state query of a session takes five times as long as later ones, so it runs before the drain. */
   askAll(): void {
     if (this.verdict() !== "pass") return;
     for (const session of this.#sessions) if (!session.interview?.isWarm) session.interview?.askHoldings();
   }
 
   /**
-   * One session after another (EARLY-1): each log-in takes processor time that both primaries may need. Resolves with how many were told,
-   * when the last has had its time.
+   * EARLY-1. Announces the next primary to one session after another, because each login takes CPU time that both members may need.
+   * Resolves with the number of sessions.
    */
   async prepareMoves(next: NextPrimary): Promise<number> {
     const sessions = [...this.#sessions].filter((session) => session.interview !== null);
@@ -175,7 +175,7 @@ export class GateSide implements SessionOwner<GateSession> {
     return sessions.length;
   }
 
-  /** One after another: their edges begin them again over other connections, which are log-ins here (GATETLS-4). */
+  /** GATETLS-4. Makes the edges move these sessions to new connections, one after another. */
   async sendAway(clients: ReadonlySet<Socket>): Promise<void> {
     for (const session of [...this.#sessions]) {
       if (!session.isOn(clients)) continue;
@@ -184,14 +184,14 @@ export class GateSide implements SessionOwner<GateSession> {
     }
   }
 
-  /** Their edges know then what they hold, and can go on without us. At most `count`. */
+  /** Reports the state of at most `count` idle sessions, so that their edges can restore them after a failover. */
   askThoseAtRest(count: number): void {
     if (this.verdict() !== "pass") return;
     let left = count;
     for (const session of this.#sessions) if (session.interview?.askIfAtRest() && --left === 0) return;
   }
 
-  /** Resolves with the number of sessions that have something under way: 0, or what is left after `waitMs`. */
+  /** Resolves with the number of busy sessions: 0, or those that are left after `waitMs`. */
   drain(waitMs: SpanMs): Promise<number> {
     if (!this.#state.draining) this.#reasons.clear();
     this.#state = startDrain(this.#state);
@@ -212,7 +212,7 @@ export class GateSide implements SessionOwner<GateSession> {
     this.#left.close();
   }
 
-  // --- what a session asks ---
+  // --- SessionOwner ---
 
   verdict(): GateVerdict {
     return verdictAt(this.#state, monotonicNow());
@@ -287,8 +287,8 @@ export class GateSide implements SessionOwner<GateSession> {
   }
 
   /**
-   * Warns the session that a cancel request names, and returns the request with its current key; null: there is no such session here.
-   * Length, code, process id and secret: a request names what its client was told at first.
+   * Notifies the session that a cancel request names, and returns the request with that session's current key: the client knows only the
+   * key of its first session. null: there is no such session here.
    */
   cancel(request: Buffer): Buffer | null {
     const named = request.toString("hex", 8);
@@ -314,7 +314,7 @@ export class GateSide implements SessionOwner<GateSession> {
     this.changed();
   }
 
-  /** `toldUntil`: when the lease ends under which they were open; in the past: it has, and nothing goes out any more. */
+  /** `sendUntil`: when the lease of these sessions expires. After that they are reset without an error message. */
   #cutAll(toldUntil = Number.NEGATIVE_INFINITY): void {
     for (const session of this.#sessions) session.endBy(toldUntil);
     this.changed();

@@ -1,10 +1,10 @@
 /**
- * The gate beside a member (LEASE-7): clients' only way to PostgreSQL, by orders with an epoch and by its own clock.
+ * The proxy in front of a member (LEASE-7). It is the only path from clients to PostgreSQL, and enforces the epochs and deadlines in its
+ * agent's orders by its own clock.
  *
- * - READERS-1. Clients read from a standby only while its agent says that it shows what is new enough, and until the instant that comes with
- *   that: a copy that is cut off, or whose agent is gone, serves nothing that is too old.
- * - Each order for the primary's clients ends the readers' sessions first. A promoted member has none left, since they could write
- *   there without a lease.
+ * - READERS-1. Clients read from a standby only until the deadline up to which its agent has declared it current enough. So a standby
+ *   that is partitioned, or whose agent is down, serves no stale data.
+ * - Each order for a primary first closes the read-only sessions. On a promoted member they could write without a lease.
  */
 
 import { createServer, type Server, type Socket } from "node:net";
@@ -31,12 +31,12 @@ import type {
 } from "./gate-control.ts";
 import { GateSide } from "./gate-side.ts";
 
-/** A session that says nothing for so long is asked what it holds. Shorter: more is known when a primary is lost; longer: less work. */
+/** The state of a session is reported after it was idle for so long. Shorter: more sessions survive a failover; longer: less load. */
 const askEveryMs = 2000;
-/** Each costs PostgreSQL some milliseconds. */
+/** Each report costs PostgreSQL some milliseconds. */
 const askedAtOnceMax = 20;
 
-/** Writes wait meanwhile. */
+/** For read-only sessions to leave a member that is being promoted. Writes wait meanwhile. */
 const leaveWithinMs: SpanMs = 400;
 
 export interface GateOrders {
@@ -48,7 +48,7 @@ export class MemberGate implements GateControl {
   readonly config: GateConfig;
   readonly #server: Server;
   readonly #edges: HeardEdges;
-  /** Its primary's clients. */
+  /** The sessions that use the member as a primary. */
   readonly writers: GateSide;
   readonly #readers: GateSide;
   readonly #early: EarlyEntry;
@@ -60,7 +60,7 @@ export class MemberGate implements GateControl {
   #listensAt: Address | null = null;
   onLogin: ((epoch: Epoch | null) => void) | null = null;
 
-  /** `tls`: for who asks for it; null: everybody is served in plain text. `siblings`: absent if only this process runs the gate. */
+  /** `tls`: for clients that request it; null: plain text only. `siblings`: absent if only this process runs the gate. */
   constructor(
     config: GateConfig,
     metrics: Metrics,
@@ -145,7 +145,7 @@ export class MemberGate implements GateControl {
 
   follow(epoch: Epoch, isChanging: boolean): void {
     this.writers.seeEpoch(epoch);
-    // What is asked now need not be asked while writes stand still, and costs less if it must.
+    // This shortens the pause of the coming switchover.
     if (isChanging) this.writers.askAll();
   }
 
@@ -196,8 +196,8 @@ export class MemberGate implements GateControl {
   }
 
   /**
-   * What a lost region's clients have locked, others wait for: a connection to nobody lasts for minutes. A region whose edges are
-   * still heard keeps its sessions, whatever has become of its agent.
+   * Closes the sessions from lost regions, which would otherwise hold their locks for minutes. A region whose edges still send heartbeats
+   * keeps its sessions, even if its agent is down.
    */
   #endLost(regions: readonly RegionName[]): void {
     const lost = regions.filter((region) => this.#edges.isSilent(region));
@@ -224,7 +224,7 @@ export class MemberGate implements GateControl {
     });
   }
 
-  /** Readers that are about to leave are joined by nobody. `carrier`: the TCP connection below a client that speaks TLS. */
+  /** A standby that is draining accepts no new readers. `carrier`: the TCP connection below a TLS client. */
   admit(client: Socket, carrier = client): void {
     const side = this.#isPrimary ? this.writers : this.#readers;
     if (!this.#isPrimary && side.verdict() !== "pass") return this.#early.await(client, carrier);

@@ -1,9 +1,8 @@
 /**
- * Keeps the connections to PostgreSQL open whose sessions have moved away in a drain, until the member is stopped.
+ * Keeps the PostgreSQL connections of sessions that have moved in a drain open until the member is stopped.
  *
- * A process of PostgreSQL that loses its client exits in order, which takes more than twice the processor time of the kill that follows
- * anyway, just while the other sessions are asked and writes wait. Such a session has nothing under way and holds no lock, or it could
- * not have moved, and nothing is written to it any more.
+ * A backend that loses its client exits cleanly, which takes more than twice the CPU time of the kill that follows anyway, while writes
+ * are paused. Such a backend is idle and holds no lock, or its session could not have moved.
  */
 import type { Socket } from "node:net";
 import type { SpanMs } from "../../../core/model/time.ts";
@@ -27,7 +26,7 @@ export class LeftBackends {
       .resume();
   }
 
-  /** After a change that was cancelled, their clients need the connections of PostgreSQL again. */
+  /** After a cancelled switchover, the clients need these connection slots again. */
   close(): void {
     for (const server of this.#kept) server.destroy();
   }

@@ -1,7 +1,7 @@
 /**
- * The gates of one edge, a member each: new ones open and old ones close while the others go on.
+ * Opens and closes the gates of one edge, one for each member, when its configuration changes.
  *
- * - GATES-1. A gate through which clients write stays until they no longer do: it is what stops them when the lease ends.
+ * - GATES-1. A gate stays open while clients write through it, because it must stop them when the lease expires.
  */
 import type { MemberName } from "../../../core/model/id.ts";
 import type { Address } from "../../../core/model/topology.ts";
@@ -38,14 +38,14 @@ export class MemberGates {
     );
   }
 
-  /** Opens and closes until it is as `configs` say, as far as that is possible. Resolves with what is not. */
+  /** Applies `configs` as far as possible. Resolves with a message for each change that failed. */
   async change(configs: readonly GateConfig[]): Promise<readonly string[]> {
     const troubles: string[] = [];
     for (const [member, gate] of this.#open) {
       const wanted = configs.find((config) => config.member === member);
       if (wanted && JSON.stringify(wanted) === JSON.stringify(gate.config)) continue;
       if (gate.state.verdict === "cut") await gate.orderReaders({ epoch: 0, until: 0, leave: true });
-      // Its member may have begun to lead meanwhile.
+      // Its member may have been promoted meanwhile.
       if (gate.state.verdict !== "cut") {
         troubles.push(`the gate of ${member} stays as it is while clients write through it`);
         continue;

@@ -1,11 +1,11 @@
 /**
- * Asks a session what it holds, in the session itself, and tells its edge how another one can take its place (SESSION-8).
+ * Queries the state of an idle session, and sends its edge an offer with what a new session needs (SESSION-8).
  *
- * - INTERVIEW-1. While a question is open, nothing of the client is passed on: the answers would be mixed up.
- * - INTERVIEW-2. A client that reads from a standby may name the position of a write (`SET holdfast.after`), and a session that moves names
- *   what it has seen. Its next request waits until the standby has replayed that. One that takes too long is left for another.
- * - INTERVIEW-3. An edge that has taken an offer says what came behind it in another session. So none of that is passed on here while the edge
- *   may be leaving, also if the change is cancelled: it would be executed twice.
+ * - INTERVIEW-1. While a query of the gate is in flight, no client message is forwarded: the responses would be mixed up.
+ * - INTERVIEW-2. A client on a standby may set the WAL position of a write (`SET holdfast.after`), and a session that moves sets the
+ *   position that it has seen. Its next request waits until the standby has replayed that. If this takes too long, the session moves on.
+ * - INTERVIEW-3. An edge that accepts an offer sends all later client messages to the next session. So the gate forwards none of them
+ *   while the edge may be moving the session, even if the switchover is cancelled: they would run twice.
  */
 import type { NextPrimary } from "../../../core/model/session.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
@@ -30,36 +30,35 @@ import type { StatementHistory } from "./statement-history.ts";
 /** A standby that streams replays within milliseconds. */
 const replayEveryMs: SpanMs = 5;
 const replayWithinMs: SpanMs = 1000;
-/** An edge leaves as soon as it has an offer. One that stays longer cannot begin the session elsewhere. */
+/** An edge moves a session as soon as it has the offer. If it takes longer than this, it cannot move it. */
 const leavesWithinMs: SpanMs = 3000;
-/** The same before a planned change. Longer: who stays waits longer after one that was cancelled. */
+/** The same in a switchover. Longer: after a cancelled switchover, sessions that did not move wait longer. */
 const leavesSoonMs: SpanMs = 1000;
 
-/** The session, as far as it is asked. */
 export interface Interviewed {
-  /** What PostgreSQL was given of its client (OFFER-2). */
+  /** Bytes of the client that were forwarded to PostgreSQL (OFFER-2). */
   readonly passedBytes: number;
-  /** It has nothing under way, and its client has all that was said to it. */
+  /** The session is idle, and all responses were sent to the client. */
   readonly isQuiet: boolean;
   readonly isOver: boolean;
   readonly history: StatementHistory;
   readonly query: InternalQuery;
   readonly catalog: CatalogCache;
-  /** Nothing is held on our account any more. */
+  /** Forwards the messages that were held during a query. */
   release(): void;
-  /** To its edge. False: that may not be told anything at the moment. */
+  /** Sends it to the edge. False: the lease does not permit that now. */
   offer(offer: Buffer): boolean;
-  /** It cannot stay, and no other session can take its place. `lastWord`: why, if it is not the primary. */
+  /** Closes a session that can neither stay nor move. `finalError`: the cause, if that is not a change of primary. */
   mustEnd(lastWord?: Buffer): void;
 }
 
 export interface InterviewOwner {
-  /** Only clients that read are let in: its PostgreSQL is a standby. */
+  /** The member is a standby, and accepts only read-only clients. */
   readonly isForReaders: boolean;
   readonly isDraining: boolean;
   /** A session may no longer be busy. */
   changed(): void;
-  /** What became of a session that was asked whether it may begin elsewhere. */
+  /** Records whether a session can move. */
   asked(decision: MoveDecision): void;
 }
 
@@ -70,19 +69,19 @@ export class SessionInterview {
   #owner: InterviewOwner;
   readonly #start: Pick<SessionStart, "user" | "database" | "isEarly">;
   readonly #startedAt = monotonicNow();
-  /** What it was found to hold, after so many bytes; null: it was not asked. */
+  /** The last result, and `passedBytes` at that time; null: the session was not queried yet. */
   #known: { readonly atBytes: number; readonly decision: MoveDecision } | null = null;
   #isQuerying = false;
   #isReadingCatalog = false;
   #lookedAtBytes = -1;
-  /** Another session of its database has asked what it needs to know. */
+  /** Another session is reading the catalog of this database. */
   #waitsForCatalog = false;
   /** INTERVIEW-2. */
   #replayTimer: NodeJS.Timeout | null = null;
   #mustLeave = false;
-  /** INTERVIEW-3. null: its edge has no offer, or stays. */
+  /** INTERVIEW-3. null: the edge has no planned offer, or has not accepted it in time. */
   #leaveTimer: NodeJS.Timeout | null = null;
-  /** EARLY-1. Its edge hears it with the next offer; null: no change is near. */
+  /** EARLY-1. Sent with the next offer; null: no switchover is near. */
   #next: NextPrimary | null = null;
   #isWarm = false;
 
@@ -96,7 +95,7 @@ export class SessionInterview {
     this.#start = start;
   }
 
-  /** INTERVIEW-1. One that must leave says nothing more here, also while another session asks what it needs to know. */
+  /** INTERVIEW-1. Whether client messages are held. A session that must move is also held while it waits for the catalog. */
   get isOpen(): boolean {
     return this.#isAsking || (this.#mustLeave && this.#waitsForCatalog);
   }
@@ -105,7 +104,7 @@ export class SessionInterview {
     return this.#isQuerying || this.#isReadingCatalog || this.#replayTimer !== null;
   }
 
-  /** Its commits wait for no standby. */
+  /** Its commits do not wait for a standby. */
   get isEarly(): boolean {
     return this.#session.history.isAsynchronous ?? this.#start.isEarly;
   }
@@ -114,7 +113,7 @@ export class SessionInterview {
     return this.#waitsForCatalog;
   }
 
-  /** It is to be asked as soon as it has nothing under way. */
+  /** The session is to be queried as soon as it is idle. */
   get isAwaited(): boolean {
     return this.#isWanted || this.isBehind;
   }
@@ -125,12 +124,12 @@ export class SessionInterview {
     );
   }
 
-  /** Its client has said nothing since it told what it holds. */
+  /** No client message was forwarded since the last state query. */
   get hasToldAll(): boolean {
     return this.#known?.atBytes === this.#session.passedBytes;
   }
 
-  /** Its edge has orders to give the client another session at once. */
+  /** The edge is to move the session at once. */
   get isToLeave(): boolean {
     return this.#owner.isDraining || this.#mustLeave || this.isLeaving;
   }
@@ -140,12 +139,12 @@ export class SessionInterview {
     return this.#leaveTimer !== null;
   }
 
-  /** INTERVIEW-2. Its client has named a position, and is not known to see it yet. */
+  /** INTERVIEW-2. The client has set a WAL position that the standby may not have replayed. */
   get isBehind(): boolean {
     return this.#owner.isForReaders && this.#session.history.hasNewPosition;
   }
 
-  /** To be called over and over. True: it has rested since the last time, and is asked, so that its edge knows should we be gone. */
+  /** Called periodically. Reports a session that has been idle since the last call, and returns whether it did. */
   askIfAtRest(): boolean {
     const { passedBytes } = this.#session;
     const isAtRest = this.#lookedAtBytes === passedBytes && !this.hasToldAll;
@@ -154,19 +153,19 @@ export class SessionInterview {
     return isAtRest;
   }
 
-  /** Its gate follows other orders from now on. */
+  /** The session follows the orders of another group from now on. */
   join(owner: InterviewOwner): void {
     this.#owner = owner;
   }
 
-  /** A session that has never been asked takes five times as long to answer: the first time is before its client needs it. */
+  /** The first state query of a session takes five times as long as later ones, so an early login runs it in advance. */
   warmUp(): void {
     if (this.isOpen) return;
     this.#isWarm = true;
     this.#ask(questionAbout({ names: [], defaults: [] }), () => undefined);
   }
 
-  /** EARLY-1. At once, or when it has nothing under way any more. */
+  /** EARLY-1. Announces the next primary to the edge as soon as the session is idle. */
   tellNext(next: NextPrimary): void {
     this.#next = next;
     // Its database or role may have got new defaults since it was last queried.
@@ -175,24 +174,24 @@ export class SessionInterview {
     this.askHoldings();
   }
 
-  /** Its edge is to begin it elsewhere, at once or when it has nothing under way any more. */
+  /** Makes the edge move the session as soon as it is idle. */
   leave(): void {
     this.#mustLeave = true;
     this.askHoldings();
   }
 
-  /** It has nothing under way any more. */
+  /** A response was sent to the client, so the session may be idle. */
   rest(): void {
     if (this.#owner.isForReaders) this.#catchUp();
     if (this.#isWanted) this.askHoldings();
   }
 
-  /** It has answered before, and takes a fifth of the time now. */
+  /** The session has run a state query before. */
   get isWarm(): boolean {
     return this.#isWarm || this.#known !== null;
   }
 
-  /** Asks it what it holds, if nothing is under way; once for all that it did. */
+  /** Sends an offer if the session is idle. Its state is queried again only if the client has sent anything since. */
   askHoldings(): void {
     if (this.#session.isOver || this.#isAsking) return;
     this.#waitsForCatalog = false;
@@ -243,7 +242,7 @@ export class SessionInterview {
 
   /** INTERVIEW-2. */
   #catchUp(): void {
-    // Over TLS, its client has the answer only a moment later. Then this is called again.
+    // Over TLS, a write completes a moment later, and this is then called again.
     if (!this.#session.isQuiet || this.isOpen || !this.#session.history.hasNewPosition) return;
     this.#session.history.hasNewPosition = false;
     this.#askReplay(monotonicNow() + replayWithinMs);
@@ -266,14 +265,13 @@ export class SessionInterview {
     });
   }
 
-  /** The session is over. */
   end(): void {
     if (this.#replayTimer) clearTimeout(this.#replayTimer);
     if (this.#leaveTimer) clearTimeout(this.#leaveTimer);
     this.#replayTimer = this.#leaveTimer = null;
   }
 
-  /** `more`: what it cannot tell itself. */
+  /** `more`: state that PostgreSQL does not list. */
   #judge(told: readonly Holding[] | null, more: readonly Holding[]): void {
     if (told === null) return this.#decide(silent);
     const rest = told.filter(({ what }) => what !== temporarySchema);
@@ -314,7 +312,7 @@ export class SessionInterview {
     const offer = offerMessage({ isPlanned, passedBytes, remake, ...(next && { next }) });
     const isSent = this.#session.offer(offer);
     if (!isSent) this.#next = next;
-    // It would read what is too old.
+    // If it stayed, it could read stale data.
     if (this.#mustLeave) this.#replayTimer = setTimeout(() => this.#session.mustEnd(), leavesWithinMs);
     else if (isSent && isPlanned) this.#leaveTimer = setTimeout(() => this.#stay(), leavesSoonMs);
   }

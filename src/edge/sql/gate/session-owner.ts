@@ -1,4 +1,4 @@
-/** What a session at a gate asks of the gate that it belongs to. */
+/** What a session needs from its gate. */
 import type { Socket } from "node:net";
 import type { RegionName } from "../../../core/model/id.ts";
 import type { InstantMs } from "../../../core/model/time.ts";
@@ -8,32 +8,32 @@ import type { CatalogCache } from "./catalog-cache.ts";
 import type { InterviewOwner } from "./session-interview.ts";
 
 export interface SessionOwner<Session> extends InterviewOwner {
-  /** Only log-ins pass, until its member leads (EARLY-3). */
+  /** Only authentication is forwarded until the member is primary (EARLY-3). */
   readonly isEarly: boolean;
   /** null: clients are served in plain text. */
   readonly tls: SqlTls | null;
-  /** By the gate's rules and its clock, at this very moment. */
+  /** What may be forwarded at this instant. It reads the clock. */
   verdict(): GateVerdict;
   mayLogIn(): boolean;
   catalogOf(database: string): CatalogCache;
   /** Invalidates it in all processes of the gate. */
   catalogChanged(database: string): void;
-  /** Until when a client may be told anything, by the lease; in the past: not any more. */
+  /** The lease's deadline for sending anything to a client. */
   tellsUntil(): InstantMs;
-  /** Whether it is an edge that says it is there, on a connection of its own. `carrier`: the TCP connection below. */
+  /** Takes over a connection that begins with an edge's greeting; false: it does not. `carrier`: the TCP connection below it. */
   attend(socket: Socket, first: Buffer, carrier: Socket): boolean;
-  /** An edge of this region has just been there. */
+  /** An edge of this region has just connected. */
   hear(region: RegionName): void;
-  /** Whether PostgreSQL may be asked for this session already; if not, it is released when its turn has come. */
+  /** Whether the session may use PostgreSQL yet. If not, it is released when its turn comes. */
   mayEnter(session: Session): boolean;
-  /** Before PostgreSQL is ready for it: whose answer is on its way. */
+  /** During a login: which side must respond next. */
   awaitsClient(session: Session): void;
   awaitsServer(session: Session): void;
-  /** PostgreSQL is ready for it, or does nothing for it meanwhile. */
+  /** The session's turn is over: it has logged in, or PostgreSQL has no work for it. */
   entered(session: Session): void;
-  /** The same request, naming the session that took the place of the one that it names; null: it must not be forwarded. */
+  /** The cancel request with the current key of the session that it names; null: it must not be forwarded. */
   redirected(cancelRequest: Buffer): Promise<Buffer | null>;
-  /** A session has gone on elsewhere: its connection to PostgreSQL is the gate's to close. */
+  /** A session has moved to another member. The gate must close its connection to PostgreSQL. */
   moved(server: Socket): void;
   ended(session: Session): void;
 }

@@ -1,10 +1,10 @@
 /**
- * Logs a client in at the next primary while the present one still serves (EARLY-1).
+ * Logs a client in at the next primary while the current one still serves it.
  *
- * - EARLY-1. Before a planned change a gate tells the edge of each session which member comes next. A log-in takes PostgreSQL some 15 ms of a
- *   core: those of a hundred sessions would make the pause a second longer.
- * - EARLY-2. The next primary is still a standby. Its gate lets only log-ins pass, and nothing of a client before it leads (`early-entry.ts`).
- *   Where that fails, the session logs in after the change.
+ * - EARLY-1. Before a switchover, the gate announces the next primary to the edge of each session. A login takes PostgreSQL about 15 ms
+ *   of a core, so a hundred logins after the switchover would make its pause a second longer.
+ * - EARLY-2. The next primary is still a standby, and its gate forwards only authentication (`early-entry.ts`). If the early login
+ *   fails, the session logs in after the switchover.
  */
 import type { Socket } from "node:net";
 import type { NextPrimary } from "../../../core/model/session.ts";
@@ -12,14 +12,14 @@ import type { Login } from "./login.ts";
 import type { ExpectedState } from "./restore-steps.ts";
 import { Successor } from "./successor.ts";
 
-/** No start-up packet begins so, and no heartbeat. */
+/** No startup packet or heartbeat begins with this. */
 export const earlyGreeting = Buffer.from("HOLDFAST-EARLY\n");
 
 export class EarlyLogin {
   readonly next: NextPrimary;
   readonly upstream: Socket;
   readonly #successor: Successor;
-  /** Behind the start-up packet. */
+  /** Sent after the startup packet. */
   #saidBytes = 0;
   #isBegun = false;
 
@@ -29,13 +29,13 @@ export class EarlyLogin {
     this.#successor = new Successor(login, null);
   }
 
-  /** Its gate can be written to. */
+  /** Called when the connection to the gate is established. */
   begin(start: Buffer): void {
     this.#isBegun = true;
     this.upstream.write(Buffer.concat([earlyGreeting, start]));
   }
 
-  /** False: it does not come to anything. */
+  /** False: the login has failed. */
   hear(chunk: Buffer): boolean {
     const step = this.#successor.hear(chunk);
     if (step.kind === "goes-on") this.#say(step.say);
@@ -46,7 +46,7 @@ export class EarlyLogin {
     return this.#isBegun;
   }
 
-  /** The change is there. */
+  /** The switchover has begun: restores the session's state. */
   goOn(remake: ExpectedState): { readonly successor: Successor; readonly saidBytes: number } {
     this.#say(this.#successor.give(remake));
     return { successor: this.#successor, saidBytes: this.#saidBytes };

@@ -1,39 +1,37 @@
 /**
- * How a client logged in, heard as it passes, and the same once more for it at another member.
+ * Records a client's login, and repeats it at another member.
  *
- * Who has seen a SCRAM login and has what PostgreSQL keeps of the password can log in as that client (RFC 5802, section 3):
- * ClientProof = ClientKey XOR HMAC(StoredKey, AuthMessage), and H(ClientKey) = StoredKey. The password itself stays unknown.
+ * A recorded SCRAM exchange and the role's StoredKey are enough to log in as that client (RFC 5802, section 3): ClientProof = ClientKey
+ * XOR HMAC(StoredKey, AuthMessage), and H(ClientKey) = StoredKey. The password stays unknown.
  *
- * - LOGIN-1. A client's key is worked out when it is needed, and kept nowhere. What it is worked out of is in memory only.
- * - LOGIN-2. A SCRAM login that loses its PostgreSQL is completed at the next one. Before the challenge it begins again, unseen by the
- *   client. After it, the edge verifies the client's proof, logs in for it, and signs the outcome with the ServerKey. The client is let in
- *   only after PostgreSQL has let the edge in.
- * - Only a login without a question, or by SCRAM-SHA-256, is repeated; after a new password neither the old key nor the
- *   session is of use.
+ * - LOGIN-1. The ClientKey is derived when it is needed, and never stored. Its inputs are only in memory.
+ * - LOGIN-2. A SCRAM login that loses its PostgreSQL is completed at the next one. Before the challenge it restarts transparently. After
+ *   it, the edge verifies the client's proof, logs in for it, and signs the outcome with the ServerKey. The client is accepted only
+ *   after PostgreSQL has accepted the edge.
+ * - Only trust and SCRAM-SHA-256 logins are repeated, and only while the password is unchanged.
  */
 import { createHash, createHmac, randomBytes } from "node:crypto";
 import { int32, type Message, MessageReader, message, textsIn } from "../../../host/postgres-messages.ts";
 
 const mechanism = "SCRAM-SHA-256";
-/** Of an authentication request. */
+/** The codes of authentication requests. */
 const request = { ok: 0, mechanisms: 10, challenge: 11, outcome: 12 } as const;
 /** Longer than any login. */
 const loginMaxBytes = 64 * 1024;
 
-/** A login that was seen. */
 export interface SeenLogin {
-  /** null: it was let in without a question. */
+  /** null: PostgreSQL required no password. */
   readonly scram: { readonly authMessage: string; readonly proof: Buffer } | null;
-  /** What it was told to cancel by. */
+  /** The cancel key that the client has received. */
   readonly key: Buffer | null;
-  /** Settings that PostgreSQL has told it of. */
+  /** The ParameterStatus values that the client has received. */
   readonly settings: ReadonlyMap<string, string>;
 }
 
 /** LOGIN-2. How far a SCRAM login has come. `offered`: the client has the mechanisms. `challenged`: it owes its proof. */
 export type LoginStage = "offered" | "challenged" | "proven";
 
-/** Listens until PostgreSQL is ready for the client. */
+/** Reads both directions of a login, up to the first ReadyForQuery. */
 export class LoginWitness {
   readonly #server = new MessageReader();
   readonly #client = new MessageReader();
@@ -47,7 +45,7 @@ export class LoginWitness {
   #asked: number | null = null;
   #hasSentOther = false;
 
-  /** null: another PostgreSQL cannot go on from here. */
+  /** null: the login cannot continue at another PostgreSQL. */
   get stage(): LoginStage | null {
     if (!this.#isKnown || this.#hasSentOther || this.#server.rest.length > 0) return null;
     if (this.#asked === request.mechanisms) return "offered";
@@ -67,7 +65,7 @@ export class LoginWitness {
     for (const { type, body } of this.#server.read(bytes)) this.#hear(type, body);
   }
 
-  /** null: it cannot be repeated. */
+  /** null: the login cannot be repeated. */
   get seen(): SeenLogin | null {
     if (!this.#isKnown) return null;
     const common = { key: this.#key, settings: this.#settings };
@@ -108,7 +106,7 @@ function setTold(settings: Map<string, string>, body: Buffer): void {
 const hmac = (key: Buffer, text: string): Buffer => createHmac("sha256", key).update(text, "latin1").digest();
 const xor = (a: Buffer, b: Buffer): Buffer => Buffer.from(a.map((byte, at) => byte ^ (b[at] ?? 0)));
 
-/** null: the password is another by now. */
+/** null: the password has changed. */
 export function clientKeyOf(scram: NonNullable<SeenLogin["scram"]>, storedKey: Buffer): Buffer | null {
   const key = xor(scram.proof, hmac(storedKey, scram.authMessage));
   return createHash("sha256").update(key).digest().equals(storedKey) ? key : null;
@@ -120,17 +118,17 @@ export function acceptanceOf({ authMessage }: NonNullable<SeenLogin["scram"]>, s
   return Buffer.concat([message("R", int32(request.outcome), signature), message("R", int32(request.ok))]);
 }
 
-/** Answers what PostgreSQL asks of a client that logs in. */
+/** Responds to PostgreSQL's authentication requests in place of a client. */
 export class Login {
   readonly #clientKey: Buffer | null;
   readonly #nonce = randomBytes(18).toString("base64");
 
-  /** null: for who is let in without a question. */
+  /** `clientKey`: null if the client's login required no password. */
   constructor(clientKey: Buffer | null) {
     this.#clientKey = clientKey;
   }
 
-  /** null: nothing is to be said. Throws with why it cannot go on. */
+  /** null: the request needs no response. Throws if the login cannot continue. */
   answer({ body }: Pick<Message, "type" | "body">): Buffer | null {
     const kind = body.readUInt32BE(0);
     const rest = body.toString("latin1", 4);

@@ -1,4 +1,4 @@
-/** Between two sessions, while the client waits: the next one is logged in for it, and given what the last one held. */
+/** One move of a session: tries members until one has logged the client in and restored its state. The client waits meanwhile. */
 import type { Socket } from "node:net";
 import type { InstantMs } from "../../../core/model/time.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
@@ -11,12 +11,12 @@ import { Successor, type SuccessorStep } from "./successor.ts";
 export class SessionMove {
   readonly since: InstantMs = monotonicNow();
   readonly login: SeenLogin;
-  /** LOGIN-2. For a client that is not logged in yet; null: it is. */
+  /** LOGIN-2. The messages that complete the client's own login; null: it is already logged in. */
   readonly acceptance: Buffer | null;
   readonly #clientKey: Buffer | null;
   readonly #remake: ExpectedState;
   #successor: Successor | null = null;
-  /** Behind the start-up packet, to the member that is tried now. */
+  /** Sent after the startup packet in the current attempt. */
   #saidBytes = 0;
   #isEarly = false;
 
@@ -36,12 +36,12 @@ export class SessionMove {
     return this.#saidBytes;
   }
 
-  /** The session that is tried now was logged in before its member led. */
+  /** The current attempt uses an early login. */
   get isEarly(): boolean {
     return this.#isEarly;
   }
 
-  /** A member is tried, perhaps after another. */
+  /** Starts an attempt on a new connection. */
   begin(upstream: Socket, start: Buffer): void {
     this.#isEarly = false;
     this.#successor = new Successor(new Login(this.#clientKey), this.#remake);
@@ -49,7 +49,7 @@ export class SessionMove {
     upstream.write(start);
   }
 
-  /** Its client was logged in before the change (EARLY-1). */
+  /** Starts an attempt with the login that was made before the switchover (EARLY-1). */
   goOnWith(early: EarlyLogin): void {
     const { successor, saidBytes } = early.goOn(this.#remake);
     this.#successor = successor;
@@ -68,7 +68,7 @@ export class SessionMove {
     return step;
   }
 
-  /** For the client: what PostgreSQL tells of settings that differ from what it was told last. */
+  /** ParameterStatus messages for the values that have changed, and the end of the client's login if that was interrupted. */
   news(settings: ReadonlyMap<string, string>): readonly Buffer[] {
     const changed = [...settings]
       .filter(([name, value]) => this.login.settings.get(name) !== value)

@@ -5,7 +5,7 @@ import { type ExpectedState, type RestoreStep, restoreSteps } from "./restore-st
 
 export type SuccessorStep =
   | { readonly kind: "goes-on"; readonly say: Buffer }
-  /** `settings`: what PostgreSQL has told of them. `rest`: what came behind, for the session itself. */
+  /** `settings`: the ParameterStatus values of the new session. `rest`: later bytes, which are for the client. */
   | { readonly kind: "ready"; readonly settings: ReadonlyMap<string, string>; readonly rest: Buffer }
   | { readonly kind: "failed"; readonly because: string; readonly mayTryAgain: boolean };
 
@@ -17,23 +17,23 @@ export class Successor {
   #remake: ExpectedState | null;
   readonly #settings = new Map<string, string>();
   #isIn = false;
-  /** Sent, and not completely answered. */
+  /** The steps whose responses are not complete. */
   readonly #steps: RestoreStep[] = [];
   #response: Message[] = [];
 
-  /** `remake`: null if it is not known yet what the one before will hold. */
+  /** `state`: null for an early login, which gets it later through `restore`. */
   constructor(login: Login, remake: ExpectedState | null) {
     this.#login = login;
     this.#remake = remake;
   }
 
-  /** Now it is known. Returns what the member is to be told. */
+  /** Returns the bytes to send to PostgreSQL. */
   give(remake: ExpectedState): Buffer {
     this.#remake = remake;
     return this.#isIn ? this.#send(restoreSteps(remake)) : nothing;
   }
 
-  /** What the member says, in order. */
+  /** Takes the next bytes from PostgreSQL. */
   hear(chunk: Buffer): SuccessorStep {
     const say: Buffer[] = [];
     const messages = this.#reader.read(chunk);
@@ -53,14 +53,14 @@ export class Successor {
     const { type, body } = one;
     if (type === "E") {
       const { code, message: because } = errorIn(body);
-      // The key that answers for the password was right a moment ago.
+      // The derived key was valid a moment ago.
       if (code === "28P01")
         return {
           kind: "failed",
           because: `${because}: it has expired, or is another by now`,
           mayTryAgain: false,
         };
-      // Class 57: it is starting, or going, perhaps to the next change; 53300: it has too many sessions at the moment.
+      // Class 57: the server is starting or stopping. 53300: it has too many connections.
       const mayTryAgain = /^57|^53300/.test(code);
       if (mayTryAgain || this.#steps.length === 0) return { kind: "failed", because, mayTryAgain };
     }

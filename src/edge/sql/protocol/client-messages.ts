@@ -1,4 +1,4 @@
-/** What a client has said at its gate and PostgreSQL was not given yet, in order. */
+/** The bytes that a gate has received from a client and not yet forwarded to PostgreSQL. */
 import type { SessionFollower } from "./postgres-wire.ts";
 
 export class ClientWords {
@@ -7,7 +7,7 @@ export class ClientWords {
   #keptBytes = 0;
   #passedBytes = 0;
 
-  /** `follower`: is shown what is taken. */
+  /** `follower`: sees each byte that leaves the queue. */
   constructor(follower: SessionFollower) {
     this.#follower = follower;
   }
@@ -21,7 +21,7 @@ export class ClientWords {
     return this.#passedBytes;
   }
 
-  /** What would be taken next; null: nothing is kept. */
+  /** null: the queue is empty. */
   get next(): Buffer | null {
     return this.#chunks[0] ?? null;
   }
@@ -34,7 +34,7 @@ export class ClientWords {
   /** Removes the next chunk for PostgreSQL, or its messages up to where `mustStop` is true. */
   take(mustStop: () => boolean): Buffer {
     const chunk = this.#chunks.shift() ?? Buffer.alloc(0);
-    // None of what is no message of PostgreSQL's.
+    // The follower consumes nothing of an invalid message. PostgreSQL rejects it.
     const bytes = this.#follower.fromClient(chunk, mustStop) || chunk.length;
     const isPart = bytes < chunk.length;
     if (isPart) this.#chunks.unshift(chunk.subarray(bytes));

@@ -1,21 +1,20 @@
 /**
- * What a client of PostgreSQL says before its session begins: requests for encryption, then a start-up packet, or a request to cancel. Without
- * sockets.
+ * Parses what a client sends before its session starts: encryption requests, then a startup packet or a cancel request. Without sockets.
  *
- * - SQLCLIENT-1. Nothing that came in plain text behind a request for TLS is taken for what came over TLS (CVE-2021-23214).
- * - SQLCLIENT-2. Each kind of encryption is refused once, as by PostgreSQL: who asks on and on reads no answers, and they would pile up.
+ * - SQLCLIENT-1. Plain text that follows an SSLRequest is never treated as if it had arrived over TLS (CVE-2021-23214).
+ * - SQLCLIENT-2. Like PostgreSQL, it declines each kind of encryption only once. Otherwise unread responses could pile up.
  */
 import { type Encryption, type FirstPacket, readFirstPacket } from "./postgres-wire.ts";
 
 export type OpeningStep =
   | { readonly kind: "incomplete" }
-  /** It is no client of PostgreSQL, or does not keep to the protocol. */
+  /** The client violates the protocol. */
   | { readonly kind: "nonsense" }
-  /** It begins with TLS, and there is none here. */
+  /** The client began a direct handshake, and TLS is not configured. */
   | { readonly kind: "no-tls" }
-  /** It asked for encryption, and goes on in plain text. */
+  /** An encryption request is declined, and the client may continue in plain text. */
   | { readonly kind: "refused" }
-  /** `handshake`: what came of it; null: it was asked for, and begins after the answer. */
+  /** `handshake`: the bytes of a direct handshake so far; null: the client sent an SSLRequest, and waits for the response. */
   | { readonly kind: "tls"; readonly handshake: Buffer | null }
   | { readonly kind: "start" | "cancel"; readonly packet: Buffer; readonly rest: Buffer };
 
@@ -35,17 +34,17 @@ export class ClientOpening {
     return this.#isSecure;
   }
 
-  /** What has come and is not read yet. */
+  /** Received, and not consumed yet. */
   get bytes(): Buffer {
     return this.#first;
   }
 
-  /** What comes next, as far as it is there. */
+  /** The next packet, without consuming it. */
   get packet(): FirstPacket {
     return readFirstPacket(this.#first);
   }
 
-  /** `bytes` are kept. */
+  /** Stores `bytes` without copying them. */
   take(bytes: Buffer): void {
     this.#first = this.#first.length === 0 ? bytes : Buffer.concat([this.#first, bytes]);
   }

@@ -1,8 +1,7 @@
 /**
- * PostgreSQL's messages, followed as they pass: who is in a transaction, who waits for a reply. Nothing is copied.
+ * Tracks the protocol state of a session from its messages: whether a transaction is open, and which requests are in flight.
  *
- * Source: PostgreSQL 18, chapter "Frontend/Backend Protocol": after the start-up each message is a type byte and a length
- * (four bytes, counting itself). ReadyForQuery (Z) carries the transaction status: I idle, T in a transaction, E failed.
+ * Source: PostgreSQL 18, "Frontend/Backend Protocol". ReadyForQuery (Z) carries the transaction status: I idle, T in a block, E failed.
  */
 import { code, MessageCutter, type MessageTap } from "./message-cutter.ts";
 import { startMaxBytes } from "./startup-packet.ts";
@@ -22,27 +21,26 @@ const TERMINATE = code("X");
 const FLUSH = code("H");
 const [COPY_DATA, COPY_DONE, COPY_FAIL] = [..."dcf"].map(code);
 
-/** What the bytes of one session say about it. Both directions are shown to it as they are passed on. */
+/** Must see both directions of a session, as they are forwarded. */
 export class SessionFollower {
   readonly #fromServer: MessageCutter;
   readonly #fromClient: MessageCutter;
-  /** Whether the server has ever been ready: before, there is nothing to finish. */
   #started = false;
   #inTransaction = false;
-  /** Messages that the server answers with one ReadyForQuery each. */
+  /** Messages in flight that each produce one ReadyForQuery. */
   #queries = 0;
   #syncs = 0;
-  /** Extended-protocol messages sent with no Sync behind them yet. */
+  /** Extended-protocol messages were sent, and no Sync after them. */
   #unsynced = false;
   /** The same, even if they follow a Query that is still in flight. */
   #isInRequest = false;
-  /** Of the queries, those behind such messages. If the messages fail, the server drops all up to the Sync. */
+  /** The queries that follow such messages. If the messages fail, the server skips everything up to the Sync. */
   #queriesBehind = 0;
   #hasFailed = false;
   #isCopying = false;
-  /** Behind the end of a copy, which a client may send before the server takes it; null: no copy has ended. */
+  /** Syncs since CopyDone or CopyFail, which a client may send before the server has begun the COPY; null: it has sent neither. */
   #syncsAfterCopy: number | null = null;
-  /** The server told an error and was not ready again, or the client took its leave: nothing needs to follow. */
+  /** The server has sent an error and no ReadyForQuery after it, or the client has sent Terminate. */
   #isAtEnd = false;
   /** The server may still respond to what the client sent before its Terminate. */
   #hasTerminated = false;
@@ -52,12 +50,12 @@ export class SessionFollower {
     this.#fromClient = new MessageCutter((type) => this.#onClient(type), taps.fromClient);
   }
 
-  /** The server has been ready once: the client is in. */
+  /** The login is complete. */
   get hasStarted(): boolean {
     return this.#started;
   }
 
-  /** True while cutting the session off would leave somebody without the end of what they have begun. */
+  /** A transaction is open, or a request is in flight. */
   get isBusy(): boolean {
     return this.#started && (this.#inTransaction || this.#isAnswering);
   }
@@ -66,12 +64,12 @@ export class SessionFollower {
     return this.#inTransaction;
   }
 
-  /** Each statement that the server was sent has been answered to its end, and neither side has said its last word. */
+  /** Every request has its complete response, and neither side is closing the session. */
   get isAnswered(): boolean {
     return this.#started && !this.#isAnswering && !this.#isAtEnd;
   }
 
-  /** One side has said its last word: an error that ends the session, or that it leaves. */
+  /** The last message was an error that may be fatal, or the client has sent Terminate. */
   get isAtEnd(): boolean {
     return this.#isAtEnd;
   }
@@ -80,33 +78,33 @@ export class SessionFollower {
     return this.#hasTerminated;
   }
 
-  /** Nothing is under way. */
+  /** No transaction is open, and no request is in flight. */
   get isQuiet(): boolean {
     return this.isAnswered && !this.#inTransaction;
   }
 
-  /** All that the client has said will be answered, whatever follows. */
+  /** The client's last request is complete, so the server will respond without further input. */
   get isBetweenRequests(): boolean {
     return this.#fromClient.isBetweenMessages && !this.#unsynced && !this.#isInRequest;
   }
 
-  /** No request waits for an answer but one that is here: it was ready `readies` times in what is not shown yet. */
+  /** Whether `readies` more ReadyForQuery messages complete all requests. */
   isAnsweredBy(readies: number): boolean {
     return this.#started && this.isBetweenRequests && this.#queries + this.#syncs === readies;
   }
 
-  /** One whole request waits, which an error at its beginning and one ReadyForQuery would answer. */
+  /** Exactly one complete request is in flight, so an error and one ReadyForQuery would be a valid response. */
   get awaitsOneRequest(): boolean {
     const skipped = 0 < this.#syncs ? this.#queriesBehind : 0;
     return this.isAnsweredBy(1 + skipped);
   }
 
-  /** The client sends what a statement under way takes in. */
+  /** The server expects COPY data. */
   get isCopying(): boolean {
     return this.#isCopying;
   }
 
-  /** Between two messages of the server: another one may follow. */
+  /** No message of the server is partly forwarded, so another message can be inserted. */
   get isBetweenAnswers(): boolean {
     return this.#fromServer.isBetweenMessages;
   }
@@ -121,7 +119,7 @@ export class SessionFollower {
     );
   }
 
-  /** Returns how many bytes are PostgreSQL's: what follows is the gate's own word to an edge. */
+  /** Returns how many bytes are from PostgreSQL. The rest is an offer of the gate (OFFER-1). */
   fromServer(chunk: Buffer): number {
     return this.#fromServer.cut(chunk);
   }
@@ -136,7 +134,7 @@ export class SessionFollower {
       if (this.#hasFailed && 0 < this.#syncs) this.#queries -= this.#queriesBehind;
       this.#queriesBehind = 0;
       this.#hasFailed = false;
-      // The first one ends the start-up and answers nothing.
+      // The first ReadyForQuery ends the login, and belongs to no request.
       if (this.#started && 0 < this.#syncs) this.#syncs--;
       else if (this.#started && 0 < this.#queries) this.#queries--;
       this.#started = true;
@@ -148,14 +146,14 @@ export class SessionFollower {
     else if (type === COPY_IN || type === COPY_BOTH) {
       this.#isCopying = true;
       if (this.#queries > 0) return;
-      // A Sync sent before the copy is swallowed by it; the one after the copy is answered.
+      // The server ignores a Sync during the COPY, and responds to the one after it.
       this.#syncs = this.#syncsAfterCopy ?? 0;
       this.#unsynced = this.#syncs === 0;
     }
   }
 
   #onClient(type: number): void {
-    // A log-in. Some clients say more before they are in, and that is answered like anything else.
+    // Some clients send requests before their login is complete. Those count like any other.
     if (!this.#started && type === PASSWORD) return;
     switch (type) {
       case QUERY:
@@ -169,7 +167,7 @@ export class SessionFollower {
         if (this.#syncsAfterCopy !== null) this.#syncsAfterCopy++;
         this.#unsynced = this.#isInRequest = false;
         return;
-      // The server drops what comes for a copy that it has refused.
+      // These have no response, even if the COPY has failed.
       case COPY_DATA:
       case FLUSH:
         return;
@@ -181,7 +179,7 @@ export class SessionFollower {
         this.#isAtEnd = this.#hasTerminated = true;
         return;
       default:
-        // Parse, Bind, Execute, ...: answered when a Sync comes.
+        // Parse, Bind, Describe, Execute and Close: their request ends with a Sync.
         this.#isInRequest = true;
         if (this.#queries === 0) this.#unsynced = true;
     }
@@ -190,7 +188,7 @@ export class SessionFollower {
 
 const BACKEND_KEY = code("K");
 
-/** What a new session of PostgreSQL tells its client to cancel it by: a process id, and a secret; null: not in these messages. */
+/** The body of BackendKeyData, a process ID and a secret; null: it is not among these messages. */
 export function backendKeyIn(messages: Buffer): Buffer | null {
   for (let at = 0; at + 9 <= messages.length; at += 1 + messages.readUInt32BE(at + 1))
     if (messages[at] === BACKEND_KEY)
@@ -199,13 +197,13 @@ export function backendKeyIn(messages: Buffer): Buffer | null {
 }
 
 const AUTHENTICATION = code("R");
-/** To a client that asks for a newer version of the protocol. */
+/** NegotiateProtocolVersion. */
 const NEGOTIATE = code("v");
 const PASSWORD = code("p");
-/** Of an authentication request: done, and the last word of SCRAM, which comes with it. */
+/** AuthenticationOk and AuthenticationSASLFinal, which reveal that a login has succeeded. */
 const lastWords = [0, 12];
 
-/** PostgreSQL asks a client that logs in for more, and says nothing else, but perhaps which version of the protocol it speaks. */
+/** Whether the chunk is exactly one authentication request that needs a response, perhaps after NegotiateProtocolVersion. */
 export function asksWhoItIs(chunk: Buffer): boolean {
   const isNegotiated = 5 <= chunk.length && chunk[0] === NEGOTIATE;
   const asked = isNegotiated ? chunk.subarray(1 + chunk.readUInt32BE(1)) : chunk;
@@ -214,17 +212,16 @@ export function asksWhoItIs(chunk: Buffer): boolean {
   );
 }
 
-/** The answer to that, and nothing else. */
+/** Whether the chunk is exactly one password or SASL message. */
 export function tellsWhoItIs(chunk: Buffer): boolean {
   return isOneMessage(chunk, PASSWORD);
 }
 
-/** PostgreSQL's last word for now: it waits for the client. */
+/** Whether the chunk ends with ReadyForQuery. */
 export function isReady(chunk: Buffer): boolean {
   return chunk.length >= 6 && chunk[chunk.length - 6] === READY && chunk.readUInt32BE(chunk.length - 5) === 5;
 }
 
-/** The side that says so ends the session itself. */
 export function isTerminate(chunk: Buffer): boolean {
   return isOneMessage(chunk, TERMINATE);
 }
@@ -235,16 +232,16 @@ function isOneMessage(chunk: Buffer, type: number): boolean {
 
 export type Encryption = "TLS" | "GSS";
 
-/** What a client says first. */
+/** The first packet on a connection. */
 export type FirstPacket =
   | { readonly kind: "incomplete" }
-  /** TLS or GSS encryption: refused with one byte `N`, the client goes on in plain text or leaves. */
+  /** SSLRequest or GSSENCRequest. */
   | { readonly kind: "encryption"; readonly by: Encryption; readonly bytes: number }
-  /** TLS without a request for it. */
+  /** A direct TLS handshake. */
   | { readonly kind: "handshake" }
-  /** To end another session's statement: answered by closing. */
+  /** CancelRequest. The server responds by closing the connection. */
   | { readonly kind: "cancel"; readonly bytes: number }
-  /** Passed on, with all that follows. */
+  /** StartupMessage. */
   | { readonly kind: "start"; readonly bytes: number }
   | { readonly kind: "nonsense" };
 

@@ -1,9 +1,9 @@
 /**
- * Ends connections whose peer has vanished while an answer was on its way to it.
+ * Resets connections whose peer has disappeared while data for it was unacknowledged.
  *
- * Keepalives notice an idle peer that is gone. While bytes are out TCP sends none, and tries for a quarter of an hour; a session of
- * PostgreSQL keeps its row locks meanwhile. TCP_USER_TIMEOUT would notice, and would also end a peer that lives and reads nothing
- * for a while (tcp(7)). Linux tells the two apart: a peer that lives answers the probes of its empty window.
+ * TCP sends no keepalives in that state, and retransmits for a quarter of an hour, while the session keeps its row locks.
+ * TCP_USER_TIMEOUT would also close a live peer that has only stopped reading (tcp(7)). Linux's counters distinguish the two: a live
+ * peer responds to zero-window probes.
  *
  * Source: proc_net_tcp(5), and `get_tcp4_sock` in Linux for the columns `retrnsmt` and `timeout`.
  */
@@ -13,15 +13,15 @@ import { endianness } from "node:os";
 import type { SpanMs } from "../../../core/model/time.ts";
 import { reset } from "../../clients/reset.ts";
 
-/** Each waits twice as long as the one before, from 0.2 s on: 25 s, a little more than a keepalive takes. */
+/** Retransmissions or probes. Their interval doubles from 0.2 s, so this is 25 s, a little more than keepalives take. */
 const unansweredMax = 7;
 const lookEveryMs: SpanMs = 5000;
-/** Where there is none (another system) nobody is ended early. */
+/** On a system without these files, no connection is reset early. */
 const tables = ["/proc/self/net/tcp", "/proc/self/net/tcp6"];
 
 /**
- * A connection that stands (01) and tries again what it sent (01) or whether a window is still empty (04). One expression for
- * the whole table: of 10,000 connections few match, and requests wait while it is read.
+ * Matches an established connection (01) with a retransmission timer (01) or a zero-window probe timer (04). One expression scans the
+ * whole table, because few of 10,000 connections match and the scan blocks the event loop.
  */
 const tries =
   /^ *\d+: ([0-9A-F]+):([0-9A-F]{4}) ([0-9A-F]+):([0-9A-F]{4}) 01 \S+ 0([14]):\S+ ([0-9A-F]+) +\d+ +(\d+)/gm;
@@ -37,7 +37,7 @@ export class SilentPeers {
     this.#everyMs = everyMs;
   }
 
-  /** Until it closes. */
+  /** Watches the socket until it closes. */
   watch(socket: Socket): void {
     this.#sockets.add(socket);
     socket.on("close", () => this.#sockets.delete(socket));
@@ -60,7 +60,7 @@ export class SilentPeers {
   }
 }
 
-/** Names (`nameOf`) of the connections whose peers have left at least `least` tries in a row unanswered. */
+/** The connections (`nameOf`) with at least `least` consecutive unacknowledged retransmissions or probes. */
 export function silentPeersIn(table: string, least: number): readonly string[] {
   return [...table.matchAll(tries)].flatMap(
     ([, , localPort = "", host = "", port = "", kind, retransmits = "", probes]) => {
@@ -75,7 +75,7 @@ function nameOf(localPort = 0, remoteHost = "", remotePort = 0): string {
   return `${localPort} ${remoteHost.replace(/^::ffff:/, "")} ${remotePort}`;
 }
 
-/** Words of four bytes, each in the order of the processor. */
+/** The address consists of 32-bit words in host byte order. */
 function hostOf(hex: string): string {
   const bytes = Buffer.from(hex, "hex");
   if (endianness() === "LE") bytes.swap32();
@@ -85,5 +85,5 @@ function hostOf(hex: string): string {
   return new SocketAddress({ address: groups.join(":"), family: "ipv6" }).address;
 }
 
-/** Of this process. */
+/** Shared by all listeners of this process. */
 export const silentPeers = new SilentPeers();

@@ -1,10 +1,9 @@
 /**
- * TLS as PostgreSQL's clients speak it: asked for in plain text first, or at once (`sslnegotiation=direct`, PostgreSQL 17).
+ * Terminates TLS for PostgreSQL clients, after an SSLRequest or directly (`sslnegotiation=direct`, PostgreSQL 17).
  *
- * Authentication passes through as it is. PostgreSQL hears of no TLS and offers SCRAM-SHA-256 without channel binding; a client that
- * could bind says so (`y`) and is served.
+ * Authentication is forwarded unchanged. PostgreSQL sees a plain connection, and offers SCRAM-SHA-256 without channel binding.
  *
- * Source: PostgreSQL 18, "SSL Session Encryption": ALPN `postgresql`, without which a direct connection is refused.
+ * Source: PostgreSQL 18, "SSL Session Encryption". A direct connection requires the ALPN protocol `postgresql`.
  */
 import type { Socket } from "node:net";
 import { createSecureContext, TLSSocket } from "node:tls";
@@ -16,13 +15,13 @@ const protocol = "postgresql";
 const recordMaxBytes = 8192;
 
 export const takesTls = Buffer.from("S");
-/** To a request for encryption: none. */
+/** Declines an SSLRequest or GSSENCRequest. */
 export const inPlainText = Buffer.from("N");
-/** To a handshake where there is no TLS: the alert handshake_failure, which is fatal (RFC 8446, 6.2). */
+/** Declines a direct handshake with the fatal alert handshake_failure (RFC 8446, 6.2). */
 export const noTls = Buffer.from([21, 3, 1, 0, 2, 2, 40]);
 
 export class SqlTls {
-  /** Whether an edge refuses clients without it. Gates do not: edges come to them in plain text. */
+  /** Whether an edge refuses plain-text clients. Gates never do, because edges connect to them in plain text. */
   readonly isRequired: boolean;
   readonly #certificates: Certificates;
   readonly #metrics: Metrics;
@@ -34,7 +33,7 @@ export class SqlTls {
     metrics.counter("holdfast_edge_sql_tls_failed_total");
   }
 
-  /** `first`: of the handshake, where the client began with it. The socket must not be read from any more, and closes with this one. */
+  /** `first`: the bytes of a direct handshake that were already read. The caller must not read from `socket` any more. */
   begin(socket: Socket, first: Buffer | null = null): TLSSocket {
     socket.pause().removeAllListeners("data");
     if (first !== null) socket.unshift(first);

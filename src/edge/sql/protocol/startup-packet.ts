@@ -1,11 +1,10 @@
 /**
- * The start-up packet of a PostgreSQL client, read and written again: an edge adds where the client is, a gate reads it.
+ * Reads and rewrites a client's startup packet. An edge adds the client's address and region, and the gate reads them.
  *
- * Behind a proxy PostgreSQL sees one address for everybody. Parameters with a dot in their names are the client's own to
- * PostgreSQL (`current_setting('holdfast.client_address', true)`), so a gate that does not know them passes them on.
+ * Behind a proxy, PostgreSQL sees one address for all clients. It stores parameters with a dot in their names as custom settings
+ * (`current_setting('holdfast.client_address', true)`), so an older gate can forward those that it does not know.
  *
- * Source: PostgreSQL 18, "Message Formats", StartupMessage: length, version, then names and values that end in a zero byte each,
- * and one zero byte.
+ * Source: PostgreSQL 18, "Message Formats", StartupMessage: length, version, zero-terminated names and values, and a final zero byte.
  */
 
 import type { Socket } from "node:net";
@@ -13,22 +12,21 @@ import type { RegionName } from "../../../core/model/id.ts";
 
 const addressParameter = "holdfast.client_address";
 const regionParameter = "holdfast.client_region";
-/** Between edge and gate alone. One that does not know them passes them on, and PostgreSQL keeps them for the session. */
+/** The gate removes these three. */
 const hostParameter = "holdfast.client_host";
 const movesParameter = "holdfast.moves";
 const firstKeyParameter = "holdfast.first_key";
-/** PostgreSQL keeps it too: a session that moves asks for it (`session-question.ts`). */
+/** PostgreSQL receives this one, because the state query reads it (`session-question.ts`). */
 const readsParameter = "holdfast.reads";
 
 const forGate = { [hostParameter]: null, [movesParameter]: null, [firstKeyParameter]: null };
 
-/** Where a client is. */
 export interface ClientPlace {
   /** `host:port`. */
   readonly address: string;
-  /** Of the edge through which it came; null: it came without one that tells it. */
+  /** The region of the client's edge; null: the client connected to the gate directly. */
   readonly region: RegionName | null;
-  /** Of that edge; absent: its host has the name of the region. */
+  /** The host of that edge; absent: it has the name of the region. */
   readonly hostName?: string | undefined;
 }
 
@@ -37,9 +35,9 @@ export const startMaxBytes = 10_000;
 
 type Parameters = ReadonlyMap<string, string>;
 
-/** Null: another packet, or one that does not keep to the format, which PostgreSQL refuses itself. */
+/** null: it is another kind of packet, or is malformed and will be rejected by PostgreSQL. */
 function readParameters(packet: Buffer): Parameters | null {
-  // Version 3.x; requests to cancel or encrypt have numbers of their own.
+  // Protocol version 3.x. Cancel and encryption requests have other codes.
   if (packet.length < 9 || packet.readUInt16BE(4) !== 3 || packet.at(-1) !== 0) return null;
   const texts = packet.toString("latin1", 8, packet.length - 1).split("\0");
   // The last value ends in a zero byte as well.
@@ -49,10 +47,7 @@ function readParameters(packet: Buffer): Parameters | null {
   return parameters;
 }
 
-/**
- * The same packet with `more`, which takes the place of what has the same name; null: it is taken out. Values are cleared of what is
- * not ASCII.
- */
+/** Adds or replaces parameters, and removes those that are null. Characters outside ASCII become question marks. */
 function withParameters(packet: Buffer, more: Readonly<Record<string, string | null>>): Buffer {
   const parameters = readParameters(packet);
   if (parameters === null) return packet;
@@ -73,8 +68,8 @@ export function addressOf({ remoteAddress = "unknown", remotePort = 0 }: Socket)
 }
 
 /**
- * The same packet, telling where the client is, and that its session can begin elsewhere. `firstKey`: what the client was told to
- * cancel it by, where this one goes on for another. `onlyReads`: a standby may serve it, and the primary lets it only read as well.
+ * Adds the client's origin, and that its edge can move the session. `firstKey`: the cancel key that the client has, if this session
+ * replaces another. `onlyReads`: a standby may serve the session, and it is read-only on a primary too.
  */
 export function located(
   packet: Buffer,
@@ -94,16 +89,16 @@ export function located(
 export interface SessionStart {
   readonly user: string;
   readonly database: string;
-  /** Its edge can begin it elsewhere. */
+  /** The client's edge accepts offers (OFFER-1). */
   readonly canMove: boolean;
   readonly firstKey: string | null;
-  /** Its options let commits wait for no standby. */
+  /** Its options set `synchronous_commit` below `on`. */
   readonly isEarly: boolean;
   /** A standby may serve it. */
   readonly onlyReads: boolean;
   /** It speaks the replication protocol, as `pg_basebackup` and consumers of logical slots do. */
   readonly isReplication: boolean;
-  /** The packet without what is for the gate alone. */
+  /** The packet for PostgreSQL, without the gate's parameters. */
   readonly rest: Buffer;
 }
 
@@ -123,7 +118,7 @@ export function startOf(packet: Buffer): SessionStart {
   };
 }
 
-/** As an edge has told it; null: none has. */
+/** null: no edge has added it. */
 export function placeIn(packet: Buffer): ClientPlace | null {
   const parameters = readParameters(packet);
   const address = parameters?.get(addressParameter);
@@ -132,14 +127,14 @@ export function placeIn(packet: Buffer): ClientPlace | null {
   return { address, region: parameters?.get(regionParameter) ?? null, ...(hostName && { hostName }) };
 }
 
-/** A client that has no `application_name` is given one that tells where it is: `pg_stat_activity` shows it. */
+/** Gives a client without an `application_name` its address and region as one, for `pg_stat_activity`. */
 export function introduced(packet: Buffer, { address, region }: ClientPlace): Buffer {
   const parameters = readParameters(packet);
   if (parameters === null || isReplication(parameters) || hasOwnName(parameters)) return packet;
   return withParameters(packet, { application_name: region === null ? address : `${address} ${region}` });
 }
 
-/** PostgreSQL takes `database`, or a truth value that may be cut short. */
+/** PostgreSQL accepts `database`, or any prefix of a boolean. */
 function isReplication(parameters: Parameters | null): boolean {
   return !/^(f|of|n|0)/i.test(parameters?.get("replication") ?? "off");
 }

@@ -1,13 +1,13 @@
-/** What a client has said since its session had nothing under way, kept until it is answered: another session may have to hear it. */
+/** Buffers what a client has sent since its session was last idle, in case it must be sent again to a new session. */
 import type { Piece } from "../../clients/slab.ts";
 
-/** A statement that is longer ends with its session. */
+/** A session with more than this in flight cannot move. */
 export const keptMaxBytes = 1024 * 1024;
 
 export class Unanswered {
   #pieces: Piece[] = [];
   #keptBytes = 0;
-  /** All that was said to this PostgreSQL, behind the start-up packet. */
+  /** Sent to the current session after the startup packet. */
   #saidBytes = 0;
 
   say(piece: Piece): void {
@@ -23,12 +23,12 @@ export class Unanswered {
     this.#keptBytes = 0;
   }
 
-  /** Another PostgreSQL hears all of it, `saidBytes` behind its start-up packet. */
+  /** The buffer is sent again to a new session, which has already received `sentBytes`. */
   beginAgain(saidBytes: number): void {
     this.#saidBytes = saidBytes + this.#keptBytes;
   }
 
-  /** Keeps what was said after so many bytes; false: it is not here any more. */
+  /** Drops the first `passedBytes` of the session. False: the bytes after them are no longer buffered. */
   keepAfter(passedBytes: number): boolean {
     const from = passedBytes - (this.#saidBytes - this.#keptBytes);
     if (from < 0 || this.#keptBytes < from || keptMaxBytes < this.#keptBytes) return false;
@@ -41,7 +41,7 @@ export class Unanswered {
     return true;
   }
 
-  /** All was answered, and nothing was said after so many bytes. */
+  /** Nothing is in flight, and nothing was sent after the first `passedBytes`. */
   isAtRestAfter(passedBytes: number): boolean {
     return this.#keptBytes === 0 && this.#saidBytes === passedBytes;
   }

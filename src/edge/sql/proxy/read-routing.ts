@@ -1,9 +1,9 @@
 /**
- * Leads clients that only read: to the member of their own region, be it the primary, else to the first standby that takes them, else to the
- * primary.
+ * Routes read-only clients: to the member in their own region, even if it is the primary; else to the nearest standby that accepts them;
+ * else to the primary.
  *
- * Each gate judges by itself whether its standby shows what is new enough (READERS-1), and closes a connection if not. An edge needs no
- * news of lags for that: it asks the nearest, and remembers a refusal for a moment.
+ * A gate refuses connections while its standby lags too much (READERS-1). So an edge needs no lag reports: it tries the nearest gate,
+ * and remembers a refusal for a moment.
  */
 import type { MemberName, RegionName } from "../../../core/model/id.ts";
 import type { RoutingTable } from "../../../core/model/routing.ts";
@@ -16,17 +16,17 @@ export interface Copy {
   readonly gate: Address;
 }
 
-/** Longer: clients return later to a copy that has caught up; shorter: more connections in vain. */
+/** Longer: clients return later to a standby that has caught up. Shorter: more refused connections. */
 const refusedForMs: SpanMs = 1000;
 
 export class Copies {
   readonly #region: RegionName;
   readonly #copies: readonly Copy[];
   readonly #refusedUntil = new Map<Copy, InstantMs>();
-  /** Those of the table that may serve clients; none before the first. */
+  /** The standbys that the routing table allows; empty before the first table. */
   #standbys: readonly Copy[] = [];
 
-  /** `region`: of the clients. `copies`: the nearest first. */
+  /** `region`: of the clients. `replicas`: the nearest first. */
   constructor(region: RegionName, copies: readonly Copy[]) {
     this.#region = region;
     this.#copies = copies;
@@ -34,12 +34,12 @@ export class Copies {
 
   follow({ regions }: RoutingTable, primary: MemberName | undefined): void {
     const isNear = this.#copies.some(({ member, region }) => member === primary && region === this.#region);
-    // Nobody is led into a region that serves nobody.
+    // A drained region gets no clients.
     const serves = ({ region }: Copy) => ["active", "standby"].includes(regions[region] ?? "active");
     this.#standbys = isNear ? [] : this.#copies.filter((copy) => copy.member !== primary && serves(copy));
   }
 
-  /** `except`: the one that a session has just left. null: the primary. */
+  /** `except`: the standby that a session has just left. Returns null for the primary. */
   choose(except: Copy | null, now: InstantMs): Copy | null {
     const isFree = (copy: Copy) => (this.#refusedUntil.get(copy) ?? Number.NEGATIVE_INFINITY) <= now;
     return this.#standbys.find((copy) => copy.member !== except?.member && isFree(copy)) ?? null;

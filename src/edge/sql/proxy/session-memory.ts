@@ -1,6 +1,6 @@
 /**
- * What an edge remembers of a client's session, so that another one can take its place: how it logged in, what it held when it was asked,
- * and what it has said without an answer.
+ * What an edge stores in order to move a client's session: its login, the gate's last offer, its prepared statements and its requests in
+ * flight.
  */
 import { randomBytes } from "node:crypto";
 import type { Remake } from "../../../core/sql/move.ts";
@@ -34,11 +34,11 @@ export class SessionMemory {
   #follower = new SessionFollower(this.#prepared);
   readonly unanswered = new Unanswered();
   #witness: LoginWitness | null = new LoginWitness();
-  /** null: nobody can log in for its client. */
+  /** null: the login cannot be repeated. */
   #login: SeenLogin | null = null;
-  /** What it held when it was asked last; null: it was not. */
+  /** The gate's last offer; null: there is none. */
   #held: MoveOffer | null = null;
-  /** Its client has said that it leaves, or has gone without a word. */
+  /** The client has sent Terminate, or has closed its connection. */
   #isLeaving = false;
   #loginLosses = 0;
   /** What the client has received of its login, and how much of that the next PostgreSQL has not repeated yet. */
@@ -49,12 +49,12 @@ export class SessionMemory {
     return this.#isLeaving;
   }
 
-  /** Its client says nothing more: nobody needs another session. */
+  /** The client has closed its side, so it needs no new session. */
   leave(): void {
     this.#isLeaving = true;
   }
 
-  /** PostgreSQL has let the client in. */
+  /** The login is complete. */
   get hasStarted(): boolean {
     return this.#follower.hasStarted;
   }
@@ -69,12 +69,12 @@ export class SessionMemory {
     return this.#follower.isQuiet;
   }
 
-  /** What its client was told to cancel it by; null: not known. */
+  /** The cancel key that the client has; null: not known. */
   get cancelKey(): Buffer | null {
     return this.#login?.key ?? null;
   }
 
-  /** `mayLeave`: PostgreSQL hears it now. */
+  /** `mayLeave`: the bytes are forwarded now, so a Terminate takes effect. */
   fromClient(bytes: Buffer, piece: Piece, mayLeave: boolean): void {
     this.#witness?.fromClient(bytes);
     this.#follower.fromClient(bytes);
@@ -82,12 +82,12 @@ export class SessionMemory {
     if (mayLeave) this.#isLeaving = isTerminate(bytes);
   }
 
-  /** One request is kept, whole, and nothing else waits for an answer. */
+  /** Exactly one complete request is in flight, and it is buffered. */
   get keepsOneRequest(): boolean {
     return this.#follower.awaitsOneRequest && this.unanswered.keptBytes > 0;
   }
 
-  /** Returns what of it is the client's: what follows is the gate's word to us (OFFER-1). */
+  /** Returns the part that is for the client. The rest is an offer of the gate (OFFER-1). */
   fromServer(chunk: Buffer): Buffer {
     const ownBytes = this.#follower.fromServer(chunk);
     const own = ownBytes === chunk.length ? chunk : chunk.subarray(0, ownBytes);
@@ -109,7 +109,7 @@ export class SessionMemory {
     return this.#witness?.stage ?? null;
   }
 
-  /** LOGIN-2. False: the client is logged in, or its login cannot go on at another PostgreSQL. */
+  /** LOGIN-2. False: the client is logged in, or its login cannot continue at another PostgreSQL. */
   loseLogin(): boolean {
     if (this.loginStage === null || this.#isLeaving || loginLossesMax < ++this.#loginLosses) return false;
     this.#repeated = this.loginStage === "offered" ? this.#told : null;
@@ -144,7 +144,7 @@ export class SessionMemory {
     this.#held = offer;
   }
 
-  /** SESSIONMOVE-2. null: its client has said something since it told what it holds, or nobody can take its place. */
+  /** SESSIONMOVE-2. null: the client has sent something since the last offer, or the session cannot move. */
   moveFromRest(start: Buffer, storedKeyOf: (role: string) => Buffer | null): SessionMove | null {
     const held = this.#held;
     if (held === null || !this.#follower.isQuiet || !this.unanswered.isAtRestAfter(held.passedBytes))
@@ -152,7 +152,7 @@ export class SessionMemory {
     return this.move(held, start, storedKeyOf);
   }
 
-  /** null: nobody can take its place, and nothing has changed. */
+  /** null: the session cannot move, and nothing has changed. */
   move(
     { passedBytes, remake }: MoveOffer,
     start: Buffer,
@@ -167,12 +167,12 @@ export class SessionMemory {
     return new SessionMove(again.login, again.clientKey, state);
   }
 
-  /** `hasStoredKey`: of its role. */
+  /** `hasStoredKey`: whether the edge has the StoredKey of the session's role. */
   mayLogInAgain(hasStoredKey: boolean): boolean {
     return this.#login !== null && (this.#login.scram === null || hasStoredKey);
   }
 
-  /** For a session that `Continuity` recovers: nothing that is kept here is sent again. */
+  /** For a session that `Continuity` recovers: the buffered requests are not sent again. */
   moveWith(remake: Remake, again: LoginAgain, acceptance: Buffer | null = null): SessionMove {
     this.#held = null;
     this.#prepared.interrupt();
@@ -187,7 +187,7 @@ export class SessionMemory {
     );
   }
 
-  /** `clientKey`: null if no question is asked. null: nobody can log in for its client. */
+  /** null: the login cannot be repeated. Its `clientKey` is null if it required no password. */
   loginAgain(start: Buffer, storedKeyOf: (role: string) => Buffer | null): LoginAgain | null {
     const login = this.#login;
     const storedKey = storedKeyOf(startOf(start).user);
@@ -196,7 +196,7 @@ export class SessionMemory {
     return { login, clientKey };
   }
 
-  /** Another session goes on. */
+  /** The new session has taken over. */
   moved({ login }: SessionMove, settings: ReadonlyMap<string, string>): void {
     this.#login = { ...login, settings };
   }

@@ -1,4 +1,4 @@
-/** Planned changes that are cancelled once sessions were told to leave: each statement is executed once, and nobody waits in vain. */
+/** Switchovers that are cancelled after sessions were offered to move: each statement runs once, and no client hangs. */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import type { Client } from "pg";
@@ -47,7 +47,7 @@ async function writeThrough(connect: () => Promise<Client>, cancelChange: () => 
   await world.observer.query("drop table steps");
 }
 
-test("what sessions write all the time is written once, however many changes are cancelled", async () => {
+test("continuous writes are executed once, however many switchovers are cancelled", async () => {
   await writeThrough(
     () => world.connect({ query_timeout: 20_000 }),
     async () => {
@@ -97,7 +97,7 @@ test("the same for clients of another region, over TLS", async () => {
   );
 });
 
-test("a session goes on where it was though its edge never heard that a change was announced", async () => {
+test("a session continues at the same primary even if its edge never learned of the switchover", async () => {
   const client = await world.connect();
   await client.query("select 1");
   await world.prepare();

@@ -1,4 +1,4 @@
-/** SQL from an edge to the gate of another region: nothing can be read on the way, and strangers are told why they are refused. */
+/** SQL from an edge to the gate of another region is encrypted, and other processes are refused with a reason. */
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
@@ -110,7 +110,7 @@ test("between regions no statement and no row can be read", async () => {
   assert.deepEqual([isTls, /secret|user/i.test(tap.heard())], [true, false]);
 });
 
-test("an edge answers an agent of its region alone, and says why it refuses others", async () => {
+test("an edge responds only to an agent of its region, and reports why it refuses others", async () => {
   using state = folder();
   await using edge = await start(state.path, "west", {});
   const plain = await edge.post("/v1/gate", {});
@@ -173,7 +173,7 @@ async function requireTls(edge: TestEdge): Promise<void> {
   assert.deepEqual(told, { status: 200, body: { because: "" } });
 }
 
-test("a session from before every process spoke TLS goes over to it at rest, with what it holds", async () => {
+test("an idle plain-text session moves to TLS with its state once all processes support it", async () => {
   using west = folder();
   using north = folder();
   await using postgres = await startPostgres({ asksPassword: true });
@@ -216,7 +216,7 @@ test("a session from before every process spoke TLS goes over to it at rest, wit
   await observer.end();
 });
 
-test("when an authority is retired, sessions between regions go over to other connections, and lose nothing", async () => {
+test("when a CA is retired, sessions between regions move to new connections with their state", async () => {
   using west = folder();
   using north = folder();
   await using postgres = await startPostgres();
@@ -279,7 +279,7 @@ test("when an authority is retired, sessions between regions go over to other co
   }
 });
 
-test("where TLS does not get through, one session finds out, and the others are served as before", async () => {
+test("if TLS is blocked, one session detects that, and the others are served as before", async () => {
   using west = folder();
   using north = folder();
   await using postgres = await startPostgres();

@@ -1,4 +1,4 @@
-/** PgBouncer on either side of an edge, and psycopg: nobody sees an error when the primary changes as planned. */
+/** PgBouncer on either side of an edge, and psycopg, when the primary changes. */
 import assert from "node:assert/strict";
 import { execFile, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -72,7 +72,7 @@ const pgbench = (port: number, ...args: readonly string[]) =>
     );
   });
 
-test("clients of a PgBouncer before an edge, over TLS, see no error in planned changes", {
+test("clients of a PgBouncer in front of an edge, over TLS, see no error in switchovers", {
   skip,
 }, async () => {
   using state = folder();
@@ -142,7 +142,7 @@ function hasPsycopg(): boolean {
   }
 }
 
-test("psycopg goes on through planned changes, over TLS", {
+test("psycopg continues through switchovers, over TLS", {
   skip: !hasPsycopg() && "there is no psycopg2 here",
 }, async () => {
   using state = folder();

@@ -1,4 +1,4 @@
-/** Commits that somebody cancels while they wait for their standbys: no client hears that they are done, whatever it has set. */
+/** A commit whose wait for standbys is cancelled is not acknowledged, whatever the session has set. */
 import assert from "node:assert/strict";
 import { after, before, type TestContext, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
@@ -219,7 +219,7 @@ test("revoked functions fail no statement, and one function is enough for a proo
   await plain.end();
 });
 
-test("who hides warnings, or cancels what is just done, has all answers while standbys confirm commits", async () => {
+test("a session that hides warnings and sends late cancel requests gets all responses while standbys confirm commits", async () => {
   await world.tellRoles();
   const client = await world.connect(hidden);
   await client.query("create table numbers (n int)");
@@ -232,7 +232,7 @@ test("who hides warnings, or cancels what is just done, has all answers while st
   await client.end();
 });
 
-test("a replication connection, where PostgreSQL takes no call of a function, survives a slow command", async () => {
+test("a replication connection, which accepts no function call, survives a slow command", async () => {
   await world.observer.query("alter role app replication");
   const client = await world.connect({ replication: "database" });
   await client.query("select pg_sleep(1.05)");
@@ -240,7 +240,7 @@ test("a replication connection, where PostgreSQL takes no call of a function, su
   await client.end();
 });
 
-test("a commit that the client of a replication connection cancels is not told as done", async () => {
+test("a commit that the client of a replication connection cancels is not acknowledged", async () => {
   await world.observer.query("alter role app replication");
   const client = await world.connect({ ...hidden, replication: "database" });
   await waitFor("nobody");
@@ -254,7 +254,7 @@ test("a commit that the client of a replication connection cancels is not told a
   }
 });
 
-test("a session that crashes while its commit is in doubt ends, and its client does not wait for ever", async () => {
+test("a session is closed if its backend crashes during the commit proof", async () => {
   const client = await world.connect({ ...hidden, query_timeout: 20_000 });
   await waitFor("nobody");
   const answer = client.query(insert("it crashes")).then(

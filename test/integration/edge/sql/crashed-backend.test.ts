@@ -1,4 +1,4 @@
-/** One process of PostgreSQL crashes, and PostgreSQL ends all sessions: those at rest go on at the next primary, and their clients hear nothing of it. */
+/** When one backend crashes, PostgreSQL closes all sessions. Idle ones continue at the next primary without an error. */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import type { Client } from "pg";
@@ -9,7 +9,7 @@ const world = new SqlWorld();
 before(() => world.start());
 after(() => world.end());
 
-test("sessions at rest outlive the crash of another one, whether they hear warnings or not", async () => {
+test("idle sessions survive the crash of another backend, whether they receive warnings or not", async () => {
   const asked = await world.countAsked();
   const connect = async (more: object) => {
     const client = await world.connect(more);

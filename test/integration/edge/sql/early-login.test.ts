@@ -1,4 +1,4 @@
-/** Clients that were logged in at the next primary before a change: what becomes of them when it does not come as planned. */
+/** Early logins at the next primary, when the switchover does not go as planned. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
@@ -49,7 +49,7 @@ test("a client that the next primary refused before the change logs in after it"
   await client.end();
 });
 
-test("a client that only reads, and found no copy, cannot write after a change either", async () => {
+test("a read-only client that found no standby cannot write after a switchover either", async () => {
   const client = await world.connect({ port: world.edge.tcpReads["orders-db"]?.port });
   const ask = "select current_setting('default_transaction_read_only') as it";
   assert.deepEqual((await client.query(ask)).rows, [{ it: "on" }]);
@@ -58,7 +58,7 @@ test("a client that only reads, and found no copy, cannot write after a change e
   await client.end();
 });
 
-test("an edge notices that the gate of the next primary has gone, and waits for no word of it", async () => {
+test("an edge notices that the gate of the next primary is down, and does not wait for it", async () => {
   let closed = 0;
   const server = createServer((socket) => {
     socket
@@ -75,7 +75,7 @@ test("an edge notices that the gate of the next primary has gone, and waits for 
   server.close();
 });
 
-test("a session that is on its way to the next primary when a table names that stays there", async () => {
+test("a session that is connecting to the next primary keeps that connection when a table confirms it", async () => {
   const metrics = new Metrics();
   await using stack = new AsyncDisposableStack();
   const target = { host: "127.0.0.1", port: world.postgres.port };

@@ -1,4 +1,4 @@
-/** Connections of edges that a gate has not let in yet: how many there may be, and that a gate which closes does not wait for them. */
+/** The limits on connections that a gate has not admitted yet. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
@@ -35,7 +35,7 @@ async function listenFor(onSocket: (socket: Socket) => void) {
   return { port, [Symbol.dispose]: () => void server.close() };
 }
 
-test("a gate has a bounded number of handshakes under way, and those that are done do not count", async () => {
+test("a gate limits concurrent handshakes, and completed ones do not count", async () => {
   const carriers: Socket[] = [];
   let secure = 0;
   const tls = new EdgeTls(trust, () => secure++, undefined, 1);
@@ -75,7 +75,7 @@ test("a gate has a bounded number of handshakes under way, and those that are do
   for (const socket of [...edges, ...carriers]) socket.destroy();
 });
 
-test("a gate closes at once while edges are in the middle of their handshakes, or have left there", async () => {
+test("a gate closes at once despite incomplete or abandoned handshakes", async () => {
   const ways: readonly ((socket: Socket) => void)[] = [
     () => undefined,
     (socket) => socket.end(),
@@ -101,7 +101,7 @@ test("a gate closes at once while edges are in the middle of their handshakes, o
   }
 });
 
-test("a standby's gate takes a bounded number of clients before it leads", async () => {
+test("a standby's gate limits the number of early logins", async () => {
   await using postgres = await startWireServer("next", { asksPassword: true });
   const target = { host: "127.0.0.1", port: postgres.port };
   const edges = { hear: () => undefined, attend: () => false };

@@ -46,7 +46,7 @@ function order(mode: GateOrder["mode"], epoch: number, holdAt = NEVER, cutAt = N
 
 const portOf = (edge: TestEdge): number => edge.gates["pg-west"]!.port;
 
-test("a gate that nobody has opened lets nobody in", async () => {
+test("a gate accepts no client before its first order", async () => {
   using state = folder();
   await using postgres = await startWireServer();
   await using edge = await startHere(gateConfig(state.path, postgres.port));
@@ -114,7 +114,7 @@ test("stopped past its deadline and woken, a gate passes not one byte of an ackn
   assert.equal(late.received(), "");
 });
 
-test("stopped past holdAt but not cutAt, it keeps the acknowledgement, and passes it once it may again", async () => {
+test("stopped past holdAt but not cutAt, a gate holds the acknowledgement until a renewal", async () => {
   using state = folder();
   await using postgres = await startWireServer();
   await using edge = await startProcess(gateConfig(state.path, postgres.port));
@@ -212,7 +212,7 @@ test("a drain lets a transaction finish, holds what is idle, and counts what is 
   );
 });
 
-test("who waited for a writer connects one after another when the gate opens", async () => {
+test("waiting clients connect one at a time when the gate opens", async () => {
   using state = folder();
   await using postgres = await startWireServer();
   await using edge = await startHere(gateConfig(state.path, postgres.port));
@@ -227,7 +227,7 @@ test("who waited for a writer connects one after another when the gate opens", a
   assert.ok(postgres.mostStarting() < 10, `${postgres.mostStarting()} at once`);
 });
 
-test("a drain does not outrank the clock", async () => {
+test("a drain does not extend the deadline", async () => {
   using state = folder();
   await using postgres = await startWireServer();
   await using edge = await startHere(gateConfig(state.path, postgres.port));
@@ -263,7 +263,7 @@ test("clients that a gate holds cost PostgreSQL no connection, until it is open"
   await until(() => asking.received() === "N" && starting.received().endsWith("I"), "both go on");
 });
 
-test("before a commit clients may log in, and learn nothing of it", async () => {
+test("before the lease is committed, clients may authenticate but do not receive the result", async () => {
   using state = folder();
   await using postgres = await startWireServer("new", { asksPassword: true });
   await using edge = await startHere(gateConfig(state.path, postgres.port));
@@ -294,7 +294,7 @@ test("before a commit clients may log in, and learn nothing of it", async () => 
   await until(() => clients.every((client) => client.isClosed), "sessions of the lower epoch end");
 });
 
-test("a write whose wait for standbys was cancelled is not told as done, however it was sent, also to who hears no warnings", async () => {
+test("a write whose wait for standbys was cancelled is not acknowledged, in any protocol and at any message level", async () => {
   using state = folder();
   await using postgres = await startPostgres();
   await using edge = await startHere(gateConfig(state.path, postgres.port));

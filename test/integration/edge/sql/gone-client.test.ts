@@ -1,4 +1,4 @@
-/** Clients that vanish without a word, as killed processes do. */
+/** Clients that disconnect without Terminate, as killed processes do. */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { until } from "../../../edge/parts/edges.ts";
@@ -13,7 +13,7 @@ const sessions = async () =>
     (await world.observer.query("select count(*) from pg_stat_activity where usename = 'app'")).rows[0].count,
   );
 
-test("no session takes the place of one whose client is gone", async () => {
+test("a session whose client has disconnected is not moved", async () => {
   const asked = await world.countAsked();
   const clients = await Promise.all([world.connect(), world.connect(), world.connect()]);
   assert.equal(await sessions(), clients.length);

@@ -1,7 +1,4 @@
-/**
- * Sessions that go on at another primary: with all that they held, or not at all. Two members are played by one PostgreSQL behind two
- * gates, each with an epoch of its own: what a new session lacks there, it would lack at another member.
- */
+/** Sessions move to another primary with all of their state, or not at all. One PostgreSQL behind two gates stands for two members. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import type { Client } from "pg";
@@ -142,7 +139,7 @@ for (const major of [15, 18]) {
     });
     after(() => world.end());
 
-    test("sessions go on at the next primary with all that they held", async () => {
+    test("sessions continue at the next primary with all of their state", async () => {
       await world.observer.query(
         "alter database postgres set bytea_output = 'escape'; alter database postgres set app.house = 'first'",
       );
@@ -174,7 +171,7 @@ for (const major of [15, 18]) {
       await world.observer.query("alter database postgres reset all; alter role app reset all");
     });
 
-    test("who asks for the last value of a sequence after a change learns that the session ends, and nobody else does", async () => {
+    test("after a switchover, only sessions that request a lost sequence value are closed", async () => {
       await world.observer.query(`
         create table bills (id serial, n int); grant all on bills, bills_id_seq to app;
         create function next_bill() returns bigint language sql as $$ select nextval('bills_id_seq') $$;
@@ -213,7 +210,7 @@ for (const major of [15, 18]) {
       await world.observer.query("drop table bills cascade; drop function next_bill, last_bill");
     });
 
-    test("pg_stat_activity shows the last statement of a session's client, whatever we asked it since", async () => {
+    test("pg_stat_activity shows the client's last statement after a state query", async () => {
       const client = await world.connect();
       await client.query("select 'mine' as last");
       const pid = await pidOf(client);
@@ -232,7 +229,7 @@ for (const major of [15, 18]) {
       await client.end();
     });
 
-    test("sessions end if a function of their database may have seeded their random numbers", async () => {
+    test("a session is closed if it has called a function that seeds its random numbers", async () => {
       const client = await world.connect();
       await client.query("create function seed() returns void language sql as 'select setseed(0.5)'");
       const other = await world.connect();
@@ -243,7 +240,7 @@ for (const major of [15, 18]) {
       await world.observer.query("drop function seed");
     });
 
-    test("sessions are logged in at the next primary before the change, and nothing of them passes there yet", async () => {
+    test("sessions log in at the next primary before the switchover, and send no statement there yet", async () => {
       const clients = await Promise.all(Array.from({ length: 5 }, () => world.connect()));
       const pids = async (): Promise<readonly number[]> =>
         (await world.observer.query("select pid from pg_stat_activity where usename = 'app'")).rows.map(
@@ -266,7 +263,7 @@ for (const major of [15, 18]) {
       }
     });
 
-    test("sessions go on where they were when a change is cancelled", async () => {
+    test("sessions continue at the same primary when a switchover is cancelled", async () => {
       const clients = await Promise.all(Array.from({ length: 5 }, () => world.connect()));
       await world.prepare();
       await world.drain(false);
@@ -276,7 +273,7 @@ for (const major of [15, 18]) {
       await Promise.all(clients.map((client) => client.end()));
     });
 
-    test("a session with something that cannot be made again ends, and says that nothing was done", async () => {
+    test("a session whose state cannot be restored is closed with 57P03", async () => {
       const cases = await Promise.all(
         Object.entries(ends).map(async ([what, does]) => {
           const client = await world.connect();
@@ -294,7 +291,7 @@ for (const major of [15, 18]) {
       }
     });
 
-    test("prepared statements of a driver, and the unnamed one, are there again", async () => {
+    test("a driver's prepared statement is restored", async () => {
       const client = await world.connect();
       const named = { name: "add", text: "select $1::int + $2::int as sum" };
       assert.equal((await client.query({ ...named, values: [1, 2] })).rows[0].sum, 3);
@@ -304,7 +301,7 @@ for (const major of [15, 18]) {
       await client.end();
     });
 
-    test("a session goes on though the table of a statement that it has prepared is gone", async () => {
+    test("a session continues although the table of one of its prepared statements was dropped", async () => {
       await world.observer.query("create table gone (n int); grant all on gone to app");
       const client = await world.connect();
       const [stale, kept] = [
@@ -322,7 +319,7 @@ for (const major of [15, 18]) {
       await client.end();
     });
 
-    test("a session that asks for it listens again, and hears what is sent from then on", async () => {
+    test("with holdfast.listen=again, a moved session receives later notifications", async () => {
       const client = await world.connect({ options: "-c holdfast.listen=again" });
       const heard: string[] = [];
       client.on("notification", ({ channel, payload = "" }) => heard.push(`${channel}: ${payload}`));
@@ -338,7 +335,7 @@ for (const major of [15, 18]) {
       await client.end();
     });
 
-    test("statements that come while nobody leads wait, and are done once", async () => {
+    test("statements that arrive while there is no primary wait, and run once", async () => {
       await world.observer.query("create table if not exists marks (n int); grant all on marks to app");
       const clients = await Promise.all(Array.from({ length: 10 }, () => world.connect()));
       await world.drain();
@@ -352,7 +349,7 @@ for (const major of [15, 18]) {
       await Promise.all(clients.map((client) => client.end()));
     });
 
-    test("a statement that its client cancels while nobody leads is not executed, and the session goes on", async () => {
+    test("a statement that is cancelled while there is no primary is not executed, and the session continues", async () => {
       await world.observer.query("create table cancelled (n int); grant all on cancelled to app");
       const client = await world.connect();
       await client.query("select 1");
@@ -374,7 +371,7 @@ for (const major of [15, 18]) {
       await world.observer.query("drop table cancelled");
     });
 
-    test("a request to cancel finds the session that has taken the place of another", async () => {
+    test("a cancel request reaches a session that has moved", async () => {
       const client = await world.connect();
       await world.change();
       const asleep = client.query("select pg_sleep(20)");
@@ -386,7 +383,7 @@ for (const major of [15, 18]) {
       await client.end();
     });
 
-    test("after a new password a session ends, since nobody can log in for it", async () => {
+    test("after a password change a session is closed, because its login cannot be repeated", async () => {
       const client = await world.connect();
       const errors: (Error & { code?: string })[] = [];
       client.on("error", (error) => errors.push(error));
@@ -399,7 +396,7 @@ for (const major of [15, 18]) {
       await world.tellRoles();
     });
 
-    test("after an unplanned loss sessions go on if their state is known, and others end", async () => {
+    test("in a failover, sessions continue if their state is known, and others are closed", async () => {
       const connect = async (does: string) => {
         const client = await world.connect();
         const errors: Error[] = [];

@@ -1,4 +1,4 @@
-/** The gate of a standby: who reads there, for how long, and that nobody does once the member may lead. */
+/** The gate of a standby serves reads until its deadline, and never once the member may be primary. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EdgeGate } from "../../../../src/adapters/edge/edge-gate.ts";
@@ -9,7 +9,7 @@ import { adminToken, service, signed, table, target } from "../../../edge/parts/
 
 const anyPort = { host: "127.0.0.1", port: 0 };
 
-test("a gate lets clients read until its agent's word is over, and ends them before it lets others write", async () => {
+test("a gate serves readers until its agent's deadline, and closes them before it accepts writers", async () => {
   using state = folder();
   await using postgres = await startPostgres();
   const to = { host: "127.0.0.1", port: postgres.port };

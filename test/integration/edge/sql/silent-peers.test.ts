@@ -1,4 +1,4 @@
-/** A peer that has vanished is told from one that lives and reads nothing, by what Linux knows of the connection. */
+/** Linux's TCP counters distinguish a peer that has disappeared from one that has stopped reading. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { test } from "node:test";
@@ -9,7 +9,7 @@ const program = fileURLToPath(new URL("../../../edge/parts/silent-process.ts", i
 const ownNetwork = ["--map-root-user", "--net"];
 const canHaveOne = spawnSync("unshare", [...ownNetwork, "ip", "link"]).status === 0;
 
-test("a reader that pauses stays, and one that is gone with an answer on its way is ended", {
+test("a paused reader stays connected, and a peer that disappears during a response is reset", {
   skip: !canHaveOne && "no network of one's own can be had here",
 }, () => {
   const { stdout, stderr } = spawnSync("unshare", [...ownNetwork, process.execPath, program], {
@@ -19,7 +19,7 @@ test("a reader that pauses stays, and one that is gone with an answer on its way
   assert.deepEqual(JSON.parse(stdout || "null"), { livesWhilePaused: true, endedWhenGone: true }, stderr);
 });
 
-test("only unanswered tries of connections that stand count", () => {
+test("only unacknowledged retries of established connections count", () => {
   const line = (state: string, timer: string, tries: string, probes: number) =>
     `   0: 0100007F:1538 0302010A:C350 ${state} 00000010:00000000 ${timer}:00000014 ${tries}     0        ${probes} 4711 4`;
   const found = [

@@ -1,4 +1,4 @@
-/** TLS for SQL clients: programs that others wrote do over it, through edge and gate, what they do on a direct connection. */
+/** Third-party clients work over TLS through edge and gate as on a direct connection. */
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -124,7 +124,7 @@ function closed(socket: Socket): Promise<void> {
   });
 }
 
-test("who begins with TLS and does not mean PostgreSQL is refused", async () => {
+test("a direct TLS connection without the ALPN protocol postgresql is refused", async () => {
   for (const port of [edgePort(), gatePort()])
     for (const ALPNProtocols of [["http/1.1"], undefined]) {
       const socket = connect({ port, host: "127.0.0.1", rejectUnauthorized: false, ALPNProtocols });
@@ -134,7 +134,7 @@ test("who begins with TLS and does not mean PostgreSQL is refused", async () => 
   await until(async () => /sql_tls_failed_total [1-9]/.test(await edge.metrics()), "it is counted");
 });
 
-test("what came in plain text behind a request for TLS is not taken for a part of it", async () => {
+test("plain text after an SSLRequest is not treated as encrypted", async () => {
   for (const port of [edgePort(), gatePort()]) {
     const socket = connectTcp({ port, host: "127.0.0.1" });
     socket.write(Buffer.concat([sslRequest, startup()]));
@@ -142,7 +142,7 @@ test("what came in plain text behind a request for TLS is not taken for a part o
   }
 });
 
-test("an edge that wants TLS says so to who comes without, and takes requests to cancel as they come", {
+test("an edge that requires TLS rejects plain-text sessions with an error, and accepts plain-text cancel requests", {
   skip,
 }, async () => {
   const port = strict.tcp["orders-db"]?.port ?? 0;
@@ -226,7 +226,7 @@ function shown(port: number): Promise<string> {
   });
 }
 
-test("a new certificate is shown to new sessions, and one that is open goes on", async () => {
+test("new sessions get a new certificate, and open ones continue", async () => {
   const client = clientOf(edgePort(), { ssl: { rejectUnauthorized: false } });
   await client.connect();
   makeCertificate(state.path, "a", ["after.example"]);
