@@ -33,7 +33,7 @@ export interface PreparedAgain {
   readonly text: string;
   readonly types: readonly number[];
   /** Of a PREPARE: the types of its parameters. Absent: an older gate does not report them. */
-  readonly parameters?: readonly number[];
+  readonly parameterTypes?: readonly number[];
 }
 
 export type MoveDecision =
@@ -80,7 +80,7 @@ export function decideMove(holdings: readonly Holding[], user: string): MoveDeci
     else if (what === "prepared") statements.push({ name, text: value ?? "", types });
     else if (what === "unnamed") unnamed = { name, text: value ?? "", types };
     else if (what === "sql-prepared") {
-      statements.push({ name: "", text: value ?? "", types: [], parameters: types });
+      statements.push({ name: "", text: value ?? "", types: [], parameterTypes: types });
     } else if (what === "listens") {
       // Notifications that are sent before the new session listens do not reach it. Its client has accepted that.
       statements.push({ name: "", text: `listen "${name.replaceAll('"', '""')}"`, types: [] });

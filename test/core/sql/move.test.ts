@@ -93,5 +93,5 @@ test("a PREPARE of its own is executed again", () => {
   const prepare = "PREPARE p (int) AS select $1;";
   const decision = decideMove([who, holding("sql-prepared", "p", prepare)], "app");
   assert.ok(decision.kind === "moves");
-  assert.deepEqual(decision.remake.statements, [{ name: "", text: prepare, types: [], parameters: [] }]);
+  assert.deepEqual(decision.remake.statements, [{ name: "", text: prepare, types: [], parameterTypes: [] }]);
 });

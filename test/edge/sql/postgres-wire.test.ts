@@ -149,8 +149,8 @@ test("no bytes whatsoever make the follower throw or stall", () => {
     fc.property(fc.array(fc.uint8Array({ maxLength: 64 })), (chunks) => {
       const follower = new SessionFollower();
       for (const chunk of chunks) {
-        follower.fromServer(chunk);
-        follower.fromClient(chunk);
+        follower.fromServer(Buffer.from(chunk));
+        follower.fromClient(Buffer.from(chunk));
       }
     }),
   );

@@ -144,7 +144,7 @@ test("synchronous_commit is read from the options of a connection", () => {
 });
 
 const bind = (name: string, value = "") => message("B", `\0${name}\0${value}`);
-const hidesWarnings = (...chunks: Parameters<typeof read>) =>
+const hidesWarnings = (...chunks: readonly (Buffer | string | null)[]) =>
   read(...chunks).uses(new Set([marker.hidesWarnings]));
 
 const levels: Readonly<Record<string, boolean>> = {

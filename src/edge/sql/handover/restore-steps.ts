@@ -89,7 +89,7 @@ function prepare(statement: PreparedAgain, expectation: Expectation): RestoreSte
 
 /** PREPARE or LISTEN. */
 function runCommand(command: PreparedAgain, expectationOf: Expectations["of"]): RestoreStep {
-  const { text, parameters } = command;
+  const { text, parameterTypes: parameters } = command;
   const messages = [parse(command), bind, execute];
   const name = effectsOf(text).commands[0]?.name;
   if (name === undefined) return required(...messages);
