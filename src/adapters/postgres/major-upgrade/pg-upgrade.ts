@@ -180,6 +180,8 @@ async function readReports(data: string, wanted: RegExp): Promise<readonly strin
   for (const name of await readdir(directory, { recursive: true }).catch(() => [])) {
     if (!wanted.test(name)) continue;
     const lines = (await readFile(join(directory, name), "utf8")).split("\n");
+    // This worker only failed because pg_upgrade stopped the server after another one's error.
+    if (lines.some((line) => /^pg_restore: .*due to administrator command/.test(line))) continue;
     // pg_upgrade finds out that the member is running by trying to start it.
     const errors = lines.filter(
       (line) =>
