@@ -13,8 +13,8 @@ import {
   type SecretsFolder,
   trustFolderOf,
 } from "../../adapters/adapters.ts";
-import { isTlsRequired } from "../../core/model/access/feature-level.ts";
 import type { Readers } from "../../core/model/formats.ts";
+import { isTlsRequired } from "../../core/model/formats.ts";
 import { hostsOf } from "../../core/model/hosts.ts";
 import type { CertificateView, RevocationListView } from "../../core/model/status.ts";
 import type { WallMs } from "../../core/model/time.ts";

@@ -13,7 +13,7 @@
 import type { HostName, Revision } from "./id.ts";
 import type { AgentRecord } from "./record.ts";
 import type { Region } from "./topology.ts";
-import { firstVersion, isOlder, type Speaks, version } from "./version.ts";
+import { firstVersion, isOlder, newest, type Speaks, version } from "./version.ts";
 import { votersOf } from "./voters.ts";
 
 /** Format -> the first version that reads it. `docs/reference/state-and-formats.md` describes each. A name is never reused. */
@@ -111,6 +111,28 @@ export function isTooOld(readers: Readers, host: HostName, format: string, since
   if (listsFormat(readers, host, format)) return false;
   const { version = firstVersion, beside = {} } = seen.record;
   return [version, ...Object.values(beside)].some((running) => isOlder(running, since));
+}
+
+/** The oldest version that reads every format of the level. */
+export function minimumVersion(level: FeatureLevel | undefined): string {
+  return newest(Object.values(level?.formats ?? {}));
+}
+
+/** Hosts send their version from 0.5.0 on. */
+const lastUnreportedVersion = "0.4.0";
+
+/** Why a host with this version of Holdfast may not join; null if it may. */
+export function joinRefusal(level: FeatureLevel | undefined, version: string | undefined): string | null {
+  const needed = minimumVersion(level);
+  if (!isOlder(version ?? lastUnreportedVersion, needed)) return null;
+  const installed = version ?? `${lastUnreportedVersion} or older`;
+  return `this host has Holdfast ${installed}, and the cluster's feature level is ${needed}: install ${needed} or later, then run the same command again`;
+}
+
+/** Once a host requires TLS, only a recorded downgrade ends that. An unreachable or empty control store does not. */
+export function isTlsRequired(readers: Readers, wasRequired: boolean): boolean {
+  if (everyAgentReads(readers, "encrypted")) return true;
+  return wasRequired && !readers.featureLevel?.record.withdrawn.includes("encrypted");
 }
 
 /** The processes beside an agent, by name: `edge edge-west`, `fencer pg-west`. */

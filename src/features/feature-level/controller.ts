@@ -1,6 +1,6 @@
 /** Keeps the cluster's feature level in the control store (FORMAT-4). Any agent may write it. */
 import type { AgentState } from "../../core/machine/state.ts";
-import { minimumVersion } from "../../core/model/access/feature-level.ts";
+import { minimumVersion } from "../../core/model/formats.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { writeUntilKnown } from "../../runtime/writes.ts";

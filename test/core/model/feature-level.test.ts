@@ -1,8 +1,15 @@
 /** The stored feature level: missing information never lowers it, and a downgrade does. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { isTlsRequired, joinRefusal, minimumVersion } from "../../../src/core/model/access/feature-level.ts";
-import { everyAgentReads, type FormatName, formats, type Readers } from "../../../src/core/model/formats.ts";
+import {
+  everyAgentReads,
+  type FormatName,
+  formats,
+  isTlsRequired,
+  joinRefusal,
+  minimumVersion,
+  type Readers,
+} from "../../../src/core/model/formats.ts";
 import { isOlder, version } from "../../../src/core/model/version.ts";
 import { nextFeatureLevel } from "../../../src/features/feature-level/decisions.ts";
 

@@ -1,8 +1,7 @@
 /** What must hold during and between operations. The simulator's own oracle checks the acknowledged writes. */
 
-import { isTlsRequired } from "../../../src/core/model/access/feature-level.ts";
 import type { ArchiveRecord } from "../../../src/core/model/archive.ts";
-import { everyAgentReads } from "../../../src/core/model/formats.ts";
+import { everyAgentReads, isTlsRequired } from "../../../src/core/model/formats.ts";
 import { type LeaseRecord, recordKeys } from "../../../src/core/model/record.ts";
 import { type Micros, seconds } from "../../../src/sim/kernel.ts";
 import { storeName } from "../../../src/sim/shapes.ts";
