@@ -54,7 +54,7 @@ const idleSessions = 1000;
 const copiedRows = 500_000;
 
 await using stack = new AsyncDisposableStack();
-const { routes, admin, directory } = await startRoutes(stack, names, values.durable, values.before);
+const { routes, directory } = await startRoutes(stack, names, values.durable, values.before);
 const [rowsFile, copyFile] = [join(directory, "rows.sql"), join(directory, "copy.txt")];
 writeFileSync(rowsFile, "select * from pgbench_accounts where aid <= 5000");
 writeFileSync(copyFile, `1\t${"x".repeat(97)}\n`.repeat(copiedRows));
@@ -113,31 +113,29 @@ async function copy(...commands: readonly string[]): Promise<Sample[]> {
   return samples;
 }
 
-/** One route after the other, because PostgreSQL has connections for only one of them. Each session runs a query every 10 s. */
+/** Every route has its idle sessions at the same time, so that the routes can take turns. Each session runs a query every 10 s. */
 async function besideIdleSessions(): Promise<Sample[]> {
-  const samples: Sample[] = [];
-  for (const route of routes) {
-    // PgBouncer keeps its connections.
-    await admin.query(
-      "select pg_terminate_backend(pid) from pg_stat_activity where datname = 'via-pgbouncer' and datname <> $1",
-      [route.database],
-    );
-    const options = { database: route.database, query_timeout: 60_000, connectionTimeoutMillis: 60_000 };
-    const clients = Array.from({ length: idleSessions }, () => clientOf(route.port, options));
+  await using sessions = new AsyncDisposableStack();
+  const pools: Client[][] = [];
+  for (const { port, database } of routes) {
+    const options = { database, query_timeout: 60_000, connectionTimeoutMillis: 60_000 };
+    const clients = Array.from({ length: idleSessions }, () => clientOf(port, options));
     for (let at = 0; at < idleSessions; at += 10)
       await Promise.all(clients.slice(at, at + 10).map((client) => client.connect()));
-    // An edge reads a session's state once, at a query after its first second. The second query waits for that.
-    await pause(1000);
-    for (const client of clients) for (const sql of ["select 1", "select 2"]) await client.query(sql);
-    const queries: Promise<unknown>[] = [];
-    const timer = setInterval(
-      () => queries.push((clients[queries.length % idleSessions] as Client).query("select 1")),
-      10,
-    );
-    samples.push(...(await pgbenchInTurns([route], reads, turns).finally(() => clearInterval(timer))));
-    await Promise.all(queries);
-    await Promise.all(clients.map((client) => client.end()));
+    for (const client of clients) sessions.defer(() => client.end());
+    pools.push(clients);
   }
+  // An edge reads a session's state once, at a query after its first second. The second query waits for that.
+  await pause(1000);
+  for (const client of pools.flat()) for (const sql of ["select 1", "select 2"]) await client.query(sql);
+  const queries: Promise<unknown>[] = [];
+  const timer = setInterval(
+    () =>
+      queries.push(Promise.all(pools.map((pool) => pool[queries.length % idleSessions]?.query("select 1")))),
+    10,
+  );
+  const samples = await pgbenchInTurns(routes, reads, turns).finally(() => clearInterval(timer));
+  await Promise.all(queries);
   return samples;
 }
 

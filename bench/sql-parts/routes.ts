@@ -55,7 +55,12 @@ export async function startRoutes(
   if (account.switches) for (const path of [directory, keyFile]) chownSync(path, account.uid, account.gid);
   chmodSync(keyFile, 0o600);
   const more = [
-    ...[`max_connections=${sessionsMax}`, "shared_buffers=1GB", "max_wal_size=4GB", `fsync=${isDurable}`],
+    ...[
+      `max_connections=${sessionsMax * names.length}`,
+      "shared_buffers=1GB",
+      "max_wal_size=4GB",
+      `fsync=${isDurable}`,
+    ],
     ...["ssl=on", `ssl_cert_file=${certFile}`, `ssl_key_file=${keyFile}`],
   ];
   const postgres = stack.use(await startPostgres({ asksPassword: true, more }));
@@ -170,7 +175,7 @@ export async function startRoutes(
   const pids = routes.flatMap((route) => route.pids);
   const highest = Math.min(...pids.map((pid) => getPriority(pid)));
   for (const pid of pids) setPriority(pid, highest);
-  return { routes, admin, directory };
+  return { routes, directory };
 }
 
 /** SCRAM with one iteration. With the usual 4096, the client's key derivation is most of the time of a new connection. */
