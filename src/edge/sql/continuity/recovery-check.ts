@@ -59,7 +59,8 @@ with recursive named (name, kind, id) as (
   union select case when oid in (select inhrelid from pg_inherits) then '${anyWrite}' else relname::text end, 'external', oid
     from pg_class where oid >= 16384 and (relkind = 'f' or relkind = 'r' and relpersistence = 'u')),
 objects as materialized (
-  select case when name ~ '^[A-Za-z0-9_+]+$' then lower(name) else '${anyStatement}' end collate "C" as name, kind, id, is_by_table from (
+  select case when name ~ '^[A-Za-z0-9_+]+$' then lower(name) when is_by_table then '${anyWrite}' else '${anyStatement}' end collate "C" as name,
+    kind, id, is_by_table from (
     select *, case when kind = 'rule' or kind = 'function' and id in (select tgfoid from pg_trigger) then false end as is_by_table from named
     union select case when oid in (select inhrelid from pg_inherits) then '${anyWrite}' else relname::text end, kind, id, true
       from pg_class join (select tgrelid, 'function', tgfoid from pg_trigger where tgfoid >= 16384 and tgtype & 4 <> 0

@@ -7,7 +7,14 @@
 import type { Holding } from "../../../core/sql/move.ts";
 import { reportRequest } from "../continuity/tracker.ts";
 import { ownName } from "../continuity/wire.ts";
-import { code, cstringAt, type MessageTap, parseIn, typeSet } from "../protocol/message-cutter.ts";
+import {
+  code,
+  cstringAt,
+  isOwnNameAt,
+  type MessageTap,
+  parseIn,
+  typeSet,
+} from "../protocol/message-cutter.ts";
 import { isAsynchronousLevel } from "../protocol/startup-packet.ts";
 import { detached } from "../text/cache.ts";
 import {
@@ -93,6 +100,8 @@ export class StatementHistory implements MessageTap {
   message(type: number, bytes: Buffer, from: number, to: number, isWhole: boolean): void {
     if (this.#isRoundOver) this.#round = (this.#round + 1) % always;
     this.#isRoundOver = false;
+    // Of the edge's own statements only the report request matters, which is a comment.
+    if (type === parse && isOwnNameAt(bytes, from) && bytes[from + ownName.length + 1] !== code("-")) return;
     if (type === query) {
       this.#unnamed = this.#unnamedEffects = null;
       this.#add(

@@ -6,7 +6,14 @@
  */
 import type { PreparedAgain } from "../../../core/sql/move.ts";
 import { ownName } from "../continuity/wire.ts";
-import { cstringAt, type MessageTap, parseIn, typeSet, typesAt } from "../protocol/message-cutter.ts";
+import {
+  cstringAt,
+  isOwnNameAt,
+  type MessageTap,
+  parseIn,
+  typeSet,
+  typesAt,
+} from "../protocol/message-cutter.ts";
 import { cachedEffects, type TextEffects, unknownEffects } from "../text/effects.ts";
 import { nameMaxBytes } from "../text/tokens.ts";
 import { ParseSettings } from "./parse-settings.ts";
@@ -245,7 +252,8 @@ function pendingOf(type: string, bytes: Buffer, from: number, to: number, isWhol
   let statement: string | null = null;
   let portal: string | null = null;
   let parsed: Prepared | null = null;
-  if (type === "P") {
+  if (type === "P" && isOwnNameAt(bytes, from)) statement = ownName;
+  else if (type === "P") {
     const source = parseIn(bytes.toString("latin1", from, to));
     statement = source.name;
     parsed = isWhole

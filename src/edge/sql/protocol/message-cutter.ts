@@ -1,7 +1,7 @@
 /** Finds the boundaries of PostgreSQL's messages in a stream. A message is a type byte, a length of four bytes that counts itself, and a body. */
 import type { PreparedAgain } from "../../../core/sql/move.ts";
 import { headerBytes, lengthAt } from "../../../host/postgres-messages.ts";
-import { stringAt, uint32At, wholeMaxBytes } from "../continuity/wire.ts";
+import { ownName, stringAt, uint32At, wholeMaxBytes } from "../continuity/wire.ts";
 import { nameMaxBytes } from "../text/tokens.ts";
 
 export const code = (letter: string): number => letter.charCodeAt(0);
@@ -125,7 +125,14 @@ function endOfWhole(chunk: Buffer, at: number): number {
 export function cstringAt(bytes: Buffer, from: number, to: number): string {
   let end = from;
   while (end < to && bytes[end] !== 0) end++;
-  return end === from ? "" : bytes.toString("latin1", from, end);
+  if (end === from) return "";
+  return isOwnNameAt(bytes, from) ? ownName : bytes.toString("latin1", from, end);
+}
+
+/** Most messages around a write are the edge's own. Comparing their name is cheaper than decoding it. */
+export function isOwnNameAt(bytes: Buffer, from: number): boolean {
+  for (let at = 0; at < ownName.length; at++) if (bytes[from + at] !== ownName.charCodeAt(at)) return false;
+  return bytes[from + ownName.length] === 0;
 }
 
 /** The fields in the body of a Parse. */

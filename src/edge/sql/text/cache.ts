@@ -50,6 +50,8 @@ let lastKey: string | null = "";
 
 /** Several caches look up the same query one after the other. */
 function keyOf(sql: string): string | null {
+  // The edge's ticket query has a string and a comment, but never varies.
+  if (sql.startsWith("savepoint holdfast_")) return sql;
   if (sql !== lastQuery) lastKey = withoutNumbers(sql);
   lastQuery = sql;
   return lastKey;

@@ -576,12 +576,10 @@ describe("in a failover", () => {
         sessions.set(one, { client: await world.connect(name in sequenceCases ? { user: "other" } : {}) }),
       ),
     );
-    await Promise.all(
-      [...sessions].map(async ([one, { client }]) => {
-        for (const sql of one.before ?? [])
-          await (typeof sql === "object" && "raw" in sql ? sendRaw(client, sql.raw) : send(client, sql));
-      }),
-    );
+    // One at a time: the long pipeline could stall the edge until another case's write runs again, with another ID (CONTINUITY-13).
+    for (const [one, { client }] of sessions)
+      for (const sql of one.before ?? [])
+        await (typeof sql === "object" && "raw" in sql ? sendRaw(client, sql.raw) : send(client, sql));
     // With DO the transaction is not replayed, so its lock ends with the primary.
     const locker = await world.connect();
     await locker.query("begin; lock table locked; do $$ begin end $$");
