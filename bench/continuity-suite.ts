@@ -49,7 +49,7 @@ await gate.close();
 
 const tickets = await query(
   "create extension if not exists pg_stat_statements",
-  "select coalesce(sum(calls), 0) from pg_stat_statements where query ~ 'pg_current_xact_id_if_assigned.*pg_walfile_name'",
+  "select coalesce(sum(calls), 0) from pg_stat_statements where query ~ 'pg_current_xact_id_if_assigned.*pg_current_wal_insert_lsn'",
 );
 console.log(`the tests exited with ${exitCode}, after ${tickets} commit tickets`);
 writeResults(values.json, { command, isDirect: values.direct, exitCode, tickets: Number(tickets) });

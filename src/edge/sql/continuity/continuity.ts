@@ -233,6 +233,7 @@ export class Continuity {
   /** A new session has taken over: in a planned change, or with what `interrupt` returned. `parameters`: as it has reported them. */
   resume(failover: Failover, parameters: ReadonlyMap<string, string>): void {
     this.#isWarned = false;
+    this.#tracker.execution.timeline = null;
     const { sequences } = this.#tracker.execution.state;
     if (sequences !== null) sequences.isCarried = true;
     if (this.#lost === null) return;

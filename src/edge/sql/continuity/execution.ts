@@ -47,6 +47,8 @@ export class Execution {
   readonly #budget: JournalBudget;
   readonly #portals = new ByName<Portal>();
   transaction: Transaction;
+  /** The timeline of the current backend; null: no ticket has shown it yet. */
+  timeline: number | null = null;
   /** Statements of the current Query that have completed. */
   #completed = 0;
 

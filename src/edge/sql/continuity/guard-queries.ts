@@ -1,6 +1,6 @@
 /** The statements that the edge sends around a guarded write (`guard.ts`). */
-import { recording, type SequenceUse } from "./sequence-values.ts";
-import { ticketQuery } from "./ticket.ts";
+import { recording } from "./sequence-values.ts";
+import { firstTicketQuery, ticketQuery } from "./ticket.ts";
 import { ownStatement, sync, wire } from "./wire.ts";
 
 /** The same statements in both protocols, each with one ReadyForQuery. A Query is cheaper, but removes the client's unnamed statement. */
@@ -24,22 +24,27 @@ function batch(...statements: readonly string[]): Batch {
   };
 }
 
-function probesWith(...values: readonly string[]) {
-  const autocommit = [idleTimeout, savepoint, ticketQuery, ...values];
+function probesWith(ticket: string, ...values: readonly string[]) {
+  const autocommit = [idleTimeout, savepoint, ticket, ...values];
   return {
     // A BEGIN precedes a simple query. If that fails, PostgreSQL skips all messages up to a Sync.
     autocommit: { simple: batch(...autocommit).extended, extended: batch("begin", ...autocommit).extended },
-    "in-block": batch(savepoint, ticketQuery, release),
-    "before-commit": batch(savepoint, ticketQuery, ...values, release),
+    "in-block": batch(savepoint, ticket, release),
+    "before-commit": batch(savepoint, ticket, ...values, release),
   };
 }
 
 /** By the sequence values that they record. */
-export const probes = {
-  none: probesWith(),
-  lastval: probesWith(recording.lastval),
-  currval: probesWith(recording.currval),
-} satisfies Record<NonNullable<SequenceUse["asks"]> | "none", unknown>;
+function probesFor(ticket: string) {
+  return {
+    none: probesWith(ticket),
+    lastval: probesWith(ticket, recording.lastval),
+    currval: probesWith(ticket, recording.currval),
+  };
+}
+
+export const firstProbes = probesFor(firstTicketQuery);
+export const laterProbes = probesFor(ticketQuery);
 
 export const endings = {
   commit: batch("commit"),

@@ -8,12 +8,12 @@
  * - CONTINUITY-13. PostgreSQL itself ends the edge's block if the commit does not arrive in time, so a stalled edge keeps no locks. The edge
  *   then recovers the session as after a failover.
  */
-import { type Batch, endings, probes } from "./guard-queries.ts";
+import type { Execution } from "./execution.ts";
+import { type Batch, endings, firstProbes, laterProbes } from "./guard-queries.ts";
 import type { Request } from "./request.ts";
 import { addValue } from "./sequence-values.ts";
 import type { Role } from "./steps.ts";
 import { type Ticket, ticketIn } from "./ticket.ts";
-import type { Transaction } from "./transaction.ts";
 
 export type GuardMode = "autocommit" | "in-block" | "before-commit";
 
@@ -36,7 +36,7 @@ export class Guard {
   hasExpired = false;
   /** The part of the probe that the role may not run. */
   denied: "ticket" | "sequences" | null = null;
-  readonly #transaction: Transaction;
+  readonly #execution: Execution;
   /** What PostgreSQL is executing inside the savepoint; null: there is no savepoint. */
   #running: "ticket" | "sequences" | null = null;
   #ticket: Ticket | null = null;
@@ -45,15 +45,16 @@ export class Guard {
   #needsUndo = false;
   #hasFailed = false;
 
-  constructor(mode: GuardMode, request: Request | null, transaction: Transaction) {
+  constructor(mode: GuardMode, request: Request | null, execution: Execution) {
     this.mode = mode;
     this.request = request;
     this.isSimple = request?.messages[0]?.type === "Q";
-    this.statementsBefore = transaction.statements?.length ?? 0;
-    this.#transaction = transaction;
+    this.statementsBefore = execution.transaction.statements?.length ?? 0;
+    this.#execution = execution;
   }
 
-  probe(values: keyof typeof probes): string {
+  probe(values: keyof typeof firstProbes): string {
+    const probes = this.#execution.timeline === null ? firstProbes : laterProbes;
     return this.#textOf(probes[values][this.mode]);
   }
 
@@ -65,7 +66,7 @@ export class Guard {
     if (this.mode === "autocommit") {
       this.#isStreaming ||= heldMaxBytes < this.held.length;
       if (!this.#isStreaming) return "";
-      this.#transaction.dropJournal();
+      this.#execution.transaction.dropJournal();
     }
     const { held } = this;
     this.held = "";
@@ -81,14 +82,15 @@ export class Guard {
 
   /** Takes a message of the response to the probe. */
   probed(type: string, text: string): void {
-    if (type === "D") this.#ticket = ticketIn(text);
+    if (type === "D") this.#ticket = ticketIn(text, this.#execution.timeline);
     if (type !== "C") return;
     if (text.startsWith("SAVEPOINT", 5)) this.#running = "ticket";
     else if (text.startsWith("SELECT", 5)) {
-      this.#transaction.checked(this.#ticket);
+      this.#execution.transaction.checked(this.#ticket);
+      this.#execution.timeline ??= this.#ticket?.timeline ?? null;
       this.#running = "sequences";
     } else if (text.startsWith("DO", 5))
-      this.#transaction.sequences = { values: this.#values ?? new Map(), isCarried: false };
+      this.#execution.transaction.sequences = { values: this.#values ?? new Map(), isCarried: false };
   }
 
   /** CONTINUITY-7. False: the notice carries no sequence value. */

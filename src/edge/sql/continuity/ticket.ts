@@ -17,24 +17,27 @@ export interface Ticket {
   readonly xid: string;
   /** After the transaction's WAL records so far, and before its commit record. */
   readonly position: Lsn;
-  readonly timeline: number;
+  /** null: not known. */
+  readonly timeline: number | null;
 }
 
 /** It assigns no ID and writes nothing, so a transaction that changes no row stays read-only. */
 export const ticketQuery =
   "select /* holdfast commit ticket */ pg_catalog.pg_current_xact_id_if_assigned(), " +
-  "pg_catalog.pg_current_wal_insert_lsn(), pg_catalog.pg_walfile_name('0/1')";
+  "pg_catalog.pg_current_wal_insert_lsn()";
+/** A backend of a primary never changes its timeline, so only its first ticket reads it. */
+export const firstTicketQuery = `${ticketQuery}, pg_catalog.pg_walfile_name('0/1')`;
 
 const nullLength = 0xffff_ffff;
 
-/** `row`: the DataRow of `ticketQuery`. null: the transaction has not written. */
-export function ticketIn(row: string): Ticket | null {
+/** `row`: the DataRow of either query. `timeline`: of an earlier ticket. null: the transaction has not written. */
+export function ticketIn(row: string, timeline: number | null): Ticket | null {
   if (uint32At(row, 7) === nullLength) return null;
   const values: string[] = [];
   for (let at = 7; at < row.length; at += 4 + uint32At(row, at))
     values.push(row.slice(at + 4, at + 4 + uint32At(row, at)));
-  const [xid = "", position = "", walFile = ""] = values;
-  return { xid, position: parseLsn(position), timeline: timelineOf(walFile) };
+  const [xid = "", position = "", walFile] = values;
+  return { xid, position: parseLsn(position), timeline: walFile ? timelineOf(walFile) : timeline };
 }
 
 export function timelineOf(walFile: string): number {

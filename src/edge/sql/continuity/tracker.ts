@@ -268,7 +268,7 @@ export class Tracker {
   }
 
   #sendGuarded(mode: GuardMode, request: Request | null): void {
-    this.#guard = new Guard(mode, request, this.execution.transaction);
+    this.#guard = new Guard(mode, request, this.execution);
     this.#sendBatch(this.#guard.probe(this.#recordedValues), "probe", request);
   }
 

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { Continuity } from "../../../../src/edge/sql/continuity/continuity.ts";
 import { CrashEvidence } from "../../../../src/edge/sql/continuity/crash-evidence.ts";
-import { endings, probes } from "../../../../src/edge/sql/continuity/guard-queries.ts";
+import { endings, firstProbes, laterProbes } from "../../../../src/edge/sql/continuity/guard-queries.ts";
 import type { Failover } from "../../../../src/edge/sql/continuity/replay-rules.ts";
 import type { SequenceUse } from "../../../../src/edge/sql/continuity/sequence-values.ts";
 import {
@@ -66,7 +66,7 @@ function start({ freeBytes = 1_000_000, isProtected = true } = {}) {
 test("CONTINUITY-1: an autocommit write commits after its ticket has arrived, and is acknowledged after its commit", () => {
   const { session } = start();
   session.fromClient(insert);
-  assert.equal(session.takeForServer(), insert.slice(0, -sync.length) + probes.none.autocommit.extended);
+  assert.equal(session.takeForServer(), insert.slice(0, -sync.length) + firstProbes.none.autocommit.extended);
   session.fromServer(inserted);
   assert.equal(session.takeForServer(), "");
   session.fromServer(probed + ready("T"));
@@ -80,7 +80,7 @@ test("CONTINUITY-1: a simple query is sent as it is, inside a block of the edge"
   const { session } = start();
   const write = query("insert into t values (1)");
   session.fromClient(write);
-  assert.ok(session.takeForServer().endsWith(write + probes.none.autocommit.simple));
+  assert.ok(session.takeForServer().endsWith(write + firstProbes.none.autocommit.simple));
   session.fromServer(ownResponse("BEGIN") + complete("INSERT 0 1") + ready("T"));
   assert.equal(session.takeForServer(), "");
   session.fromServer(probed + ready("T"));
@@ -112,7 +112,7 @@ test("CONTINUITY-2: a transaction block takes one ticket", () => {
   const { exchange } = start();
   exchange(query("begin"), complete("BEGIN") + ready("T"));
   const write = query("insert into t values (1)");
-  assert.ok(exchange(insert, inserted + probed + ready("T")).endsWith(probes.none["in-block"].extended));
+  assert.ok(exchange(insert, inserted + probed + ready("T")).endsWith(firstProbes.none["in-block"].extended));
   assert.equal(exchange(write, complete("INSERT 0 1") + ready("T")), write);
   assert.equal(exchange(query("commit"), ""), query("commit"));
 });
@@ -331,7 +331,7 @@ test("CONTINUITY-2: a ticket from before the first changed row is replaced if an
   exchange(query("begin"), begun);
   exchange(query("delete from t"), complete("DELETE 0") + ready("T") + probed + ready("T"));
   exchange(query("select claim()"), complete("SELECT 1") + ready("T"));
-  assert.equal(exchange(query("commit"), ""), probes.none["before-commit"].extended);
+  assert.equal(exchange(query("commit"), ""), laterProbes.none["before-commit"].extended);
 });
 
 /** Loses the session, and returns how its recovery ends after these responses. */
@@ -417,4 +417,13 @@ test("CONTINUITY-14: a statement runs again only if the other sessions show that
     session.fromClient(request);
     assert.equal(recover(session, { crash: role() })?.kind, outcome, `${own} beside ${others}`);
   }
+});
+
+test("a ticket reads the timeline once, and again after a switchover", () => {
+  const { session, exchange } = start();
+  const readsTimeline = () =>
+    exchange(insert, inserted + probed + ready("T") + committed).includes("pg_walfile_name");
+  assert.deepEqual([readsTimeline(), readsTimeline()], [true, false]);
+  session.resume(failover, new Map());
+  assert.ok(readsTimeline());
 });

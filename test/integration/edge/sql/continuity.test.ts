@@ -78,6 +78,7 @@ const sequenceCases: Readonly<Record<string, Case>> = {
     ],
   },
   "lastval after an insert whose commit reached the standby": {
+    before: [note("earlier")],
     inFlight: ["replicated", [row("kept"), [], "add"], "INSERT"],
     after: [["select lastval()", "7"]],
   },
@@ -471,12 +472,12 @@ describe("without a failover", () => {
     const scripts = writes.flatMap((write) => [[write], ["begin", write, "commit"]]);
     const clients = await Promise.all(scripts.map(() => world.connect()));
     for (const client of clients) await send(client, note("granted"));
-    await world.observer.query("revoke execute on function pg_walfile_name from public");
+    await world.observer.query("revoke execute on function pg_current_wal_insert_lsn from public");
     for (const [at, client] of clients.entries()) {
       for (const sql of scripts[at] ?? []) await send(client, sql);
       await client.end();
     }
-    await world.observer.query("grant execute on function pg_walfile_name to public");
+    await world.observer.query("grant execute on function pg_current_wal_insert_lsn to public");
     assert.equal(await send(world.observer, "select count(*) from notes where tag = 'revoked'"), "6");
   });
 
