@@ -18,7 +18,7 @@ import { findSingletons, killSingletons } from "../host/singleton-processes.ts";
 import { type FencerConfig, readFencerFile } from "./config.ts";
 import { createLog } from "./log.ts";
 import { MemberFencer } from "./member-fencer.ts";
-import { openSocket, refuseASecond } from "./socket.ts";
+import { assertNotRunning, openSocket } from "./socket.ts";
 import { FencerStateFile } from "./state-file.ts";
 import { startWatchdog } from "./watchdog.ts";
 
@@ -36,14 +36,15 @@ async function main(): Promise<void> {
     throw new HoldfastError("HOLDFAST_FENCER_CONFIG_INVALID", "the option --config FILE.json is required");
   }
   const { members, watchdog: device } = readFencerFile(values.config);
-  for (const { socket } of members) await refuseASecond(socket);
-  preferMe();
+  for (const { socket } of members) await assertNotRunning(socket);
+  raisePriority();
   const boot = bootId();
   const guarded: Guarded[] = [];
   for (const member of members) guarded.push(await guardMember(member, boot));
   const fencers = guarded.map(({ fencer }) => fencer);
   const ofAll = { ...(members[0] as FencerConfig), member: "all" };
-  const watchdog = device === null ? null : startWatchdog(device, 500, together(fencers), createLog(ofAll));
+  const watchdog =
+    device === null ? null : startWatchdog(device, 500, combineFencers(fencers), createLog(ofAll));
 
   let stopping = false;
   const stop = async (why: string, exitCode: number) => {
@@ -77,14 +78,14 @@ interface Guarded {
 }
 
 async function guardMember(config: FencerConfig, boot: string): Promise<Guarded> {
-  const { memory, kept } = await FencerStateFile.open(config.stateFile);
+  const { stateFile, saved } = await FencerStateFile.open(config.stateFile);
   // A singleton either predates this process, or starts after a call of `seesSingleton` (SINGLETON-1). If there is none,
   // fencing can skip the search.
   let hasSingletons = findSingletons(config.dataDir).length > 0;
   const fencer = new MemberFencer(
     {
       now: monotonicNow,
-      async end(signal) {
+      async kill(signal) {
         // Singletons are stopped first: they have no gate, and the search for PostgreSQL reads a disk that may hang.
         const [singletons, tree] = await Promise.all([
           hasSingletons ? killSingletons(config.dataDir, signal) : 0,
@@ -92,12 +93,12 @@ async function guardMember(config: FencerConfig, boot: string): Promise<Guarded>
         ]);
         return tree.ended + singletons;
       },
-      memory,
+      stateFile,
       log: createLog(config),
       boot,
       aheadMaxMs: config.aheadMaxMs,
     },
-    kept,
+    saved,
     config.graceMs,
   );
   const seesSingleton = (name: string) => {
@@ -108,15 +109,15 @@ async function guardMember(config: FencerConfig, boot: string): Promise<Guarded>
 }
 
 /** Combines the members for the watchdog, which restarts the host if one of them cannot be killed. */
-function together(fencers: readonly MemberFencer[]): Pick<MemberFencer, "isArmed" | "isInCommand"> {
+function combineFencers(fencers: readonly MemberFencer[]): Pick<MemberFencer, "isArmed" | "isHealthy"> {
   return {
     isArmed: () => fencers.some((fencer) => fencer.isArmed()),
-    isInCommand: () => fencers.every((fencer) => fencer.isInCommand()),
+    isHealthy: () => fencers.every((fencer) => fencer.isHealthy()),
   };
 }
 
 /** Asks the kernel to schedule the fencer first and to kill it last when memory runs out, if permitted. */
-function preferMe(): void {
+function raisePriority(): void {
   comeFirst(-20);
   try {
     writeFileSync("/proc/self/oom_score_adj", "-1000");

@@ -10,31 +10,31 @@ import {
   keepAlive,
   neverArmed,
 } from "./deadline.ts";
-import type { FencerStateFile, Kept } from "./state-file.ts";
+import type { FencerStateFile, SavedState } from "./state-file.ts";
 
 export interface MemberFencerParts {
   /** CLOCK_MONOTONIC. */
   readonly now: () => InstantMs;
   /** Kills the member's whole process tree. Resolves once no process is left, with the number of killed ones. */
-  readonly end: (signal: AbortSignal) => Promise<number>;
-  readonly memory: FencerStateFile;
+  readonly kill: (signal: AbortSignal) => Promise<number>;
+  readonly stateFile: FencerStateFile;
   /** `change`: epoch of the change of primary that the line belongs to. */
   readonly log: (text: string, change?: Epoch) => void;
   readonly boot: string;
   readonly aheadMaxMs: SpanMs;
 }
 
-export interface Answer {
+export interface RequestOutcome {
   readonly done: boolean;
   readonly because: string;
 }
 
 /** Time limit of one attempt to kill the process tree; attempts are repeated until one succeeds. */
-const endTimeoutMs = 1_000;
+const killTimeoutMs = 1_000;
 /** Pause after a failed attempt, for example when a process is in uninterruptible disk sleep. */
 const retryMs = 20;
 /** How often to check that a killed member stays dead. A postmaster takes about 50 ms to accept clients; scanning /proc takes 2 ms. */
-const patrolMs = 50;
+const recheckMs = 50;
 /** Longest timer; deadlines are far nearer. */
 const timerMaxMs = 60_000;
 
@@ -51,27 +51,27 @@ export class MemberFencer {
   /** The last arming has not reached the disk; the next keepalive writes it again. */
   #armingUnwritten = false;
 
-  /** Starts to guard at once, and fires at once if the deadline in `kept` has passed. */
-  constructor(parts: MemberFencerParts, kept: Kept | null | "unreadable", graceMs: SpanMs) {
+  /** Starts to guard at once, and fires at once if the deadline in `saved` has passed. */
+  constructor(parts: MemberFencerParts, saved: SavedState | null | "unreadable", graceMs: SpanMs) {
     this.#parts = parts;
-    const known = kept === "unreadable" ? null : kept;
+    const known = saved === "unreadable" ? null : saved;
     this.#fired = known?.fired ?? 0;
     this.#lastFiring = known?.lastFiring ?? "";
     this.#state =
-      kept === "unreadable"
+      saved === "unreadable"
         ? { ...neverArmed, kind: "armed", deadline: parts.now() + graceMs, assumed: true }
-        : stateAtStart(known, parts.boot);
-    if (kept === "unreadable") {
+        : initialState(known, parts.boot);
+    if (saved === "unreadable") {
       parts.log(
         `the state file is unreadable: the fencer kills the member in ${graceMs} ms unless a keepalive arrives`,
       );
     }
     if (this.#state.kind === "fired")
-      this.#firing = this.#endMember("the fencer had fired before it was restarted");
+      this.#firing = this.#killMember("the fencer had fired before it was restarted");
     this.#wakeBy(this.#state.deadline);
   }
 
-  async keepAlive(request: { readonly epoch: Epoch; readonly deadline: InstantMs }): Promise<Answer> {
+  async keepAlive(request: { readonly epoch: Epoch; readonly deadline: InstantMs }): Promise<RequestOutcome> {
     if (isExpired(this.#state, this.#parts.now())) this.#expire(this.#parts.now());
     // A keepalive for a new epoch waits until the killed member is gone; one for an old epoch is refused at once.
     if (this.#state.firedEpoch < request.epoch) await this.#firing;
@@ -83,11 +83,11 @@ export class MemberFencer {
     this.#wakeBy(this.#state.deadline);
     const renews = before.kind === "armed" && before.epoch === request.epoch && !before.assumed;
     if (renews && !this.#armingUnwritten) {
-      this.#parts.memory.keep(this.#kept());
+      this.#parts.stateFile.save(this.#saved());
       return { done: true, because: "" };
     }
     this.#armingUnwritten = true;
-    if (!(await this.#parts.memory.keepDurably(this.#kept()))) return this.#unwritten();
+    if (!(await this.#parts.stateFile.saveDurably(this.#saved()))) return this.#unwritten();
     this.#armingUnwritten = false;
     if (!renews) this.#parts.log(`armed for epoch ${request.epoch}`, request.epoch);
     // The disk may have taken longer than the deadline allowed.
@@ -95,7 +95,7 @@ export class MemberFencer {
     return { done: true, because: "" };
   }
 
-  async disarm(request: { readonly epoch: Epoch }): Promise<Answer> {
+  async disarm(request: { readonly epoch: Epoch }): Promise<RequestOutcome> {
     const now = this.#parts.now();
     if (isExpired(this.#state, now)) this.#expire(now);
     await this.#firing;
@@ -104,7 +104,7 @@ export class MemberFencer {
     if (outcome.kind === "refused") return { done: false, because: outcome.because };
     this.#state = outcome.state;
     if (before.kind !== "disarmed") this.#parts.log(`disarmed in epoch ${request.epoch}`, request.epoch);
-    return (await this.#parts.memory.keepDurably(this.#kept()))
+    return (await this.#parts.stateFile.saveDurably(this.#saved()))
       ? { done: true, because: "" }
       : this.#unwritten();
   }
@@ -124,7 +124,7 @@ export class MemberFencer {
   }
 
   /** Whether the watchdog device may be fed: false while a member that must die is still alive. */
-  isInCommand(): boolean {
+  isHealthy(): boolean {
     return (
       !isExpired(this.#state, this.#parts.now()) && (this.#state.kind !== "fired" || this.#state.confirmed)
     );
@@ -138,12 +138,12 @@ export class MemberFencer {
   async close(why: string): Promise<void> {
     this.#closed = true;
     if (this.#state.kind === "armed") {
-      this.#firing ??= this.#endMember(`${why} while armed for epoch ${this.#state.epoch}`);
+      this.#firing ??= this.#killMember(`${why} while armed for epoch ${this.#state.epoch}`);
     }
     await this.#firing;
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.#timer = null;
-    await this.#parts.memory.close();
+    await this.#parts.stateFile.close();
   }
 
   #wakeBy(at: InstantMs): void {
@@ -155,37 +155,37 @@ export class MemberFencer {
     this.#timer = setTimeout(() => {
       this.#timer = null;
       this.#wakesAt = Number.POSITIVE_INFINITY;
-      this.#look();
+      this.#onTimer();
     }, inMs);
   }
 
-  #look(): void {
+  #onTimer(): void {
     const now = this.#parts.now();
     if (isExpired(this.#state, now)) this.#expire(now);
     else if (this.#state.kind === "armed") this.#wakeBy(this.#state.deadline);
-    else if (this.#state.kind === "fired") this.#patrol();
+    else if (this.#state.kind === "fired") this.#killIfRestarted();
   }
 
   #expire(now: InstantMs): void {
     const late = (now - this.#state.deadline).toFixed(1);
-    this.#firing ??= this.#endMember(
+    this.#firing ??= this.#killMember(
       `no keepalive in epoch ${this.#state.epoch}, ${late} ms past the deadline`,
     );
   }
 
   /** Kills a member that was started again after the fencer fired. */
-  #patrol(): void {
-    this.#firing ??= this.#endMember(
+  #killIfRestarted(): void {
+    this.#firing ??= this.#killMember(
       `it was started again after the fencer had fired in epoch ${this.#state.epoch}`,
     );
   }
 
-  async #endMember(why: string): Promise<void> {
+  async #killMember(why: string): Promise<void> {
     const again = this.#state.kind === "fired";
     this.#state = fire(this.#state);
     let ended = 0;
     try {
-      ended = await this.#endUntilGone();
+      ended = await this.#killUntilGone();
     } finally {
       this.#firing = null;
     }
@@ -196,17 +196,17 @@ export class MemberFencer {
       // The log line belongs to the trace of the failover that follows.
       this.#parts.log(`fired: ${why}; killed ${ended} processes, none is left`, this.#state.epoch + 1);
       // Not awaited: the fencer must keep working while a disk hangs.
-      void this.#parts.memory.keepDurably(this.#kept());
+      void this.#parts.stateFile.saveDurably(this.#saved());
     }
-    if (!this.#closed) this.#wakeBy(this.#parts.now() + patrolMs);
+    if (!this.#closed) this.#wakeBy(this.#parts.now() + recheckMs);
   }
 
-  async #endUntilGone(): Promise<number> {
+  async #killUntilGone(): Promise<number> {
     let ended = 0;
     let problem = "";
     for (;;) {
       try {
-        const now = await this.#parts.end(AbortSignal.timeout(endTimeoutMs));
+        const now = await this.#parts.kill(AbortSignal.timeout(killTimeoutMs));
         ended += now;
         if (now === 0) return ended;
       } catch (error) {
@@ -219,19 +219,28 @@ export class MemberFencer {
     }
   }
 
-  #kept(): Kept {
+  #saved(): SavedState {
     const { boot } = this.#parts;
     return { boot, state: this.#state, fired: this.#fired, lastFiring: this.#lastFiring };
   }
 
-  #unwritten(): Answer {
-    return { done: false, because: `the fencer cannot write its state file: ${this.#parts.memory.problem}` };
+  #unwritten(): RequestOutcome {
+    return {
+      done: false,
+      because: `the fencer cannot write its state file: ${this.#parts.stateFile.problem}`,
+    };
   }
 }
 
 /** The state to start with. After a reboot of the host the member is gone, but epochs in which the fencer fired stay refused (FENCER-4). */
-function stateAtStart(kept: Kept | null, boot: string): DeadlineState {
-  if (kept === null) return neverArmed;
-  if (kept.boot === boot) return { ...kept.state, confirmed: false };
-  return { ...kept.state, kind: "disarmed", deadline: neverArmed.deadline, confirmed: false, assumed: false };
+function initialState(saved: SavedState | null, boot: string): DeadlineState {
+  if (saved === null) return neverArmed;
+  if (saved.boot === boot) return { ...saved.state, confirmed: false };
+  return {
+    ...saved.state,
+    kind: "disarmed",
+    deadline: neverArmed.deadline,
+    confirmed: false,
+    assumed: false,
+  };
 }

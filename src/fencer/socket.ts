@@ -6,15 +6,15 @@ import { type FencerReply, lineBytesMax, parseQuestion } from "../adapters/fence
 import { HoldfastError } from "../core/model/error-code.ts";
 import { fencerReads } from "../core/model/formats.ts";
 import { version } from "../core/model/version.ts";
-import type { Answer, MemberFencer } from "./member-fencer.ts";
+import type { MemberFencer, RequestOutcome } from "./member-fencer.ts";
 
 /** An agent keeps one connection open, and a command opens one briefly. */
 const connectionsMax = 32;
 const waitingBytesMax = 64 * 1024;
 
 /** Rejects with HOLDFAST_FENCER_ALREADY_RUNNING if another fencer has the socket open, even if it is frozen. */
-export async function refuseASecond(path: string): Promise<void> {
-  if (await isAnswered(path)) throw alreadyRunning(path);
+export async function assertNotRunning(path: string): Promise<void> {
+  if (await isListening(path)) throw alreadyRunning(path);
 }
 
 export async function openSocket(
@@ -37,7 +37,7 @@ export async function openSocket(
   chmodSync(own, 0o600);
   const inode = statSync(own).ino;
   try {
-    await takeName(own, path);
+    await linkSocket(own, path);
   } finally {
     rmSync(own, { force: true });
   }
@@ -51,7 +51,7 @@ export async function openSocket(
   };
 }
 
-async function takeName(own: string, path: string): Promise<void> {
+async function linkSocket(own: string, path: string): Promise<void> {
   for (;;) {
     try {
       linkSync(own, path);
@@ -65,10 +65,10 @@ async function takeName(own: string, path: string): Promise<void> {
         "HOLDFAST_FILE_UNWRITABLE",
         `cannot listen on ${path}: a ${found.isDirectory() ? "folder" : "file"} with this name exists; move it away, or choose another state folder`,
       );
-    const standing = found?.ino;
-    if (await isAnswered(path)) throw alreadyRunning(path);
+    const staleInode = found?.ino;
+    if (await isListening(path)) throw alreadyRunning(path);
     // Removes only the socket that was found dead.
-    if (statSync(path, { throwIfNoEntry: false })?.ino === standing) rmSync(path, { force: true });
+    if (statSync(path, { throwIfNoEntry: false })?.ino === staleInode) rmSync(path, { force: true });
   }
 }
 
@@ -83,7 +83,7 @@ function listen(server: Server, path: string): Promise<void> {
 }
 
 /** Whether a fencer has the socket open. The kernel accepts connections for a frozen one and refuses them for a dead one. */
-function isAnswered(path: string): Promise<boolean> {
+function isListening(path: string): Promise<boolean> {
   return new Promise((resolve, reject) => {
     const socket = connect(path);
     socket.once("connect", () => {
@@ -121,25 +121,25 @@ function serve(socket: Socket, guard: Guard): void {
     for (let end = rest.indexOf("\n"); 0 <= end; end = rest.indexOf("\n")) {
       const line = rest.slice(0, end);
       rest = rest.slice(end + 1);
-      void answer(line, socket, guard);
+      void respond(line, socket, guard);
     }
     if (lineBytesMax < rest.length) socket.destroy();
   });
 }
 
-async function answer(line: string, socket: Socket, guard: Guard): Promise<void> {
-  const question = parseQuestion(line);
-  if (question === null) {
+async function respond(line: string, socket: Socket, guard: Guard): Promise<void> {
+  const request = parseQuestion(line);
+  if (request === null) {
     socket.destroy();
     return;
   }
-  const { done, because } = await answerOf(question, guard);
+  const { done, because } = await handleRequest(request, guard);
   // Disconnects a client that does not read its responses.
   if (waitingBytesMax < socket.writableLength) socket.destroy();
   if (socket.destroyed) return;
   const { firedEpoch: burntEpoch, ...rest } = guard.fencer.state();
   const reply: FencerReply = {
-    id: question.id,
+    id: request.id,
     done,
     because,
     version,
@@ -149,20 +149,20 @@ async function answer(line: string, socket: Socket, guard: Guard): Promise<void>
   socket.write(`${JSON.stringify(reply)}\n`);
 }
 
-async function answerOf(
-  question: NonNullable<ReturnType<typeof parseQuestion>>,
+async function handleRequest(
+  request: NonNullable<ReturnType<typeof parseQuestion>>,
   { fencer, seesSingleton }: Guard,
-): Promise<Answer> {
-  switch (question.ask) {
+): Promise<RequestOutcome> {
+  switch (request.ask) {
     case "pet": // The released wire name of a keepalive.
-      return fencer.keepAlive(question);
+      return fencer.keepAlive(request);
     case "disarm":
-      return fencer.disarm(question);
+      return fencer.disarm(request);
     case "guards": {
-      const isSeen = seesSingleton(question.name);
+      const isSeen = seesSingleton(request.name);
       const { armed, epoch } = fencer.state();
-      if (!armed || epoch !== question.epoch)
-        return { done: false, because: `the fencer is not armed for epoch ${question.epoch}` };
+      if (!armed || epoch !== request.epoch)
+        return { done: false, because: `the fencer is not armed for epoch ${request.epoch}` };
       const because =
         "the fencer cannot see its process: run the fencer as the same user as the agent, in the same PID namespace";
       return { done: isSeen, because: isSeen ? "" : because };
@@ -172,6 +172,6 @@ async function answerOf(
     case "unknown":
       return { done: false, because: `this fencer has version ${version}, which does not know this request` };
     default:
-      return question satisfies never;
+      return request satisfies never;
   }
 }

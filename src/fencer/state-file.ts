@@ -17,7 +17,7 @@ import { crc32 } from "node:zlib";
 import { HoldfastError } from "../core/model/error-code.ts";
 import type { DeadlineState } from "./deadline.ts";
 
-export interface Kept {
+export interface SavedState {
   /** Boot id of the host. After a reboot the deadline is meaningless and the member's processes are gone. */
   readonly boot: string;
   readonly state: DeadlineState;
@@ -34,7 +34,7 @@ const firingTextMax = 100;
 export class FencerStateFile {
   readonly #file: FileHandle;
   #sequence: number;
-  #next: Waiting | null = null;
+  #next: PendingWrite | null = null;
   #writing: Promise<void> | null = null;
   /** Error of the last write; empty if it succeeded. */
   problem = "";
@@ -44,8 +44,10 @@ export class FencerStateFile {
     this.#sequence = sequence;
   }
 
-  /** Opens or creates the file. `kept` is null for a new file and "unreadable" for damaged or unknown content. */
-  static async open(path: string): Promise<{ memory: FencerStateFile; kept: Kept | null | "unreadable" }> {
+  /** Opens or creates the file. `saved` is null for a new file and "unreadable" for damaged or unknown content. */
+  static async open(
+    path: string,
+  ): Promise<{ stateFile: FencerStateFile; saved: SavedState | null | "unreadable" }> {
     try {
       mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
       const file = await open(path, constants.O_RDWR | constants.O_CREAT, 0o600);
@@ -58,8 +60,8 @@ export class FencerStateFile {
         await file.write(Buffer.alloc(2 * slotStride, " "), 0, 2 * slotStride, 0);
         await file.sync();
       }
-      const memory = new FencerStateFile(file, newest?.sequence ?? 0);
-      return { memory, kept: newest?.kept ?? (isBlank(bytes, bytesRead) ? null : "unreadable") };
+      const stateFile = new FencerStateFile(file, newest?.sequence ?? 0);
+      return { stateFile, saved: newest?.saved ?? (isBlank(bytes, bytesRead) ? null : "unreadable") };
     } catch (error) {
       throw new HoldfastError(
         "HOLDFAST_FENCER_MEMORY_UNUSABLE",
@@ -70,15 +72,15 @@ export class FencerStateFile {
   }
 
   /** Writes the newest given state, one write at a time, so that a hanging disk blocks only one thread (FENCERFILE-2). */
-  keep(kept: Kept): void {
-    this.#next = { kept, durable: this.#next?.durable ?? false, settle: this.#next?.settle ?? [] };
+  save(saved: SavedState): void {
+    this.#next = { saved, durable: this.#next?.durable ?? false, settle: this.#next?.settle ?? [] };
     this.#start();
   }
 
   /** FENCERFILE-3. Resolves with true once this state, or a newer one, is on the disk, and with false if that failed. Never rejects. */
-  keepDurably(kept: Kept): Promise<boolean> {
+  saveDurably(saved: SavedState): Promise<boolean> {
     return new Promise((resolve) => {
-      this.#next = { kept, durable: true, settle: [...(this.#next?.settle ?? []), resolve] };
+      this.#next = { saved, durable: true, settle: [...(this.#next?.settle ?? []), resolve] };
       this.#start();
     });
   }
@@ -92,7 +94,7 @@ export class FencerStateFile {
       this.#next = null;
       try {
         this.#sequence += 1;
-        const slot = formatSlot(this.#sequence, job.kept);
+        const slot = formatSlot(this.#sequence, job.saved);
         await this.#file.write(slot, 0, slot.length, (this.#sequence % 2) * slotStride);
         if (job.durable) await this.#file.datasync();
         this.problem = "";
@@ -112,8 +114,8 @@ export class FencerStateFile {
   }
 }
 
-interface Waiting {
-  readonly kept: Kept;
+interface PendingWrite {
+  readonly saved: SavedState;
   readonly durable: boolean;
   readonly settle: readonly ((done: boolean) => void)[];
 }
@@ -126,7 +128,7 @@ interface StoredState extends Omit<DeadlineState, "kind" | "deadline" | "firedEp
   readonly burntEpoch: number;
 }
 
-interface Stored extends Omit<Kept, "state"> {
+interface Stored extends Omit<SavedState, "state"> {
   readonly sequence: number;
   readonly fuse?: StoredState;
 }
@@ -152,9 +154,9 @@ function fromStored(stored: StoredState | undefined): DeadlineState | null {
   };
 }
 
-function formatSlot(sequence: number, kept: Kept): Buffer {
-  const lastFiring = kept.lastFiring.slice(0, firingTextMax);
-  const { state, ...rest } = kept;
+function formatSlot(sequence: number, saved: SavedState): Buffer {
+  const lastFiring = saved.lastFiring.slice(0, firingTextMax);
+  const { state, ...rest } = saved;
   const text = JSON.stringify({ sequence, ...rest, lastFiring, fuse: toStored(state) });
   const sum = crc32(text).toString(16).padStart(8, "0");
   const slot = Buffer.alloc(slotBytes, " ");
@@ -163,14 +165,14 @@ function formatSlot(sequence: number, kept: Kept): Buffer {
   return slot;
 }
 
-function readSlot(bytes: Buffer, at: number): { sequence: number; kept: Kept | "unreadable" } | null {
+function readSlot(bytes: Buffer, at: number): { sequence: number; saved: SavedState | "unreadable" } | null {
   const slot = bytes.toString("utf8", at, at + slotStride).trimEnd();
   const text = slot.slice(9);
   if (slot.slice(0, 8) !== crc32(text).toString(16).padStart(8, "0")) return null;
   const { sequence, fuse, ...rest } = JSON.parse(text) as Stored;
   // A newer version wrote a form that is unknown here. The older slot is no substitute: its deadline may be outdated.
   const state = fromStored(fuse);
-  return { sequence, kept: state === null ? "unreadable" : { ...rest, state } };
+  return { sequence, saved: state === null ? "unreadable" : { ...rest, state } };
 }
 
 /** Whether the file was created but never written. A file of zeros was lost in a crash and counts as unreadable. */

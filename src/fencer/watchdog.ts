@@ -11,19 +11,19 @@ import type { MemberFencer } from "./member-fencer.ts";
 export function startWatchdog(
   device: string,
   everyMs: SpanMs,
-  fencer: Pick<MemberFencer, "isArmed" | "isInCommand">,
+  fencer: Pick<MemberFencer, "isArmed" | "isHealthy">,
   log: (text: string) => void,
 ) {
   let file: FileHandle | null = null;
   let problem = "";
   let busy = false;
-  const turn = async () => {
+  const feed = async () => {
     if (busy) return;
     busy = true;
     try {
       if (fencer.isArmed() && file === null) file = await open(device, "w");
       if (file === null) return;
-      if (!fencer.isInCommand()) return; // Without a write the device reboots the host, which stops the member.
+      if (!fencer.isHealthy()) return; // Without a write the device reboots the host, which stops the member.
       if (fencer.isArmed()) await file.write(".");
       else await release();
       problem = "";
@@ -42,11 +42,11 @@ export function startWatchdog(
     await closing?.write("V");
     await closing?.close();
   };
-  const timer = setInterval(() => void turn(), everyMs);
+  const timer = setInterval(() => void feed(), everyMs);
   return {
     async close() {
       clearInterval(timer);
-      if (fencer.isInCommand()) await release();
+      if (fencer.isHealthy()) await release();
     },
   };
 }

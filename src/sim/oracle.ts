@@ -35,7 +35,7 @@
  * TRAP-10. No standby follows a primary that has not committed.
  */
 
-import { askedByItself } from "../core/machine/failback.ts";
+import { automaticRequester } from "../core/machine/failback.ts";
 import type { AgentState } from "../core/machine/state.ts";
 import type { LeaseRecord, RequestRecord } from "../core/model/record.ts";
 import { recordKeys, splitKey } from "../core/model/record.ts";
@@ -137,7 +137,7 @@ export class Oracle {
 
   /** FAILBACK-3 and P8: the reported outcome of a request is the real one. */
   #onRequest(record: RequestRecord | null): void {
-    if (record?.by === askedByItself && record.kind === "failback" && !this.#givenBack.has(record.id)) {
+    if (record?.by === automaticRequester && record.kind === "failback" && !this.#givenBack.has(record.id)) {
       this.#givenBack.add(record.id);
       this.#world.kernel.hit("a role was given back unasked");
       const { perDayMax } = this.#world.topology.failback;

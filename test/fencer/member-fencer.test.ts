@@ -7,19 +7,19 @@ import { type TestContext, test } from "node:test";
 import { MemberFencer } from "../../src/fencer/member-fencer.ts";
 import { FencerStateFile } from "../../src/fencer/state-file.ts";
 
-async function scene(t: TestContext, end: () => Promise<number>) {
+async function scene(t: TestContext, kill: () => Promise<number>) {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-fencer-"));
-  const { memory, kept } = await FencerStateFile.open(join(folder, "state"));
+  const { stateFile, saved } = await FencerStateFile.open(join(folder, "state"));
   const world = { now: 0, said: [] as string[] };
   const parts = {
     now: () => world.now,
-    end,
-    memory,
+    kill,
+    stateFile,
     log: (text: string) => world.said.push(text),
     boot: "boot-1",
     aheadMaxMs: 1_000_000,
   };
-  const fencer = new MemberFencer(parts, kept, 500);
+  const fencer = new MemberFencer(parts, saved, 500);
   t.after(async () => {
     await fencer.close("the test is over");
     rmSync(folder, { recursive: true });
@@ -49,11 +49,11 @@ test("the fencer retries a failing kill until no process is left, and cannot be 
   });
   await fencer.keepAlive({ epoch: 1, deadline: 500_000 });
   world.now = 500_001;
-  assert.equal(fencer.isInCommand(), false);
+  assert.equal(fencer.isHealthy(), false);
   const answer = await fencer.keepAlive({ epoch: 2, deadline: 900_000 });
   assert.equal(answer.done, true);
   assert.equal(stuck, 0);
-  assert.equal(fencer.isInCommand(), true);
+  assert.equal(fencer.isHealthy(), true);
   assert.equal(world.said.filter((line) => line.includes("hangs in its disk")).length, 1);
 });
 
@@ -63,11 +63,18 @@ test("after a restart of the host nothing is armed, and an epoch in which it fir
   world.now = 500_001;
   await fencer.disarm({ epoch: 6 });
   await fencer.keepAlive({ epoch: 7, deadline: 900_000 });
-  const { memory, kept } = await FencerStateFile.open(join(folder, "state"));
-  assert.ok(kept !== null && kept !== "unreadable");
-  assert.deepEqual([kept.state.kind, kept.state.epoch, kept.state.firedEpoch], ["armed", 7, 6]);
-  const parts = { now: () => 10, end: async () => 0, memory, log: () => {}, boot: "boot-2", aheadMaxMs: 1e6 };
-  const next = new MemberFencer(parts, kept, 500);
+  const { stateFile, saved } = await FencerStateFile.open(join(folder, "state"));
+  assert.ok(saved !== null && saved !== "unreadable");
+  assert.deepEqual([saved.state.kind, saved.state.epoch, saved.state.firedEpoch], ["armed", 7, 6]);
+  const parts = {
+    now: () => 10,
+    kill: async () => 0,
+    stateFile,
+    log: () => {},
+    boot: "boot-2",
+    aheadMaxMs: 1e6,
+  };
+  const next = new MemberFencer(parts, saved, 500);
   assert.equal(next.state().armed, false);
   assert.equal((await next.keepAlive({ epoch: 6, deadline: 1000 })).done, false);
   assert.equal((await next.keepAlive({ epoch: 7, deadline: 1000 })).done, true);

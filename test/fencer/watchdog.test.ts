@@ -13,15 +13,15 @@ test("the device is fed while armed, closed with a V when disarmed, and starved 
   const folder = mkdtempSync(join(tmpdir(), "holdfast-watchdog-"));
   const device = join(folder, "watchdog");
   const read = () => (existsSync(device) ? readFileSync(device, "utf8") : "");
-  const { memory, kept } = await FencerStateFile.open(join(folder, "state"));
+  const { stateFile, saved } = await FencerStateFile.open(join(folder, "state"));
   let now = 0;
   let stuck = true;
-  const end = async () => {
+  const kill = async () => {
     if (stuck) throw new Error("it hangs in its disk");
     return 0;
   };
-  const parts = { now: () => now, end, memory, log: () => {}, boot: "b", aheadMaxMs: 1e6 };
-  const fencer = new MemberFencer(parts, kept, 500);
+  const parts = { now: () => now, kill, stateFile, log: () => {}, boot: "b", aheadMaxMs: 1e6 };
+  const fencer = new MemberFencer(parts, saved, 500);
   let turns = 0;
   const watched = new Proxy(fencer, {
     get: (target, name) => {

@@ -235,9 +235,9 @@ export const mutants: readonly Mutant[] = [
     name: "two tries of one renewal are one",
     trap: 0,
     file: "machine/machine.ts",
-    find: "const standing = write !== null && record?.stamp === write.record.stamp;",
+    find: "const isOwnWrite = write !== null && record?.stamp === write.record.stamp;",
     replace:
-      "const standing = write !== null && record?.renewal === write.record.renewal && record.epoch === write.record.epoch && record.phase === write.record.phase && record.holder === write.record.holder;",
+      "const isOwnWrite = write !== null && record?.renewal === write.record.renewal && record.epoch === write.record.epoch && record.phase === write.record.phase && record.holder === write.record.holder;",
   },
   {
     name: "one region's word is a majority",
@@ -288,7 +288,7 @@ export const mutants: readonly Mutant[] = [
     name: "a record that vanished is a data store without a past",
     trap: 0,
     file: "machine/bootstrap.ts",
-    find: "const because = whyNotFirst(turn, draft);",
+    find: "const because = whyNoBootstrap(turn, draft);",
     replace: `const because = "";`,
   },
   // ------------------------------------------------------------------ peers
@@ -324,8 +324,8 @@ export const mutants: readonly Mutant[] = [
     name: "whoever says that nothing is new is taken for a store that takes writes",
     trap: 0,
     file: "machine/machine.ts",
-    find: "      turn.state.storeHeardAt = turn.at;\n      return wasBlind",
-    replace: "      seeStore(turn);\n      return wasBlind",
+    find: "      turn.state.storeHeardAt = turn.at;\n      return wasStoreLost",
+    replace: "      markStoreAvailable(turn);\n      return wasStoreLost",
   },
   {
     name: "a promise is given after the vote",
@@ -379,7 +379,7 @@ export const mutants: readonly Mutant[] = [
     name: "an agent that was started on a copy of the host gives the lease up",
     trap: 0,
     file: "machine/relinquish.ts",
-    find: "  if (mayLeadElsewhere(turn, draft, tenure, lease)) return;\n",
+    find: "  if (mayBePrimaryElsewhere(turn, draft, tenure, lease)) return;\n",
     replace: "",
   },
   {
@@ -523,7 +523,7 @@ export const mutants: readonly Mutant[] = [
     name: "a copy that is gone is waited for, for ever",
     trap: 0,
     file: "machine/replication-quorum.ts",
-    find: "const isGone = !isTended && until <= turn.at;",
+    find: "const isGone = !isManaged && until <= turn.at;",
     replace: "const isGone = false;",
   },
   {
@@ -552,8 +552,8 @@ export const mutants: readonly Mutant[] = [
     name: "a gate that was left open stays open for the next epoch",
     trap: 0,
     file: "machine/holder.ts",
-    find: `  orderGate(turn, draft, "closed");\n  if (isMaking(record)`,
-    replace: "  if (isMaking(record)",
+    find: `  orderGate(turn, draft, "closed");\n  if (needsInitialization(record)`,
+    replace: "  if (needsInitialization(record)",
     // An order for the next epoch ends what the last one had let in, whatever it is.
     also: [{ file: "machine/holder.ts", find: `    orderGate(turn, draft, "login");\n`, replace: "" }],
   },
@@ -645,13 +645,13 @@ export const mutants: readonly Mutant[] = [
   {
     name: "the last words of the dead are counted",
     trap: 0,
-    file: "machine/sights.ts",
+    file: "machine/observations.ts",
     find: "const fresh = seen !== undefined && seen.aliveSince < seen.seenAt && isAlive(turn, region);",
     replace: "const fresh = seen !== undefined && isAlive(turn, region);",
     also: [
       {
-        file: "machine/sights.ts",
-        find: "if (region === self) return { region, fresh: true, ...ownSights(turn) };",
+        file: "machine/observations.ts",
+        find: "if (region === self) return { region, fresh: true, ...ownObservations(turn) };",
         replace: "",
       },
     ],
@@ -712,7 +712,7 @@ export const mutants: readonly Mutant[] = [
     name: "nobody takes over what only the copy of the WAL has",
     trap: 0,
     file: "machine/claiming.ts",
-    find: "if (takeWal(turn, draft, lease, basis)) return;",
+    find: "if (fetchMissingWal(turn, draft, lease, basis)) return;",
     replace: "",
   },
   // ------------------------------------------------------------------ stalled and slow storage

@@ -1,6 +1,6 @@
 /** A region and its hosts, as the status shows them. */
 
-import { shownSights } from "../../core/machine/sights.ts";
+import { statusObservations } from "../../core/machine/observations.ts";
 import type { AgentState } from "../../core/machine/state.ts";
 import { urlOf } from "../../core/model/address.ts";
 import { awaitsOf, versionsOf } from "../../core/model/formats.ts";
@@ -91,6 +91,6 @@ function viewHost(
     ...(Object.keys(awaits).length > 0 && { awaits }),
     ...(agentAlive && silentPlanes && { silentPlanes }),
     beatMsAgo,
-    sees: shownSights(state, name),
+    sees: statusObservations(state, name),
   };
 }

@@ -24,7 +24,14 @@ import { publishedCopies } from "../model/survival.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 import { type PolicyMode, whyNotPermitted } from "../model/topology.ts";
 import { countVotes, type Electorate, majorityOf } from "../model/voters.ts";
-import { prove, type SealedCopy, sealedCopies, type TakenWal, trustedCopies, withTaken } from "./proof.ts";
+import {
+  type FetchedWal,
+  prove,
+  type SealedCopy,
+  sealedCopies,
+  trustedCopies,
+  withFetchedWal,
+} from "./proof.ts";
 import type { RpoFacts } from "./within-rpo.ts";
 import { proofFor } from "./within-rpo.ts";
 
@@ -34,7 +41,7 @@ export interface ClaimFacts extends RpoFacts {
   /** The local member. */
   readonly member: MemberName;
   /** WAL that the local member fetched after its seal (PROOF-8), or null. */
-  readonly taken: TakenWal | null;
+  readonly taken: FetchedWal | null;
   /** Control store write latency by host, where known. */
   readonly storeMs: ReadonlyMap<HostName, SpanMs>;
   /** Hosts that vote on this lease (VOTER-2). */
@@ -101,24 +108,25 @@ export function decideClaim(facts: ClaimFacts): ClaimDecision {
   const forbidden = whyNotPermitted(dataStore, facts.regions, member);
   if (forbidden) return hold(forbidden);
   const damaged = whyDamaged(facts, member);
-  if (damaged) return ask(damaged, { kind: "loss", awaits: awaitedBy(facts) });
+  if (damaged) return ask(damaged, { kind: "loss", awaits: hostsWithoutSeal(facts) });
 
   const acceptsLoss = facts.approval?.allowDataLoss === true;
   const alone = trustedCopies(lease, facts.basis, facts.reports);
-  const trusted = facts.taken ? withTaken(alone, member, facts.taken) : alone;
+  const trusted = facts.taken ? withFetchedWal(alone, member, facts.taken) : alone;
   const highest = highestFloor(facts);
   const outdated = whyOutdated(facts, highest);
   // If no eligible member is trusted, an operator may accept any sealed member.
-  const isEnough = !acceptsLoss || (outdated === "" && trusted.some((copy) => couldLead(facts, copy.member)));
+  const isEnough =
+    !acceptsLoss || (outdated === "" && trusted.some((copy) => canBePromoted(facts, copy.member)));
   const copies = isEnough ? trusted : sealedCopies(facts.basis, facts.reports);
   // Only trusted members count in the proof, even if data loss is accepted. The last primary's disk may have been rolled
   // back.
   const proof = proofFor(facts, trusted, member);
   const forced = acceptsLoss && copies.some((copy) => copy.member === member);
   if (proof.kind === "unproven" && !forced) {
-    const { text, mayAccept } = whatHelps(facts, trusted);
+    const { text, mayAccept } = adviceWithoutProof(facts, trusted);
     const because = `${proof.because}; ${text}`;
-    return mayAccept ? ask(because, { kind: "loss", awaits: awaitedBy(facts) }) : hold(because);
+    return mayAccept ? ask(because, { kind: "loss", awaits: hostsWithoutSeal(facts) }) : hold(because);
   }
 
   if (outdated && !forced)
@@ -127,8 +135,8 @@ export function decideClaim(facts: ClaimFacts): ClaimDecision {
       { kind: "loss", awaits: [] },
     );
 
-  const unasked = whyUnasked(facts, member, proof.because);
-  if (unasked) return ask(unasked, { kind: "approval", awaits: [] });
+  const needsApproval = whyApprovalNeeded(facts, member, proof.because);
+  if (needsApproval) return ask(needsApproval, { kind: "approval", awaits: [] });
 
   // The target of a switchover has all WAL, or soon will. It goes first, even before its seal is reported.
   const named = lease.handover?.to;
@@ -147,7 +155,7 @@ export function decideClaim(facts: ClaimFacts): ClaimDecision {
       : Math.max(facts.rpoFrom, facts.evidenceAt + facts.patienceMs);
   if (now < from) return hold("waiting for other copies that may have lost less", from);
 
-  const preferred = named === member ? undefined : betterPlaced(facts, trusted);
+  const preferred = named === member ? undefined : preferredCandidate(facts, trusted);
   const preferredUntil = facts.evidenceAt + 2 * facts.patienceMs;
   if (preferred && now < preferredUntil)
     return hold(`${preferred} is in a better place, and has the first turn`, preferredUntil);
@@ -157,11 +165,12 @@ export function decideClaim(facts: ClaimFacts): ClaimDecision {
   if (better > 0 && now < turnAt)
     return hold(`${rank(facts, copies, trusted)[0]} is a better candidate`, turnAt);
 
+  const provenLoss = maxMs === undefined ? possibleLoss(facts) : { maxMs };
   const why = outdated === "" ? proof.because : `the control store is outdated: ${outdated}`;
   return {
     kind: "claim",
     epoch: highest + 1,
-    loses: isAccepted ? {} : maxMs === undefined ? lossBy(facts) : { maxMs },
+    loses: isAccepted ? {} : provenLoss,
     because: isAccepted
       ? `request ${facts.approval?.request} accepts the loss of writes: ${why}`
       : proof.because,
@@ -169,7 +178,7 @@ export function decideClaim(facts: ClaimFacts): ClaimDecision {
 }
 
 /** Finds a responding standby in a preferred region that may still obtain a proof (CLAIM-3, CLAIM-4). */
-function betterPlaced(facts: ClaimFacts, trusted: readonly SealedCopy[]): MemberName | undefined {
+function preferredCandidate(facts: ClaimFacts, trusted: readonly SealedCopy[]): MemberName | undefined {
   const { dataStore, lease, unsuited } = facts;
   const rankOf = (member: MemberName) => placeRank(dataStore, lease, unsuited, member);
   return publishedCopies(lease.durable).find(({ member }) => {
@@ -186,7 +195,7 @@ function betterPlaced(facts: ClaimFacts, trusted: readonly SealedCopy[]): Member
 }
 
 /** Writes that may be lost despite a proof, because the last primary acknowledged them without waiting for a standby. */
-function lossBy({ lease, member, dataStore, reports }: ClaimFacts): { readonly maxMs?: SpanMs } | null {
+function possibleLoss({ lease, member, dataStore, reports }: ClaimFacts): { readonly maxMs?: SpanMs } | null {
   if (lease.durable.final || !lease.primary || lease.primary.member === member) return null;
   if (dataStore.replication === "asynchronous") return { maxMs: dataStore.rpoMs };
   return reports.get(lease.primary.member)?.early?.length ? {} : null;
@@ -196,7 +205,7 @@ function lossBy({ lease, member, dataStore, reports }: ClaimFacts): { readonly m
  * Returns why the policy mode requires an operator's approval, or an empty string. The last primary needs none, or every
  * crash would become an outage. Neither does the target of a switchover.
  */
-function whyUnasked(facts: ClaimFacts, member: MemberName, proof: string): string {
+function whyApprovalNeeded(facts: ClaimFacts, member: MemberName, proof: string): string {
   const { mode, lease, approval, dataStore } = facts;
   if (mode === "auto" || approval || lease.handover?.to === member || lease.primary?.member === member)
     return "";
@@ -218,24 +227,24 @@ function whyUnasked(facts: ClaimFacts, member: MemberName, proof: string): strin
  * Advises the operator when the local member has no proof. Data loss is not suggested while running standbys may still prove
  * that nothing is lost.
  */
-function whatHelps(
+function adviceWithoutProof(
   facts: ClaimFacts,
   trusted: readonly SealedCopy[],
 ): { readonly text: string; readonly mayAccept: boolean } {
   const { lease, dataStore, reports } = facts;
   const order = `to accept the loss of writes, run: holdfast failover ${dataStore.name} --allow-data-loss`;
   const known = [...lease.durable.standbys, ...(lease.primary ? [lease.primary] : [])];
-  const there = known.flatMap(({ member, incarnation }) => {
+  const awaited = known.flatMap(({ member, incarnation }) => {
     const report = reports.get(member);
     const host = hostOfCopy(dataStore, member) ?? "";
     const isThere = report?.incarnation === incarnation && !facts.silent.has(host);
     // A member that is sealed but not trusted will provide no further evidence.
-    const hasTold = report?.seal?.basis === facts.basis || trusted.some((copy) => copy.member === member);
-    const isAwaited = isThere && !hasTold;
+    const hasReported = report?.seal?.basis === facts.basis || trusted.some((copy) => copy.member === member);
+    const isAwaited = isThere && !hasReported;
     return isAwaited ? [{ member, position: report.position, state: report.state }] : [];
   });
-  const running = there.filter(({ state }) => state === "standby");
-  const names = (copies: typeof there) => copies.map(({ member }) => member).join(" and ");
+  const running = awaited.filter(({ state }) => state === "standby");
+  const names = (copies: typeof awaited) => copies.map(({ member }) => member).join(" and ");
   const wait = (text: string) => ({ text, mayAccept: false });
   if (isProvable(facts, trusted)) return wait("another copy has more, and may take over");
   const source = trusted.find((copy) => copy.member === dataStore.walCopy?.name);
@@ -246,16 +255,16 @@ function whatHelps(
     };
   if (isProvable(facts, [...trusted, ...running]))
     return wait(`waiting for ${names(running)} to report which writes it has`);
-  if (isProvable(facts, [...trusted, ...there]))
+  if (isProvable(facts, [...trusted, ...awaited]))
     return {
-      text: `waiting for ${names(there)} to come back; if that is impossible, ${order}`,
+      text: `waiting for ${names(awaited)} to come back; if that is impossible, ${order}`,
       mayAccept: true,
     };
   return { text: order, mayAccept: true };
 }
 
 /** Hosts of the last primary and the published standbys whose seals are missing, or whose agents are silent. */
-function awaitedBy({ lease, dataStore, basis, reports, silent }: ClaimFacts): readonly HostName[] {
+function hostsWithoutSeal({ lease, dataStore, basis, reports, silent }: ClaimFacts): readonly HostName[] {
   const known = [...(lease.primary ? [lease.primary] : []), ...lease.durable.standbys];
   const hosts = known.flatMap(({ member }) => {
     const host = hostOfCopy(dataStore, member);
@@ -292,9 +301,9 @@ function whyNotEligible(facts: ClaimFacts, name: MemberName): string {
 function whyDamaged(facts: ClaimFacts, name: MemberName): string {
   const { lease, reports } = facts;
   if (!reports.get(name)?.damaged || lease.primary?.member === name) return "";
-  const isWhole = ({ member }: SealedCopy) => !reports.get(member)?.damaged && couldLead(facts, member);
-  const hasWhole = trustedCopies(lease, facts.basis, reports).some(isWhole);
-  if (facts.approval?.allowDataLoss === true && !hasWhole) return "";
+  const isIntact = ({ member }: SealedCopy) => !reports.get(member)?.damaged && canBePromoted(facts, member);
+  const hasIntact = trustedCopies(lease, facts.basis, reports).some(isIntact);
+  if (facts.approval?.allowDataLoss === true && !hasIntact) return "";
   return `the copy of ${name} is damaged, so an undamaged one must take over; if there is none, accept the loss of writes: holdfast failover ${facts.dataStore.name} --allow-data-loss`;
 }
 
@@ -302,7 +311,7 @@ function whyDamaged(facts: ClaimFacts, name: MemberName): string {
  * Whether the member is a running, permitted standby with a live agent. One that became unreachable after its seal cannot
  * take over.
  */
-function couldLead(facts: ClaimFacts, name: MemberName): boolean {
+function canBePromoted(facts: ClaimFacts, name: MemberName): boolean {
   const host = hostOfCopy(facts.dataStore, name) ?? "";
   const isThere = facts.reports.get(name)?.state === "standby" && !facts.silent.has(host);
   return isThere && whyNotPermitted(facts.dataStore, facts.regions, name) === "";
@@ -329,7 +338,7 @@ function rank(
     whyOutdated({ ...facts, member }, highest) === "" && proofs.get(member)?.kind === "proven";
   const claims = (copy: SealedCopy) =>
     whyNotEligible(facts, copy.member) === "" &&
-    whyUnasked(facts, copy.member, "") === "" &&
+    whyApprovalNeeded(facts, copy.member, "") === "" &&
     (isProven(copy) || facts.approval?.allowDataLoss === true);
   const score = (copy: SealedCopy) => {
     if (!isProven(copy)) return 3;

@@ -18,7 +18,7 @@ type Reports = ReadonlyMap<MemberName, Pick<MemberReport, "state" | "coupled">>;
 type Values = Readonly<Record<string, number>>;
 
 /** The minimum values for a standby's next start (COUPLED-1), or null if no other member reports any. */
-export function neededBy(member: MemberName, reports: Reports): Values | null {
+export function minimumSettingsFor(member: MemberName, reports: Reports): Values | null {
   const needed: Record<string, number> = {};
   for (const [name, { coupled }] of reports)
     if (name !== member && coupled)
@@ -27,16 +27,16 @@ export function neededBy(member: MemberName, reports: Reports): Values | null {
   return Object.keys(needed).length === 0 ? null : needed;
 }
 
-export interface TooLittle {
+export interface SettingShortfall {
   readonly member: MemberName;
   readonly because: string;
 }
 
 /** Finds a standby whose replay would pause if another member became primary with its wanted values (COUPLED-2). */
-export function whoHasTooLittle(holder: MemberName, reports: Reports): TooLittle | null {
+export function findSettingShortfall(holder: MemberName, reports: Reports): SettingShortfall | null {
   for (const [member, { state, coupled }] of reports) {
     if (member === holder || state !== "standby" || !coupled) continue;
-    const needed = neededBy(member, reports) ?? {};
+    const needed = minimumSettingsFor(member, reports) ?? {};
     const low = Object.entries(coupled.has).find(([setting, value]) => value < (needed[setting] ?? 0));
     if (!low) continue;
     const because = `${member} has ${low[0]} = ${low[1]}, and needs ${needed[low[0]]} before another member may become primary with that`;

@@ -39,7 +39,7 @@ export interface SealedCopy {
 }
 
 /** The source and end position of the WAL that a member fetched after its seal. */
-export interface TakenWal {
+export interface FetchedWal {
   readonly from: MemberName;
   readonly position: Lsn;
 }
@@ -63,7 +63,7 @@ export function trustedCopies(
   const consider = ({ member, incarnation, flushed = 0 }: CopyRef) => {
     const report = reports.get(member);
     if (report?.incarnation !== incarnation) return;
-    if (hasLastPosition(lease, report)) {
+    if (hasFinalPosition(lease, report)) {
       copies.push({ member, position: report.position });
       return;
     }
@@ -77,7 +77,7 @@ export function trustedCopies(
   for (const { member, incarnation } of lease.durable.followers ?? []) {
     const report = reports.get(member);
     if (report?.incarnation !== incarnation || report.floor < (lease.primary?.epoch ?? 0)) continue;
-    if (hasLastPosition(lease, report)) copies.push({ member, position: report.position });
+    if (hasFinalPosition(lease, report)) copies.push({ member, position: report.position });
     else if (report.seal?.basis === basis) copies.push({ member, position: report.seal.position });
   }
   if (lease.primary && !isPublished(lease, lease.primary.member)) consider(lease.primary);
@@ -85,10 +85,10 @@ export function trustedCopies(
 }
 
 /** Advances `member` to the end of the WAL that it fetched, if the source is among the trusted `copies` (PROOF-8). */
-export function withTaken(
+export function withFetchedWal(
   copies: readonly SealedCopy[],
   member: MemberName,
-  { from, position }: TakenWal,
+  { from, position }: FetchedWal,
 ): readonly SealedCopy[] {
   const source = copies.find((copy) => copy.member === from);
   if (source === undefined || position < source.position) return copies;
@@ -171,7 +171,7 @@ function requiredPosition({ durable: { position, promotion, publication, final }
 }
 
 /** PROOF-4. */
-export function hasLastPosition(
+export function hasFinalPosition(
   lease: LeaseRecord,
   report: Pick<MemberReport, "state" | "position">,
 ): boolean {

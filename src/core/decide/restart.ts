@@ -18,7 +18,7 @@ import { updateStateOf } from "../model/package-update.ts";
 import type { LeaseRecord, MemberReport, RestartProgress, RestartTurn } from "../model/record.ts";
 import { publishedCopies } from "../model/survival.ts";
 import { copiesIn, type DataStore } from "../model/topology.ts";
-import { whoHasTooLittle } from "./coupled.ts";
+import { findSettingShortfall } from "./coupled.ts";
 
 export interface RestartFacts {
   readonly dataStore: DataStore;
@@ -68,24 +68,24 @@ export function decideRestart(facts: RestartFacts): RestartDecision {
   const left = membersToRestart(facts).filter((name) => !done.includes(name));
   const [first] = left.filter((name) => name !== holder);
   const isLowered = left.includes(holder) && lowered(reports.get(holder)?.pending).length > 0;
-  const tooLittle = whoHasTooLittle(holder, reports);
+  const shortfall = findSettingShortfall(holder, reports);
   // A standby whose agent lacks the new topology gets higher values only through its own restart (COUPLED-1).
-  const isHolderNext = left.includes(holder) && (first === undefined || (isLowered && tooLittle === null));
-  const mayHaveMore = isHolderNext && facts.isSettled === true && hasTurnLeft(progress, tooLittle?.member);
-  const again = mayHaveMore ? tooLittle?.member : undefined;
+  const isHolderNext = left.includes(holder) && (first === undefined || (isLowered && shortfall === null));
+  const mayHaveMore = isHolderNext && facts.isSettled === true && hasTurnLeft(progress, shortfall?.member);
+  const again = mayHaveMore ? shortfall?.member : undefined;
   const next = again ?? (isHolderNext ? holder : first);
-  const copied = progress === null || next === holder ? whoIsCopied(facts) : "";
+  const copied = progress === null || next === holder ? describeRejoining(facts) : "";
   if (copied !== "") return { kind: "wait", because: copied };
   if (next === undefined) {
-    const because = whyNotBack(facts, done);
+    const because = notReadyReason(facts, done);
     return because === "" ? { kind: "finished" } : { kind: "wait", because };
   }
-  const few = tooFew(facts, next);
+  const few = checkQuorumWithout(facts, next);
   if (few !== null) return few;
-  const because = whyNotBack(facts, done) || whoRaises(facts, next);
+  const because = notReadyReason(facts, done) || describeSelfRestart(facts, next);
   if (because !== "") return { kind: "wait", because };
   if (next !== holder) return { kind: "turn", turn: { member: next, how: "start" } };
-  if (tooLittle !== null) return { kind: "wait", because: tooLittle.because };
+  if (shortfall !== null) return { kind: "wait", because: shortfall.because };
   const how = isLowered || facts.isAfterUpdate || !facts.canHandOver ? "in-place" : "hand-over";
   return { kind: "turn", turn: { member: next, how } };
 }
@@ -108,7 +108,7 @@ function hasTurnLeft(progress: RestartProgress | null, member: MemberName | unde
 }
 
 /** Describes the skipped members for the request's result (RESTART-4). Empty if there are none. */
-export function whoWasPassedOver({ dataStore, reports }: RestartFacts, done: readonly MemberName[]): string {
+export function describeSkipped({ dataStore, reports }: RestartFacts, done: readonly MemberName[]): string {
   return dataStore.members
     .filter(({ name }) => !done.includes(name))
     .map(({ name }) => `${name} was passed over, because it is ${describeMember(reports.get(name))}`)
@@ -116,7 +116,7 @@ export function whoWasPassedOver({ dataStore, reports }: RestartFacts, done: rea
 }
 
 /** Describes a member that is rejoining. A restart of the primary would force its base backup to start over. */
-function whoIsCopied({ dataStore, lease, reports }: RestartFacts): string {
+function describeRejoining({ dataStore, lease, reports }: RestartFacts): string {
   const copied = dataStore.members.find(({ name }) => reports.get(name)?.state === "rejoining");
   if (copied === undefined) return "";
   return `${copied.name} is ${describeMember(reports.get(copied.name))}, which a restart of ${lease.holder} would interrupt`;
@@ -136,7 +136,10 @@ function isCoupled({ name }: PendingSetting): boolean {
 }
 
 /** RESTART-1. A standby with a live agent usually streams again within seconds, so the restart waits for it. */
-function tooFew({ dataStore, lease, reports }: RestartFacts, next: MemberName): RestartDecision | null {
+function checkQuorumWithout(
+  { dataStore, lease, reports }: RestartFacts,
+  next: MemberName,
+): RestartDecision | null {
   const standbys = dataStore.members.map(({ name }) => name).filter((name) => name !== lease.holder);
   const isFollower = (name: MemberName) => lease.durable.followers?.some(({ member }) => member === name);
   const others = standbys.filter(
@@ -156,7 +159,7 @@ function tooFew({ dataStore, lease, reports }: RestartFacts, next: MemberName): 
 }
 
 /** A standby restarts itself within seconds to raise a coupled setting. No other member may be down at that time. */
-function whoRaises({ dataStore, lease, reports }: RestartFacts, next: MemberName): string {
+function describeSelfRestart({ dataStore, lease, reports }: RestartFacts, next: MemberName): string {
   const raising = dataStore.members.find(
     ({ name }) => name !== lease.holder && name !== next && raised(reports.get(name)?.pending).length > 0,
   );
@@ -167,7 +170,7 @@ function whoRaises({ dataStore, lease, reports }: RestartFacts, next: MemberName
  * A restarted standby is ready once it streams and is published. Each was ready before the next one restarted, so only the
  * last one can be unreachable because of its restart (RESTART-4).
  */
-function whyNotBack({ lease, reports, spares = [] }: RestartFacts, done: readonly MemberName[]): string {
+function notReadyReason({ lease, reports, spares = [] }: RestartFacts, done: readonly MemberName[]): string {
   const away = done.find((name) => {
     if (name === lease.holder) return false;
     const report = reports.get(name);

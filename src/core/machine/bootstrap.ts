@@ -33,7 +33,7 @@ export function bootstrap(turn: Transition, draft: DataStoreDraft): void {
   const { dataStore, member } = draft;
   draft.holding = `${dataStore.name} has no primary yet`;
   const first = firstMember(turn, draft);
-  const because = whyNotFirst(turn, draft);
+  const because = whyNoBootstrap(turn, draft);
   if (because !== "") {
     draft.holding = because;
     return;
@@ -70,7 +70,7 @@ export function adoptAgain(turn: Transition, draft: DataStoreDraft, lease: SeenL
   const foreign = whyForeign(local.sight);
   if (foreign !== "") draft.holding = `${dataStore.name} has no primary: ${foreign}`;
   else if (1 < adoptable.length)
-    draft.holding = whyOnlyOne(
+    draft.holding = describeAdoptionConflict(
       dataStore.name,
       adoptable.map(({ name }) => name),
       reports,
@@ -100,12 +100,12 @@ export function adoptAgain(turn: Transition, draft: DataStoreDraft, lease: SeenL
 
 type Reports = ReadonlyMap<MemberName, MemberReport>;
 
-function whyOnlyOne(store: string, members: readonly MemberName[], reports: Reports): string {
-  return `${members.join(" and ")} have clusters to adopt, but ${store} can start with only one: keep one, and cancel the rest, with ${waysOut(store, members, reports)}`;
+function describeAdoptionConflict(store: string, members: readonly MemberName[], reports: Reports): string {
+  return `${members.join(" and ")} have clusters to adopt, but ${store} can start with only one: keep one, and cancel the rest, with ${cancelCommands(store, members, reports)}`;
 }
 
 /** The commands that cancel the adoption on each of the members. */
-function waysOut(store: string, members: readonly MemberName[], reports: Reports): string {
+function cancelCommands(store: string, members: readonly MemberName[], reports: Reports): string {
   const ways = members.map((name) => {
     const isCopy = reports.get(name)?.follows !== undefined;
     const command = isCopy ? `adopt ${store} --cancel --member ${name}` : `release ${store}`;
@@ -131,7 +131,7 @@ export function whyForeign({ state, incarnation, adoptable, follows, problem }: 
 }
 
 /** Returns why no first primary may be created, or an empty string. */
-function whyNotFirst(turn: Transition, draft: DataStoreDraft): string {
+function whyNoBootstrap(turn: Transition, draft: DataStoreDraft): string {
   const { dataStore, member } = draft;
   const reports = reportsOf(turn, draft);
   const silent: string[] = [];
@@ -148,9 +148,9 @@ function whyNotFirst(turn: Transition, draft: DataStoreDraft): string {
     return `the adoption waits for the agents of all members; no report yet from ${silent.join(", ")}`;
   if (silent.length > 0)
     return `the first start waits for the agents of all members to report that they are empty; no report yet from ${silent.join(", ")}`;
-  const outside = whyOutside(turn, draft);
+  const outside = whyExternalPrimaryBlocks(turn, draft);
   if (outside !== "") return outside;
-  if (1 < adoptable.length) return whyOnlyOne(dataStore.name, adoptable, reports);
+  if (1 < adoptable.length) return describeAdoptionConflict(dataStore.name, adoptable, reports);
   const routed = turn.state.routing.signed?.table.stores[dataStore.name]?.epoch ?? 0;
   if (draft.leaseRevision === 0 && routed === 0) return "";
   const was = routed > 0 ? `edges sent traffic to it in epoch ${routed}` : "this agent has seen its lease";
@@ -158,7 +158,7 @@ function whyNotFirst(turn: Transition, draft: DataStoreDraft): string {
 }
 
 /** Returns why an external primary blocks the bootstrap (ADOPT-5), or an empty string. */
-function whyOutside(turn: Transition, draft: DataStoreDraft): string {
+function whyExternalPrimaryBlocks(turn: Transition, draft: DataStoreDraft): string {
   const { name } = draft.dataStore;
   const reports = reportsOf(turn, draft);
   const all = [...reports.values()];
@@ -169,17 +169,17 @@ function whyOutside(turn: Transition, draft: DataStoreDraft): string {
     adoptable || follows ? [member] : [],
   );
   return chosen
-    ? `${name} has a cluster to adopt, but other members follow ${address}: keep the cluster or the copies, and cancel the rest, with ${waysOut(name, involved, reports)}`
+    ? `${name} has a cluster to adopt, but other members follow ${address}: keep the cluster or the copies, and cancel the rest, with ${cancelCommands(name, involved, reports)}`
     : `${address} is still the primary of ${name}, and Holdfast follows it: "holdfast adopt ${name} --finish" hands its writes over`;
 }
 
 /** Retries the bootstrap on the same member, after its claim ended without a commit. */
-export function beginAgain(turn: Transition, draft: DataStoreDraft, lease: SeenLease): void {
+export function retryBootstrap(turn: Transition, draft: DataStoreDraft, lease: SeenLease): void {
   const { dataStore, member, local } = draft;
   const first = firstMember(turn, draft, lease.record.holder);
   draft.holding = `${dataStore.name} has no primary yet; ${first?.name} will be the first`;
   if (first?.name !== member || draft.write || local.op || local.guard || !local.sight) return;
-  const outside = whyOutside(turn, draft);
+  const outside = whyExternalPrimaryBlocks(turn, draft);
   if (outside !== "") {
     draft.holding = outside;
     return;

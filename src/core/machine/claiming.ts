@@ -1,7 +1,7 @@
 /** Handles an expired or vacant lease: seals the local member, and claims the next epoch if that member should take over. */
 
 import { decideClaim } from "../decide/claim.ts";
-import { hasLastPosition, prove, type SealedCopy, trustedCopies } from "../decide/proof.ts";
+import { hasFinalPosition, prove, type SealedCopy, trustedCopies } from "../decide/proof.ts";
 import { basisOf, inForce, type SeenLease } from "../lease/lease.ts";
 import { withoutPromotion } from "../lease/promotion-wal.ts";
 import { hostOfCopy } from "../model/hosts.ts";
@@ -13,7 +13,7 @@ import { regionOf, whyNotPermitted } from "../model/topology.ts";
 import { votersOf, votersOn } from "../model/voters.ts";
 import { unsuitedRegions } from "../traffic/failover/region-fit.ts";
 import { drainedRegions } from "./drains.ts";
-import { endHung } from "./follow-primary.ts";
+import { killIfHung } from "./follow-primary.ts";
 import { caughtUpBytes } from "./followers.ts";
 import { disarm } from "./guards.ts";
 import { writeLease } from "./lease-write.ts";
@@ -22,7 +22,7 @@ import { approvalFor } from "./requests.ts";
 import { isRestoring } from "./restore.ts";
 import { type DataStoreDraft, isAlive, note, patchLocal, runOp, type Transition, wakeBy } from "./turn.ts";
 
-export function sealOwn(
+export function sealLocalMember(
   turn: Transition,
   draft: DataStoreDraft,
   lease: SeenLease,
@@ -32,17 +32,17 @@ export function sealOwn(
   const { local } = draft;
   if (turn.at < local.retryAt) return wakeBy(draft, local.retryAt);
   if (local.guard || sight.adoptable) return;
-  if (sight.state === "hung") return endHung(turn, draft, turn.state.timing.hungMs);
+  if (sight.state === "hung") return killIfHung(turn, draft, turn.state.timing.hungMs);
   // The timer restarts when there is a primary to stream from.
   if (local.notStreamingSince !== null) patchLocal(draft, { notStreamingSince: null });
   if (sight.state === "standby") {
     if (sight.sealedBasis === basis) return;
     // A seal preempts a running `follow`, which may be waiting for the dead primary.
     if (local.op && local.op.op.kind !== "follow") return;
-    if (!local.op && hasLastPosition(lease.record, sight)) return;
-    const lookedBy = lease.seenAt + turn.state.timing.patienceMs;
-    if (!local.op && lease.record.durable.final && local.sightAt < lease.seenAt && turn.at < lookedBy)
-      return wakeBy(draft, lookedBy);
+    if (!local.op && hasFinalPosition(lease.record, sight)) return;
+    const inspectedBy = lease.seenAt + turn.state.timing.patienceMs;
+    if (!local.op && lease.record.durable.final && local.sightAt < lease.seenAt && turn.at < inspectedBy)
+      return wakeBy(draft, inspectedBy);
     disarm(turn, draft, lease.record.epoch);
     return runOp(turn, draft, { kind: "seal", basis }, turn.state.timing.endWithinMs);
   }
@@ -74,7 +74,12 @@ function isNeeded(turn: Transition, draft: DataStoreDraft, { durable, primary }:
  * Starts fetching missing WAL if the local member has no proof without it (PROOF-8), and returns whether it did. The member
  * and the source must both be sealed against this lease.
  */
-function takeWal(turn: Transition, draft: DataStoreDraft, { record }: SeenLease, basis: Revision): boolean {
+function fetchMissingWal(
+  turn: Transition,
+  draft: DataStoreDraft,
+  { record }: SeenLease,
+  basis: Revision,
+): boolean {
   const { dataStore, member, local } = draft;
   const { walCopy } = dataStore;
   if (!member || local.sight?.sealedBasis !== basis || local.taken?.basis === basis) return false;
@@ -120,7 +125,7 @@ function unsuitedAfter({ state }: Transition, { dataStore }: DataStoreDraft, { p
   return unsuitedRegions(state, dataStore, regionOf(dataStore, primary?.member ?? ""));
 }
 
-export function claimIfRight(turn: Transition, draft: DataStoreDraft, lease: SeenLease): void {
+export function claimIfEligible(turn: Transition, draft: DataStoreDraft, lease: SeenLease): void {
   const { member, local } = draft;
   if (!member || draft.write || local.op || local.guard || member === draft.dataStore.walCopy?.name) return;
   if (local.sight?.state !== "standby") {
@@ -131,7 +136,7 @@ export function claimIfRight(turn: Transition, draft: DataStoreDraft, lease: See
   const approval = approvalFor(turn, draft, lease.record);
   const reports = reportsOf(turn, draft);
   const basis = basisOf(lease.record, lease.revision);
-  if (takeWal(turn, draft, lease, basis)) return;
+  if (fetchMissingWal(turn, draft, lease, basis)) return;
   const count = votes.size + trustedCopies(lease.record, basis, reports).length;
   if (draft.evidence?.revision !== lease.revision || draft.evidence.count < count)
     draft.evidence = { revision: lease.revision, count, since: turn.at };

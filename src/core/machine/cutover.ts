@@ -10,7 +10,7 @@
  *   is lost.
  */
 
-import { hasLastPosition } from "../decide/proof.ts";
+import { hasFinalPosition } from "../decide/proof.ts";
 import { basisOf, type SeenLease } from "../lease/lease.ts";
 import type { CutoverOrder } from "../model/database/cutover.ts";
 import { hostOf } from "../model/hosts.ts";
@@ -148,7 +148,7 @@ function awaitMembers(
   const alive = members.filter((member) => isAlive(turn, hostOf(member)));
   const ready = alive.filter(({ name }) => {
     const report = reports.get(name);
-    return report && report.incarnation === cutover.members[name]?.to && hasLastPosition(record, report);
+    return report && report.incarnation === cutover.members[name]?.to && hasFinalPosition(record, report);
   });
   if (ready.length < alive.length && turn.at < seenAt + startWithinMs) {
     wakeBy(draft, seenAt + startWithinMs);

@@ -14,7 +14,7 @@ import { reportsOf } from "./reports.ts";
 import { type DataStoreDraft, isAlive, note, patchTenure, type Transition, wakeBy } from "./turn.ts";
 
 /** Logs a warning while there is still time to free space. HOLDER-7 applies when the disk is full. */
-export function tellRoom(turn: Transition, draft: DataStoreDraft, seen: MemberInspection): void {
+export function logLowDiskSpace(turn: Transition, draft: DataStoreDraft, seen: MemberInspection): void {
   const { local, dataStore, member } = draft;
   const wasLow = (local.sight?.freePercent ?? 100) < lowFreePercent;
   const isLow = (seen.freePercent ?? 100) < lowFreePercent;
@@ -30,11 +30,11 @@ export function tellRoom(turn: Transition, draft: DataStoreDraft, seen: MemberIn
 }
 
 /** HOLDER-7. */
-export function watchRoom(turn: Transition, draft: DataStoreDraft, { durable }: LeaseRecord): void {
+export function watchDiskAndGate(turn: Transition, draft: DataStoreDraft, { durable }: LeaseRecord): void {
   const { tenure, local } = draft;
   if (!tenure) return;
-  const isShutOff = lacksGate(local.sight) && turn.state.topology.mode === "auto";
-  if (!local.sight?.full && !isShutOff) {
+  const isUnreachable = lacksGate(local.sight) && turn.state.topology.mode === "auto";
+  if (!local.sight?.full && !isUnreachable) {
     if (tenure.fullSince !== null) patchTenure(draft, { fullSince: null });
     return;
   }
@@ -43,7 +43,7 @@ export function watchRoom(turn: Transition, draft: DataStoreDraft, { durable }: 
   const until = since + turn.state.timing.hungMs;
   if (turn.at < until) return wakeBy(draft, until);
   const reports = reportsOf(turn, draft);
-  const haveRoom = durable.standbys.every((copy) => {
+  const areStandbysHealthy = durable.standbys.every((copy) => {
     const host = hostOfCopy(draft.dataStore, copy.member);
     const report = reports.get(copy.member);
     const isSame = report?.incarnation === copy.incarnation && report.streaming;
@@ -51,8 +51,8 @@ export function watchRoom(turn: Transition, draft: DataStoreDraft, { durable }: 
     return host !== undefined && isAlive(turn, host) && isFit;
   });
   // A WAL copy cannot be promoted.
-  const isLed = durable.standbys.some(({ member }) => member !== draft.dataStore.walCopy?.name);
-  if (haveRoom && isLed && durable.acknowledgements > 0)
+  const hasCandidate = durable.standbys.some(({ member }) => member !== draft.dataStore.walCopy?.name);
+  if (areStandbysHealthy && hasCandidate && durable.acknowledgements > 0)
     patchTenure(draft, {
       over: local.sight?.full
         ? `the disk of ${draft.member} has been full for ${Math.round(turn.at - since)} ms`

@@ -41,7 +41,7 @@ export function regionsInMaintenance({ drains = {} }: Pick<AgentState, "drains">
 }
 
 /** Regions in maintenance whose standbys an operator has excluded from the commit quorum, even if no other standby remains. */
-export function regionsGivenUp({ drains = {} }: Pick<AgentState, "drains">): ReadonlySet<Scope> {
+export function regionsExcludedFromQuorum({ drains = {} }: Pick<AgentState, "drains">): ReadonlySet<Scope> {
   return new Set(
     Object.values(drains).flatMap(({ record }) =>
       record.order.maintenance?.alone && standingDrain(record) ? [record.region] : [],
@@ -64,7 +64,7 @@ export function decideDrain(state: Known, drain: Drain): DrainDecision {
       (drain.service === null || drain.service === service.name) &&
       isServedFrom(state, service, drain.region),
   );
-  const closed = moved.find((service) => wouldOpen(service, others, drain));
+  const closed = moved.find((service) => leavesNoRegion(service, others, drain));
   if (closed) {
     const regions = closed.endpoints.map(({ region }) => region).filter((region) => region !== drain.region);
     const names = [...new Set(regions)];
@@ -90,7 +90,7 @@ function isServedFrom({ routing }: Known, { name }: Service, region: RegionName)
 }
 
 /** DRAIN-4. A service that runs in only one region stays there (DRAIN-1), and does not block the drain. */
-function wouldOpen(service: Service, others: readonly Drain[], drain: Drain): boolean {
+function leavesNoRegion(service: Service, others: readonly Drain[], drain: Drain): boolean {
   if (drain.percent < 100) return false;
   const left = service.endpoints.filter(
     ({ region, weight }) => region !== drain.region && weight > 0 && service.allow.includes(region),

@@ -29,7 +29,7 @@ import { type DataStoreDraft, isAlive, patchTenure, type Transition, wakeBy } fr
 const dayMs = 24 * 3_600_000;
 
 /** The name of the requester in the request that the holder writes. */
-export const askedByItself = "holdfast";
+export const automaticRequester = "holdfast";
 
 /** Returns the failback request that is due now. Otherwise returns null, and sets `holding` if a failback is waiting. */
 export function dueFailback(
@@ -68,7 +68,7 @@ export function dueFailback(
     dataStore: dataStore.name,
     toRegion: home.region,
     ifEpoch: record.epoch,
-    by: askedByItself,
+    by: automaticRequester,
     why: `nothing has been degraded for ${failback.stableForMs / 1000} s`,
     at: turn.wall,
     status: "pending",
@@ -81,7 +81,7 @@ function countToday({ at, state }: Transition, dataStore: string): number {
   return Object.values(state.requests).filter(
     ({ record, seenAt = at }) =>
       record.kind === "failback" &&
-      record.by === askedByItself &&
+      record.by === automaticRequester &&
       record.dataStore === dataStore &&
       at - seenAt < dayMs,
   ).length;
@@ -108,10 +108,10 @@ function whyDegraded(turn: Transition, draft: DataStoreDraft, record: LeaseRecor
     if (!publishedCopies(record.durable).some(({ member }) => member === name))
       return `${name} is not published`;
   }
-  const unled = Object.values(dataStores).find(
-    (other) => other.dataStore.name !== draft.dataStore.name && !isLed(other),
+  const withoutPrimary = Object.values(dataStores).find(
+    (other) => other.dataStore.name !== draft.dataStore.name && !hasPrimary(other),
   );
-  if (unled) return `${unled.dataStore.name} has no primary`;
+  if (withoutPrimary) return `${withoutPrimary.dataStore.name} has no primary`;
   for (const { name, dataStores, endpoints } of topology.services) {
     if (!dataStores.includes(draft.dataStore.name)) continue;
     const level = levels[name];
@@ -124,6 +124,6 @@ function whyDegraded(turn: Transition, draft: DataStoreDraft, record: LeaseRecor
   return "";
 }
 
-function isLed({ lease, voted }: DataStoreState): boolean {
+function hasPrimary({ lease, voted }: DataStoreState): boolean {
   return lease?.record.phase === "committed" && voted !== lease.revision;
 }

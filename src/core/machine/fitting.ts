@@ -7,14 +7,14 @@ import { fittedTiming } from "./timing.ts";
 import type { Transition } from "./turn.ts";
 
 /** FIT-2. Runs before the event is handled, so that a renewal in the same transition already states the longer lease. */
-export function countLateness({ at, state }: Transition): void {
+export function measureLateness({ at, state }: Transition): void {
   if (state.delays === undefined || !isMeasuring(state, at)) return;
   const lateMs = Math.max(0, at - state.wakeAt, at - (state.own.pending?.sentAt ?? at));
   state.delays = withDelay(state.delays, at, lateMs);
 }
 
 /** `before`: the state at the beginning of the transition. */
-export function followFit(turn: Transition, before: AgentState): void {
+export function adaptTiming(turn: Transition, before: AgentState): void {
   const { delays, dataStores, topology, timing } = turn.state;
   if (delays === undefined) return;
   turn.state.delays = withDelay(delays, turn.at, delayOf(turn, before));

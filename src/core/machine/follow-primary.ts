@@ -1,6 +1,6 @@
 /** Keeps the local member streaming from the committed primary, by repointing, rewinding or reseeding it. */
 
-import { neededBy } from "../decide/coupled.ts";
+import { minimumSettingsFor } from "../decide/coupled.ts";
 import type { SeenLease } from "../lease/lease.ts";
 import type { Lsn } from "../model/database/lsn.ts";
 import { hostOf } from "../model/hosts.ts";
@@ -14,9 +14,9 @@ import { regionOf } from "../model/topology.ts";
 import type { Upstream } from "./command.ts";
 import { disarm } from "./guards.ts";
 import { reportOf, reportsOf } from "./reports.ts";
-import { takeUpReseed } from "./reseed.ts";
-import { takeUpRestart } from "./restart.ts";
-import { reportsHeard } from "./restart-reports.ts";
+import { acceptReseed } from "./reseed.ts";
+import { dueStandbyRestart } from "./restart.ts";
+import { reachableReports } from "./restart-reports.ts";
 import { type DataStoreDraft, isAlive, note, patchLocal, runOp, type Transition, wakeBy } from "./turn.ts";
 
 export function followPrimary(turn: Transition, draft: DataStoreDraft, lease: SeenLease): void {
@@ -43,20 +43,21 @@ export function followPrimary(turn: Transition, draft: DataStoreDraft, lease: Se
   }
   // Every operation writes to the disk first.
   if (local.storage?.report.condition === "stalled") return;
-  const reseed = takeUpReseed(turn, draft, record);
+  const reseed = acceptReseed(turn, draft, record);
   // The usual case, ten times a second: the member streams from the right primary.
   const streams = sight.state === "standby" && sight.streaming && sight.sealedBasis === 0;
   const stays = streams && sight.epoch === record.epoch && !local.mustRejoin;
-  const restart = stays ? takeUpRestart(turn, draft) : null;
+  const restart = stays ? dueStandbyRestart(turn, draft) : null;
   if (restart !== null) {
-    const atLeast = neededBy(member, reportsHeard(turn, draft));
+    const atLeast = minimumSettingsFor(member, reachableReports(turn, draft));
     const op = { kind: "restart", as: "standby", request: restart, ...(atLeast && { atLeast }) } as const;
     return runOp(turn, draft, op, turn.state.timing.restartWithinMs);
   }
   if (stays && local.notStreamingSince === null && reseed === null) return;
   const upstream = upstreamOf(turn, draft, record);
   if (!upstream) return;
-  if (turn.at < local.retryAt && !isAwaited(turn, draft, record)) return wakeBy(draft, local.retryAt);
+  if (turn.at < local.retryAt && !isNeededForCommits(turn, draft, record))
+    return wakeBy(draft, local.retryAt);
   if (reseed !== null) return rejoin(turn, draft, upstream, reseed);
   const { timing } = turn.state;
 
@@ -67,7 +68,7 @@ export function followPrimary(turn: Transition, draft: DataStoreDraft, lease: Se
     case "absent":
       return rejoin(turn, draft, upstream);
     case "hung":
-      return endHung(turn, draft, timing.rejoinAfterMs);
+      return killIfHung(turn, draft, timing.rejoinAfterMs);
     case "standby": {
       if (local.mustRejoin) return rejoin(turn, draft, upstream);
       if (sight.epoch !== record.epoch || sight.sealedBasis !== 0) {
@@ -96,7 +97,7 @@ export function followPrimary(turn: Transition, draft: DataStoreDraft, lease: Se
 }
 
 /** Kills a hung member after `afterMs`, so that it can restart and either stream or be sealed. */
-export function endHung(turn: Transition, draft: DataStoreDraft, afterMs: SpanMs): void {
+export function killIfHung(turn: Transition, draft: DataStoreDraft, afterMs: SpanMs): void {
   const since = draft.local.notStreamingSince ?? turn.at;
   const until = since + afterMs;
   patchLocal(draft, { notStreamingSince: turn.at < until ? since : null });
@@ -116,7 +117,7 @@ function isTooSoon({ renewal, durable }: LeaseRecord, member: MemberName): boole
  * After a switchover the old primary delays its restart by one lease (`local-member.ts`). The delay is skipped if the new
  * primary's commits need this member, as they do with two members.
  */
-function isAwaited(turn: Transition, draft: DataStoreDraft, { durable }: LeaseRecord): boolean {
+function isNeededForCommits(turn: Transition, draft: DataStoreDraft, { durable }: LeaseRecord): boolean {
   const reports = reportsOf(turn, draft);
   const others = durable.standbys.filter(({ member }) => member !== draft.member);
   const able = others.filter(({ member }) => reports.get(member)?.state === "standby").length;

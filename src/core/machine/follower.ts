@@ -19,8 +19,8 @@ import { hostOf } from "../model/hosts.ts";
 import type { Revision } from "../model/id.ts";
 import { describeSpan } from "../model/primitives/describe.ts";
 import type { LeaseRecord } from "../model/record.ts";
-import { adoptAgain, beginAgain, bootstrap } from "./bootstrap.ts";
-import { claimIfRight, sealOwn } from "./claiming.ts";
+import { adoptAgain, bootstrap, retryBootstrap } from "./bootstrap.ts";
+import { claimIfEligible, sealLocalMember } from "./claiming.ts";
 import { advanceCutover } from "./cutover.ts";
 import { expectPrimary, followPrimary } from "./follow-primary.ts";
 import { reportsOf } from "./reports.ts";
@@ -31,11 +31,11 @@ export function advanceFollower(turn: Transition, draft: DataStoreDraft): void {
   const { lease, local } = draft;
   if (draft.tenure) loseTenure(turn, draft);
   if (!lease) {
-    if (!endIfPrimary(turn, draft)) bootstrap(turn, draft);
+    if (!killIfPrimary(turn, draft)) bootstrap(turn, draft);
     return;
   }
   if (lease.record.phase === "unknown" || lease.record.phase === "released")
-    return leaveAlone(turn, draft, lease);
+    return handleUnmanagedLease(turn, draft, lease);
   if (advanceCutover(turn, draft, lease)) return;
   const over = lease.record.phase === "vacant" || isExpired(lease, turn.state.topology.profile, turn.at);
   if (!over) {
@@ -44,20 +44,20 @@ export function advanceFollower(turn: Transition, draft: DataStoreDraft): void {
     draft.overSince = null;
     const heldBefore = draft.holding;
     draft.holding = "";
-    if (endIfPrimary(turn, draft)) return;
-    const basis = toldBasis(draft, lease);
+    if (killIfPrimary(turn, draft)) return;
+    const basis = reportedStopBasis(draft, lease);
     if (basis !== null && local.sight?.state === "standby")
-      return sealOwn(turn, draft, lease, local.sight, basis);
+      return sealLocalMember(turn, draft, lease, local.sight, basis);
     if (lease.record.phase === "committed") return followPrimary(turn, draft, lease);
     draft.holding = `${lease.record.holder} is taking over with epoch ${lease.record.epoch}`;
     if (draft.holding !== heldBefore) expectPrimary(turn, draft, lease);
     return;
   }
   draft.overSince ??= turn.at;
-  if (endIfPrimary(turn, draft)) return;
-  const blind = whyBlind(turn, draft, lease);
-  if (blind) {
-    draft.holding = blind;
+  if (killIfPrimary(turn, draft)) return;
+  const cannotVote = whyCannotVote(turn, draft, lease);
+  if (cannotVote) {
+    draft.holding = cannotVote;
     return;
   }
   if (lease.record.phase !== "vacant" && draft.voted !== lease.revision) {
@@ -71,13 +71,13 @@ export function advanceFollower(turn: Transition, draft: DataStoreDraft): void {
       `the lease of epoch ${lease.record.epoch} (${lease.record.holder}) has expired, as seen from this region`,
     );
   }
-  if (lease.record.primary === null) return beginAgain(turn, draft, lease);
+  if (lease.record.primary === null) return retryBootstrap(turn, draft, lease);
   // FOLLOWER-8
   if (draft.dataStore.shared && local.sight?.state === "absent" && !hasOtherCopy(turn, draft))
-    return beginAgain(turn, draft, { ...lease, record: withoutData(lease.record) });
+    return retryBootstrap(turn, draft, { ...lease, record: withoutData(lease.record) });
   if (!draft.member || !local.sight) return;
-  sealOwn(turn, draft, lease, local.sight);
-  claimIfRight(turn, draft, lease);
+  sealLocalMember(turn, draft, lease, local.sight);
+  claimIfEligible(turn, draft, lease);
 }
 
 /**
@@ -85,7 +85,7 @@ export function advanceFollower(turn: Transition, draft: DataStoreDraft): void {
  *   only if `holdfast release` fails to stop it. The agent also does not vote, seal or claim while the lease has a phase from
  *   a newer version. It cannot renew such a lease, so it kills a local primary (FOLLOWER-1), even the holder's.
  */
-function leaveAlone(turn: Transition, draft: DataStoreDraft, lease: SeenLease): void {
+function handleUnmanagedLease(turn: Transition, draft: DataStoreDraft, lease: SeenLease): void {
   const { record } = lease;
   const isReleased = record.phase === "released";
   draft.overSince = isReleased ? (draft.overSince ?? turn.at) : null;
@@ -96,7 +96,7 @@ function leaveAlone(turn: Transition, draft: DataStoreDraft, lease: SeenLease): 
   const isOurs = isReleased && record.holder === draft.member && draft.local.sight?.state === "primary";
   const until = (draft.overSince ?? turn.at) + turn.state.timing.releaseWithinMs;
   if (isOurs && turn.at < until) return wakeBy(draft, until);
-  if (!endIfPrimary(turn, draft) && isReleased) adoptAgain(turn, draft, lease);
+  if (!killIfPrimary(turn, draft) && isReleased) adoptAgain(turn, draft, lease);
 }
 
 /**
@@ -117,7 +117,7 @@ function withoutData(record: LeaseRecord): LeaseRecord {
 }
 
 /** The basis from the holder's direct report that its primary has stopped (FOLLOWER-6), or null. */
-function toldBasis({ toldEnd }: DataStoreDraft, { record }: SeenLease): Revision | null {
+function reportedStopBasis({ toldEnd }: DataStoreDraft, { record }: SeenLease): Revision | null {
   const isMeant =
     toldEnd !== null &&
     record.phase === "committed" &&
@@ -127,7 +127,7 @@ function toldBasis({ toldEnd }: DataStoreDraft, { record }: SeenLease): Revision
 }
 
 /** FOLLOWER-4. */
-function whyBlind(turn: Transition, draft: DataStoreDraft, lease: SeenLease): string {
+function whyCannotVote(turn: Transition, draft: DataStoreDraft, lease: SeenLease): string {
   // A vacant lease releases this agent from its promise, because the holder has given up.
   const isPromised = turn.at < draft.promisedUntil && lease.record.phase !== "vacant";
   if (isPromised) {
@@ -163,7 +163,7 @@ function loseTenure(turn: Transition, draft: DataStoreDraft): void {
 }
 
 /** FOLLOWER-1. */
-function endIfPrimary(turn: Transition, draft: DataStoreDraft): boolean {
+function killIfPrimary(turn: Transition, draft: DataStoreDraft): boolean {
   const { local } = draft;
   const state = local.sight?.state;
   const promoting =

@@ -12,7 +12,7 @@ import { edgesTendedIn } from "../model/voters.ts";
 import type { WriteOutcome } from "./event.ts";
 import { ownReport } from "./reports.ts";
 import { touchDistances } from "./routing.ts";
-import { toldSights } from "./sights.ts";
+import { reportedObservations } from "./observations.ts";
 import { nextId, type Transition } from "./turn.ts";
 
 export function advanceOwnRecord(turn: Transition): void {
@@ -25,7 +25,7 @@ export function advanceOwnRecord(turn: Transition): void {
     return;
   }
   const id = nextId(turn);
-  const record = describe(turn, own.beat + 1);
+  const record = buildAgentRecord(turn, own.beat + 1);
   turn.state.own = {
     ...own,
     beat: own.beat + 1,
@@ -81,9 +81,9 @@ function nearExpiry(turn: Transition): InstantMs {
 function whileHandedOver(turn: Transition): InstantMs {
   const { agents, dataStores, self, topology } = turn.state;
   const isHandedOver = Object.values(dataStores).some(({ lease }) => lease?.record.handover);
-  const toldAt = agents[self]?.seenAt;
-  return isHandedOver && toldAt !== undefined
-    ? toldAt + topology.profile.leaseMs / 2
+  const lastBeatAt = agents[self]?.seenAt;
+  return isHandedOver && lastBeatAt !== undefined
+    ? lastBeatAt + topology.profile.leaseMs / 2
     : Number.NEGATIVE_INFINITY;
 }
 
@@ -95,16 +95,16 @@ function heldBackUntil(turn: Transition): InstantMs {
  * Whether this agent is delaying its heartbeat. It sends no writes then, so a lack of responses does not mean that the store
  * is down.
  */
-export function holdsBeatBack(turn: Transition): boolean {
+export function isDelayingHeartbeat(turn: Transition): boolean {
   return turn.state.own.pending === null && turn.at < heldBackUntil(turn);
 }
 
-export function takeOwnReply(turn: Transition, outcome: WriteOutcome): void {
+export function handleHeartbeatOutcome(turn: Transition, outcome: WriteOutcome): void {
   const { own, self } = turn.state;
   const written = own.pending?.record;
   if (outcome.kind === "succeeded" && written) {
     const revision = Math.max(own.revision, outcome.revision);
-    const took = [...own.took, turn.at - (own.pending?.sentAt ?? turn.at)].slice(-tookKept);
+    const took = [...own.took, turn.at - (own.pending?.sentAt ?? turn.at)].slice(-latencySamples);
     turn.state.own = { ...own, pending: null, revision, took };
     const before = turn.state.agents[self];
     touchDistances(turn, before?.record, written);
@@ -133,12 +133,12 @@ export function takeOwnReply(turn: Transition, outcome: WriteOutcome): void {
 }
 
 /** How many write latencies are stored. Their minimum estimates the distance to the store, without delays from a busy host. */
-const tookKept = 8;
+const latencySamples = 8;
 
 /** Latency is rounded so that nearby hosts report the same value: 40 ms is half the cost of an etcd member that is 40 ms away. */
 const storeStepMs = 40;
 
-function describe(turn: Transition, beat: number): AgentRecord {
+function buildAgentRecord(turn: Transition, beat: number): AgentRecord {
   const { speaks, neighbours = {}, silentPlanes, roundTripMs, self, topology } = turn.state;
   const edges = edgesTendedIn(topology, self).map(({ name }) => name);
   const expired: Record<string, number> = {};
@@ -166,7 +166,7 @@ function describe(turn: Transition, beat: number): AgentRecord {
     expired,
     ...(Object.keys(unledMs).length > 0 && { unledMs }),
     members,
-    ...toldSights(turn),
+    ...reportedObservations(turn),
     applied: turn.state.routing.applied,
     storeMs: Math.round(Math.min(...turn.state.own.took, 10_000) / storeStepMs) * storeStepMs,
     ...(speaks && toldOfVersions(speaks, neighbours, edges)),
@@ -183,7 +183,7 @@ function describe(turn: Transition, beat: number): AgentRecord {
  * Whether a change must be reported immediately: a new seal, or a diagnostic that operators need before a switchover. Other
  * changes wait for the next heartbeat, because extra writes would delay seals.
  */
-export function isTelling(before: MemberInspection | null, now: MemberInspection): boolean {
+export function isUrgentChange(before: MemberInspection | null, now: MemberInspection): boolean {
   if (before === null) return true;
   const isNew = before.sealedBasis !== now.sealedBasis || before.sealedPosition !== now.sealedPosition;
   return (isNew && now.sealedBasis !== 0) || lostByChange(before) !== lostByChange(now);

@@ -17,18 +17,18 @@ import type { Lsn } from "../model/database/lsn.ts";
 import type { CopyRef, LeaseRecord } from "../model/record.ts";
 import type { InstantMs } from "../model/time.ts";
 import { whyForeign } from "./bootstrap.ts";
-import { watchRoom } from "./disk-space.ts";
+import { watchDiskAndGate } from "./disk-space.ts";
 import { withFollowers } from "./followers.ts";
 import { confirmedAt, freeze, gateModeOf, orderGate, profileOf, sendKeepalive } from "./guards.ts";
-import { companions } from "./initial-quorum.ts";
-import { advanceAsking } from "./lease-extension.ts";
+import { initialQuorum } from "./initial-quorum.ts";
+import { requestExtensionIfDue } from "./lease-extension.ts";
 import { nextRenewalAt, writeLease } from "./lease-write.ts";
 import { relinquish } from "./relinquish.ts";
 import { advanceQuorum, publishedPosition, tracksRpo, withFlushed } from "./replication-quorum.ts";
-import { takeUpReseed } from "./reseed.ts";
+import { acceptReseed } from "./reseed.ts";
 import { isRestoring } from "./restore.ts";
 import { touchRouting } from "./routing.ts";
-import { followTrack, rpoDueAt } from "./rpo.ts";
+import { rpoDueAt, trackUnreplicatedWrites } from "./rpo.ts";
 import { isBlockedByStorage, movesToRecord, stallIn, watchStorage } from "./storage.ts";
 import { advanceChange } from "./switchover.ts";
 import { type DataStoreDraft, note, patchTenure, runOp, type Transition, wakeBy } from "./turn.ts";
@@ -78,7 +78,7 @@ export function advanceHolder(turn: Transition, draft: DataStoreDraft): void {
   if (draft.tenure?.epoch !== lease.record.epoch) {
     // This agent has restarted and still holds the lease. Nothing is confirmed before the first renewal.
     const { record } = lease;
-    const configured = record.phase === "claimed" ? companions(turn, draft, null) : record.durable;
+    const configured = record.phase === "claimed" ? initialQuorum(turn, draft, null) : record.durable;
     beginTenure(draft, record, turn.at, Number.NEGATIVE_INFINITY, configured);
     patchTenure(draft, {
       unseenSince: turn.at,
@@ -101,7 +101,7 @@ export function advanceHolder(turn: Transition, draft: DataStoreDraft): void {
   if (draft.tenure?.over) return relinquish(turn, draft);
 
   if (lease.record.phase === "claimed") advancePromotion(turn, draft, lease.record);
-  else advanceLeading(turn, draft, lease.record);
+  else advancePrimary(turn, draft, lease.record);
 }
 
 /** HOLDER-1. */
@@ -118,7 +118,7 @@ function watchRole(turn: Transition, draft: DataStoreDraft): void {
   const sight = local.sight;
   if (!sight || sight.state === "unknown" || isStopping(draft)) return;
   if (lease.record.phase !== "committed") {
-    if (isMaking(lease.record)) return;
+    if (needsInitialization(lease.record)) return;
     if (sight.state === "standby" && sight.position < provenAt(draft))
       return giveUp(
         `the copy of ${draft.member} ends at ${sight.position}, and it was claimed for what it had before: it was put back since`,
@@ -146,7 +146,7 @@ function watchRole(turn: Transition, draft: DataStoreDraft): void {
       });
     if (tenure.hungSince !== null || tenure.unseenSince !== undefined)
       patchTenure(draft, { hungSince: null, unseenSince: undefined });
-    return watchRoom(turn, draft, record);
+    return watchDiskAndGate(turn, draft, record);
   }
   if (sight.state === "hung" || sight.state === "rejoining") {
     const since = tenure.hungSince ?? turn.at;
@@ -193,7 +193,7 @@ function advancePromotion(turn: Transition, draft: DataStoreDraft, record: Lease
   const tenure = draft.tenure;
   if (!tenure || !draft.member) return;
   const { promoteWithinMs, initializeWithinMs } = turn.state.timing;
-  const withinMs = isMaking(record) ? initializeWithinMs : promoteWithinMs;
+  const withinMs = needsInitialization(record) ? initializeWithinMs : promoteWithinMs;
   const giveUpAt = tenure.since + withinMs;
   if (turn.at >= giveUpAt) {
     patchTenure(draft, {
@@ -220,7 +220,7 @@ function advancePromotion(turn: Transition, draft: DataStoreDraft, record: Lease
         incarnation: promoted.incarnation,
         epoch: tenure.epoch,
         ...(promoted.fork && { fork: promoted.fork }),
-        ...(wasAskedFor(record) && { asked: true }),
+        ...(wasChosenByOperator(record) && { asked: true }),
       },
       // All writes before the promotion are below this position. A standby that has not reached it is not trusted (PROOF-3).
       durable: {
@@ -242,7 +242,7 @@ function advancePromotion(turn: Transition, draft: DataStoreDraft, record: Lease
   // The gate may still be open from an earlier epoch, which an agent forgets when it restarts. In this epoch it stays closed until
   // the commit.
   orderGate(turn, draft, "closed");
-  if (isMaking(record) && !isMade(turn, draft, record)) return;
+  if (needsInitialization(record) && !advanceInitialization(turn, draft, record)) return;
   const wanted = Math.min(
     draft.dataStore.replication === "synchronous" ? draft.dataStore.acknowledgements : 0,
     tenure.configured.standbys.length,
@@ -266,17 +266,17 @@ function advancePromotion(turn: Transition, draft: DataStoreDraft, record: Lease
 }
 
 /** Whether an operator chose this primary (FAILBACK-1). The choice persists if the same member becomes primary again after a crash. */
-function wasAskedFor({ holder, handover, primary }: LeaseRecord): boolean {
+function wasChosenByOperator({ holder, handover, primary }: LeaseRecord): boolean {
   return primary?.member === holder ? primary.asked === true : handover?.to === holder;
 }
 
 /** Whether the claim needs data that the member does not have yet: for a first primary, or for a restore. */
-function isMaking(record: LeaseRecord): boolean {
+function needsInitialization(record: LeaseRecord): boolean {
   return record.primary === null || isRestoring(record);
 }
 
 /** Creates, adopts or restores the member's data, resuming an interrupted attempt. Returns true when it is ready for promotion. */
-function isMade(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): boolean {
+function advanceInitialization(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): boolean {
   const { tenure, local, lease } = draft;
   if (!tenure || !local.sight || !lease) return false;
   const { state, epoch, position, incarnation, adoptable, follows } = local.sight;
@@ -307,19 +307,19 @@ function isMade(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): b
 }
 
 /** Runs a committed primary: renews the lease, controls its guards, maintains the commit quorum and performs planned changes. */
-function advanceLeading(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): void {
+function advancePrimary(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): void {
   const sight = draft.local.sight;
   // The lease is renewed only after an inspection has shown a primary (HOLDER-1).
   if (!sight || sight.state === "unknown") return;
   if (sight.state === "primary" || isStopping(draft)) renewIfDue(turn, draft);
   if (isBlockedByStorage(turn, draft, record)) renewIfDue(turn, draft);
-  advanceAsking(turn, draft);
+  requestExtensionIfDue(turn, draft);
   const tenure = draft.tenure;
   if (!tenure) return;
   const confirmed = confirmedAt(tenure);
   const fresh =
     confirmed !== Number.NEGATIVE_INFINITY && turn.at < confirmed + profileOf(turn, draft).freezeMs;
-  if (tracksRpo(turn, draft, record)) followTrack(turn, draft);
+  if (tracksRpo(turn, draft, record)) trackUnreplicatedWrites(turn, draft);
   const heldOver = tenure.frozen === "" && sight.frozen && draft.local.sightAt > tenure.since;
   const { guard, guardRetryAt } = draft.local;
   const held = (tenure.frozen === "lease" || heldOver) && fresh && !guard;
@@ -337,7 +337,7 @@ function advanceLeading(turn: Transition, draft: DataStoreDraft, record: LeaseRe
   advanceChange(turn, draft, record);
   watchStorage(turn, draft, record);
   // A primary is never reseeded, so this only refuses invalid requests.
-  takeUpReseed(turn, draft, record);
+  acceptReseed(turn, draft, record);
 }
 
 /** Whether this agent is stopping the member itself, for a handover or a restart. */

@@ -1,7 +1,7 @@
 /** Records a change of primary that this agent performs: its incident timeline, its validation and the final report. */
 
 import { hostOfCopy } from "../model/hosts.ts";
-import type { LeaseRecord } from "../model/record.ts";
+import type { LeaseRecord, RequestRecord } from "../model/record.ts";
 import { recordKeys } from "../model/record.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 import { type Chronicle, emptyChronicle, type IncidentRecord, withStep } from "../review/incident.ts";
@@ -11,7 +11,7 @@ import { isRestoring } from "./restore.ts";
 import { isAppliedByAll } from "./routing.ts";
 import type { LeaseWrite, OpenIncident, PlannedChange } from "./state.ts";
 import { stallIn } from "./storage.ts";
-import { endRequest } from "./switchover.ts";
+import { completeRequest } from "./switchover.ts";
 import { type DataStoreDraft, nextId, note, type Transition, wakeBy } from "./turn.ts";
 
 export function openIncident(
@@ -24,16 +24,10 @@ export function openIncident(
   const stuckMs = stall?.stalledMs ?? stuckMsOf(before);
   const heldMs = heldMsIn(before?.phase === "vacant" ? before.because : (draft.tenure?.over ?? ""));
   const overAt = (draft.overSince ?? sentAt) - stuckMs;
-  const startedAt = heldMs === null ? Math.min(lastLedAt(turn, draft), turn.at) - stuckMs : overAt - heldMs;
+  const startedAt =
+    heldMs === null ? Math.min(lastPrimaryAt(turn, draft), turn.at) - stuckMs : overAt - heldMs;
   const request = claimed.handover ? turn.state.requests[claimed.handover.request]?.record : undefined;
-  const kind =
-    claimed.primary === null
-      ? "bootstrap"
-      : request?.kind === "failback"
-        ? "failback"
-        : claimed.handover
-          ? "switchover"
-          : "failover";
+  const kind = incidentKind(claimed, request);
   const since = (at: number | null) => (at === null ? null : Math.max(0, at - startedAt));
   const decided = since(turn.at);
   // An agent that was dead or cut off does not know when the others noticed.
@@ -65,7 +59,7 @@ export function openIncident(
     because,
     steps: [
       { at: decided ?? 0, name: "claim", outcome: "succeeded", because },
-      ...leftSlots(turn, draft, before, claimed).map((because) => ({
+      ...describeLostSlots(turn, draft, before, claimed).map((because) => ({
         at: decided ?? 0,
         name: "logical slots",
         outcome: "failed" as const,
@@ -91,6 +85,12 @@ export function openIncident(
   };
 }
 
+function incidentKind(claimed: LeaseRecord, request: RequestRecord | undefined): IncidentRecord["kind"] {
+  if (claimed.primary === null) return "bootstrap";
+  if (request?.kind === "failback") return "failback";
+  return claimed.handover ? "switchover" : "failover";
+}
+
 /** A vacant lease contains the holder's reason. An expired one shows only that it was not renewed. */
 function whyEnded(lease: LeaseRecord, { dataStore }: DataStoreDraft): string {
   const { phase, because, holder } = lease;
@@ -102,7 +102,7 @@ function whyEnded(lease: LeaseRecord, { dataStore }: DataStoreDraft): string {
 }
 
 /** The reason stored in the lease after a clean shutdown. The next holder parses the length of the pause from this text. */
-export function handedOver(change: PlannedChange | null, at: InstantMs): string {
+export function describeHandover(change: PlannedChange | null, at: InstantMs): string {
   const hold = change?.log.findLast(({ step, event }) => step === "hold" && event === "started");
   return `handed over to ${change?.to ?? "another"}${hold ? ` after a pause of ${Math.round(at - hold.at)} ms` : ""}`;
 }
@@ -119,7 +119,7 @@ function stuckMsOf(before: LeaseRecord | null): SpanMs {
 }
 
 /** When the data store last had a primary. An agent that started during the outage uses the other agents' reports. */
-function lastLedAt({ at, state }: Transition, { dataStore, heardAt }: DataStoreDraft): InstantMs {
+function lastPrimaryAt({ at, state }: Transition, { dataStore, heardAt }: DataStoreDraft): InstantMs {
   const told = Object.values(state.agents).flatMap(({ record, seenAt }) => {
     const unledMs = record.unledMs?.[dataStore.name];
     return unledMs === undefined || seenAt + state.timing.silentMs < at ? [] : [seenAt - unledMs];
@@ -129,7 +129,7 @@ function lastLedAt({ at, state }: Transition, { dataStore, heardAt }: DataStoreD
 }
 
 /** Describes logical replication slots that the new primary lacks, to explain why their consumers have stopped. */
-function leftSlots(
+function describeLostSlots(
   turn: Transition,
   draft: DataStoreDraft,
   before: LeaseRecord | null,
@@ -187,7 +187,12 @@ export function advanceIncident(turn: Transition, draft: DataStoreDraft): void {
   declare(turn, draft);
 }
 
-export function takeValidation(turn: Transition, draft: DataStoreDraft, ok: boolean, because: string): void {
+export function handleValidation(
+  turn: Transition,
+  draft: DataStoreDraft,
+  ok: boolean,
+  because: string,
+): void {
   const incident = draft.incident;
   if (!incident) return;
   patch(draft, { validating: null });
@@ -198,7 +203,7 @@ export function takeValidation(turn: Transition, draft: DataStoreDraft, ok: bool
   }
 }
 
-export function takeIncidentReply(turn: Transition, draft: DataStoreDraft, outcome: WriteOutcome): void {
+export function handleIncidentOutcome(turn: Transition, draft: DataStoreDraft, outcome: WriteOutcome): void {
   const incident = draft.incident;
   if (!incident) return;
   patch(draft, {
@@ -224,7 +229,8 @@ function declare(turn: Transition, draft: DataStoreDraft): void {
   );
   const request = turn.state.requests[incident.request];
   const { to: holder, epoch, because } = record;
-  if (request) endRequest(turn, draft, request.record, request.revision, { holder, epoch, because }, true);
+  if (request)
+    completeRequest(turn, draft, request.record, request.revision, { holder, epoch, because }, true);
   write(turn, draft);
 }
 

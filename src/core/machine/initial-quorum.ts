@@ -14,8 +14,12 @@ import { type DataStoreDraft, isAlive, type Transition } from "./turn.ts";
  * Chooses among the other published standbys, and the old primary if it shut down cleanly. They need not be trusted: a write
  * is acknowledged only after they flush it, and a standby below the position of the promotion proves nothing (PROOF-3).
  */
-export function companions(turn: Transition, draft: DataStoreDraft, before: LeaseRecord | null): QuorumSet {
-  const standbys = companionsOf(turn, draft, before);
+export function initialQuorum(
+  turn: Transition,
+  draft: DataStoreDraft,
+  before: LeaseRecord | null,
+): QuorumSet {
+  const standbys = initialStandbys(turn, draft, before);
   return { acknowledgements: Math.min(draft.dataStore.acknowledgements, standbys.length), standbys };
 }
 
@@ -25,21 +29,21 @@ export function companions(turn: Transition, draft: DataStoreDraft, before: Leas
  * have been promoted since. Corrupt standbys count only if too few are intact. `before` is the lease that the claim replaced;
  * its holder may have been promoted without a commit.
  */
-function companionsOf(turn: Transition, draft: DataStoreDraft, before: LeaseRecord | null): CopyRef[] {
+function initialStandbys(turn: Transition, draft: DataStoreDraft, before: LeaseRecord | null): CopyRef[] {
   const { lease, member, dataStore, local } = draft;
   if (!lease?.record.primary || isRestoring(lease.record)) return [];
   const { durable, primary } = lease.record;
   const basis = basisOf(lease.record, lease.revision);
   const sealedAt = local.sight?.sealedBasis ? local.sight.position : 0;
   const end = durable.final ? durable.position : sealedAt;
-  const whole: CopyRef[] = [];
+  const intact: CopyRef[] = [];
   const damaged: CopyRef[] = [];
   for (const { member: name, incarnation } of [
     ...publishedCopies(durable),
     ...(durable.final ? [primary] : []),
   ]) {
     const host = hostOfCopy(dataStore, name);
-    const isFound = [...whole, ...damaged].some((copy) => copy.member === name);
+    const isFound = [...intact, ...damaged].some((copy) => copy.member === name);
     if (name === member || !host || !isAlive(turn, host) || isFound) continue;
     const report = reportOf(turn, host, name);
     if (report?.incarnation !== incarnation || report.floor > primary.epoch) continue;
@@ -50,13 +54,13 @@ function companionsOf(turn: Transition, draft: DataStoreDraft, before: LeaseReco
     // It may have fetched WAL after its seal (PROOF-8).
     const isSealed = report.seal?.basis === basis && report.seal.position <= end;
     const isPart = report.position <= end && (durable.final || isSealed);
-    if (isPart) (report.damaged ? damaged : whole).push({ member: name, incarnation });
+    if (isPart) (report.damaged ? damaged : intact).push({ member: name, incarnation });
   }
-  if (dataStore.replication === "asynchronous") return whole;
+  if (dataStore.replication === "asynchronous") return intact;
   // SURVIVE-1
   const having = (role: string, copies: readonly CopyRef[]) =>
     copies.filter((copy) => standbyRole(turn.state.topology, dataStore, member, copy.member) === role);
-  const counting = having("counts", whole);
+  const counting = having("counts", intact);
   if (counting.length < dataStore.acknowledgements) counting.push(...having("counts", damaged));
-  return counting.length > 0 ? counting : having("fallback", whole);
+  return counting.length > 0 ? counting : having("fallback", intact);
 }

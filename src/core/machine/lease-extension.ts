@@ -14,14 +14,14 @@ import { observedMs } from "../lease/lease.ts";
 import type { HostName } from "../model/id.ts";
 import { isPromiseQuorum, votersOf, votersOn } from "../model/voters.ts";
 import { confirmedAt, renewGuards } from "./guards.ts";
-import { holdsBeatBack } from "./heartbeat.ts";
+import { isDelayingHeartbeat } from "./heartbeat.ts";
 import type { Tenure } from "./state.ts";
 import { type DataStoreDraft, nextId, patchTenure, type Transition, wakeBy } from "./turn.ts";
 
 /** Enough requests to cover one lease. Responses to older ones could not extend it. */
 const asksMax = 32;
 
-export function advanceAsking(turn: Transition, draft: DataStoreDraft): void {
+export function requestExtensionIfDue(turn: Transition, draft: DataStoreDraft): void {
   const { tenure, lease } = draft;
   if (!tenure || !lease || tenure.over || tenure.renewedAt === Number.NEGATIVE_INFINITY) return;
   const { timing } = turn.state;
@@ -52,7 +52,7 @@ export function advanceAsking(turn: Transition, draft: DataStoreDraft): void {
   wakeBy(draft, turn.at + timing.askEveryMs);
 }
 
-export function takePeerAnswer(
+export function handleExtensionResponse(
   turn: Transition,
   draft: DataStoreDraft,
   id: number,
@@ -87,7 +87,7 @@ function isMajority(
 }
 
 /** Grants or refuses a holder's extension request (PROMISE-1). */
-export function answerPeer(
+export function handleExtensionRequest(
   turn: Transition,
   draft: DataStoreDraft,
   question: { readonly id: number; readonly epoch: number },
@@ -98,7 +98,7 @@ export function answerPeer(
     turn.commands.push({ kind: "answer-peer", id: question.id, promised: false, because });
   if (!turn.state.storeLoaded || !lease) return void refuse("this agent has not read the store yet");
   const unseenMs = turn.at - turn.state.storeSeenAt;
-  if (unseenMs <= turn.state.timing.storeLostMs || holdsBeatBack(turn))
+  if (unseenMs <= turn.state.timing.storeLostMs || isDelayingHeartbeat(turn))
     return void refuse(`this agent saw the store ${Math.round(unseenMs)} ms ago`);
   if (lease.record.epoch !== question.epoch || lease.record.phase === "vacant")
     return void refuse(`this agent knows epoch ${lease.record.epoch} (${lease.record.phase})`);

@@ -64,32 +64,32 @@ function votersFor(turn: Transition, { lease }: DataStoreDraft): readonly string
   const standing = everyAgentReads({ topology: { regions: others }, agents }, "open-records")
     ? lease?.record
     : undefined;
-  return votersNext(standing, topology, (host) => isHeard(turn, host));
+  return votersNext(standing, topology, (host) => isConfirmedAlive(turn, host));
 }
 
 /** The control store still has the last heartbeat of a removed host, so only a second heartbeat proves that an agent runs. */
-function isHeard(turn: Transition, host: HostName): boolean {
+function isConfirmedAlive(turn: Transition, host: HostName): boolean {
   const { agents, self } = turn.state;
   const seen = agents[host];
   return host === self || (seen !== undefined && seen.aliveSince < seen.seenAt && isAlive(turn, host));
 }
 
 /** The holder sends two writes before it freezes, and some more if the store stalls and then continues. */
-const unansweredKept = 8;
+const unconfirmedWritesMax = 8;
 
 /** Any unconfirmed write may be in the store, so at least one is retained for each set of voters (VOTER-2). */
 function withoutOldest(writes: readonly LeaseWrite[]): readonly LeaseWrite[] {
   return writes.filter(({ record }, index) => {
     const later = writes.slice(index + 1);
     return (
-      later.length < unansweredKept ||
+      later.length < unconfirmedWritesMax ||
       !later.some((one) => one.record.voters?.join() === record.voters?.join())
     );
   });
 }
 
 /** Handles the outcome of the lease write in flight. Returns that write if it succeeded. */
-export function takeLeaseReply(
+export function handleLeaseOutcome(
   turn: Transition,
   draft: DataStoreDraft,
   outcome: WriteOutcome,
@@ -120,14 +120,14 @@ export function takeLeaseReply(
  * Whether an earlier write of this agent may have changed the lease in the store. This includes writes from before a restart, until a
  * renewal from after it is in the store.
  */
-export function isDoubtful({ write, doubtful, lease, tenure }: DataStoreDraft): boolean {
+export function hasUnconfirmedWrite({ write, doubtful, lease, tenure }: DataStoreDraft): boolean {
   const isNew = tenure?.renewedAt === Number.NEGATIVE_INFINITY;
   const isUnanswered = doubtful !== null && doubtful >= (lease?.revision ?? 0);
   return write !== null || isUnanswered || isNew;
 }
 
 /** Confirms a write that timed out, when the watch reports it after all. This is common with a distant store or a slow disk. */
-export function takeUnanswered(draft: DataStoreDraft, { stamp }: LeaseRecord): boolean {
+export function confirmTimedOutWrite(draft: DataStoreDraft, { stamp }: LeaseRecord): boolean {
   const write = draft.tenure?.unanswered.find(({ record }) => record.stamp === stamp);
   if (write) confirmRenewal(draft, write);
   return write !== undefined;

@@ -6,19 +6,19 @@ import type { MemberInspection } from "../model/inspection.ts";
 import { copiesIn } from "../model/topology.ts";
 import { observeStorage } from "../observe/storage.ts";
 import type { MemberOp } from "./command.ts";
-import { tellRoom } from "./disk-space.ts";
+import { logLowDiskSpace } from "./disk-space.ts";
 import type { MemberOutcome } from "./event.ts";
-import { isTelling } from "./heartbeat.ts";
-import { handedOver, markStep } from "./incident.ts";
-import { reportOf, tellOthers } from "./reports.ts";
-import { endReseed } from "./reseed.ts";
-import { endRestart } from "./restart.ts";
+import { isUrgentChange } from "./heartbeat.ts";
+import { describeHandover, markStep } from "./incident.ts";
+import { notifyPeers, reportOf } from "./reports.ts";
+import { completeReseed } from "./reseed.ts";
+import { recordRestartOutcome } from "./restart.ts";
 import { failRestore } from "./restore.ts";
 import type { Local } from "./state.ts";
-import { repeatPreparation, takeRestart, takeStepReply } from "./switchover.ts";
+import { repeatPreparation, handlePrimaryRestart, handleStepOutcome } from "./switchover.ts";
 import { type DataStoreDraft, isAlive, note, patchLocal, patchTenure, type Transition } from "./turn.ts";
 
-export function takeSight(
+export function handleInspection(
   turn: Transition,
   draft: DataStoreDraft,
   seen: MemberInspection,
@@ -26,7 +26,7 @@ export function takeSight(
 ): void {
   const { local } = draft;
   if (startedAt < local.changedAt || startedAt < local.sightAt) return;
-  if (isTelling(local.sight, seen)) turn.state.own = { ...turn.state.own, dirty: true };
+  if (isUrgentChange(local.sight, seen)) turn.state.own = { ...turn.state.own, dirty: true };
   if (seen.damaged && !local.sight?.damaged)
     note(
       turn,
@@ -37,9 +37,9 @@ export function takeSight(
   const heldBy = seen.replay?.heldBy ?? "";
   if (heldBy !== "" && heldBy !== local.sight?.replay?.heldBy)
     note(turn, "warning", draft.dataStore.name, `replay of ${draft.member} is blocked by ${heldBy}`);
-  if (seen.outdated && isOfAll(turn, draft, seen.passwords) && draft.member)
+  if (seen.outdated && haveSamePasswords(turn, draft, seen.passwords) && draft.member)
     turn.commands.push({ kind: "renew-passwords", member: draft.member });
-  tellRoom(turn, draft, seen);
+  logLowDiskSpace(turn, draft, seen);
   const storage = observeStorage(local.storage, seen, startedAt, storagePolicyOf(turn.state.topology));
   patchLocal(draft, { sight: seen, sightAt: startedAt, storage, late: lateOf(local, seen, startedAt) });
 }
@@ -53,7 +53,7 @@ function lateOf({ sight, late }: Local, seen: MemberInspection, startedAt: numbe
  * Whether all agents have the same passwords. Operators change the files region by region, and a member with the old password
  * must be able to stream and be promoted until it has the new one.
  */
-function isOfAll(
+function haveSamePasswords(
   turn: Transition,
   { dataStore, member, lease, tenure }: DataStoreDraft,
   passwords?: string,
@@ -68,14 +68,14 @@ function isOfAll(
   });
 }
 
-export function takeMemberReply(
+export function handleMemberOutcome(
   turn: Transition,
   draft: DataStoreDraft,
   id: number,
   outcome: MemberOutcome,
 ): void {
   const { local } = draft;
-  const lane = local.op?.id === id ? "op" : local.guard?.id === id ? "guard" : null;
+  const lane = (["op", "guard"] as const).find((name) => local[name]?.id === id);
   if (!lane) return;
   const running = local[lane];
   const { timing } = turn.state;
@@ -109,10 +109,10 @@ export function takeMemberReply(
       text: `${running.op.kind} of ${draft.member} ${outcome.kind === "unknown" ? "has an unknown outcome" : "failed"}: ${because}`,
     });
   }
-  takeOpEffect(turn, draft, running.op, outcome, because);
+  applyOperation(turn, draft, running.op, outcome, because);
 }
 
-function takeOpEffect(
+function applyOperation(
   turn: Transition,
   draft: DataStoreDraft,
   op: MemberOp,
@@ -120,29 +120,33 @@ function takeOpEffect(
   because: string,
 ): void {
   const ok = outcome.kind === "succeeded";
-  const see = (patch: Partial<MemberInspection>) => {
+  const patchInspection = (patch: Partial<MemberInspection>) => {
     if (!draft.local.sight) return;
     const sight = { ...draft.local.sight, ...patch };
-    if (isTelling(draft.local.sight, sight)) turn.state.own = { ...turn.state.own, dirty: true };
+    if (isUrgentChange(draft.local.sight, sight)) turn.state.own = { ...turn.state.own, dirty: true };
     patchLocal(draft, { sight });
   };
   switch (op.kind) {
     case "end":
       if (!ok) return;
-      see({ state: "stopped", streaming: false, replicas: [], waitsFor: null });
+      patchInspection({ state: "stopped", streaming: false, replicas: [], waitsFor: null });
       // LEASE-4. A kill that was ordered under an earlier lease does not prove that the member is stopped now.
       if (draft.tenure?.over) patchTenure(draft, { ended: true, nextRenewAt: turn.at });
       return;
     case "switch-data":
       // After a failure, only an inspection can tell which data the member has.
-      return see({
+      return patchInspection({
         ...(ok ? { state: "stopped", incarnation: op.to } : { state: "unknown", incarnation: null }),
-        ...{ position: 0, epoch: 0, sealedBasis: 0, sealedPosition: 0, streaming: false },
+        position: 0,
+        epoch: 0,
+        sealedBasis: 0,
+        sealedPosition: 0,
+        streaming: false,
       });
     case "take-wal":
       if (!ok || outcome.position === undefined) return;
       // `sealedPosition` stays, because fetched WAL is not this member's own evidence.
-      see({ position: outcome.position });
+      patchInspection({ position: outcome.position });
       if (outcome.position < op.position) return;
       return patchLocal(draft, {
         taken: { basis: op.basis, from: op.from, position: outcome.position },
@@ -150,7 +154,7 @@ function takeOpEffect(
     case "seal":
     case "start-sealed":
       if (ok && outcome.position !== undefined)
-        see({
+        patchInspection({
           state: "standby",
           sealedBasis: op.basis,
           sealedPosition: outcome.position,
@@ -158,16 +162,16 @@ function takeOpEffect(
           streaming: false,
           epoch: 0,
         });
-      if (ok) tellOthers(turn, draft);
+      if (ok) notifyPeers(turn, draft);
       return;
     case "follow":
-      if (ok) return see({ epoch: op.upstream.epoch, sealedBasis: 0, sealedPosition: 0 });
+      if (ok) return patchInspection({ epoch: op.upstream.epoch, sealedBasis: 0, sealedPosition: 0 });
       if (outcome.kind === "failed" && outcome.mustRejoin)
         patchLocal(draft, { mustRejoin: true, retryAt: turn.at });
       return;
     case "rejoin":
       if (ok)
-        see({
+        patchInspection({
           state: "standby",
           epoch: op.upstream.epoch,
           sealedBasis: 0,
@@ -175,7 +179,7 @@ function takeOpEffect(
           streaming: true,
           ...(outcome.incarnation ? { incarnation: outcome.incarnation } : {}),
         });
-      if (op.reseed !== undefined) endReseed(turn, draft, op.reseed, outcome);
+      if (op.reseed !== undefined) completeReseed(turn, draft, op.reseed, outcome);
       return;
     case "initialize":
     case "promote":
@@ -185,7 +189,7 @@ function takeOpEffect(
         patchTenure(draft, { over: because });
       }
       if (ok && outcome.position !== undefined && outcome.incarnation !== undefined) {
-        see({
+        patchInspection({
           state: "primary",
           epoch: op.epoch,
           floor: op.epoch,
@@ -218,32 +222,32 @@ function takeOpEffect(
         configuredAt: turn.at,
       });
     case "freeze":
-      see({ frozen: ok });
+      patchInspection({ frozen: ok });
       if (!ok) patchTenure(draft, { frozen: "" });
       return;
     case "thaw":
-      return see({ frozen: !ok });
+      return patchInspection({ frozen: !ok });
     case "prepare-stop":
       if (ok && outcome.isPartial) return repeatPreparation(turn, draft);
-      return takeStepReply(turn, draft, "prepare", outcome.kind, because);
+      return handleStepOutcome(turn, draft, "prepare", outcome.kind, because);
     case "drain":
-      return takeStepReply(turn, draft, "drain", outcome.kind, because);
+      return handleStepOutcome(turn, draft, "drain", outcome.kind, because);
     case "restart":
       if (op.as === "standby") {
         // The next inspection shows whether it streams again.
-        if (ok) see({ state: "standby", streaming: false });
-        return endRestart(turn, draft, op.request, outcome);
+        if (ok) patchInspection({ state: "standby", streaming: false });
+        return recordRestartOutcome(turn, draft, op.request, outcome);
       }
-      if (ok) see({ state: "primary", replicas: [] });
-      return takeRestart(turn, draft, op.request, outcome);
+      if (ok) patchInspection({ state: "primary", replicas: [] });
+      return handlePrimaryRestart(turn, draft, op.request, outcome);
     case "stop-in-order":
       if (ok && outcome.position !== undefined) {
-        see({ state: "stopped", position: outcome.position, streaming: false, replicas: [] });
-        takeStepReply(turn, draft, "stop", "succeeded", "");
+        patchInspection({ state: "stopped", position: outcome.position, streaming: false, replicas: [] });
+        handleStepOutcome(turn, draft, "stop", "succeeded", "");
         // The member starts again only after its successor is up, since a start costs CPU and disk at the worst moment.
         patchLocal(draft, { retryAt: turn.at + turn.state.topology.profile.leaseMs });
         return patchTenure(draft, {
-          over: handedOver(draft.tenure?.change ?? null, turn.at),
+          over: describeHandover(draft.tenure?.change ?? null, turn.at),
           ended: true,
           finalPosition: outcome.position,
           nextRenewAt: turn.at,

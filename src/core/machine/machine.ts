@@ -22,35 +22,41 @@ import type { DrainRecord } from "../model/traffic/drain.ts";
 import { observe, unseen } from "../observe/window.ts";
 import type { Command } from "./command.ts";
 import type { AgentEvent, WriteOutcome } from "./event.ts";
-import { countLateness, followFit } from "./fitting.ts";
+import { adaptTiming, measureLateness } from "./fitting.ts";
 import { advanceFollower } from "./follower.ts";
 import { renewGuards } from "./guards.ts";
-import { advanceOwnRecord, takeOwnReply } from "./heartbeat.ts";
+import { advanceOwnRecord, handleHeartbeatOutcome } from "./heartbeat.ts";
 import { advanceHolder, beginTenure } from "./holder.ts";
-import { advanceIncident, markStep, openIncident, takeIncidentReply, takeValidation } from "./incident.ts";
-import { companions } from "./initial-quorum.ts";
-import { answerPeer, takePeerAnswer } from "./lease-extension.ts";
-import { takeLeaseReply, takeUnanswered } from "./lease-write.ts";
-import { takeMemberReply, takeSight } from "./local-member.ts";
+import {
+  advanceIncident,
+  handleIncidentOutcome,
+  handleValidation,
+  markStep,
+  openIncident,
+} from "./incident.ts";
+import { initialQuorum } from "./initial-quorum.ts";
+import { handleExtensionRequest, handleExtensionResponse } from "./lease-extension.ts";
+import { confirmTimedOutWrite, handleLeaseOutcome } from "./lease-write.ts";
+import { handleInspection, handleMemberOutcome } from "./local-member.ts";
 import { rememberPublication } from "./publication.ts";
-import { reportOf, takeEnd, takeTold } from "./reports.ts";
-import { advanceAnswers, nextAnswerAt, takeAnswerReply } from "./requests.ts";
+import { handleDirectReport, reportOf, handleStopReport } from "./reports.ts";
+import { handleRequestOutcome, nextRequestRetryAt, retryRequestUpdates } from "./requests.ts";
 import {
   advanceRouting,
+  handleDrain,
+  handleLevel,
+  handleTable,
+  handleTableApplied,
+  handleTableOutcome,
   isBehind,
   nextTableAt,
-  takeApplied,
-  takeDrain,
-  takeLevel,
-  takeTable,
-  takeTableReply,
   touchDistances,
   touchHealth,
   touchRouting,
 } from "./routing.ts";
-import { seesOtherwise, takeSights } from "./sights.ts";
+import { observationsDiffer, recordObservations } from "./observations.ts";
 import type { AgentState, DataStoreState, LeaseWrite, SeenClaim } from "./state.ts";
-import { takeStepReply } from "./switchover.ts";
+import { handleStepOutcome } from "./switchover.ts";
 import {
   type DataStoreDraft,
   patchLocal,
@@ -67,47 +73,51 @@ export interface Step {
 
 export function transition(state: AgentState, event: AgentEvent, tools: Tools): Step {
   const turn: Transition = { at: event.at, wall: event.wall, state: { ...state }, commands: [], tools };
-  countLateness(turn);
-  absorb(turn, event);
-  followFit(turn, state);
+  measureLateness(turn);
+  handleEvent(turn, event);
+  adaptTiming(turn, state);
   advanceRouting(turn);
   advanceOwnRecord(turn);
-  advanceAnswers(turn);
+  retryRequestUpdates(turn);
   turn.state.wakeAt = earliest(turn);
   return { state: turn.state, commands: turn.commands };
 }
 
-function absorb(turn: Transition, event: AgentEvent): void {
+function handleEvent(turn: Transition, event: AgentEvent): void {
   switch (event.kind) {
     case "woken":
       return forAll(turn, () => {});
     case "store-loaded":
       turn.state.storeLoaded = true;
-      seeStore(turn);
+      markStoreAvailable(turn);
       return forAll(turn, () => {});
     case "store-heard": {
-      const wasBlind = turn.at - turn.state.storeHeardAt > turn.state.timing.storeLostMs;
+      const wasStoreLost = turn.at - turn.state.storeHeardAt > turn.state.timing.storeLostMs;
       turn.state.storeHeardAt = turn.at;
-      return wasBlind ? forAll(turn, () => {}) : undefined;
+      return wasStoreLost ? forAll(turn, () => {}) : undefined;
     }
     case "record-changed":
-      seeStore(turn);
-      return takeRecord(turn, event.key, event.revision, event.record);
+      markStoreAvailable(turn);
+      return handleRecord(turn, event.key, event.revision, event.record);
     case "write-replied":
-      if (event.outcome.kind !== "unknown") seeStore(turn);
+      if (event.outcome.kind !== "unknown") markStoreAvailable(turn);
       turn.state.storeRefusal = refusalIn(event.outcome);
-      return takeWriteReply(turn, event.id, event.outcome);
+      return handleWriteOutcome(turn, event.id, event.outcome);
     case "member-inspected":
-      return forMember(turn, event.member, (draft) => takeSight(turn, draft, event.seen, event.startedAt));
+      return forMember(turn, event.member, (draft) =>
+        handleInspection(turn, draft, event.seen, event.startedAt),
+      );
     case "member-replied":
-      return forMember(turn, event.member, (draft) => takeMemberReply(turn, draft, event.id, event.outcome));
+      return forMember(turn, event.member, (draft) =>
+        handleMemberOutcome(turn, draft, event.id, event.outcome),
+      );
     case "fencer-fired":
       return forMember(turn, event.member, (draft) =>
         patchLocal(draft, { firedEpoch: Math.max(event.epoch, draft.local.firedEpoch) }),
       );
     case "peer-asked": {
       const current = turn.state.dataStores[event.dataStore];
-      if (current) return forOne(turn, current, (draft) => answerPeer(turn, draft, event));
+      if (current) return forOne(turn, current, (draft) => handleExtensionRequest(turn, draft, event));
       turn.commands.push({
         kind: "answer-peer",
         id: event.id,
@@ -117,20 +127,22 @@ function absorb(turn: Transition, event: AgentEvent): void {
       return;
     }
     case "peer-answered":
-      return forAll(turn, (draft) => takePeerAnswer(turn, draft, event.id, event.from, event.promised));
+      return forAll(turn, (draft) =>
+        handleExtensionResponse(turn, draft, event.id, event.from, event.promised),
+      );
     case "seal-told":
-      takeTold(turn, event.member, event.told);
-      return forAll(turn, (draft) => takeEnd(draft, event.member, event.told));
+      handleDirectReport(turn, event.member, event.told);
+      return forAll(turn, (draft) => handleStopReport(draft, event.member, event.told));
     case "sighted":
-      return takeSights(turn, event.sees, event.unlisted) ? touchHealth(turn) : undefined;
+      return recordObservations(turn, event.sees, event.unlisted) ? touchHealth(turn) : undefined;
     case "probed": {
       const target = `${event.service}/${event.region}`;
       const window = observe(turn.state.windows[target] ?? unseen, event.ok);
       turn.state.windows = { ...turn.state.windows, [target]: window };
-      return takeSights(turn, { [target]: window.sight }) ? touchHealth(turn) : undefined;
+      return recordObservations(turn, { [target]: window.sight }) ? touchHealth(turn) : undefined;
     }
     case "table-applied":
-      takeApplied(turn, event.generation);
+      handleTableApplied(turn, event.generation);
       return forAll(turn, () => {});
     case "cutover-ordered":
       touchRouting(turn);
@@ -149,7 +161,7 @@ function absorb(turn: Transition, event: AgentEvent): void {
       const current = Object.values(turn.state.dataStores).find(
         (candidate) => candidate.incident?.validating === event.id,
       );
-      if (current) forOne(turn, current, (draft) => takeValidation(turn, draft, event.ok, event.because));
+      if (current) forOne(turn, current, (draft) => handleValidation(turn, draft, event.ok, event.because));
       return;
     }
     default:
@@ -157,7 +169,7 @@ function absorb(turn: Transition, event: AgentEvent): void {
   }
 }
 
-function seeStore(turn: Transition): void {
+function markStoreAvailable(turn: Transition): void {
   turn.state.storeSeenAt = turn.at;
   turn.state.storeHeardAt = turn.at;
 }
@@ -166,30 +178,32 @@ function refusalIn(outcome: WriteOutcome): string | undefined {
   return outcome.kind === "unknown" && outcome.lasting ? outcome.because : undefined;
 }
 
-function takeRecord(turn: Transition, key: string, revision: number, record: unknown): void {
-  const [room, name] = splitKey(key);
-  switch (room) {
+function handleRecord(turn: Transition, key: string, revision: number, record: unknown): void {
+  const [prefix, name] = splitKey(key);
+  switch (prefix) {
     case "lease": {
       const current = turn.state.dataStores[name];
       if (!current || revision <= current.leaseRevision) return;
-      return forOne(turn, current, (draft) => takeLease(turn, draft, revision, record as LeaseRecord | null));
+      return forOne(turn, current, (draft) =>
+        handleLeaseRecord(turn, draft, revision, record as LeaseRecord | null),
+      );
     }
     case "agent": {
       if (name === turn.state.self && revision > turn.state.own.revision)
         turn.state.own = { ...turn.state.own, revision };
       const before = turn.state.agents[name];
       if (!record || (before && revision <= before.revision)) return;
-      const told = record as AgentRecord;
+      const agent = record as AgentRecord;
       const aliveSince =
         before && turn.at - before.seenAt <= turn.state.timing.silentMs ? before.aliveSince : turn.at;
       turn.state.agents = {
         ...turn.state.agents,
-        [name]: { record: told, revision, seenAt: turn.at, aliveSince },
+        [name]: { record: agent, revision, seenAt: turn.at, aliveSince },
       };
       const isHeardAgain = before?.aliveSince === before?.seenAt;
-      if (isHeardAgain || !before || seesOtherwise(before.record, told)) touchHealth(turn);
-      touchDistances(turn, before?.record, told);
-      if (isBehind(turn, told.applied)) touchRouting(turn);
+      if (isHeardAgain || !before || observationsDiffer(before.record, agent)) touchHealth(turn);
+      touchDistances(turn, before?.record, agent);
+      if (isBehind(turn, agent.applied)) touchRouting(turn);
       return forAll(turn, () => {});
     }
     case "request": {
@@ -205,23 +219,23 @@ function takeRecord(turn: Transition, key: string, revision: number, record: unk
       return forAll(turn, () => {});
     }
     case "level":
-      return takeLevel(turn, name, revision, record as LevelRecord | null);
+      return handleLevel(turn, name, revision, record as LevelRecord | null);
     case "drain":
-      takeDrain(turn, name, revision, record as DrainRecord | null);
+      handleDrain(turn, name, revision, record as DrainRecord | null);
       return forAll(turn, () => {});
     case recordKeys.featureLevel:
       if (revision <= (turn.state.featureLevel?.revision ?? 0)) return;
       turn.state.featureLevel = record ? { record: record as FeatureLevel, revision } : undefined;
       return;
     case recordKeys.routing:
-      takeTable(turn, revision, record as SignedTable | null);
+      handleTable(turn, revision, record as SignedTable | null);
       return forAll(turn, () => {});
     default:
       return;
   }
 }
 
-function takeLease(
+function handleLeaseRecord(
   turn: Transition,
   draft: DataStoreDraft,
   revision: number,
@@ -235,11 +249,11 @@ function takeLease(
     record && withSendTime({ record, revision, seenAt: turn.at }, draft.lease, turn.state.topology.profile);
   const write = draft.write;
   // Compare stamps, not content: the store may hold an earlier attempt of the same renewal (LEASE-1).
-  const standing = write !== null && record?.stamp === write.record.stamp;
-  if (!standing) draft.overSince = null;
+  const isOwnWrite = write !== null && record?.stamp === write.record.stamp;
+  if (!isOwnWrite) draft.overSince = null;
   if (record?.phase === "committed") draft.heardAt = turn.at;
   if (record?.phase === "claimed" && draft.claim?.epoch !== record.epoch)
-    draft.claim = seeClaim(turn, draft, record);
+    draft.claim = summarizeClaim(turn, draft, record);
   // A standby at the final position may claim immediately, so inspect the member now.
   if (record?.phase === "vacant" && record.durable.final && draft.member)
     turn.commands.push({ kind: "look", member: draft.member });
@@ -249,11 +263,11 @@ function takeLease(
     before?.handover !== record?.handover
   )
     touchRouting(turn);
-  if (standing) takeStanding(turn, draft, revision, before ?? null);
-  else if (record && takeUnanswered(draft, record)) renewGuards(turn, draft);
+  if (isOwnWrite) confirmFromWatch(turn, draft, revision, before ?? null);
+  else if (record && confirmTimedOutWrite(draft, record)) renewGuards(turn, draft);
 }
 
-function seeClaim(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): SeenClaim {
+function summarizeClaim(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): SeenClaim {
   const host = hostOfCopy(draft.dataStore, record.holder) ?? "";
   const report = reportOf(turn, host, record.holder);
   const { final } = record.durable;
@@ -271,32 +285,32 @@ function seeClaim(turn: Transition, draft: DataStoreDraft, record: LeaseRecord):
 }
 
 /** Confirms a write of this agent that the watch reports before its response. It is in the store, whatever the response says. */
-function takeStanding(
+function confirmFromWatch(
   turn: Transition,
   draft: DataStoreDraft,
   revision: number,
   before: LeaseRecord | null,
 ): void {
-  const write = takeLeaseReply(turn, draft, { kind: "succeeded", revision });
-  if (write) takeLeaseWritten(turn, draft, write, before);
+  const write = handleLeaseOutcome(turn, draft, { kind: "succeeded", revision });
+  if (write) applyConfirmedWrite(turn, draft, write, before);
 }
 
-function takeWriteReply(turn: Transition, id: number, outcome: WriteOutcome): void {
+function handleWriteOutcome(turn: Transition, id: number, outcome: WriteOutcome): void {
   if (turn.state.own.pending?.id === id) {
-    takeOwnReply(turn, outcome);
+    handleHeartbeatOutcome(turn, outcome);
     return forAll(turn, () => {});
   }
-  if (turn.state.routing.pending === id) return takeTableReply(turn, outcome);
-  if (takeAnswerReply(turn, id, outcome)) return;
+  if (turn.state.routing.pending === id) return handleTableOutcome(turn, outcome);
+  if (handleRequestOutcome(turn, id, outcome)) return;
   for (const current of Object.values(turn.state.dataStores)) {
     if (current.write?.id === id)
       return forOne(turn, current, (draft) => {
         const before = draft.lease?.record ?? null;
         const purpose = draft.write?.purpose;
-        const write = takeLeaseReply(turn, draft, outcome);
-        if (write) takeLeaseWritten(turn, draft, write, before);
+        const write = handleLeaseOutcome(turn, draft, outcome);
+        if (write) applyConfirmedWrite(turn, draft, write, before);
         else if (purpose === "announce")
-          takeStepReply(
+          handleStepOutcome(
             turn,
             draft,
             "announce",
@@ -305,12 +319,12 @@ function takeWriteReply(turn: Transition, id: number, outcome: WriteOutcome): vo
           );
       });
     if (current.incident?.pending === id)
-      return forOne(turn, current, (draft) => takeIncidentReply(turn, draft, outcome));
+      return forOne(turn, current, (draft) => handleIncidentOutcome(turn, draft, outcome));
   }
 }
 
 /** Applies the effects of a confirmed lease write of this agent. */
-function takeLeaseWritten(
+function applyConfirmedWrite(
   turn: Transition,
   draft: DataStoreDraft,
   write: LeaseWrite,
@@ -321,7 +335,7 @@ function takeLeaseWritten(
     case "bootstrap":
     case "claim": {
       openIncident(turn, draft, before, write);
-      beginTenure(draft, record, turn.at, write.sentAt, companions(turn, draft, before));
+      beginTenure(draft, record, turn.at, write.sentAt, initialQuorum(turn, draft, before));
       // The claim counts as a renewal (LEASE-1). Another one so soon would only delay the commit.
       return patchTenure(draft, { nextRenewAt: write.sentAt + turn.state.topology.profile.freezeMs / 2 });
     }
@@ -331,7 +345,7 @@ function takeLeaseWritten(
       break;
     case "announce":
       touchRouting(turn);
-      takeStepReply(turn, draft, "announce", "succeeded", "");
+      handleStepOutcome(turn, draft, "announce", "succeeded", "");
       break;
     case "vacate":
       draft.tenure = null;
@@ -390,7 +404,7 @@ function forMember(turn: Transition, member: string, take: (draft: DataStoreDraf
 function earliest(turn: Transition): number {
   const { own, routing, storeLoaded, dataStores } = turn.state;
   let at = storeLoaded && !own.pending ? own.nextBeatAt : NEVER;
-  at = Math.min(at, routing.applyAt, nextAnswerAt(turn.state));
+  at = Math.min(at, routing.applyAt, nextRequestRetryAt(turn.state));
   if (storeLoaded && routing.stale && routing.pending === null) at = Math.min(at, nextTableAt(routing));
   for (const current of Object.values(dataStores)) at = Math.min(at, current.wakeAt);
   return Math.max(at, turn.at);

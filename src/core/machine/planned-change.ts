@@ -7,7 +7,7 @@ import type { LeaseRecord, RequestRecord } from "../model/record.ts";
 import type { SpanMs } from "../model/time.ts";
 import { drainedRegions, regionsInMaintenance } from "./drains.ts";
 import { writeRequest } from "./requests.ts";
-import { reportsHeard, reportsNow } from "./restart-reports.ts";
+import { confirmedReports, reachableReports } from "./restart-reports.ts";
 import type { SeenRequest } from "./state.ts";
 import { type DataStoreDraft, isAlive, patchTenure, type Transition, wakeBy } from "./turn.ts";
 
@@ -16,9 +16,9 @@ const lagMaxBytes = 16 * 1024 * 1024;
 /** Enough for a former primary to stream again, or an agent to restart. A request does not wait for a reseed, which may take hours. */
 const readyWithinMs: SpanMs = 60_000;
 /** Limits how often the reason for waiting is written into the request. */
-const sayEveryMs: SpanMs = 1000;
+const reportEveryMs: SpanMs = 1000;
 
-export function judgeChange(
+export function evaluateSwitchover(
   turn: Transition,
   draft: DataStoreDraft,
   lease: LeaseRecord,
@@ -33,7 +33,7 @@ export function judgeChange(
     drained: drainedRegions(turn.state),
     inMaintenance: regionsInMaintenance(turn.state),
     // If the primary refuses the agent's connection, its list of streaming standbys is unknown.
-    reports: sight?.waitsFor ? reportsNow(turn, draft) : reportsHeard(turn, draft),
+    reports: sight?.waitsFor ? confirmedReports(turn, draft) : reachableReports(turn, draft),
     silent: new Set(draft.dataStore.members.map(hostOf).filter((host) => !isAlive(turn, host))),
     position: sight?.position ?? 0,
     lagMaxBytes,
@@ -64,8 +64,8 @@ export function awaitReadiness(
   wakeBy(draft, until);
   const detail = `waits: ${because}`;
   if (request.detail === detail) return true;
-  if (turn.at < saidAt + sayEveryMs) {
-    wakeBy(draft, saidAt + sayEveryMs);
+  if (turn.at < saidAt + reportEveryMs) {
+    wakeBy(draft, saidAt + reportEveryMs);
     return true;
   }
   patchTenure(draft, { saidAt: turn.at });

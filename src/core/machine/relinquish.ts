@@ -10,7 +10,7 @@ import { observedMs, type SeenLease } from "../lease/lease.ts";
 import type { Revision } from "../model/id.ts";
 import { orderGate } from "./guards.ts";
 import { writeLease } from "./lease-write.ts";
-import { tellOthers } from "./reports.ts";
+import { notifyPeers } from "./reports.ts";
 import { claimRestored, isRestoring } from "./restore.ts";
 import type { Tenure } from "./state.ts";
 import {
@@ -40,7 +40,7 @@ export function relinquish(turn: Transition, draft: DataStoreDraft): void {
     return runOp(turn, draft, { kind: "end" }, turn.state.timing.endWithinMs);
   }
   if (draft.write && draft.write.purpose !== "renew") return;
-  if (mayLeadElsewhere(turn, draft, tenure, lease)) return;
+  if (mayBePrimaryElsewhere(turn, draft, tenure, lease)) return;
   // Retry immediately against a new revision, and after a pause against the same one.
   if (turn.at < tenure.nextRenewAt && tenure.vacatedOn === lease.revision)
     return wakeBy(draft, tenure.nextRenewAt);
@@ -56,7 +56,7 @@ export function relinquish(turn: Transition, draft: DataStoreDraft): void {
     ...record,
     ...(isRestoring(record) && { restored: undefined }),
     phase: "vacant",
-    basis: isCrash ? tellEnd(turn, draft, tenure, lease.revision) : record.basis,
+    basis: isCrash ? announceStop(turn, draft, tenure, lease.revision) : record.basis,
     renewal: record.renewal + 1,
     durable,
     because: tenure.over,
@@ -65,7 +65,7 @@ export function relinquish(turn: Transition, draft: DataStoreDraft): void {
 }
 
 /** HOLDER-8. Once the local fencer has fired in this epoch, no host is primary under this lease. */
-function mayLeadElsewhere(
+function mayBePrimaryElsewhere(
   turn: Transition,
   draft: DataStoreDraft,
   { unseenSince, epoch }: Tenure,
@@ -87,7 +87,7 @@ function mayLeadElsewhere(
  * FOLLOWER-6: The basis is a number that was never used before, so no older seal counts for it. After a restart, this agent renews before
  * its member can acknowledge anything, and then knows a later revision.
  */
-function tellEnd(
+function announceStop(
   turn: Transition,
   draft: DataStoreDraft,
   { epoch, endBasis }: Tenure,
@@ -95,6 +95,6 @@ function tellEnd(
 ): Revision {
   const basis = endBasis ?? -revision;
   patchTenure(draft, { endBasis: basis });
-  tellOthers(turn, draft, { epoch, basis });
+  notifyPeers(turn, draft, { epoch, basis });
   return basis;
 }

@@ -17,12 +17,12 @@ import { isInAnyScope } from "../model/scope.ts";
 import { standbyRole } from "../model/survival.ts";
 import { NEVER } from "../model/time.ts";
 import { copiesIn, type Member, regionOf, whyNotPermitted } from "../model/topology.ts";
-import { regionsGivenUp, regionsInMaintenance } from "./drains.ts";
+import { regionsExcludedFromQuorum, regionsInMaintenance } from "./drains.ts";
 import { advanceRemote, withFollowers } from "./followers.ts";
 import { suspendsQuorum } from "./guards.ts";
-import { isDoubtful, writeLease } from "./lease-write.ts";
+import { hasUnconfirmedWrite, writeLease } from "./lease-write.ts";
 import { isOutdated, nextPublication } from "./publication.ts";
-import { isReseedWished } from "./reseed.ts";
+import { isReseedRequested } from "./reseed.ts";
 import { enforceRpo } from "./rpo.ts";
 import { type DataStoreDraft, isAlive, note, patchTenure, runOp, type Transition, wakeBy } from "./turn.ts";
 
@@ -65,14 +65,14 @@ export function advanceQuorum(turn: Transition, draft: DataStoreDraft, record: L
     } else if (isInForce && tenure.looseTo === Number.POSITIVE_INFINITY)
       patchTenure(draft, { looseTo: sight.inserted });
     // TRAP-8, as below.
-    if (differs && !local.op && !isDoubtful(draft) && turn.at >= local.retryAt)
+    if (differs && !local.op && !hasUnconfirmedWrite(draft) && turn.at >= local.retryAt)
       configure(turn, draft, tenure.configured);
     // Publish a later position, so that a standby without the under-replicated writes is not trusted (PROOF-3).
     const isLoose = isInForce && record.durable.position < (draft.tenure?.looseTo ?? 0);
     if (differs || !(isLoose || isOutdated(turn, draft, record))) return;
   } else if (next.kind === "configure") {
     // TRAP-8: an unconfirmed publication may promise more than the lease that this agent has seen.
-    if (local.op || isDoubtful(draft)) return;
+    if (local.op || hasUnconfirmedWrite(draft)) return;
     if (turn.at < local.retryAt) return wakeBy(draft, local.retryAt);
     return configure(turn, draft, next.set);
   }
@@ -142,12 +142,12 @@ function configure(turn: Transition, draft: DataStoreDraft, set: QuorumSet): voi
 function wantedSet(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): QuorumSet {
   const { dataStore, local, tenure } = draft;
   const detachedSince: Record<string, number> = {};
-  const whole = { standbys: [] as CopyRef[], attached: 0 };
+  const intact = { standbys: [] as CopyRef[], attached: 0 };
   const spare = { standbys: [] as CopyRef[], attached: 0 };
   const wal = { standbys: [] as CopyRef[], attached: 0 };
   const fallback = { standbys: [] as CopyRef[], attached: 0 };
   const leaving = regionsInMaintenance(turn.state);
-  const givenUp = regionsGivenUp(turn.state);
+  const givenUp = regionsExcludedFromQuorum(turn.state);
   const policy = storagePolicyOf(turn.state.topology);
   // Heartbeats pass through the control store, so their absence means nothing while it is down.
   const isStoreHeard = turn.at - turn.state.storeSeenAt <= turn.state.timing.silentMs;
@@ -161,27 +161,28 @@ function wantedSet(turn: Transition, draft: DataStoreDraft, record: LeaseRecord)
     const streaming =
       local.sight?.replicas.some((replica) => replica.member === member.name && replica.streaming) ?? false;
     const report = turn.state.agents[hostOf(member)]?.record.members[member.name];
-    if (report?.damaged && isReseedWished(turn, draft, member)) continue;
+    if (report?.damaged && isReseedRequested(turn, draft, member)) continue;
     if (isInAnyScope(givenUp, member) && !dataStore.strict) continue;
-    const isSick =
+    const hasBadStorage =
       isAlive(turn, hostOf(member)) && delaysCommits(report?.storage, local.storage?.report, policy);
-    if (isSick && !dataStore.strict) continue;
+    if (hasBadStorage && !dataStore.strict) continue;
     const isAttached =
       streaming && report !== undefined && report.epoch === tenure?.epoch && report.seal === null;
-    const isTended = isAttached && (isAlive(turn, hostOf(member)) || !isStoreHeard);
+    const isManaged = isAttached && (isAlive(turn, hostOf(member)) || !isStoreHeard);
     // A host in maintenance gets no grace period, because it was probably shut down.
     const since = tenure?.detachedSince[member.name] ?? turn.at;
     const until = since + (isInAnyScope(leaving, member) ? 0 : turn.state.timing.redundancyWaitMs);
-    if (!isTended) detachedSince[member.name] = since;
-    const isGone = !isTended && until <= turn.at;
-    const rank = isGone || isSick || isSpare(turn, draft, member) ? spare : isWalCopy ? wal : whole;
+    if (!isManaged) detachedSince[member.name] = since;
+    const isGone = !isManaged && until <= turn.at;
+    const usualRank = isWalCopy ? wal : intact;
+    const rank = isGone || hasBadStorage || isSpare(turn, draft, member) ? spare : usualRank;
     if (role === "fallback" && rank === spare) continue;
     const side = role === "fallback" ? fallback : rank;
     const counted = record.durable.standbys.find((copy) => copy.member === member.name);
     if (isAttached && report.incarnation) {
       side.attached++;
       side.standbys.push({ member: member.name, incarnation: report.incarnation });
-      if (!isTended && !isGone) wakeBy(draft, until);
+      if (!isManaged && !isGone) wakeBy(draft, until);
     } else if (counted && !isGone) {
       side.standbys.push(counted);
       wakeBy(draft, until);
@@ -189,8 +190,8 @@ function wantedSet(turn: Transition, draft: DataStoreDraft, record: LeaseRecord)
   }
   patchTenure(draft, { detachedSince });
   const needed = dataStore.acknowledgements;
-  const sides = needed < whole.attached ? [whole] : [whole, wal];
-  if (whole.attached + wal.attached < needed) sides.push(spare);
+  const sides = needed < intact.attached ? [intact] : [intact, wal];
+  if (intact.attached + wal.attached < needed) sides.push(spare);
   const counting = sides.flatMap((side) => side.standbys);
   // SURVIVE-1
   const standbys = counting.length > 0 ? counting : fallback.standbys;
@@ -275,23 +276,23 @@ export function withFlushed(
 /** The asynchronous standbys that stream or are already published. A corrupt one counts only if no intact one streams. */
 function copiesOf(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): readonly CopyRef[] {
   const { dataStore, local, tenure } = draft;
-  const whole: CopyRef[] = [];
+  const intact: CopyRef[] = [];
   const damaged: CopyRef[] = [];
-  let wholeStreams = false;
+  let intactStreams = false;
   for (const member of dataStore.members) {
     if (member.name === draft.member) continue;
     const report = turn.state.agents[hostOf(member)]?.record.members[member.name];
-    const standbys = report?.damaged ? damaged : whole;
+    const standbys = report?.damaged ? damaged : intact;
     const streaming = local.sight?.replicas.some(
       (replica) => replica.member === member.name && replica.streaming,
     );
     const counted = record.durable.standbys.find((copy) => copy.member === member.name);
     if (streaming && report?.incarnation && report.epoch === tenure?.epoch) {
       standbys.push({ member: member.name, incarnation: report.incarnation });
-      wholeStreams ||= !report.damaged;
+      intactStreams ||= !report.damaged;
     } else if (counted) standbys.push(counted);
   }
-  return wholeStreams ? whole : [...whole, ...damaged];
+  return intactStreams ? intact : [...intact, ...damaged];
 }
 
 /** An asynchronous primary that has never had a standby enforces no RPO. */

@@ -19,7 +19,7 @@ import { copiesIn } from "../model/topology.ts";
 import type { DataStoreDraft, Transition } from "./turn.ts";
 
 /** Notifies the other agents that the local standby is sealed, or that the local primary has stopped (FOLLOWER-6). */
-export function tellOthers(turn: Transition, draft: DataStoreDraft, ended?: ToldReport["ended"]): void {
+export function notifyPeers(turn: Transition, draft: DataStoreDraft, ended?: ToldReport["ended"]): void {
   const report = ownReport(draft);
   if (!draft.member || !report) return;
   const others = copiesIn(draft.dataStore).filter(({ name }) => name !== draft.member);
@@ -33,11 +33,11 @@ export function tellOthers(turn: Transition, draft: DataStoreDraft, ended?: Told
   });
 }
 
-export function takeTold(turn: Transition, member: string, told: ToldReport): void {
+export function handleDirectReport(turn: Transition, member: string, told: ToldReport): void {
   if (told.report.seal !== null) turn.state.told = { ...turn.state.told, [member]: told };
 }
 
-export function takeEnd(draft: DataStoreDraft, member: string, { boot, ended }: ToldReport): void {
+export function handleStopReport(draft: DataStoreDraft, member: string, { boot, ended }: ToldReport): void {
   if (ended && draft.dataStore.members.some(({ name }) => name === member))
     draft.toldEnd = { boot, ...ended };
 }
@@ -64,12 +64,12 @@ export function reportsOf(turn: Transition, draft: DataStoreDraft): Map<string, 
 /** A primary under load misses single inspections. It is reported as hung only after this time; the holder's own rules do not wait. */
 const lateMaxMs: SpanMs = 2000;
 
-function reportedSight({ sight, sightAt, late }: DataStoreDraft["local"]): MemberInspection | null {
+function reportedInspection({ sight, sightAt, late }: DataStoreDraft["local"]): MemberInspection | null {
   return late && sight?.state === "hung" && sightAt < late.since + lateMaxMs ? late.sight : sight;
 }
 
 export function ownReport(draft: DataStoreDraft): MemberReport | null {
-  const sight = reportedSight(draft.local);
+  const sight = reportedInspection(draft.local);
   if (!sight) return null;
   return {
     state: sight.state,

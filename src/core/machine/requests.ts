@@ -44,7 +44,7 @@ function send(turn: Transition, { record, revision }: SeenRequest): void {
 }
 
 /** Handles the outcome of a request update. Returns false if `id` belongs to another write. */
-export function takeAnswerReply(turn: Transition, id: number, outcome: WriteOutcome): boolean {
+export function handleRequestOutcome(turn: Transition, id: number, outcome: WriteOutcome): boolean {
   const seen = Object.values(turn.state.requests).find(({ answer }) => answer?.id === id);
   if (!seen) return false;
   const { record, revision } = seen;
@@ -56,12 +56,12 @@ export function takeAnswerReply(turn: Transition, id: number, outcome: WriteOutc
 }
 
 /** REQUEST-1. */
-export function advanceAnswers(turn: Transition): void {
+export function retryRequestUpdates(turn: Transition): void {
   for (const seen of Object.values(turn.state.requests))
     if (seen.answer && seen.answer.retryAt <= turn.at) send(turn, seen);
 }
 
-export function nextAnswerAt({ requests }: Transition["state"]): InstantMs {
+export function nextRequestRetryAt({ requests }: Transition["state"]): InstantMs {
   return Math.min(NEVER, ...Object.values(requests).map(({ answer }) => answer?.retryAt ?? NEVER));
 }
 
@@ -79,7 +79,7 @@ export function approvalFor(
   draft: DataStoreDraft,
   lease: LeaseRecord,
 ): RequestRecord | null {
-  const said = Object.values(turn.state.requests)
+  const approvals = Object.values(turn.state.requests)
     .map(({ record }) => record)
     .filter(
       (record) =>
@@ -89,11 +89,15 @@ export function approvalFor(
         // Failed claims also raise the lease's epoch, so compare with the last primary's.
         (record.ifEpoch === 0 || (lease.primary?.epoch ?? 0) <= record.ifEpoch),
     );
-  return said.find(({ kind }) => kind === "allow-data-loss") ?? said[0] ?? null;
+  return approvals.find(({ kind }) => kind === "allow-data-loss") ?? approvals[0] ?? null;
 }
 
 /** Refuses leftover approvals (REQUEST-2). The one that allowed this primary's claim is completed with its incident. */
-export function endApprovals(turn: Transition, draft: DataStoreDraft, { holder, epoch }: LeaseRecord): void {
+export function refuseStaleApprovals(
+  turn: Transition,
+  draft: DataStoreDraft,
+  { holder, epoch }: LeaseRecord,
+): void {
   for (const { record, revision } of Object.values(turn.state.requests))
     if (
       isApproval(record) &&

@@ -17,7 +17,7 @@ import type { DataStoreDraft, Transition } from "./turn.ts";
  * Returns the ID of the reseed request that the local member must run now, or null, and refuses invalid requests. The
  * primary's agent refuses those that match no member.
  */
-export function takeUpReseed(turn: Transition, draft: DataStoreDraft, lease: LeaseRecord): string | null {
+export function acceptReseed(turn: Transition, draft: DataStoreDraft, lease: LeaseRecord): string | null {
   const { dataStore } = draft;
   for (const seen of Object.values(turn.state.requests)) {
     const { record: request, revision } = seen;
@@ -35,7 +35,7 @@ export function takeUpReseed(turn: Transition, draft: DataStoreDraft, lease: Lea
 }
 
 /** Whether a reseed of this member is pending. Commits must then stop relying on it (PROOF-1). */
-export function isReseedWished(
+export function isReseedRequested(
   turn: Transition,
   draft: DataStoreDraft,
   member: Pick<Member, "name" | "region">,
@@ -49,7 +49,12 @@ export function isReseedWished(
   );
 }
 
-export function endReseed(turn: Transition, draft: DataStoreDraft, id: string, outcome: MemberOutcome): void {
+export function completeReseed(
+  turn: Transition,
+  draft: DataStoreDraft,
+  id: string,
+  outcome: MemberOutcome,
+): void {
   const request = turn.state.requests[id];
   if (!request) return;
   const detail = outcome.kind === "succeeded" ? `the copy of ${draft.member} was replaced` : outcome.because;

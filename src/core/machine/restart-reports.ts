@@ -11,19 +11,25 @@ import type { DataStoreDraft, Transition } from "./turn.ts";
 const goneAfterMs: SpanMs = 30_000;
 
 /** The latest reports of reachable members. The primary is always included, because its lease shows that it runs. */
-export function reportsHeard(turn: Transition, draft: DataStoreDraft): ReadonlyMap<MemberName, MemberReport> {
+export function reachableReports(
+  turn: Transition,
+  draft: DataStoreDraft,
+): ReadonlyMap<MemberName, MemberReport> {
   const isHeard = (name: MemberName) =>
     name === draft.lease?.record.holder || turn.at <= heardAt(turn, draft, name) + goneAfterMs;
   return new Map([...reportsOf(turn, draft)].filter(([name]) => isHeard(name)));
 }
 
 /** Like `reachableReports`, with streaming confirmed by the local primary. A standby's last report may predate its restart. */
-export function reportsNow(turn: Transition, draft: DataStoreDraft): ReadonlyMap<MemberName, MemberReport> {
+export function confirmedReports(
+  turn: Transition,
+  draft: DataStoreDraft,
+): ReadonlyMap<MemberName, MemberReport> {
   const replicas = draft.local.sight?.replicas ?? [];
   const isThere = (name: MemberName) =>
     replicas.some(({ member, streaming }) => member === name && streaming);
   return new Map(
-    [...reportsHeard(turn, draft)].map(([name, report]) => [
+    [...reachableReports(turn, draft)].map(([name, report]) => [
       name,
       name === draft.member ? report : { ...report, streaming: report.streaming && isThere(name) },
     ]),

@@ -8,7 +8,7 @@ import type { SeenRequest } from "./state.ts";
 import { type DataStoreDraft, patchTenure, type Transition, wakeBy } from "./turn.ts";
 
 /** Shorter waits are normal, and appear only in the status of the primary's agent. */
-const sayAfterMs: SpanMs = 10_000;
+const reportAfterMs: SpanMs = 10_000;
 
 /** The running restart request, or else the next pending one. All agents must choose the same. */
 export function restartOf(turn: Transition, draft: DataStoreDraft): SeenRequest | undefined {
@@ -41,7 +41,7 @@ export function refuseOthers(turn: Transition, draft: DataStoreDraft, underWay: 
 }
 
 /** Records which member restarts next. For the primary, `ifEpoch` stores its epoch: a later epoch shows that it has restarted. */
-export function giveTurn(
+export function assignTurn(
   turn: Transition,
   { record, revision }: SeenRequest,
   progress: RestartProgress,
@@ -63,7 +63,7 @@ export function finishTurn(
 }
 
 /** Cancels the current member's restart, so that the next member is chosen again. */
-export function takeTurnBack(
+export function cancelTurn(
   turn: Transition,
   seen: SeenRequest,
   progress: RestartProgress,
@@ -118,7 +118,7 @@ export function waitFor(
   if (restart?.turn?.how === "start") return true;
   const why = `waits: ${because}`;
   const detail = restart === null ? why : describeProgress(restart, why);
-  if (turn.at < since + sayAfterMs) wakeBy(draft, since + sayAfterMs);
+  if (turn.at < since + reportAfterMs) wakeBy(draft, since + reportAfterMs);
   else if (record.detail !== detail) writeRequest(turn, record, revision, record.status, detail);
   return true;
 }

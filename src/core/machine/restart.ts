@@ -6,23 +6,23 @@
  * failover the next holder continues from the request. Restarting a member twice is harmless.
  */
 
-import { decideRestart, describeMember, membersToRestart, whoWasPassedOver } from "../decide/restart.ts";
+import { decideRestart, describeMember, membersToRestart, describeSkipped } from "../decide/restart.ts";
 import { isUpdateRestart } from "../model/package-update.ts";
 import type { LeaseRecord, RequestRecord, RestartProgress, RestartTurn } from "../model/record.ts";
 import type { SpanMs } from "../model/time.ts";
 import type { MemberOutcome } from "./event.ts";
-import { judgeChange } from "./planned-change.ts";
+import { evaluateSwitchover } from "./planned-change.ts";
 import { isSpare } from "./replication-quorum.ts";
 import { createRequest, writeRequest } from "./requests.ts";
-import { heardAt, reportsNow } from "./restart-reports.ts";
+import { confirmedReports, heardAt } from "./restart-reports.ts";
 import {
+  assignTurn,
+  cancelTurn,
   fail,
   finishTurn,
-  giveTurn,
   refuseOthers,
   restartOf,
   stepSince,
-  takeTurnBack,
   waitFor,
 } from "./restart-request.ts";
 import type { SeenRequest } from "./state.ts";
@@ -49,32 +49,32 @@ export function advanceRestart(turn: Transition, draft: DataStoreDraft, lease: L
     return null;
   }
   refuseOthers(turn, draft, request.id);
-  const { turn: whose } = progress;
-  if (whose === null) goOn(turn, draft, seen, lease, progress);
+  const { turn: current } = progress;
+  if (current === null) continueRestart(turn, draft, seen, lease, progress);
   // An update would overwrite a value that only a newer version understands (FORMAT-2).
-  else if (whose.how === "unknown")
-    draft.holding = `the rolling restart waits: only a newer version knows how ${whose.member} restarts now; upgrade this agent`;
-  else if (whose.member !== lease.holder) awaitReturn(turn, draft, seen, lease, progress, whose);
+  else if (current.how === "unknown")
+    draft.holding = `the rolling restart waits: only a newer version knows how ${current.member} restarts now; upgrade this agent`;
+  else if (current.member !== lease.holder) awaitReturn(turn, draft, seen, lease, progress, current);
   // The member was to restart as a standby, but is the primary now, so it comes last.
-  else if (whose.how === "start") takeTurnBack(turn, seen, progress, `${whose.member} is the primary now`);
+  else if (current.how === "start") cancelTurn(turn, seen, progress, `${current.member} is the primary now`);
   // The member was killed during its restart and is primary again, so another restart would only pause writes.
   else if (request.ifEpoch !== 0 && request.ifEpoch < lease.epoch)
-    finishTurn(turn, seen, progress, whose.member);
-  else if (whose.how === "in-place") return request.id;
+    finishTurn(turn, seen, progress, current.member);
+  else if (current.how === "in-place") return request.id;
   else handOver(turn, draft, seen, lease, progress);
   return null;
 }
 
 /** Returns the ID of the request if the local standby must restart now, or null. */
-export function takeUpRestart(turn: Transition, draft: DataStoreDraft): string | null {
+export function dueStandbyRestart(turn: Transition, draft: DataStoreDraft): string | null {
   const seen = restartOf(turn, draft);
-  const whose = seen?.record.restart?.turn;
-  const isOurs = seen?.record.status === "running" && whose?.member === draft.member;
-  return isOurs && !seen.answer && whose?.how === "start" ? seen.record.id : null;
+  const current = seen?.record.restart?.turn;
+  const isOurs = seen?.record.status === "running" && current?.member === draft.member;
+  return isOurs && !seen.answer && current?.how === "start" ? seen.record.id : null;
 }
 
 /** Records the outcome of the local member's restart. */
-export function endRestart(
+export function recordRestartOutcome(
   turn: Transition,
   draft: DataStoreDraft,
   id: string,
@@ -101,7 +101,7 @@ function begin(turn: Transition, draft: DataStoreDraft, seen: SeenRequest, lease
   const refuse = (because: string) => writeRequest(turn, request, revision, "refused", because);
   if (request.ifEpoch !== 0 && request.ifEpoch !== lease.epoch)
     return refuse(`requested for epoch ${request.ifEpoch}, but ${dataStore.name} is at epoch ${lease.epoch}`);
-  const reports = reportsNow(turn, draft);
+  const reports = confirmedReports(turn, draft);
   const isAfterUpdate = isUpdateRestart(request);
   const decision = decideRestart({
     isAfterUpdate,
@@ -119,7 +119,7 @@ function begin(turn: Transition, draft: DataStoreDraft, seen: SeenRequest, lease
   if (decision.kind === "finished")
     return refuse(isAfterUpdate ? "no member needs a restart" : "no member runs");
   const members = membersToRestart({ dataStore, reports, isAfterUpdate });
-  giveTurn(turn, seen, { members, done: [], turn: null }, decision.turn, lease);
+  assignTurn(turn, seen, { members, done: [], turn: null }, decision.turn, lease);
   note(
     turn,
     "info",
@@ -128,7 +128,7 @@ function begin(turn: Transition, draft: DataStoreDraft, seen: SeenRequest, lease
   );
 }
 
-function goOn(
+function continueRestart(
   turn: Transition,
   draft: DataStoreDraft,
   seen: SeenRequest,
@@ -138,7 +138,7 @@ function goOn(
   const facts = {
     dataStore: draft.dataStore,
     lease,
-    reports: reportsNow(turn, draft),
+    reports: confirmedReports(turn, draft),
     progress,
     spares: draft.dataStore.members.filter((one) => isSpare(turn, draft, one)).map(({ name }) => name),
     canHandOver: canHandOver(turn, draft, seen.record, lease),
@@ -148,12 +148,12 @@ function goOn(
   const decision = decideRestart(facts);
   if (decision.kind === "turn") {
     if (decision.turn.how === "hand-over" && !facts.isSettled) return;
-    return giveTurn(turn, seen, progress, decision.turn, lease);
+    return assignTurn(turn, seen, progress, decision.turn, lease);
   }
   if (decision.kind === "wait" || decision.kind === "refuse")
-    return patiently(turn, draft, seen, decision.because);
+    return waitOrFail(turn, draft, seen, decision.because);
   const { done } = progress;
-  const passedOver = facts.isAfterUpdate ? "" : whoWasPassedOver(facts, done);
+  const passedOver = facts.isAfterUpdate ? "" : describeSkipped(facts, done);
   const restarted = `${done.join(", ")} ${done.length === 1 ? "has" : "have"} restarted`;
   const detail = `${restarted}; ${lease.holder} is the primary of epoch ${lease.epoch}${passedOver && `; ${passedOver}`}`;
   writeRequest(turn, seen.record, seen.revision, "succeeded", detail);
@@ -179,14 +179,14 @@ function awaitReturn(
   progress: RestartProgress,
   { member, how }: RestartTurn,
 ): void {
-  const report = reportsNow(turn, draft).get(member);
+  const report = confirmedReports(turn, draft).get(member);
   const isBack = report?.state === "standby" && report.streaming && report.epoch === lease.epoch;
   if (isBack && how !== "start") return finishTurn(turn, seen, progress, member);
   // RESTART-4: the member was unreachable before its restart began.
   if (report === undefined && heardAt(turn, draft, member) <= stepSince(turn, draft, seen))
-    return takeTurnBack(turn, seen, progress, `${member} is ${describeMember(report)}`);
+    return cancelTurn(turn, seen, progress, `${member} is ${describeMember(report)}`);
   const because = `${member} has not come back from its restart: it is ${describeMember(report)}`;
-  patiently(turn, draft, seen, because);
+  waitOrFail(turn, draft, seen, because);
 }
 
 /** Creates a separate request for the handover, so that it is carried out and recorded like any planned change. */
@@ -232,10 +232,12 @@ function canHandOver(
   request: RequestRecord,
   lease: LeaseRecord,
 ): boolean {
-  return judgeChange(turn, draft, lease, { ...request, toRegion: null, ifEpoch: 0 }).kind === "hand-over";
+  return (
+    evaluateSwitchover(turn, draft, lease, { ...request, toRegion: null, ifEpoch: 0 }).kind === "hand-over"
+  );
 }
 
 /** Waits for a member to return, and fails the request on timeout. */
-function patiently(turn: Transition, draft: DataStoreDraft, seen: SeenRequest, because: string): void {
+function waitOrFail(turn: Transition, draft: DataStoreDraft, seen: SeenRequest, because: string): void {
   if (!waitFor(turn, draft, seen, because, turn.state.timing.restartWithinMs)) fail(turn, seen, because);
 }

@@ -19,18 +19,18 @@ import { outgrowsFirstVersion } from "../traffic/size.ts";
 import { extraHoldMs } from "./cutover.ts";
 import { drainsOf, trialsOf } from "./drains.ts";
 import type { WriteOutcome } from "./event.ts";
-import { vantageOf } from "./sights.ts";
+import { vantageOf } from "./observations.ts";
 import type { DataStoreState, Routing } from "./state.ts";
 import { isAlive, nextId, type Transition } from "./turn.ts";
 
-export function takeTable(turn: Transition, revision: number, signed: SignedTable | null): void {
+export function handleTable(turn: Transition, revision: number, signed: SignedTable | null): void {
   const { routing } = turn.state;
   // TABLE-1: if the record is missing or older than before, the agent ignores it and writes the table again.
   if (revision <= routing.revision) return;
   const newer =
     signed !== null &&
     (signed.table.generation > (routing.signed?.table.generation ?? 0) ||
-      isSignedAnew(routing.signed, signed));
+      hasNewSignature(routing.signed, signed));
   turn.state.routing = {
     ...routing,
     revision,
@@ -41,12 +41,12 @@ export function takeTable(turn: Transition, revision: number, signed: SignedTabl
 }
 
 /** Whether the table is the same, but has the signature of another key. */
-function isSignedAnew(before: SignedTable | null, now: SignedTable): boolean {
+function hasNewSignature(before: SignedTable | null, now: SignedTable): boolean {
   return before?.table.digest === now.table.digest && before.keyId !== now.keyId;
 }
 
 /** A level affects only the routing table, never a lease, a claim or a fence. */
-export function takeLevel(
+export function handleLevel(
   turn: Transition,
   service: ServiceName,
   revision: number,
@@ -59,7 +59,7 @@ export function takeLevel(
 }
 
 /** A drain affects the routing table and the ranking of failover candidates. It never revokes a lease or fences a member. */
-export function takeDrain(
+export function handleDrain(
   turn: Transition,
   name: string,
   revision: number,
@@ -71,7 +71,7 @@ export function takeDrain(
   touchRouting(turn);
 }
 
-export function takeApplied(turn: Transition, generation: number): void {
+export function handleTableApplied(turn: Transition, generation: number): void {
   const { routing, own, timing } = turn.state;
   if (generation <= routing.applied) return;
   const applyAt = generation >= (routing.signed?.table.generation ?? 0) ? NEVER : routing.applyAt;
@@ -92,7 +92,7 @@ export function isBehind({ state: { routing } }: Transition, applied: Generation
   return (routing.signed?.table.generation ?? 0) < applied;
 }
 
-export function takeTableReply(turn: Transition, outcome: WriteOutcome): void {
+export function handleTableOutcome(turn: Transition, outcome: WriteOutcome): void {
   const { timing } = turn.state;
   const { problem: _, restUntil, ...routing } = turn.state.routing;
   const isUnknown = outcome.kind === "unknown";
@@ -112,7 +112,7 @@ export function takeTableReply(turn: Transition, outcome: WriteOutcome): void {
 
 export function advanceRouting(turn: Transition): void {
   watchTrials(turn);
-  handOut(turn);
+  deliverTable(turn);
   publishIfDue(turn);
 }
 
@@ -138,7 +138,7 @@ const healthEveryMs = 2000;
 const largePauseMs = 2500;
 
 /** Resends the table until all local data planes confirm it. */
-function handOut(turn: Transition): void {
+function deliverTable(turn: Transition): void {
   const { routing, topology } = turn.state;
   if (turn.at < routing.applyAt || routing.signed === null) return;
   const pauseMs = outgrowsFirstVersion(topology) ? largePauseMs : 0;

@@ -10,7 +10,7 @@ import { patchTenure, runOp, wakeBy } from "./turn.ts";
 const trackMax = 600;
 
 /** Records when unreplicated writes may have been acknowledged. Must run before the steps that enforce the RPO. */
-export function followTrack(turn: Transition, draft: DataStoreDraft): void {
+export function trackUnreplicatedWrites(turn: Transition, draft: DataStoreDraft): void {
   const { local, tenure } = draft;
   if (!tenure || tenure.over || local.sight?.state !== "primary") return;
   const bound = rpoBoundOf(draft);
@@ -19,10 +19,10 @@ export function followTrack(turn: Transition, draft: DataStoreDraft): void {
   const track = extended(tenure.track, tenure.trackedAt, local.sight.position, bound.maxMs / trackMax).filter(
     ([, lsn]) => lsn > bound.position,
   );
-  const isNewLook = tenure.trackedAt < local.sightAt;
+  const isNewInspection = tenure.trackedAt < local.sightAt;
   patchTenure(draft, { track, trackedAt: local.sightAt });
   // The gate uses the latest measurement.
-  if (isNewLook && tenure.gateOpen && gateModeOf(tenure) === "open") orderGate(turn, draft);
+  if (isNewInspection && tenure.gateOpen && gateModeOf(tenure) === "open") orderGate(turn, draft);
 }
 
 /** The oldest entry decides when writes are held, so none is dropped. Instead, new writes join the last entry and count as that old. */

@@ -5,7 +5,7 @@
 
 import type { QuorumSet } from "../act/quorum.ts";
 import type { SagaEntry } from "../act/saga.ts";
-import type { TakenWal } from "../decide/proof.ts";
+import type { FetchedWal } from "../decide/proof.ts";
 import type { StorageHold } from "../decide/storage.ts";
 import { type Delays, delaysFrom, type KeptDelays } from "../lease/fit.ts";
 import type { SeenLease } from "../lease/lease.ts";
@@ -332,7 +332,7 @@ export interface Local {
   readonly notStreamingSince: InstantMs | null;
   readonly mustRejoin: boolean;
   /** WAL fetched after the seal (PROOF-8). Valid while the member is sealed against `basis`. */
-  readonly taken?: TakenWal & { readonly basis: Revision };
+  readonly taken?: FetchedWal & { readonly basis: Revision };
 }
 
 export interface RunningOp {

@@ -17,7 +17,7 @@ import { hasNeighbours } from "../model/survival.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 import { isVoteQuorum, votersOn } from "../model/voters.ts";
 import { drainedRegions } from "./drains.ts";
-import { askedByItself } from "./failback.ts";
+import { automaticRequester } from "./failback.ts";
 import { reportsOf } from "./reports.ts";
 import { approvalFor } from "./requests.ts";
 import { type DataStoreDraft, note, patchTenure, type Transition, wakeBy } from "./turn.ts";
@@ -83,7 +83,7 @@ export function dueStorageSwitchover(
     toRegion: decision.to,
     ...(hasNeighbours(draft.dataStore) && { toMember: decision.member }),
     ifEpoch: record.epoch,
-    by: askedByItself,
+    by: automaticRequester,
     why: decision.because,
     at: turn.wall,
     status: "pending",

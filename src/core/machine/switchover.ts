@@ -13,9 +13,9 @@ import type { MemberOutcome } from "./event.ts";
 import { dueFailback } from "./failback.ts";
 import { awaitsCheckpoint, isPreparing, orderGate } from "./guards.ts";
 import { writeLease } from "./lease-write.ts";
-import { awaitReadiness, judgeChange, wantedRegion } from "./planned-change.ts";
-import { endApprovals, writeRequest } from "./requests.ts";
-import { advanceRestart, endRestart } from "./restart.ts";
+import { awaitReadiness, evaluateSwitchover, wantedRegion } from "./planned-change.ts";
+import { refuseStaleApprovals, writeRequest } from "./requests.ts";
+import { advanceRestart, recordRestartOutcome } from "./restart.ts";
 import { isRestored, readyRestore, settleRestores } from "./restore.ts";
 import { isAppliedByAll } from "./routing.ts";
 import type { PlannedChange } from "./state.ts";
@@ -42,7 +42,7 @@ const steps: readonly SagaStep[] = [
 export function advanceChange(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): void {
   const { tenure } = draft;
   if (!tenure || tenure.over || tenure.frozen === "lease") return;
-  if (!tenure.change) return takeUpRequest(turn, draft, record);
+  if (!tenure.change) return startNextChange(turn, draft, record);
 
   if (awaitsCheckpoint(tenure.change))
     draft.holding = `${draft.member} writes its dirty buffers before it stops, and serves clients meanwhile`;
@@ -61,7 +61,7 @@ export function advanceChange(turn: Transition, draft: DataStoreDraft, record: L
       const request = turn.state.requests[id];
       if (inPlace === "restart") {
         const kind = isUndone ? "failed" : "unknown";
-        endRestart(turn, draft, id, { kind, op: "restart", because: next.because });
+        recordRestartOutcome(turn, draft, id, { kind, op: "restart", because: next.because });
       } else if (request)
         writeRequest(
           turn,
@@ -80,10 +80,10 @@ export function advanceChange(turn: Transition, draft: DataStoreDraft, record: L
   }
 }
 
-function takeUpRequest(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): void {
+function startNextChange(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): void {
   if (draft.local.sight?.state !== "primary" || draft.write || draft.local.op) return;
   // STORAGE-5: an approval may be meant for this stall.
-  if (draft.local.storage?.report.condition !== "stalled") endApprovals(turn, draft, record);
+  if (draft.local.storage?.report.condition !== "stalled") refuseStaleApprovals(turn, draft, record);
   for (const seen of Object.values(turn.state.requests)) {
     const { record: request, revision } = seen;
     // A request that this agent has just created cannot be updated before it is in the store.
@@ -98,7 +98,7 @@ function takeUpRequest(turn: Transition, draft: DataStoreDraft, record: LeaseRec
     }
     // This agent's last update of the request must be confirmed first.
     if (request.status !== "pending" || seen.answer) continue;
-    const decision = judgeChange(turn, draft, record, request);
+    const decision = evaluateSwitchover(turn, draft, record, request);
     if (decision.kind === "hand-over") return handOver(turn, draft, request, revision, decision);
     if (decision.kind === "wait" && awaitReadiness(turn, draft, seen, record, decision.because)) continue;
     writeRequest(turn, request, revision, "refused", decision.because);
@@ -117,7 +117,7 @@ function takeUpRequest(turn: Transition, draft: DataStoreDraft, record: LeaseRec
   const due = dueStorageSwitchover(turn, draft, record) ?? dueFailback(turn, draft, record);
   if (due === null) return;
   const request: RequestRecord = { ...due, id: `${turn.state.boot}-${nextId(turn)}` };
-  const decision = judgeChange(turn, draft, record, request);
+  const decision = evaluateSwitchover(turn, draft, record, request);
   if (decision.kind !== "hand-over") {
     draft.holding = decision.because;
     return;
@@ -152,14 +152,14 @@ function settle(
 ): void {
   // This agent made the change itself, and completes the request when it declares the incident.
   if (draft.incident?.request === request.id) return;
-  endRequest(turn, draft, request, revision, record, false);
+  completeRequest(turn, draft, request, revision, record, false);
 }
 
 /**
  * Completes a request, successfully if its target is primary now. `because` is the reason in the lease. `isChange` says
  * whether the primary has changed, which is enough for a request without a target.
  */
-export function endRequest(
+export function completeRequest(
   turn: Transition,
   draft: DataStoreDraft,
   request: RequestRecord,
@@ -197,7 +197,7 @@ function runStep(turn: Transition, draft: DataStoreDraft, record: LeaseRecord, s
   if (!change || draft.local.guard) return;
   // SAGA-2: a step whose outcome is unknown may have taken effect.
   const isFirst = step !== "prepare" && change.log.every((entry) => entry.step !== step);
-  const gone = isFirst ? whyGone(turn, draft, change) : "";
+  const gone = isFirst ? whyTargetUnavailable(turn, draft, change) : "";
   if (gone !== "") {
     logStep(turn, draft, step, "failed", gone);
     return wakeBy(draft, turn.at);
@@ -247,7 +247,7 @@ function runStep(turn: Transition, draft: DataStoreDraft, record: LeaseRecord, s
 }
 
 /** Returns why the target can no longer take over, or an empty string. Other candidates and clients would wait for it in vain. */
-function whyGone(
+function whyTargetUnavailable(
   turn: Transition,
   { dataStore, cutover, local: { sight } }: DataStoreDraft,
   { to, inPlace, request }: PlannedChange,
@@ -315,7 +315,7 @@ export function repeatPreparation(turn: Transition, draft: DataStoreDraft): void
 }
 
 /** Records the reply of an operation or a write as the result of its step. */
-export function takeStepReply(
+export function handleStepOutcome(
   turn: Transition,
   draft: DataStoreDraft,
   step: "prepare" | "announce" | "drain" | "stop",
@@ -326,31 +326,31 @@ export function takeStepReply(
   if (last?.event === "started") {
     // If a session does not finish in time, the change continues. The stop cuts that session, and its client does not know the outcome.
     logStep(turn, draft, step, step === "drain" && event !== "succeeded" ? "succeeded" : event, because);
-    if (step === "stop" && event === "succeeded") tellSteps(turn, draft);
+    if (step === "stop" && event === "succeeded") logStepDurations(turn, draft);
   } else if (last?.event === "undo-started")
     logStep(turn, draft, step, event === "succeeded" ? "undo-succeeded" : "undo-failed", because);
   wakeBy(draft, turn.at);
 }
 
 /** Handles the result of an in-place restart. If the member may have stopped, the agent gives up the lease. */
-export function takeRestart(
+export function handlePrimaryRestart(
   turn: Transition,
   draft: DataStoreDraft,
   request: string,
   outcome: MemberOutcome,
 ): void {
-  if (outcome.kind === "failed") return takeStepReply(turn, draft, "stop", "failed", outcome.because);
+  if (outcome.kind === "failed") return handleStepOutcome(turn, draft, "stop", "failed", outcome.because);
   if (outcome.kind === "unknown")
     return patchTenure(draft, {
       over: `${draft.member} did not come back from its restart: ${outcome.because}`,
     });
-  takeStepReply(turn, draft, "stop", "succeeded", "");
+  handleStepOutcome(turn, draft, "stop", "succeeded", "");
   patchTenure(draft, { change: null });
-  endRestart(turn, draft, request, outcome);
+  recordRestartOutcome(turn, draft, request, outcome);
 }
 
 /** Logs how long each step took, which explains the pause in writes. */
-function tellSteps(turn: Transition, draft: DataStoreDraft): void {
+function logStepDurations(turn: Transition, draft: DataStoreDraft): void {
   const log = draft.tenure?.change?.log ?? [];
   const took = log.flatMap(({ step, event, at, because }) => {
     const begun = log.findLast((entry) => entry.step === step && entry.event === "started");

@@ -1,6 +1,6 @@
 /** Requests a rolling restart when members run replaced programs. The request is the only record, and the state machine carries it out. */
 import { regionsInMaintenance } from "../../core/machine/drains.ts";
-import { askedByItself } from "../../core/machine/failback.ts";
+import { automaticRequester } from "../../core/machine/failback.ts";
 import type { AgentState } from "../../core/machine/state.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { MemberName, StoreName } from "../../core/model/id.ts";
@@ -82,7 +82,7 @@ export function startPackageUpdates(
           dataStore: dataStore.name,
           toRegion: null,
           ifEpoch: tenure.epoch,
-          by: askedByItself,
+          by: automaticRequester,
           why: decision.because,
         },
         clock.timeout(storeTimeoutMs, signal),

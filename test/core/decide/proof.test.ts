@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { prove, trustedCopies, withTaken } from "../../../src/core/decide/proof.ts";
+import { prove, trustedCopies, withFetchedWal } from "../../../src/core/decide/proof.ts";
 import type { LeaseRecord, MemberReport } from "../../../src/core/model/record.ts";
 
 const names = ["a", "b", "c", "d", "e"];
@@ -201,7 +201,7 @@ test("PROOF-8: fetching from the WAL copy proves a member, unless a missing stan
   ]);
   const alone = trustedCopies(record, 40, reports);
   assert.equal(prove(record, alone, "back").kind, "unproven");
-  const taken = (position: number) => withTaken(alone, "back", { from: "wal", position });
+  const taken = (position: number) => withFetchedWal(alone, "back", { from: "wal", position });
   assert.equal(prove(record, taken(900), "back").kind, "proven");
   assert.equal(prove(record, taken(899), "back").kind, "unproven");
   const both = { ...record, durable: { ...record.durable, standbys: [copy("wal"), copy("lost")] } };
@@ -215,7 +215,7 @@ test("PROOF-8: a rolled-back standby is no evidence, however much WAL it has fet
     ["wal", report(900, { incarnation: "wal#1" })],
     ["back", report(400, { incarnation: "back#1" })],
   ]);
-  const copies = withTaken(trustedCopies(record, 40, reports), "back", { from: "wal", position: 900 });
+  const copies = withFetchedWal(trustedCopies(record, 40, reports), "back", { from: "wal", position: 900 });
   // A write at 950 may have been on it alone.
   assert.equal(prove(record, copies, "back").kind, "unproven");
 });

@@ -1,11 +1,11 @@
 /** Which member restarts next in a rolling restart. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { neededBy } from "../../../src/core/decide/coupled.ts";
+import { minimumSettingsFor } from "../../../src/core/decide/coupled.ts";
 import {
   decideRestart,
   type RestartFacts,
-  whoWasPassedOver,
+  describeSkipped,
   withTurn,
 } from "../../../src/core/decide/restart.ts";
 import type { PendingSetting } from "../../../src/core/model/database/postgres.ts";
@@ -183,7 +183,7 @@ test("an unreachable member is skipped, unless it was lost during its own restar
   assert.equal(next(["pg-east", "pg-removed"], "pg-central"), "pg-west");
   const finished = facts({ done: ["pg-east", "pg-west"], gone: ["pg-central"] });
   assert.deepEqual(decideRestart(finished), { kind: "finished" });
-  assert.match(whoWasPassedOver(finished, ["pg-east", "pg-west"]), /^pg-central was passed over/);
+  assert.match(describeSkipped(finished, ["pg-east", "pg-west"]), /^pg-central was passed over/);
 });
 
 test("with one setting lowered and another raised, a standby's low value is raised before the primary restarts", () => {
@@ -199,7 +199,7 @@ test("a standby starts with the highest value that any other member currently wa
   const reports = (connections: Readonly<Record<string, readonly [number, number]>>) =>
     facts({ connections }).reports;
   const needed = (connections: Readonly<Record<string, readonly [number, number]>>) =>
-    neededBy("pg-east", reports(connections))?.max_connections;
+    minimumSettingsFor("pg-east", reports(connections))?.max_connections;
   assert.equal(needed({ "pg-west": [100, 300], "pg-central": [100, 100], "pg-east": [100, 100] }), 300);
   assert.equal(needed({ "pg-west": [300, 100], "pg-central": [300, 100], "pg-east": [300, 300] }), 100);
   assert.equal(needed({}), undefined);

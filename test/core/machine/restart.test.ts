@@ -1,9 +1,9 @@
 /** A rolling restart in one agent, with unreachable members and late results. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { neededBy } from "../../../src/core/decide/coupled.ts";
+import { minimumSettingsFor } from "../../../src/core/decide/coupled.ts";
 import type { Command } from "../../../src/core/machine/command.ts";
-import { reportsHeard } from "../../../src/core/machine/restart-reports.ts";
+import { reachableReports } from "../../../src/core/machine/restart-reports.ts";
 import { initialState } from "../../../src/core/machine/state.ts";
 import type { Transition } from "../../../src/core/machine/turn.ts";
 import { type RequestRecord, recordKeys } from "../../../src/core/model/record.ts";
@@ -37,7 +37,7 @@ test("an unreachable member's last report does not keep a coupled setting high (
     const store = before.dataStores[storeName];
     assert.ok(store);
     const lease = { record: { ...committedLease, holder }, revision: 5, seenAt: at };
-    return neededBy("pg-central", reportsHeard(turn, { ...store, lease }))?.max_connections;
+    return minimumSettingsFor("pg-central", reachableReports(turn, { ...store, lease }))?.max_connections;
   };
   assert.equal(neededAfter(60_000, "north", "pg-west"), 100);
   // An agent that is upgraded, and the primary, whose PostgreSQL runs without its agent.

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import type { Command, MemberOp } from "../../../src/core/machine/command.ts";
 import type { AgentEventBody, MemberOutcome } from "../../../src/core/machine/event.ts";
 import { initialState } from "../../../src/core/machine/state.ts";
-import { endRequest } from "../../../src/core/machine/switchover.ts";
+import { completeRequest } from "../../../src/core/machine/switchover.ts";
 import type { DataStoreDraft, Transition } from "../../../src/core/machine/turn.ts";
 import type { MemberInspection } from "../../../src/core/model/inspection.ts";
 import { type LeaseRecord, type RequestRecord, recordKeys } from "../../../src/core/model/record.ts";
@@ -106,7 +106,7 @@ test("a member that takes over during a restore does not report the restore as d
     const record = { ...committedLease, restored: { at: committedLease.epoch, request } };
     const draft = { ...state.dataStores[storeName], lease: { record, revision: 12, seenAt: 1000 } };
     const turn = { at: 1000, wall: 0, commands: [] as Command[], state, tools: { digest: () => "" } };
-    endRequest(turn as Transition, draft as DataStoreDraft, asked, 10, record, true);
+    completeRequest(turn as Transition, draft as DataStoreDraft, asked, 10, record, true);
     return turn.commands.flatMap((command) =>
       command.kind === "write" ? [(command.record as RequestRecord).status] : [],
     );

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { until } from "../../../../../src/adapters/postgres/until.ts";
-import { neededBy } from "../../../../../src/core/decide/coupled.ts";
+import { minimumSettingsFor } from "../../../../../src/core/decide/coupled.ts";
 import { decideRestart } from "../../../../../src/core/decide/restart.ts";
 import type { LeaseRecord, MemberReport, RestartTurn } from "../../../../../src/core/model/record.ts";
 import type { Database } from "../../../../../src/ports/database.ts";
@@ -70,7 +70,7 @@ test("a rolling restart with more connections, before every agent has the new fi
   for (;;) {
     const { member, how } = await nextTurn();
     if (how !== "start") break;
-    const atLeast = neededBy(member, await reportsOf());
+    const atLeast = minimumSettingsFor(member, await reportsOf());
     ok(await at(member as Name).restart({ as: "standby", ...(atLeast && { atLeast }) }, within(30_000)));
     done.push(member as Name);
   }

@@ -15,13 +15,13 @@ import { countTargets, outgrowsFirstVersion } from "../traffic/size.ts";
 import type { AgentState } from "./state.ts";
 import { isAlive, type Transition } from "./turn.ts";
 
-interface Sights {
+interface Observations {
   readonly sees: AgentRecord["sees"];
   readonly unlisted?: "up";
 }
 
 /** Stores new observations. Returns whether any target's health changed. */
-export function takeSights(
+export function recordObservations(
   turn: Transition,
   told: Readonly<Record<string, Sight>>,
   unlisted?: "up",
@@ -43,25 +43,25 @@ export function takeSights(
  * The observations for this agent's record. It lists every target as long as some agent runs 0.1.0 or another topology,
  * because such an agent treats an unlisted target as unobserved.
  */
-export function toldSights(turn: Transition): Sights {
+export function reportedObservations(turn: Transition): Observations {
   const { topology, agents } = turn.state;
-  const own = ownSights(turn);
+  const own = ownObservations(turn);
   const isShort =
     outgrowsFirstVersion(topology) ||
     (everyAgentReads(turn.state, "unlisted-sights") &&
       votersOf(topology).every((name) => agents[name]?.record.topology === topology.digest));
-  return isShort ? own : { sees: allSights(topology, own) };
+  return isShort ? own : { sees: allObservations(topology, own) };
 }
 
 /** VERDICT-2 needs to know whether a vantage point sees everything down. It then lists every target, and omits `unlisted`. */
-function ownSights({ state }: Transition): Sights {
+function ownObservations({ state }: Transition): Observations {
   const { topology, sees, unlisted } = state;
   const isRest = unlisted !== undefined && Object.keys(sees).length < countTargets(topology);
   return isRest ? { sees, unlisted } : { sees };
 }
 
 /** Expands `unlisted` into an entry for every target. */
-function allSights(
+function allObservations(
   topology: Topology,
   { sees, unlisted }: Pick<AgentRecord, "sees" | "unlisted">,
 ): AgentRecord["sees"] {
@@ -73,14 +73,17 @@ function allSights(
 }
 
 /** The observations for the status: every target by name, unless there are thousands. */
-export function shownSights({ topology, self, agents, sees, unlisted }: AgentState, region: RegionName) {
+export function statusObservations(
+  { topology, self, agents, sees, unlisted }: AgentState,
+  region: RegionName,
+) {
   const told = region === self ? { sees, unlisted, topology: topology.digest } : agents[region]?.record;
   if (told === undefined) return {};
   const isShort = outgrowsFirstVersion(topology) || told.topology !== topology.digest;
-  return isShort ? told.sees : allSights(topology, told);
+  return isShort ? told.sees : allObservations(topology, told);
 }
 
-export function seesOtherwise(before: AgentRecord, now: AgentRecord): boolean {
+export function observationsDiffer(before: AgentRecord, now: AgentRecord): boolean {
   const targets = Object.keys(now.sees);
   return (
     before.unlisted !== now.unlisted ||
@@ -95,7 +98,7 @@ export function seesOtherwise(before: AgentRecord, now: AgentRecord): boolean {
  */
 export function vantageOf(turn: Transition, region: RegionName): Vantage {
   const { self, topology, agents } = turn.state;
-  if (region === self) return { region, fresh: true, ...ownSights(turn) };
+  if (region === self) return { region, fresh: true, ...ownObservations(turn) };
   const seen = agents[region];
   const fresh = seen !== undefined && seen.aliveSince < seen.seenAt && isAlive(turn, region);
   const { sees = {}, unlisted, topology: digest } = seen?.record ?? {};
