@@ -1,4 +1,7 @@
-/** What regions share: the records of the control store, small JSON. How they get new fields and words: `formats.ts`. */
+/**
+ * The JSON records that agents share through the control store. `formats.ts` has the rules for adding fields and values.
+ * An optional field is absent if it does not apply, or if an older version wrote the record.
+ */
 
 import type { Ask } from "./ask.ts";
 import type { SharedReport } from "./database/active-active.ts";
@@ -21,14 +24,14 @@ import type { Remark } from "./remark.ts";
 import type { SpanMs, WallMs } from "./time.ts";
 
 /**
- * Who may write to a data store, and what is known of its copies. All that a claim depends on is in this one
- * record, so that one compare-and-swap decides.
+ * Which member may accept writes, and which standbys have them. Everything that a claim depends on is in this one record, so
+ * that one compare-and-swap decides.
  *
- * - `claimed`: `holder` may try to become primary of `epoch`; both copies still count.
+ * - `claimed`: `holder` may try to become primary of `epoch`. The previous primary's data still counts.
  * - `committed`: `holder` is the primary of `epoch`.
- * - `vacant`: the holder of `epoch` has given up, fenced and confirmed (LEASE-4): others may claim at once.
- * - `released`: a person has given the data back (`holdfast release`): nobody leads any more. Versions before 0.2.0 read `unknown`.
- * - `unknown`: a word of a newer version. Nobody who reads it so votes, seals, follows, claims or renews.
+ * - `vacant`: the holder has given up, and confirmed that its member is fenced (LEASE-4). Others may claim immediately.
+ * - `released`: Holdfast no longer manages the data (`holdfast release`). Versions before 0.2.0 read this as `unknown`.
+ * - `unknown`: a phase from a newer version. An agent that reads it does not vote, seal, follow, claim or renew.
  */
 export interface LeaseRecord {
   readonly schema: 1;
@@ -38,36 +41,36 @@ export interface LeaseRecord {
   /** Rises with each renewal, so that a renewal always changes the record. */
   readonly renewal: number;
   /**
-   * Which write of which agent this is. Two tries of one renewal differ in it: the first may be applied long after it was
-   * given up, and must not be taken for the second, whose sender counts from later (LEASE-1).
+   * Identifies one write attempt of one agent. A timed-out attempt may be applied much later, and must not be mistaken for
+   * its retry, from which the holder would count a later deadline (LEASE-1).
    */
   readonly stamp: string;
   /**
-   * Revision at which the last committed primary was last known to hold the lease: what seals refer to.
-   * 0 in a record that this primary wrote itself: then it is the revision of the record (see `basisOf`).
-   * Negative: that primary has ended, and said so before this record was written (FOLLOWER-6).
+   * The revision at which the last committed primary last held the lease. Seals refer to it. It is 0 in a record that this
+   * primary wrote itself, and then means the record's own revision (`basisOf`). It is negative if that primary's stop was
+   * reported directly before this write (FOLLOWER-6).
    */
   readonly basis: Revision;
-  /** The last that committed; null before the first. A claim does not erase it. */
+  /** The last committed primary, or null before the first. A claim does not change it. */
   readonly primary: {
     readonly member: MemberName;
     readonly incarnation: Incarnation;
     readonly epoch: Epoch;
-    /** A member that goes over to it knows its history without asking. Absent: it never left a timeline, or an older version wrote this. */
+    /** The timeline switch at its promotion, so that standbys need not query its history. */
     readonly fork?: TimelineFork;
-    /** A person asked for it to lead, so that it is not given back unasked (FAILBACK-1). */
+    /** Set if an operator chose this primary, which disables automatic failback (FAILBACK-1). */
     readonly asked?: true | undefined;
   } | null;
   readonly durable: DurableSet;
   /** A planned change of holder, while it is under way. */
   readonly handover: Handover | null;
-  /** Hosts that vote on this lease, with their regions (VOTER-2, `votersOn`). Absent: 0.1.0 wrote this, and counts every region of its file. */
+  /** The hosts that vote on this lease, with their regions (VOTER-2, `votersOn`). Absent in 0.1.0, which counts every region. */
   readonly voters?: readonly string[] | undefined;
-  /** Length of the lease that its holder relies on (LEASE-8). Absent: 0.1.0 wrote this; every agent takes that of its own file. */
+  /** The lease duration that the holder relies on (LEASE-8). Absent in 0.1.0; each agent then uses its own profile. */
   readonly leaseMs?: SpanMs | undefined;
   /** The last epoch that may have begun without some acknowledged writes. Absent: none, or an older version dropped it. */
   readonly lossAt?: Epoch | undefined;
-  /** How old these were at most. Absent: nobody knows. */
+  /** The maximum age of those lost writes, if known. */
   readonly lossMaxMs?: SpanMs | undefined;
   /** The last epoch whose timeline may have the same number as that of the primary before it (PROOF-9). */
   readonly timelineReusedAt?: Epoch | undefined;
@@ -77,25 +80,24 @@ export interface LeaseRecord {
   readonly cutover?: Cutover | undefined;
   /** Moves because of stalled or slow storage in the last 24 hours. Absent: none, or version 0.1.0 dropped them. */
   readonly storageMoves?: readonly StorageMove[] | undefined;
-  /** Why the record was last changed other than by renewal: one sentence for people. */
+  /** One sentence that explains the last change other than a renewal. */
   readonly because: string;
 }
 
 /**
- * Which standbys hold every acknowledged write: each such write is on at least `acknowledgements` of `standbys`.
- * So more than `standbys.length - acknowledgements` of them together miss none.
- * What PostgreSQL waits for is always at least as strong as what is published here.
+ * The published commit quorum. Each acknowledged write is on at least `acknowledgements` of `standbys`, so any group of more
+ * than `standbys.length - acknowledgements` has every write. PostgreSQL's actual setting is always at least this strong.
  */
 export interface DurableSet {
   readonly acknowledgements: number;
   readonly standbys: readonly CopyRef[];
-  /** Everything up to here is on that many standbys. Only rises within an epoch; who lies below it is not trusted. */
+  /** All WAL up to here is on that many standbys. It only rises within an epoch, and a standby below it is not trusted. */
   readonly position: Lsn;
-  /** True when the holder ended in order and `position` is its very last: one copy that has it is proof enough. */
+  /** Whether the primary shut down cleanly at `position`. One standby at that position is then sufficient proof. */
   readonly final: boolean;
   /**
-   * Which publication of this primary's epoch it is: rises when who is waited for changes. Members remember it, so that a
-   * store that was restored from before is known. Absent: the first.
+   * Increases whenever the commit quorum changes within an epoch. Members save it on disk, which reveals a control store that
+   * was restored from an older backup. Absent for the first publication.
    */
   readonly publication?: number | undefined;
   /** Members that have streamed in this epoch, and that commits do not wait for (SURVIVE-2). Absent: none is published. */
@@ -112,7 +114,7 @@ export interface RpoBound {
   readonly maxMs: SpanMs;
 }
 
-/** Where a promotion left one timeline for another: WAL before `at` is of `parent`, from there on of `timeline`. */
+/** The timeline switch of a promotion: WAL before `at` belongs to `parent`, and later WAL to `timeline`. */
 export interface TimelineFork {
   readonly timeline: number;
   readonly parent: number;
@@ -122,7 +124,7 @@ export interface TimelineFork {
 export interface CopyRef {
   readonly member: MemberName;
   readonly incarnation: Incarnation;
-  /** Published copies: up to where the primary saw it flush (PROOF-7). Absent: not yet, or an older version wrote this. */
+  /** The standby's flush position, as the primary last saw it (PROOF-7). */
   readonly flushed?: Lsn | undefined;
 }
 
@@ -145,61 +147,61 @@ export interface Handover {
   readonly request: string;
 }
 
-/** What an agent told of a member directly, beside the store. */
+/** A member's report that one agent sends directly to another, bypassing the control store. */
 export interface ToldReport {
-  /** Life of the agent that told it, and the last beat that it had written: what says more is newer. */
+  /** The sender's process and last heartbeat. A stored record with another `boot` or a higher `beat` supersedes this report. */
   readonly boot: string;
   readonly beat: number;
   readonly report: MemberReport;
-  /** It led in `epoch`, is ended, and leads no more in it: `basis` is what the vacated lease will say (FOLLOWER-6). */
+  /** The member has stopped for good as primary of `epoch`. `basis` is the value that the vacant lease will have (FOLLOWER-6). */
   readonly ended?: { readonly epoch: Epoch; readonly basis: Revision } | undefined;
 }
 
-/** What an agent says of itself and of what is in its region. Rewritten with each beat and on each change. */
+/** An agent's heartbeat, with its votes and its reports on local members. Also rewritten after urgent changes. */
 export interface AgentRecord {
   readonly schema: 1;
   /** Its host; the field keeps its released name. */
   readonly region: HostName;
   /** New at each start of the agent. */
   readonly boot: string;
-  /** Rises with each writing: a record that stands still is an agent that is silent. */
+  /** Increases with each write, so an unchanged record means that the agent has stopped. */
   readonly beat: number;
-  /** Data store -> revision of the lease that this agent saw expire, by its own clock (a vote to let others claim). */
+  /** The agent's votes: for each data store, the lease revision that expired by this agent's clock. */
   readonly expired: Readonly<Record<StoreName, Revision>>;
-  /** Data stores without a primary -> for how long this agent has heard of none. Absent: none, or an older version wrote this. */
+  /** How long each data store has been without a primary, as this agent sees it. */
   readonly unledMs?: Readonly<Record<StoreName, SpanMs>> | undefined;
   readonly members: Readonly<Record<MemberName, MemberReport>>;
-  /** Target (`service/region`) -> what this vantage point sees. */
+  /** The agent's health observations, by `service/region`. */
   readonly sees: Readonly<Record<string, "up" | "suspected" | "down">>;
-  /** What it sees of all other targets of its topology. Absent: it has not looked at them, or there are none. */
+  /** The health of all targets that `sees` omits. Absent if there are none, or they were not probed. */
   readonly unlisted?: "up" | undefined;
-  /** Generation of the routing table that all data planes of its region go by; 0: none yet. */
+  /** The generation of the routing table that all local data planes use, or 0. */
   readonly applied: Generation;
   /** How long the store takes for a write of this agent, in steps of 40 ms. Absent: an older version wrote this. */
   readonly storeMs?: SpanMs;
   /** Round trip to each distant region, in steps of 10 ms. Absent: none was measured, or an older version wrote this. */
   readonly roundTripMs?: Readonly<Record<RegionName, SpanMs>> | undefined;
-  /** Of the product. Absent: 0.1.0 wrote this. */
+  /** The Holdfast version. Absent in 0.1.0. */
   readonly version?: string | undefined;
-  /** Names of the forms that it reads beyond those of 0.1.0, see `formats.ts`; also ones that this version does not know. */
+  /** The formats that the agent reads beyond those of 0.1.0 (`formats.ts`). May include names unknown to this version. */
   readonly reads?: readonly string[] | undefined;
-  /** Processes beside it, such as `edge edge-west` or `fencer pg-west` -> version, as they said last. Absent: 0.1.0 wrote this. */
+  /** The last reported version of each local process, such as `edge edge-west` or `fencer pg-west`. */
   readonly beside?: Readonly<Record<string, string>> | undefined;
-  /** Processes beside it -> changed fields of the topology that they read at their next start. Absent: none, or an older version wrote this. */
+  /** Changed topology fields that need a restart, by local process. */
   readonly awaits?: Readonly<Record<string, readonly string[]>> | undefined;
-  /** Edges and routers beside it that do not answer. Absent: none, or an older version wrote this. */
+  /** Local edges and routers that do not respond. */
   readonly silentPlanes?: readonly string[] | undefined;
   /** Digest of the topology that it runs with. */
   readonly topology: string;
-  /** Why it holds still where one would expect it to act; empty when it does not. */
+  /** Why the agent is waiting instead of acting, by data store. */
   readonly holding: Readonly<Record<StoreName, string>>;
-  /** What a person could decide there. Absent: nothing, or an older version wrote this. */
+  /** The operator action that would end each wait. */
   readonly asks?: Readonly<Record<StoreName, Ask>> | undefined;
-  /** Why the leases that it holds are as long as they are. Absent: the topology says how long, or an older version wrote this. */
+  /** The reason for the length of the agent's fitted leases. */
   readonly fit?: string | undefined;
 }
 
-/** What an agent finds out about its member, and tells all others. Absent: nothing, not known yet, or an older version wrote this. */
+/** The part of a member's inspection that its agent reports to the others. */
 export interface MemberFacts {
   readonly state: MemberState;
   readonly incarnation: Incarnation | null;
@@ -209,134 +211,131 @@ export interface MemberFacts {
    * replayed. Stopped: last known position, else 0.
    */
   readonly position: Lsn;
-  /** Epoch whose primary it follows, or leads; 0: none. */
+  /** The epoch in which the member is primary, or whose primary it follows; 0 if neither. */
   readonly epoch: Epoch;
   /** The highest epoch that this member has ever been claimed for, from its own disk. Never goes down. */
   readonly floor: Epoch;
-  /** The last publication that was seen beside this member in epoch `floor`, from its own disk. Absent: the first. */
+  /** The last publication number of epoch `floor` on the member's disk. Absent for the first. */
   readonly publication?: number | undefined;
   /** Whether a standby is streaming now. */
   readonly streaming: boolean;
-  /** Folder on the disk with the least free space. Absent: its data folder. */
+  /** The directory whose volume has the least free space, if it is not the data directory. */
   readonly leastFree?: string | undefined;
   readonly connections?: ConnectionCount | undefined;
-  /** Pages that failed their checksum; remembered until the copy is replaced. */
+  /** Checksum failures, reported until the member is reseeded. */
   readonly damaged?: Damage | undefined;
   /** Standby: WAL that is received but not replayed. Absent: none, and nothing blocks the replay. */
   readonly replay?: ReplayLag | undefined;
   /** Digest of the passwords that its agent has. */
   readonly passwords?: string | undefined;
-  /** What was wanted of its PostgreSQL and is not so: settings, roles, the order of text, each with the reason. Absent: nothing. */
+  /** Configuration that could not be applied, such as settings, roles or collation, with the reasons. */
   readonly refused?: string | undefined;
   /** Settings that need a restart, ten at most. */
   readonly pending?: readonly PendingSetting[] | undefined;
   readonly coupled?: CoupledReport | undefined;
-  /** On a primary: whose commits wait for no standby although all should. Absent: nobody's. */
+  /** On a primary: roles, databases and subscriptions whose commits bypass synchronous replication. */
   readonly early?: readonly EarlyCommits[] | undefined;
-  /** What was set aside when it came back, the newest five. Absent: nothing. */
+  /** The five newest sets of diverged writes that were saved when the member rejoined. */
   readonly aside?: readonly WritesAside[] | undefined;
-  /** What people should know of it besides; nothing is decided by it. Absent: nothing. */
+  /** Further diagnostics for operators. */
   readonly remarks?: readonly Remark[] | undefined;
-  /** Of data that every region writes. Absent: it is none, or an older version wrote this. */
+  /** The progress of active-active replication. */
   readonly shared?: SharedReport | undefined;
   /** Logical replication slots that are on this member alone, ten at most. Absent: none is known. */
   readonly slots?: readonly string[] | undefined;
-  /** Those that it had as a primary, and that were dropped when another led: their consumers have nothing to read on from. */
+  /** Logical slots that were dropped when this member lost the primary role. Their consumers cannot resume. */
   readonly lostSlots?: readonly string[] | undefined;
-  /** On a standby: slots of its primary that would go on here. Absent: it keeps no copies. */
+  /** On a standby: the primary's logical slots that would survive a failover to it. */
   readonly slotCopies?: readonly string[] | undefined;
   /**
-   * Its folder holds a cluster of others that a person has ordered to be adopted (ADOPT-1). Its state is `stopped`, whatever runs
-   * there: an older version that reads so makes no other member the first. Absent: there is none.
+   * The data directory holds an existing cluster that is marked for adoption (ADOPT-1). The state is reported as `stopped`
+   * even if it runs, so that an older version does not bootstrap another member.
    */
   readonly adoptable?: true | undefined;
-  /** It copies a primary that others run, which leads until a person hands its writes over (ADOPT-5). Absent: it does not. */
+  /** The external primary that the member follows until an operator orders the handover (ADOPT-5). */
   readonly follows?: OutsidePrimary | undefined;
-  /** Where a primary of others, whose writes it has taken over, accepts writes again. Absent: nowhere, as far as is known. */
+  /** The address of a former external primary that accepts writes again after the handover. */
   readonly oldPrimary?: string | undefined;
 }
 
 /** What is known of a member, as its own agent measured it. */
 export interface MemberReport extends MemberFacts {
-  /** Set while the member receives from nobody: see `Seal`. */
+  /** Set while the member is sealed. */
   readonly seal: Seal | null;
-  /** Its disk takes not a page more. */
+  /** Set if the disk is full. */
   readonly full?: true | undefined;
   /** Absent: the member does not run, or a version before 0.4.0 wrote this. */
   readonly storage?: StorageReport | undefined;
-  /** On a primary: the copies that stream from it, as it sees them. Absent: it does not know, or an older version wrote this. */
+  /** On a primary: the standbys that stream from it, if known. */
   readonly streamsTo?: readonly MemberName[] | undefined;
-  /** Of its disk that it may still use, whole percent from 0 to 100, rounded down. Absent: not known. */
+  /** Usable free disk space in whole percent, rounded down. */
   readonly freePercent?: number | undefined;
-  /**
-   * Why it neither leads nor streams: what is done to it now, else how its last operation failed. Absent: it does, nobody knows, or an
-   * older version wrote this.
-   */
+  /** Why the member is neither primary nor streaming: the running operation, or the last one's error. */
   readonly because?: string | undefined;
-  /** `because` tells of a failure, and not of work that is under way. */
+  /** Set if `because` describes a failure, rather than work in progress. */
   readonly isFailing?: true | undefined;
 }
 
-/** A primary that Holdfast does not run, and how far a copy is behind it. Both distances are null while it is not connected. */
+/** A primary that Holdfast does not manage, and the local standby's lag behind it. Both lags are null while disconnected. */
 export interface OutsidePrimary {
   /** Host and port. */
   readonly address: string;
   readonly behindBytes: number | null;
   readonly behindMs: SpanMs | null;
-  /** What is done to the copy before it can follow. Absent: nothing. */
+  /** The operation that is preparing the standby to follow. */
   readonly activity?: string | undefined;
 }
 
-/** Replay takes some 100 MB a second: less than this is done while a claim is on its way. */
+/** Replay runs at about 100 MB/s, so a backlog of this size finishes while a claim is in flight. */
 export const replayLeftMaxBytes = 64 * 1024 * 1024;
 
 /**
- * A standby that has received more than it has replayed. What it received is safe, and counts for every proof; but it leads, or
- * follows another primary, only when it has replayed it.
+ * A standby's replay backlog. Received WAL is durable and counts in every proof, but the standby must replay it before it can
+ * be promoted or follow another primary.
  */
 export interface ReplayLag {
   readonly behindBytes: number;
-  /** Age of the last transaction that it has replayed, at most the time for which more has waited; null: it has replayed none since its start. */
+  /** The age of the last replayed transaction, capped at how long the backlog has existed. Null if none was replayed since startup. */
   readonly behindMs: SpanMs | null;
-  /** Who or what holds replay up: a reader, a setting, a pause; empty: nothing, it is busy. */
+  /** What blocks replay, such as a query, a setting or a pause. Empty if replay is just busy. */
   readonly heldBy: string;
   /** A user called `pg_wal_replay_pause()`, so the replay does not continue by itself. */
   readonly isPausedByUser?: true | undefined;
 }
 
-/** Of a member's disk: with less left, people get a warning. */
+/** Free disk space below this raises a warning. */
 export const lowFreePercent = 10;
-/** Share of a server's connections from which on people are warned. */
+/** Connection usage from this share on raises a warning. */
 export const manyConnections = 0.9;
 
-/** Pages of a copy that are not what was written to disk. Remembered until the copy is replaced. */
+/** Page corruption of a member, reported until it is reseeded. */
 export interface Damage {
-  /** How often PostgreSQL read a page whose checksum is wrong; at least. */
+  /** A lower bound on the number of checksum failures. */
   readonly failures: number;
   /** When it was first noticed. */
   readonly since: WallMs;
 }
 
 /**
- * `absent`: no data. `stopped`: data, no process. `standby`, `primary`: running. `hung`: processes that do not answer.
- * `rejoining`: being seeded, rewound or caught up. `unknown`: not measured yet.
+ * `absent`: no data. `stopped`: data, but no process. `standby`, `primary`: running. `hung`: running, but unresponsive.
+ * `rejoining`: being seeded, rewound or caught up. `unknown`: not inspected yet.
  */
 export type MemberState = "unknown" | "absent" | "stopped" | "standby" | "primary" | "hung" | "rejoining";
 
 /**
- * "I no longer receive from the primary whose last renewal was at `basis`, and what I have ends at `position`."
- * Worth something only against a lease whose basis is the same: any renewal in between makes it void.
+ * A standby's guarantee that its WAL ends at `position`, and that it no longer receives from the primary whose last renewal
+ * had the revision `basis`. Any later renewal invalidates the seal.
  */
 export interface Seal {
   readonly basis: Revision;
   readonly position: Lsn;
 }
 
-/** What a person, a drill or a schedule asks for. Created once, then answered by the agent that it concerns. */
+/** A request from an operator, a drill or a schedule. The agent that performs it updates its status. */
 export interface RequestRecord {
   readonly schema: 1;
   readonly id: string;
-  /** `unknown`: of a newer version, and left to agents of that version. */
+  /** `unknown` is a kind from a newer version, and is left to agents of that version. */
   readonly kind:
     | "switchover"
     | "failback"
@@ -347,36 +346,36 @@ export interface RequestRecord {
     | "restore"
     | "unknown";
   readonly dataStore: StoreName | null;
-  /** Region that should lead, where one is named; `reseed`: whose copy is to be replaced. */
+  /** The region of the wanted primary, if any. For `reseed`, the region of the standby. */
   readonly toRegion: RegionName | null;
   /** One of several members in that region. Absent: any. */
   readonly toMember?: MemberName | undefined;
-  /** Refused unless this is the epoch when it is taken up; 0: any. */
+  /** The request is refused in any other epoch; 0 allows all. */
   readonly ifEpoch: Epoch;
   readonly by: string;
   readonly why: string;
   readonly at: WallMs;
-  /** `unknown`: nobody can say what came of it, or a newer version can. */
+  /** `unknown`: the outcome is uncertain, or the value is from a newer version. */
   readonly status: "pending" | "running" | "succeeded" | "refused" | "failed" | "unknown";
-  /** Why it was refused or failed, or what came of it; how far it is. */
+  /** The request's progress, its result, or the reason for its failure. */
   readonly detail: string;
-  /** `restart` only: how far it is. Absent: nobody has begun. */
+  /** The progress of a `restart`, once it has begun. */
   readonly restart?: RestartProgress | undefined;
   /** `restore` only. */
   readonly restore?: RestoreWish | undefined;
 }
 
-/** Which data all members of a data store are to begin again with. */
+/** The target of an in-place restore. */
 export interface RestoreWish {
-  /** The moment; null: what the last restore has set aside. */
+  /** The recovery target time. Null returns to the data that the last restore replaced. */
   readonly to: WallMs | null;
-  /** Place of the archive; null: the first that can. */
+  /** The archive destination to read, or null for the first usable one. */
   readonly from: string | null;
   /** The data store may run another major version of PostgreSQL afterwards. */
   readonly acceptsVersionChange?: boolean | undefined;
 }
 
-/** Members that are started again one after the other. */
+/** The progress of a rolling restart. */
 export interface RestartProgress {
   readonly members: readonly MemberName[];
   readonly done: readonly MemberName[];
@@ -385,8 +384,8 @@ export interface RestartProgress {
 }
 
 /**
- * `start`: a standby, by its own agent. `hand-over`: the primary, which hands over to a standby and comes back as one. `in-place`: the
- * primary, which stays it. `unknown`: a word of a newer version.
+ * The restart of one member. `start`: a standby restarts. `hand-over`: the primary switches over and returns as a standby.
+ * `in-place`: the primary restarts and keeps its role. `unknown`: a value from a newer version.
  */
 export interface RestartTurn {
   readonly member: MemberName;
@@ -399,21 +398,21 @@ export const recordKeys = {
   routing: "routing",
   request: (id: string) => `request/${id}`,
   incident: (id: string) => `incident/${id}`,
-  /** What a person ordered for a service: see `degradation.ts`. */
+  /** A service's degradation orders: see `degradation.ts`. */
   level: (service: ServiceName) => `level/${service}`,
-  /** What a person led requests out of: `REGION`, or `REGION/SERVICE`. See `drain.ts`. */
+  /** The drain orders of `REGION` or `REGION/SERVICE`: see `drain.ts`. */
   drain: (name: string) => `drain/${name}`,
   topology: "topology",
   featureLevel: "feature-level",
   /** How the secrets of all regions were changed last: see `secrets.ts`. Read by `features/secrets/controller.ts` alone. */
   secrets: "secrets",
-  /** Who may do what: see `people.ts`. Read by `features/auth/` alone. */
+  /** Users and permissions: see `access/users.ts`. Read only by `features/auth/`. */
   people: "people",
   /** An entry of the audit trail, by its number: see `audit.ts`. Read by `features/auth/` alone. */
   audit: (n: number) => `audit/${String(n).padStart(12, "0")}`,
-  /** The trouble that people were told of last: see `notice.ts`. Read by `features/alerts/controller.ts` alone. */
+  /** The latest alert: see `notice.ts`. Read only by `features/alerts/controller.ts`. */
   alarm: "alarm",
-  /** What a region saw of an alarm, and what people add to it: see `review.ts`. Read by `agent/history/reviews.ts` alone. */
+  /** A region's evidence about an alert, and its review: see `review.ts`. Read only by `agent/history/reviews.ts`. */
   evidence: (alarm: string, region: RegionName) => `evidence/${alarm}/${region}`,
   review: (id: string) => `review/${id}`,
   /** Which losses of writes are settled: see `loss.ts`. Read by `agent/history/losses.ts` alone. */
@@ -422,18 +421,18 @@ export const recordKeys = {
   drill: (id: string) => `drill/${id}`,
   /** The live drill, and those before it: see `fault.ts`. Read by `features/drills/live-drills.ts` alone. */
   fault: "fault",
-  /** What the edges of a region are asked for: see `demand.ts`. Read by `agent/history/demand.ts` alone. */
+  /** A region's load history: see `demand.ts`. Read only by `agent/history/demand.ts`. */
   demand: (region: RegionName) => `demand/${region}`,
   /** What an agent's edges show of requests, and the evacuations of the last day. Read by `features/traffic-failover/` alone. */
   traffic: (region: RegionName) => `traffic/${region}`,
   evacuations: "evacuations",
-  /** How a place of an archive stands: see `archive.ts`. Read by `agent/archive/` alone. */
+  /** The state of an archive destination: see `archive.ts`. Read only by `features/archive/`. */
   archive: (store: StoreName, place: string) => `archive/${store}/${place}`,
   /** See `database/major-upgrade.ts`. Read by `features/major-upgrade/` alone. */
   majorUpgrade: (store: StoreName) => `upgrade/${store}`,
-  /** A plan that is carried out, or was: see `model/run.ts`. Read by `agent/plans/` alone. */
+  /** A run of a plan: see `model/run.ts`. Read only by `features/plans/`. */
   run: (id: string) => `run/${id}`,
-  /** What the host of a region found when it last tried the steps of plans. Read by `features/plans/diagnostics.ts` alone. */
+  /** A host's latest dry-run results for plans. Read only by `features/plans/diagnostics.ts`. */
   planChecks: (region: RegionName) => `plan-checks/${region}`,
   /** See `host-requirements.ts`. Only `features/host-checks/` reads these two. */
   requirements: (store: StoreName) => `requirements/${store}`,

@@ -1,4 +1,4 @@
-/** The routing table: who serves what and who may write, computed by the core, applied by every data plane. */
+/** The routing table: which regions serve each service, and which members are primary. Every data plane applies it. */
 
 import type { Epoch, Generation, MemberName, RegionName, ServiceName, StoreName } from "./id.ts";
 import type { TimelineFork } from "./record.ts";
@@ -9,7 +9,7 @@ import type { GrpcMethods, InstanceGroup } from "./traffic/instances.ts";
 import type { ServiceRules } from "./traffic/rules.ts";
 import type { TrafficRules } from "./traffic/traffic.ts";
 
-/** Kept apart on purpose: a drained region may come back by itself, a forbidden or fenced one may not. */
+/** A drained region may return to service automatically; a forbidden or fenced one may not. */
 export type RegionState = "active" | "standby" | "draining" | "drained" | "forbidden" | "fenced";
 
 /** `rw`: all. `ro`: safe methods only. `static`: stale or fixed content. `off`: nothing, on purpose. */
@@ -28,12 +28,12 @@ export interface RoutingTable {
   readonly issuedAt: WallMs;
   /** The agent that computed it. */
   readonly issuedBy: RegionName;
-  /** Why it differs from the one before, in one sentence for people. */
+  /** One sentence that explains the change from the previous table. */
   readonly because: string;
   readonly regions: Readonly<Record<RegionName, RegionState>>;
   readonly stores: Readonly<Record<StoreName, StoreRoute>>;
   readonly services: Readonly<Record<ServiceName, ServiceRoute>>;
-  /** Orders to drain that it follows, by `drainName` -> number. Absent: none. */
+  /** The number of each drain order that the table reflects, by `drainName`. */
   readonly drains?: Readonly<Record<string, number>> | undefined;
   /** Absent: all regions are on one machine, or an agent before 0.5 has published the table. */
   readonly sites?: readonly Site[] | undefined;
@@ -72,7 +72,7 @@ export interface StoreRoute {
 export interface StoreHistory {
   /** The writer has every write that was acknowledged in this epoch or a later one. */
   readonly intactSince: Epoch;
-  /** Of the writer's promotion. Absent: not known. */
+  /** The timeline switch at the writer's promotion, if known. */
   readonly fork?: TimelineFork | undefined;
 }
 
@@ -87,13 +87,13 @@ export interface ServiceRoute {
   readonly traffic?: TrafficRules;
   /** Absent: each edge prefers its own region. */
   readonly prefer?: Preference;
-  /** What follows is absent where the topology does not say it. */
+  /** This and the following fields are absent unless the topology configures them. */
   readonly grpc?: GrpcMethods;
   /** All private endpoints, also those that are down or drained: other regions probe them through the edges (RELAY-4). */
   readonly relayed?: readonly Target[];
   readonly classes?: readonly TrafficClass[];
   readonly levels?: Levels;
-  /** As a person ordered; absent: 0. An edge may take a higher one by itself, up to `levels.automatic`. */
+  /** The degradation level that an operator set; default 0. An edge may raise it automatically, up to `levels.automatic`. */
   readonly level?: number;
   /** What the regions can carry of this service; absent: not declared, or no level is taken automatically. */
   readonly capacity?: readonly RegionCapacity[];
@@ -111,7 +111,7 @@ export interface RegionCapacity {
   readonly region: RegionName;
   /** Requests per second of this service. */
   readonly rps: number;
-  /** Edges there, which share what there is. */
+  /** The number of edges that share this capacity. */
   readonly edges: number;
 }
 
@@ -122,11 +122,11 @@ export interface Target extends InstanceGroup {
   readonly healthPath: string;
   /** 0 or more; relative. */
   readonly weight: number;
-  /** Of the requests that it would get, above 0 and below 1: the others go to other regions, since a person has drained it in part. Absent: all. */
+  /** The share of its requests that a partly drained target keeps, between 0 and 1 exclusive. Absent if it keeps all. */
   readonly keeps?: number | undefined;
-  /** Where requests are led to another version than the topology names first; empty: it has no name. Absent: nowhere there. */
+  /** The target's version, if requests in its region are shifted between versions. Empty for an unnamed version. */
   readonly version?: string | undefined;
-  /** Not proven yet: only edges of the same region send requests there (TRIAL-1). */
+  /** Marks a canary, to which only edges of the same region send requests (TRIAL-1). */
   readonly isTrial?: boolean | undefined;
 }
 

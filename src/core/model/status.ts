@@ -1,4 +1,7 @@
-/** What is shown: one agent's view of the whole, for the API, the command line and the console. */
+/**
+ * The status: one agent's view of the whole installation, for the API, the command line and the console.
+ * An optional field is absent if it does not apply, or if the reporting agent's version predates it.
+ */
 
 import type { OpenGlass, ProposalView } from "./access/users.ts";
 import type { AccountView } from "./account.ts";
@@ -26,22 +29,22 @@ import type { DrainOrder } from "./traffic/drain.ts";
 import type { TrafficView } from "./traffic/traffic-failover.ts";
 
 export interface StatusView {
-  /** Of the agent that says this. Absent: 0.1.0. */
+  /** The reporting agent's version. Absent in 0.1.0. */
   readonly version?: string;
   readonly topology: string;
   readonly mode: PolicyMode;
   readonly profile: LeaseProfile["name"];
-  /** The region whose agent says this. */
+  /** The reporting agent's region. */
   readonly region: RegionName;
-  /** Its host. Absent: the one with the name of the region. */
+  /** The reporting agent's host, unless it has the region's name. */
   readonly hostName?: HostName;
-  /** How long ago it last heard of the control store; null: never. */
+  /** The time since the last contact with the control store, or null if there was none. */
   readonly storeSeenMsAgo: SpanMs | null;
-  /** True: longer ago than it ever should be. */
+  /** Whether the control store counts as unreachable. */
   readonly isStoreLost?: boolean;
   /** With `isStoreLost`: why it refuses writes, such as that it is full. Absent: it gives no reason. */
   readonly storeRefusal?: string;
-  /** Members of the control store that do not answer this agent. Absent: none. */
+  /** Control store members that do not respond to this agent. */
   readonly silentStoreMembers?: readonly string[];
   /**
    * Who serves, and what would happen now: "customers are served by eu-west; if it fails now, eu-central takes over (2 copies
@@ -56,62 +59,62 @@ export interface StatusView {
     readonly generation: Generation;
     readonly epoch: Epoch;
     readonly because: string;
-    /** Regions with a living agent whose data planes do not have this table yet. Absent: an older agent says this. */
+    /** Regions with a live agent whose data planes do not have this table yet. */
     readonly waitsFor?: readonly RegionName[];
-    /** Orders to drain that it follows: `REGION` or `REGION/SERVICE` -> number. Absent: none. */
+    /** The number of each drain order that the table reflects, by `REGION` or `REGION/SERVICE`. */
     readonly drains?: Readonly<Record<string, number>>;
   } | null;
-  /** One way from region to region, as its listener measures it. Absent: nothing is known, or an agent of 0.1.0 says this. */
+  /** One-way network links between regions, measured at the receiver. */
   readonly links?: readonly LinkView[];
-  /** Absent: an older agent says this. */
+  /** The topology that this region runs. */
   readonly inForce?: InForceView;
-  /** Of this agent, the processes beside it, and agents of other regions. Absent: they speak plain text, or an older agent says this. */
+  /** The certificates of this agent, its local processes and the other agents. Absent without TLS. */
   readonly certificates?: readonly CertificateView[];
-  /** Those that the edges of this region show to clients. Absent: they have none, or an older agent says this. */
+  /** The certificates that this region's edges present to clients. */
   readonly clientCertificates?: readonly {
     readonly edge: string;
     readonly file: string;
     readonly endsAt: WallMs;
   }[];
-  /** Lists of revoked certificates that this agent uses. Absent: it has none that ends, or an older agent says this. */
+  /** This agent's certificate revocation lists that have an expiry time. */
   readonly revocationLists?: readonly RevocationListView[];
-  /** Why the newest table of this agent is not in the control store, so that edges go by an older one or none. Absent: it is. */
+  /** Why this agent could not publish its newest routing table. Edges then use an older one, or none. */
   readonly unpublished?: string;
-  /** Emergency accesses that are open. Absent: none, or an older version says this. */
+  /** Active break-glass access. */
   readonly breakGlass?: readonly OpenGlass[];
-  /** Acts that wait for a second person. Absent: none, or an older version says this. */
+  /** Actions that await a second user's confirmation. */
   readonly proposals?: readonly ProposalView[];
-  /** Trouble that wakes people, or that they have a message about, and that is not over. Absent: there is none. */
+  /** The open alert. */
   readonly alarm?: AlarmView;
-  /** Notifiers that messages do not reach, a sentence each. Absent: none. */
+  /** One sentence for each notifier to which delivery fails. */
   readonly unsent?: readonly string[];
   /** The names of those notifiers, in the same order. */
   readonly unsentTo?: readonly string[];
-  /** True: these are all of them, so that the next fault wakes nobody. */
+  /** Whether all notifiers fail, so that the next fault would page no operator. */
   readonly isMute?: boolean;
-  /** The last scheduled run of each journey through the edge of this region. Absent: none runs. */
+  /** The last scheduled run of each synthetic check through this region's edge. */
   readonly journeys?: readonly JourneyView[];
-  /** The last look of this region at what services need of others. Absent: they need nothing, or it has not looked yet. */
+  /** This region's latest checks of external dependencies. */
   readonly dependencies?: readonly DependencyView[];
-  /** What the requests of users show. Absent: no edge measures them, or an older agent says this. */
+  /** Measurements of real client requests. */
   readonly traffic?: TrafficView;
-  /** Of each place of each archive. Absent: there are none, or an older agent says this. */
+  /** The state of each archive destination. */
   readonly archives?: readonly ArchiveView[];
   /** Plans that are being carried out. Absent: none. */
   readonly runs?: readonly RunBrief[];
   /** The live drill that is running. Absent: none. */
   readonly drill?: Pick<FaultOrder, "id" | "fault" | "region" | "by" | "why" | "at">;
-  /** By the clock of the agent. Absent: an older agent says this. */
+  /** When the agent produced this status, by its wall clock. */
   readonly saidAt?: WallMs;
-  /** What all of this means for a person. Absent: an older agent says this. */
+  /** The summary for the on-call operator. */
   readonly account?: AccountView;
-  /** Steps of people's own plans that would fail, as this agent found in the last day. Absent: none. */
+  /** Steps of user-defined plans that failed this agent's daily dry run. */
   readonly planTroubles?: readonly PlanTrouble[];
   /** Absent, like `hostChecks`: the agent is older than 0.5.0. */
   readonly requirements?: RequirementsByStore;
   /** Of the hosts whose agent runs. */
   readonly hostChecks?: readonly HostCheck[];
-  /** Not finished yet. */
+  /** Pending and running requests. */
   readonly requests: readonly RequestRecord[];
 }
 
@@ -120,7 +123,7 @@ export interface JourneyView {
   readonly name: string;
   readonly at: WallMs;
   readonly tookMs: SpanMs;
-  /** How often in a row it has failed; 0: it passed. */
+  /** The number of consecutive failures. */
   readonly failed: number;
   /** Why it failed; empty: it passed. */
   readonly problem: string;
@@ -129,15 +132,15 @@ export interface JourneyView {
 export interface AlarmView {
   readonly id: string;
   readonly openedAt: WallMs;
-  /** Null: nobody has acknowledged it. */
+  /** Null until an operator acknowledges the alert. */
   readonly acknowledgedBy: string | null;
-  /** Who had acknowledged it before it got worse. Absent: nobody, or the agent is of an earlier version. */
+  /** The operator who acknowledged the alert before it worsened. */
   readonly lapsedBy?: string;
-  /** What it is about. Absent, as the next two: the agent is of an earlier version. */
+  /** The alert's main condition. */
   readonly text?: string;
-  /** When that began or, once it is past, when it ended. */
+  /** When that condition began or, once resolved, when it ended. */
   readonly since?: WallMs;
-  /** Nothing of it stands. It ends once all has been calm for two minutes. */
+  /** Whether all conditions are resolved. The alert closes after two more healthy minutes. */
   readonly isPast?: boolean;
 }
 
@@ -145,29 +148,29 @@ export interface CertificateView {
   /** Such as `agent eu-west` or `edge edge-west`. */
   readonly process: string;
   readonly endsAt: WallMs;
-  /** Absent: it has not. */
+  /** Set if the certificate has expired. */
   readonly hasEnded?: true;
 }
 
-/** Once it has ended, no new connection is accepted from a process whose certificate this authority has signed. */
+/** After a revocation list expires, new connections with certificates from its CA are rejected. */
 export interface RevocationListView {
-  /** The authority's name. */
+  /** The CA's name. */
   readonly authority: string;
-  /** On whose host it is late. Absent: on that of the agent that says this, late or not. */
+  /** The region where the list is overdue. Absent for the reporting agent's own list. */
   readonly region?: RegionName;
   readonly endsAt: WallMs;
-  /** Until its end, negative afterwards. Absent: the next one is not due yet. */
+  /** Once the next list is due: the time until this one expires, negative afterwards. */
   readonly lateMs?: SpanMs;
 }
 
 export interface LinkView {
   readonly from: RegionName;
   readonly to: RegionName;
-  /** Of the last ten seconds, 0 to 100. */
+  /** Packet loss over the last ten seconds, 0 to 100. */
   readonly lostPercent: number;
-  /** There and back; null: not known. */
+  /** Null if unknown. */
   readonly roundTripMs: SpanMs | null;
-  /** True: it is the link, and neither of its regions. */
+  /** Whether the link itself is faulty, rather than one of its regions. */
   readonly isBad: boolean;
 }
 
@@ -180,57 +183,57 @@ export interface LossyLinks {
 
 export interface DataStoreView {
   readonly name: StoreName;
-  /** The data store that every region writes, and of which this is one region's part. Absent: it is whole. */
+  /** The active-active data store of which this is one region's part. */
   readonly partOf?: StoreName;
   readonly epoch: Epoch;
   /** `none`: there is no lease record yet. */
   readonly phase: "none" | LeaseRecord["phase"];
   readonly primary: ({ readonly member: MemberName } & Placed) | null;
   readonly holder: MemberName | null;
-  /** As this agent times it; null: nobody holds it, or it was not timed yet. */
+  /** By this agent's clock. Null if the lease has no holder, or was not timed yet. */
   readonly leaseLeftMs: SpanMs | null;
-  /** How long a lease lasts that fits the host of its holder, and why. Absent: the topology says how long, or an older agent says this. */
+  /** The current length of a fitted lease, and the reason for it. */
   readonly fitted?: { readonly leaseMs: SpanMs; readonly because: string };
-  /** Since the last word of a holder. Absent: there is a primary, or an older agent says this. */
+  /** While there is no primary: the time since the last one renewed its lease. */
   readonly unledMs?: SpanMs;
   /** There is no primary because of a major upgrade or its rollback, which is within its time limit. */
   readonly isPausePlanned?: true;
-  /** Why commits may wait although there is a primary: a sentence. Absent: they do not, or an older agent says this. */
+  /** A sentence that says why commits may block although there is a primary. */
   readonly stalled?: string;
-  /** How long commits have waited, as the agent of the primary measures it. Absent: they complete, or a version before 0.4.0 leads. */
+  /** How long commits have been blocked, as the primary's agent measures it. */
   readonly commitWait?: CommitWait;
-  /** True: commits rather wait than go on without copies. Absent: they go on, or an older agent says this. */
+  /** Whether commits block, rather than continue, without enough standbys. */
   readonly isStrict?: boolean;
   readonly frozen: boolean;
   readonly durable: { readonly acknowledgements: number; readonly standbys: readonly MemberName[] };
   /** What the loss of the primary's host, zone and region would cost now. Absent: no region has members on several hosts, or there is no primary. */
   readonly survival?: readonly SurvivalView[];
   readonly members: readonly MemberView[];
-  /** Keeps the newest WAL, and never leads. Absent: there is none. */
+  /** The witness's WAL copy, which is never promoted. */
   readonly walCopy?: MemberView;
-  /** If the region of the primary fails now. Absent: there is no primary, or an agent of 0.1.0 says this. */
+  /** What would happen if the primary's region failed now. Absent without a primary. */
   readonly takeover?: TakeoverView;
-  /** Writes that a failover has lost, and that no person has settled yet. Absent: none is known. */
+  /** Writes lost in a failover that no operator has settled yet. */
   readonly losses?: readonly LossView[];
-  /** Whose commits wait for no standby although all should, and what lets them: a sentence. Absent: nobody's, or nobody knows. */
+  /** A sentence that names the commits which bypass synchronous replication, and the fix. */
   readonly early?: string;
-  /** That agents were given different passwords, and what that means: a sentence. Absent: all have the same. */
+  /** A warning that agents have different passwords. */
   readonly passwords?: string;
-  /** Why nothing is done where one would expect it; empty when nothing needs to be done. */
+  /** Why the agents are waiting instead of acting. Empty if there is nothing to do. */
   readonly holding: string;
-  /** What a person could decide now. Absent: nothing, or an older agent says this. */
+  /** The operator action that would unblock a failover. */
   readonly asks?: Ask;
 }
 
-/** Whatever commits may wait for: the members, and the copy of the WAL. */
+/** The members and the WAL copy. */
 export function copiesOf({ members, walCopy }: DataStoreView): readonly MemberView[] {
   return walCopy ? [...members, walCopy] : members;
 }
 
-/** What `holding` begins with, after the name of a member, while its planned return needs nobody. */
+/** The text that follows the member's name in `holding` while an automatic failback is waiting. */
 export const returnsAlone = "gets its role back when nothing has been degraded";
 
-/** What `stalled` says of a primary whose disk takes nothing any more. */
+/** The text of `stalled` for a primary with a full disk. */
 export function isFullText(member: MemberName): string {
   return `the disk of ${member} is full`;
 }
@@ -242,7 +245,7 @@ export function isBlocked({ commitWait }: Pick<DataStoreView, "commitWait">): bo
 
 export interface SurvivalView extends TakeoverView {
   readonly scope: "host" | "zone" | "region";
-  /** Of the host, the zone or the region. */
+  /** The name of the host, zone or region. */
   readonly name: string;
   /** Longest pause of writes with the current lease; null: it lasts until an operator acts. */
   readonly downtimeMs: SpanMs | null;
@@ -257,79 +260,78 @@ export interface TakeoverView {
   readonly region: RegionName | null;
   /** Regions that take over instead if their standby has more WAL at the failure. */
   readonly alternatives?: readonly RegionName[];
-  /** What must happen first: nothing, the approval of a person, or a repair. */
+  /** What must happen before the failover. */
   readonly needs: "nothing" | "approval" | "repair";
   /** "eu-central takes over (pg-central and pg-north together hold every acknowledged write)" */
   readonly text: string;
 }
 
-/** With the fields of 0.2.0 for its remarks. */
+/** A member's status, including the separate diagnostic fields of 0.2.0. */
 export interface MemberView extends RemarkFields, Placed {
   readonly name: MemberName;
   readonly state: MemberState;
   readonly role: "primary" | "standby" | "none";
-  /** Behind the primary; null: not known. */
+  /** Replication lag behind the primary, or null if unknown. */
   readonly lagBytes: number | null;
   readonly position: Lsn;
   readonly epoch: Epoch;
   readonly streaming: boolean;
   readonly sealed: boolean;
-  /** True: `because` tells of a failure, and not of work that is under way. */
+  /** Whether `because` describes a failure, rather than work in progress. */
   readonly isFailing?: boolean;
-  /** The most important first. Absent: an agent of 0.2.0 says this (`memberDiagnostics`). */
+  /** Diagnostics, most important first. Read them with `memberDiagnostics`, because agents of 0.2.0 omit this field. */
   readonly remarks?: readonly Remark[];
-  /** Of its disk that it may still use, 0 to 100; null: not known. */
+  /** Usable free disk space, 0 to 100, or null if unknown. */
   readonly freePercent: number | null;
   /** Average time of a sync on its WAL volume. Absent: it does not run, or a version before 0.4.0 reports it. */
   readonly syncMs?: SpanMs;
   readonly connectionsTaken?: number;
-  /** For clients; superusers have some more. */
+  /** The limit for ordinary clients, without the slots reserved for superusers. */
   readonly connectionsMax?: number;
-  /** Received and not replayed yet; absent: nothing, or nobody knows. */
+  /** WAL that is received but not replayed yet. */
   readonly replayLagBytes?: number;
-  /** Of data that every region writes. */
+  /** The progress of active-active replication. */
   readonly shared?: SharedReport;
-  /** Age of the last transaction that a standby has replayed, at most the time for which more has waited. */
+  /** The age of the last replayed transaction, capped at how long unreplayed WAL has been waiting. */
   readonly replayLagMs?: SpanMs;
 }
 
 export interface RegionView {
   readonly name: RegionName;
-  /** Where its agent listens: `http://10.1.0.7:7070`. Absent: it has none, or an agent of 0.1.0 says this. */
+  /** The agent's URL, such as `http://10.1.0.7:7070`. */
   readonly agent?: string;
   readonly state: RegionState | "unknown";
   readonly agentAlive: boolean;
-  /** True: it serves nothing, and only votes. Absent: it serves, or an older agent says this. */
+  /** Whether the region only votes, and serves no requests. */
   readonly isWitness?: boolean;
   /** False: it serves without an agent, and so without a vote. Absent: it has one. */
   readonly hasAgent?: boolean;
-  /** True: it was heard until the control store fell silent, through which agents hear of one another. */
+  /** Whether the agent was alive until the control store, which carries heartbeats, became unreachable. */
   readonly isHidden?: boolean;
-  /** Of its agent, as it said last; null: never heard of. Absent: an agent of 0.1.0 says this. */
+  /** The agent's last reported version, or null if it never reported. */
   readonly version?: string | null;
-  /** Edges and fencers beside it -> version, as they said last; empty: they have not, or it is of 0.1.0. */
+  /** The last reported versions of the agent's edges and fencers. */
   readonly beside?: Readonly<Record<string, string>>;
-  /** Edges beside it -> changed fields of the topology that they read at their next start. Absent: none. */
+  /** Changed topology fields that need a restart, by edge. */
   readonly awaits?: Readonly<Record<string, readonly string[]>>;
-  /** Edges and routers that do not answer its living agent. Absent: none. */
+  /** Edges and routers that do not respond to their live agent. */
   readonly silentPlanes?: readonly string[];
-  /** True: neither its record nor its beacons come any more. Known before `agentAlive` is false; nothing is decided by it. */
+  /** Whether both heartbeats and beacons have stopped. Set before `agentAlive` becomes false, and never used for failover. */
   readonly isGone?: boolean;
-  /** True: its next word is overdue, so that what it said last may be over. Absent: it is not, or an older agent says this. */
+  /** Whether the next heartbeat is overdue, so that the last report may be stale. */
   readonly isLate?: boolean;
   /** True: its agent has come back within the last half minute. */
   readonly isJustBack?: boolean;
-  /** True: only its last word was read, which may be older than `beatMsAgo`. */
+  /** Whether only one stored heartbeat was read, which may be older than `beatMsAgo`. */
   readonly isAgeUnknown?: boolean;
-  /** Since its agent was last heard; null: never. */
+  /** The time since the last heartbeat, or null if there was none. */
   readonly beatMsAgo: SpanMs | null;
-  /** Target (`service/region`) -> what it sees. */
+  /** The agent's health observations, by `service/region`. */
   readonly sees: Readonly<Record<string, "up" | "suspected" | "down">>;
-  /** Absent: nothing is drained there, or an older agent says this. */
   readonly drains?: readonly DrainView[];
-  /** What would be missing without its hosts now: sentences. Absent: an older agent says this. */
+  /** Reasons why the region's hosts cannot be shut down safely now. */
   readonly needed?: readonly string[];
-  /** The fields above then describe the agent that is heard best. Absent: the region is one host. */
+  /** Present if the region lists hosts. The fields above then describe its most responsive agent. */
   readonly hosts?: readonly HostView[];
 }
 
@@ -346,41 +348,41 @@ export function hostViews({ regions }: Pick<StatusView, "regions">): readonly Ho
   );
 }
 
-/** A drain that stands. */
+/** An active drain. */
 export interface DrainView extends Omit<DrainOrder, "ended"> {
   /** The maintenance of one host. A host also lists the drains of its region. */
   readonly isOfHost?: true;
   /** null: all services of the region. */
   readonly service: ServiceName | null;
-  /** Services that it should keep out and that are served there, as far as no other region can or may. */
+  /** Services that stay in the drained region, because no other region can or may serve them. */
   readonly staying: readonly ServiceName[];
-  /** True: the version that it tries gets no requests now, because a region of the service is lost or drained (TRIAL-1). */
+  /** Whether the canary gets no requests now, because one of the service's regions is lost or drained (TRIAL-1). */
   readonly isPaused?: boolean;
 }
 
 export interface ServiceView {
   readonly name: ServiceName;
   readonly mode: "rw" | "ro" | "static" | "off";
-  /** As the table says; 0: everything is on. */
+  /** The degradation level in the routing table; 0 is full service. */
   readonly level: number;
   /** What the topology calls it; empty: level 0. */
   readonly levelName: string;
   /** How many levels there are besides 0. */
   readonly levels: number;
-  /** The order of a person that stands; null: none. */
+  /** The operator's active degradation order, or null. */
   readonly order: LevelOrder | null;
   /** In the order of the failover plan. */
   readonly targets: readonly RegionName[];
-  /** True: it answers nobody anywhere. Absent: an agent of 0.1.0. */
+  /** Whether the service is down in every region. */
   readonly isDown?: boolean;
-  /** Where it does not answer, and whose agents see that. Absent: an agent of 0.1.0. */
+  /** The regions where the service is down, each with the agents that observe that. */
   readonly down?: readonly {
     readonly region: RegionName;
     readonly seenBy: readonly RegionName[];
-    /** What the last health check of the reporting agent got there. Absent: that one has passed, or an agent before 0.3.0. */
+    /** The error of the reporting agent's last health check there. */
     readonly problem?: string;
   }[];
-  /** Its data stores of which this agent knows no primary, whatever `mode` allows. Absent: none. */
+  /** The service's data stores that have no known primary, regardless of `mode`. */
   readonly unled?: readonly StoreName[];
   /** Absent: the service has no single primary, or all its regions are near it. */
   readonly placement?: PlacementView;
@@ -408,7 +410,7 @@ export function answeringElsewhere(
   return targets.filter((other) => other !== region && !down.some((place) => place.region === other));
 }
 
-/** What a person asks for; the agent adds id, time and outcome. */
+/** An operator's request. The agent adds the ID, time and outcome. */
 export interface RequestBody {
   readonly kind: RequestRecord["kind"];
   readonly dataStore: StoreName | null;
@@ -422,7 +424,7 @@ export interface RequestBody {
   readonly restore?: RestoreWish | undefined;
 }
 
-/** What a person orders for a service: the agent adds number and time. */
+/** An operator's degradation order. The agent adds the number and time. */
 export interface LevelBody {
   readonly level: number;
   readonly forMs: SpanMs;
@@ -430,7 +432,7 @@ export interface LevelBody {
   readonly why: string;
 }
 
-/** What a person orders for a region: the agent adds number and time. */
+/** An operator's drain order. The agent adds the number and time. */
 export interface DrainBody {
   /** null: all services of the region. */
   readonly service: ServiceName | null;
@@ -439,11 +441,11 @@ export interface DrainBody {
   readonly forMs: SpanMs;
   readonly by: string;
   readonly why: string;
-  /** Whether its hosts are worked on. */
+  /** Whether the drain starts or ends maintenance of the hosts. */
   readonly maintenance: boolean;
-  /** Version of the service in the same region that they go to. Absent: they go to other regions. */
+  /** Moves requests to this version of the service in the same region, instead of to other regions. */
   readonly version?: string | undefined;
-  /** With `maintenance`: a primary elsewhere may go on without a copy. Absent: it may not, unless its copies fail. */
+  /** With `maintenance`: allows a primary elsewhere to continue without a standby. */
   readonly alone?: boolean;
 }
 
@@ -459,13 +461,17 @@ export interface Problem {
   readonly advice: string;
 }
 
-/** It should have a primary, and has none. */
+/** Whether the data store should have a primary, but has none. */
 export function isUnled({ primary, phase }: Pick<DataStoreView, "primary" | "phase">): boolean {
   return primary === null && phase !== "none" && phase !== "released";
 }
 
-/** All requests of a region, until somebody ends it. */
+/** Drains all requests of a region indefinitely. */
 export const wholeDrain: DrainBody = {
-  ...{ service: null, percent: 100, forMs: 0, maintenance: false },
-  ...{ by: "", why: "" },
+  service: null,
+  percent: 100,
+  forMs: 0,
+  maintenance: false,
+  by: "",
+  why: "",
 };

@@ -1,4 +1,4 @@
-/** What is wanted: regions, data stores, services, edges and objectives, as compiled from `holdfast.yaml`. */
+/** The desired state: regions, data stores, services, edges and objectives, as compiled from `holdfast.yaml`. */
 
 import type { Guardrail } from "./access/guardrail.ts";
 import type { TableRule } from "./database/active-active.ts";
@@ -14,7 +14,7 @@ import type { GrpcMethods, InstanceGroup } from "./traffic/instances.ts";
 import type { ServiceRules } from "./traffic/rules.ts";
 import type { TrafficRules } from "./traffic/traffic.ts";
 
-/** `observe`: watch only. `advise`: say what would have been done. `approve`: wait for a person. `auto`: act. */
+/** `observe`: only watch. `advise`: report what would be done. `approve`: wait for an operator. `auto`: act. */
 export type PolicyMode = "observe" | "advise" | "approve" | "auto";
 
 export interface Address {
@@ -26,7 +26,7 @@ export interface Address {
 
 export interface Topology {
   readonly name: string;
-  /** SHA-256 of the canonical text, hexadecimal: which topology a data folder or a record belongs to. */
+  /** The hexadecimal SHA-256 of the canonical text, which identifies the topology in data directories and records. */
   readonly digest: string;
   readonly mode: PolicyMode;
   readonly profile: LeaseProfile;
@@ -34,31 +34,27 @@ export interface Topology {
   readonly failback: FailbackPolicy;
   /** Absent: `defaultStoragePolicy`. */
   readonly storageFailover?: StoragePolicy;
-  /** Absent: primaries move only when people or failures want it. */
+  /** Scheduled switchover drills, if configured. */
   readonly rehearse?: RehearsePolicy;
   /** Absent: no traces. */
   readonly tracing?: {
     /** `http://10.1.0.9:4318` */
     readonly collector: string;
-    /** Of the requests without a trace, 0 to 1. */
+    /** The sampling rate for requests that arrive without a trace, 0 to 1. */
     readonly share: number;
   };
-  /** Where metrics are sent. Absent: nowhere; `/metrics` shows them all the same. */
+  /** Where metrics are pushed. `/metrics` serves them in any case. */
   readonly metrics?: { readonly collector: string; readonly everyMs: SpanMs };
-  /** At least one; in the order of the failover plan: the first that may and can, takes over. */
+  /** At least one, in failover order: the first eligible region takes over. */
   readonly regions: readonly Region[];
   readonly dataStores: readonly DataStore[];
   readonly services: readonly Service[];
   readonly edges: readonly Edge[];
-  /** Data planes that are not ours. Absent in what was recorded before there were any. */
+  /** Third-party data planes. Absent in older recordings. */
   readonly routers?: readonly ForeignRouter[];
-  /** Absent where none are written, as in what was recorded before there were any. */
   readonly dnsZones?: readonly DnsZone[];
-  /** Absent where none are written, as in what was recorded before there were any. */
   readonly notifiers?: readonly Notifier[];
-  /** Absent where none are written. */
   readonly guardrails?: readonly Guardrail[];
-  /** Absent where none are written. */
   readonly plans?: readonly WrittenPlan[];
 }
 
@@ -69,17 +65,17 @@ export type ControlStore =
 export interface FailbackPolicy {
   /** `manual`: only when asked for (default). `auto`: by the rules of `core/machine/failback.ts`. */
   readonly mode: "manual" | "auto";
-  /** For so long nothing may have been degraded. */
+  /** How long the system must be continuously healthy before a failback. */
   readonly stableForMs: SpanMs;
   /** Automatic failbacks of a data store in 24 hours, at most. */
   readonly perDayMax: number;
 }
 
-/** When Holdfast moves primaries away and back by itself, to prove that it can. */
+/** The schedule of drills that switch primaries over and back. */
 export interface RehearsePolicy {
-  /** Of the day, UTC: 0 to 23. */
+  /** The hour of the day in UTC, 0 to 23. */
   readonly hour: number;
-  /** So long no primary has moved. */
+  /** A drill is due when no primary has moved for this long. */
   readonly everyMs: SpanMs;
 }
 
@@ -93,10 +89,10 @@ export interface Region {
   readonly failureDomains: Readonly<Record<string, string>>;
   /** Requests per second that the region can serve; 0: not declared. */
   readonly capacityRps: number;
-  /** What it is ready for. Absent: not declared. */
+  /** The region's declared disaster recovery tier. */
   readonly standby?: {
     readonly mode: "hot" | "warm" | "pilot-light" | "archive";
-    /** Scales or starts its services. */
+    /** The plan that starts or scales its services. */
     readonly plan?: string;
     readonly withinMs?: SpanMs;
   };
@@ -116,7 +112,7 @@ export interface Host {
   readonly agent: Address;
 }
 
-/** Something that is on one host. */
+/** The location of a component that runs on one host. */
 export interface Placed {
   readonly region: RegionName;
   /** Read it with `hostOf`. Absent: the host with the name of the region. */
@@ -138,9 +134,9 @@ export interface DataStore extends PostgresWishes {
   readonly rpoMs: SpanMs;
   /** Jurisdictions that its rows may be in; empty: any (SAFE-14). */
   readonly jurisdictions: readonly string[];
-  /** What seeding a standby may take, 10^6 bytes a second, more than 0; absent: all there is. */
+  /** The rate limit for seeding a standby, in 10^6 bytes per second. Unlimited if absent. */
   readonly seedMegabytesPerSecondMax?: number;
-  /** How old what clients read from a standby may be. Absent: `readLagMaxMs` of `core/traffic/copy-lag.ts`. */
+  /** The maximum staleness of reads from a standby. Default: `readLagMaxMs` in `core/traffic/copy-lag.ts`. */
   readonly readLagMaxMs?: SpanMs;
   /** Absent: busy SQL sessions continue after a failover, if the data are synchronous (ADR 0055). */
   readonly sessionContinuity?: false;
@@ -148,28 +144,24 @@ export interface DataStore extends PostgresWishes {
   readonly replayAfterLocks?: true;
   /** Absent: in mode `auto`, agents restart members whose programs were replaced. */
   readonly restartAfterUpdate?: false;
-  /** Absent: none are asked for. */
   readonly backups?: BackupPolicy;
-  /** Absent: none. */
   readonly archive?: ArchivePolicy;
-  /** Absent: none. */
   readonly walCopy?: WalCopy;
   /** Commands that run only on the host of the primary. Absent: none. */
   readonly singletons?: readonly Singleton[];
   /** Commands that each member's host runs when the primary changes. Absent: none. */
   readonly onRoleChange?: readonly string[];
-  /** Absent: none. */
   readonly tcpRoutes?: readonly TcpRoute[];
-  /** By name: what plans ask of its data at their end. Absent: nothing. */
+  /** Named queries that validate the data at the end of a plan. */
   readonly checks?: Readonly<Record<string, DataCheck>>;
-  /** It is one region's part of a data store that every region writes. Absent: one member at a time writes. */
+  /** Set if this is one region's part of an active-active data store. */
   readonly shared?: SharedPart;
   /** In the order of preference; the first is made the first primary. */
   readonly members: readonly Member[];
 }
 
 export interface Singleton {
-  /** Of the command in the allow list of each host. */
+  /** The command's name in each host's allow list. */
   readonly name: string;
   /** Between SIGTERM and SIGKILL in a planned stop. */
   readonly stopTimeoutMs: SpanMs;
@@ -193,51 +185,51 @@ export function tcpRoutesAt({ dataStores }: Pick<Topology, "dataStores">, edge: 
   );
 }
 
-/** Keeps the newest WAL in a region without a member, and counts among those that commits wait for. It never leads. */
+/** Stores the newest WAL in a region without a member. It can acknowledge commits, but is never promoted. */
 export interface WalCopy extends Placed {
-  /** Like that of a member. */
+  /** Used wherever a member's name is. */
   readonly name: MemberName;
-  /** Of the agent there. */
+  /** The address of its agent's host. */
   readonly host: string;
-  /** Absolute path; each data store has a folder of its name in it. */
+  /** An absolute path, with one subdirectory per data store. */
   readonly folder: string;
 }
 
-/** What makes a data store one region's part of another one, which every region writes. */
+/** Links one region's part to its active-active data store. */
 export interface SharedPart {
-  /** The data store as the file names it. */
+  /** The data store's name in the topology file. */
   readonly of: StoreName;
-  /** Schema and name, or a name in the schema `public` -> its rule. */
+  /** Conflict rules by table name. Unqualified names are in the schema `public`. */
   readonly tables: Readonly<Record<string, TableRule>>;
-  /** Of all parts, in the order of the file. */
+  /** The members of all parts, in file order. */
   readonly members: readonly Member[];
 }
 
-/** Which base backups of a data store there must be. */
+/** The required local base backups of a data store. */
 export interface BackupPolicy extends Placed {
-  /** A region of one of its members: on that host they are taken, kept and tested. */
+  /** The region of the member whose host takes, stores and tests the backups. */
   readonly region: RegionName;
-  /** Absolute path; each data store has a folder of its name in it. */
+  /** An absolute path, with one subdirectory per data store. */
   readonly folder: string;
-  /** How old the newest may be. */
+  /** The maximum age of the newest backup. */
   readonly maxAgeMs: SpanMs;
-  /** How long ago one may have passed a restore test for the last time. */
+  /** The maximum age of the last successful restore test. */
   readonly testMaxAgeMs: SpanMs;
 }
 
-/** Where every change of a data store is kept, so that it can be restored to any second. */
+/** WAL archiving and base backups for point-in-time recovery. */
 export interface ArchivePolicy {
-  /** Of the day, UTC: 0 to 23. */
+  /** The hour of the day in UTC, 0 to 23. */
   readonly backupHour: number;
   /** Interval between base backups. Absent: a day. */
   readonly backupEveryMs?: SpanMs;
   readonly keepMs: SpanMs;
   readonly proveEveryMs: SpanMs;
-  /** What a restore may take. Absent: any time. */
+  /** The restore time objective, if any. */
   readonly restoreWithinMs?: SpanMs;
   /** Absolute path. Absent: nothing is encrypted. */
   readonly keyFile?: string;
-  /** At least one. */
+  /** The archive destinations; at least one. */
   readonly places: readonly ArchivePlace[];
 }
 
@@ -249,9 +241,9 @@ export interface ArchivePlace {
 
 export interface ArchiveFolder extends Placed {
   readonly kind: "folder";
-  /** Region of a member: the folder is on its host. */
+  /** The region of the member whose host has the directory. */
   readonly region: RegionName;
-  /** Absolute path; each data store has a folder of its name in it. */
+  /** An absolute path, with one subdirectory per data store. */
   readonly path: string;
 }
 
@@ -259,9 +251,9 @@ export interface ArchiveBucket {
   readonly kind: "s3";
   readonly endpoint: string;
   readonly bucket: string;
-  /** What the names of its objects begin with, before the name of the data store; empty: nothing. */
+  /** The key prefix before the data store's name; may be empty. */
   readonly prefix: string;
-  /** Of the store of objects, for which requests are signed. */
+  /** The object store's region, used to sign requests. */
   readonly region: string;
   readonly jurisdiction: string;
   /** Whether the bucket is named in the path or in the host name. Absent: `path`. */
@@ -270,7 +262,7 @@ export interface ArchiveBucket {
   readonly credentialsFile?: string;
 }
 
-/** Whether `place` is a folder of another host, and what `host` has at that path is a place of its own. */
+/** Whether the destination is a directory on another host, while `host` has its own destination at the same path. */
 export function hasNamesakeIn(host: HostName, { to }: ArchivePlace, { archive }: DataStore): boolean {
   return (
     to.kind === "folder" &&
@@ -281,7 +273,7 @@ export function hasNamesakeIn(host: HostName, { to }: ArchivePlace, { archive }:
   );
 }
 
-/** Whatever commits may wait for: the members, and the copy of the WAL. */
+/** The members and the WAL copy. */
 export function copiesIn({
   members,
   walCopy,
@@ -289,7 +281,7 @@ export function copiesIn({
   return walCopy ? [...members, walCopy] : members;
 }
 
-/** Where the member or copy `name` is; undefined: it is not in the topology. */
+/** The region of a member or WAL copy, or undefined if the topology lacks it. */
 export function regionOf(
   dataStore: Pick<DataStore, "members" | "walCopy">,
   name: MemberName,
@@ -297,7 +289,7 @@ export function regionOf(
   return copiesIn(dataStore).find((copy) => copy.name === name)?.region;
 }
 
-/** What the topology says against a lead of the member `name`; empty: nothing. */
+/** Returns why the topology forbids this member to become primary, or an empty string. */
 export function whyNotPermitted(
   { name: dataStore, members, jurisdictions }: DataStore,
   regions: readonly Region[],
@@ -317,11 +309,11 @@ export interface Member extends Placed {
   readonly address: Address;
   /** Where clients enter: the gate beside the member (LEASE-7). */
   readonly gate: Address;
-  /** Absolute path of its data folder. */
+  /** The absolute path of its data directory. */
   readonly dataDir: string;
   /** Whether it may become primary. */
   readonly promotable: boolean;
-  /** In a data store that every region writes: the member whose place it takes. Absent: it writes for its own region. */
+  /** In an active-active data store: the member whose standby this is. Absent for a region's writer. */
   readonly standbyOf?: MemberName;
 }
 
@@ -336,19 +328,16 @@ export interface Service {
   readonly allow: readonly RegionName[];
   /** Requests per second that it needs at its peak; 0: not declared. */
   readonly demandRps: number;
-  /** In use: one for each region. */
+  /** The active endpoints, one per region. */
   readonly endpoints: readonly Endpoint[];
-  /** Other versions of it beside those, which get requests only when somebody leads them there. Absent: there are none. */
+  /** Other deployed versions, which get requests only when an operator or a plan shifts traffic to them. */
   readonly versions?: readonly Endpoint[];
-  /** Absent: it is no gRPC service. */
+  /** Present only for a gRPC service. */
   readonly grpc?: GrpcMethods;
   readonly journeys: readonly Journey[];
-  /** Of others. Absent where none are written, as in what was recorded before there were any. */
   readonly dependencies?: readonly Dependency[];
   readonly rules: ServiceRules;
-  /** Absent where nothing of it is asked for. */
   readonly traffic?: TrafficRules;
-  /** Absent where none are written, as in what was recorded before there were any. */
   readonly classes?: readonly TrafficClass[];
   readonly levels?: Levels;
 }
@@ -367,15 +356,15 @@ export interface Endpoint extends InstanceGroup {
   readonly region: RegionName;
   /** Such as `http://10.1.0.7:8080`: scheme, host and port, no path. */
   readonly url: string;
-  /** Path that answers 200 while the instance can serve. */
+  /** A path that returns 200 while the instance can serve. */
   readonly healthPath: string;
   /** Share of traffic, 0 or more, relative to the others. */
   readonly weight: number;
-  /** What runs there. Absent: it has no name. */
+  /** The name of the deployed version. */
   readonly version?: string;
 }
 
-/** A synthetic journey: requests in order, run from every region through its edge; all must pass. */
+/** A synthetic check: a sequence of requests that every region sends through its edge. All must pass. */
 export interface Journey {
   readonly name: string;
   readonly everyMs: SpanMs;
@@ -383,10 +372,10 @@ export interface Journey {
   readonly steps: readonly JourneyStep[];
 }
 
-/** Something of others that a service needs, such as a payment provider. Every region looks at it. */
+/** An external dependency of a service, such as a payment provider. Every region checks it. */
 export interface Dependency {
   readonly name: string;
-  /** With its path. */
+  /** Includes the path. */
   readonly url: string;
   readonly everyMs: SpanMs;
   readonly timeoutMs: SpanMs;
@@ -402,56 +391,56 @@ export interface JourneyStep {
 
 export interface Edge extends EdgeServing, Placed {
   readonly name: EdgeName;
-  /** Where people's HTTP requests arrive; null: it serves SQL clients, or HTTPS alone. */
+  /** The plain HTTP listener, or null if the edge serves only SQL or HTTPS. */
   readonly http: Address | null;
   /** Where its agent applies tables and reads state. */
   readonly admin: Address;
   /** A TCP listener for each data store: connects to the gate of the current writer. */
   readonly tcp: Readonly<Record<StoreName, SqlEntrance>>;
-  /** Folder in which the last routing tables are kept. */
+  /** The directory that stores the last routing tables. */
   readonly stateDir: string;
 }
 
 export interface EdgeCertificates {
   /** Absolute paths of PEM files on its machine. Empty only with `acme`. */
   readonly certificates: readonly { readonly certFile: string; readonly keyFile: string }[];
-  /** What the edge orders by itself. */
+  /** A certificate that the edge obtains automatically. */
   readonly acme?: AcmeOrder;
   readonly minVersion: "TLSv1.2" | "TLSv1.3";
 }
 
-/** A certificate from an authority that speaks ACME (RFC 8555). */
+/** A certificate from an ACME CA (RFC 8555). */
 export interface AcmeOrder {
-  /** URL of the authority's directory. */
+  /** The CA's directory URL. */
   readonly directory: string;
   /** Host names; no wildcards. */
   readonly names: readonly string[];
   readonly email?: string | undefined;
-  /** Absolute path of the root of a private authority, PEM. Absent: a public one. */
+  /** The absolute path of a private CA's root certificate (PEM). Absent for a public CA. */
   readonly authorityFile?: string | undefined;
 }
 
 export interface SqlEntrance extends Address {
-  /** Parts of the same shared data in other regions, the nearest first: clients get them while their own has no writer. */
+  /** The active-active parts of other regions, nearest first. Clients use them while the local part has no primary. */
   readonly or?: readonly StoreName[] | undefined;
 }
 
-/** How it serves people. What is absent is the edge's own default, and may stand in a file beside it. */
+/** An edge's settings for serving clients. An absent field comes from the edge's local file, or its default. */
 export interface EdgeServing {
-  /** That serve people; `auto`: one a core. */
+  /** The number of processes that serve clients; `auto` starts one per core. */
   readonly processes?: number | "auto";
   readonly tls?: EdgeCertificates & { readonly listen: Address };
-  /** Of SQL clients, at its own addresses and at its gates. `required`: who comes without it is refused. */
+  /** TLS for SQL clients, at the edge's listeners and gates. With `required`, plain-text clients are rejected. */
   readonly tcpTls?: EdgeCertificates & { readonly required: boolean };
-  /** Data store -> a second address for its SQL clients: those that only read. Near standbys serve them. */
+  /** A read-only SQL listener per data store, served by nearby standbys. */
   readonly tcpReads?: Readonly<Record<StoreName, Address>>;
-  /** Whether kept answers are also served while they are fresh. */
+  /** Whether cached responses are served while fresh, and not only as a stale fallback. */
   readonly cache?: boolean;
-  /** Bounds of the limit that it learns for each upstream. */
+  /** The bounds of each upstream's adaptive concurrency limit. */
   readonly concurrency?: { readonly least: number; readonly most: number };
-  /** Addresses and networks of balancers before it. */
+  /** The addresses and networks of load balancers in front of the edge. */
   readonly trustedProxies?: readonly string[];
-  /** Where it answers for zones that name it. */
+  /** The DNS listener for zones that list this edge. */
   readonly dns?: {
     readonly listen: Address;
     readonly also?: readonly Address[];
@@ -459,79 +448,79 @@ export interface EdgeServing {
   };
 }
 
-/** A data plane that is not ours: the agent of its region hands it the same tables as our edges. */
+/** A third-party data plane, which its region's agent configures from the same routing tables as edges. */
 export interface ForeignRouter extends Placed {
   readonly name: EdgeName;
   readonly kind: "haproxy";
-  /** Where people's HTTP requests arrive. */
+  /** The HTTP listener for clients. */
   readonly http: Address;
   /**
-   * Folder that it shares with its agent, on one machine: generated configuration, runtime socket, map, states of servers,
+   * The directory that the router shares with its local agent: generated configuration, runtime socket, map, server states
    * and the last routing table.
    */
   readonly stateDir: string;
 }
 
-/** A domain whose names lead to regions that live. */
+/** A DNS zone whose records point to healthy regions. */
 export interface DnsZone {
   readonly name: string;
-  /** Such as `shop.example.com`: no dot at its end, lower case. */
+  /** Such as `shop.example.com`: lower case, without a trailing dot. */
   readonly domain: string;
-  /** Edges that answer for it, as its parent names them. */
+  /** The authoritative edges, as delegated by the parent zone. */
   readonly servers: readonly NameServer[];
-  /** Where people enter a region: IP addresses of its edges, or of balancers before them. */
+  /** Each region's public IP addresses: those of its edges, or of load balancers in front of them. */
   readonly regions: Readonly<Record<RegionName, readonly string[]>>;
-  /** Below the domain, `@` for the domain itself -> what is found there. */
+  /** The service behind each relative name; `@` is the zone apex. */
   readonly names: Readonly<Record<string, { readonly service: ServiceName }>>;
-  /** Below the domain, `@` for the domain itself -> the host whose addresses it has. Absent: none. */
+  /** Relative names that resolve to another host's addresses; `@` is the zone apex. */
   readonly aliases?: Readonly<Record<string, string>>;
-  /** TTL of a service's names, at most, while something of it is failing or drained. */
+  /** The maximum TTL of a service's records while one of its regions is failing or drained. */
   readonly failingTtlMs: SpanMs;
-  /** Absent: nobody is nearer to one region than to another. */
+  /** Proximity rules. Without them, no region is preferred for any client. */
   readonly near?: readonly NearRule[];
   /** Absolute path of a zone file with everything else. */
   readonly file?: string;
   readonly secondaries?: readonly Secondary[];
   readonly dnssec?: SigningRules;
-  /** Servers of others that serve it by themselves. */
+  /** Third-party DNS servers that receive dynamic updates. */
   readonly updates?: readonly UpdatedServer[];
-  /** Providers that serve it, and take changes over HTTP only. */
+  /** DNS providers that are updated through an HTTP API. */
   readonly providers?: readonly NameProvider[];
 }
 
 export interface NameServer {
-  /** Below the domain: `ns1`. */
+  /** Relative to the domain, such as `ns1`. */
   readonly name: string;
   readonly edge: EdgeName;
   /** IP addresses by which resolvers reach it. */
   readonly addresses: readonly string[];
 }
 
-/** The first that fits holds. */
+/** The first matching rule applies. */
 export interface NearRule {
-  /** Of clients, or of their resolvers. */
+  /** The network of the clients or their resolvers. */
   readonly network: string;
   /** The nearest first. */
   readonly regions: readonly RegionName[];
 }
 
-/** A name server of others that holds a copy of the zone. */
+/** A third-party secondary DNS server for the zone. */
 export interface Secondary {
-  /** As an NS record names it; absent: nobody is sent to it. */
+  /** Its name in an NS record. If absent, it is not advertised. */
   readonly name?: string;
-  /** Servers that get notices of changes, and may fetch the zone. */
+  /** The address that receives NOTIFY messages and may transfer the zone. */
   readonly address: Address;
   /** Absolute path of the TSIG key that both have. */
   readonly keyFile: string;
 }
 
-/** Takes dynamic updates (RFC 2136). */
+/** A DNS server that accepts dynamic updates (RFC 2136). */
 export interface UpdatedServer {
   readonly address: Address;
   readonly keyFile: string;
-  /** The zone there, when the domain is only a part of it. */
+  /** The enclosing zone on that server, if the domain is not a zone of its own. */
   readonly zone?: string;
-  /** Edges that write to it: the first of them that answers. */
+  /** The edges that may send updates. The first responsive one does. */
   readonly edges: readonly EdgeName[];
 }
 
@@ -548,7 +537,7 @@ export interface NameProvider {
   readonly edges: readonly EdgeName[];
 }
 
-/** Whether the edge answers for the zone, or changes it at others. */
+/** Whether the edge serves the zone, or updates it at a third party. */
 export function tendsZone({ servers, updates = [], providers = [] }: DnsZone, name: EdgeName): boolean {
   return (
     servers.some(({ edge }) => edge === name) ||

@@ -1,4 +1,4 @@
-/** How edges choose among a service's upstreams and how hard they lean on each; every part is absent unless it is asked for. */
+/** A service's load balancing and upstream protection. Each part is absent unless the topology configures it. */
 
 import type { RegionName } from "../id.ts";
 import type { SpanMs } from "../time.ts";
@@ -8,23 +8,23 @@ export interface TrafficRules {
   readonly sovereignty?: RequestSovereignty;
   readonly balance?: BalanceRules;
   readonly affinity?: AffinityRules;
-  /** An upstream that returned is given its share little by little, over this span. */
+  /** A recovered upstream ramps up to its full share over this time. */
   readonly slowStartMs?: SpanMs;
   readonly outliers?: OutlierRules;
   readonly checks?: CheckRules;
   readonly bulkhead?: BulkheadRules;
-  /** All of a request: what it waits, its tries and repeats, up to the head of its answer. */
+  /** The total time limit until the response headers, including queueing and retries. */
   readonly deadlineMs?: SpanMs;
   readonly hedge?: HedgeRules;
   /** Absent: the defaults, see `rulesOf`. */
   readonly failover?: TrafficFailoverRules;
 }
 
-/** Whose request it is decides where it may be served: a limit below the service's own (SAFE-14). */
+/** Restricts the serving regions by properties of the request, within the service's own limit (SAFE-14). */
 export interface RequestSovereignty {
-  /** All that match hold together, so that nothing a client says can widen what another limit allows. */
+  /** All matching limits apply, so that a client cannot widen one limit by also matching another. */
   readonly limits: readonly RequestLimit[];
-  /** What no limit speaks of: served wherever the service may be, or not at all. */
+  /** Whether a request that matches no limit is served in any allowed region, or refused. */
   readonly others: "allow" | "refuse";
 }
 
@@ -35,13 +35,13 @@ export interface RequestLimit {
 }
 
 export type RequestMark =
-  /** Compared without regard to the case of the name; the value to the letter. */
+  /** The name is case-insensitive; the value must match exactly. */
   | { readonly kind: "header"; readonly name: string; readonly value: string }
-  /** A name, or `*.` and a name for all below it. */
+  /** A host name, or a wildcard such as `*.example.com`. */
   | { readonly kind: "host"; readonly name: string }
   /** Begins with `/`; compared with the path as a server would read it. */
   | { readonly kind: "path"; readonly prefix: string }
-  /** Of the connection, never of `X-Forwarded-For`. */
+  /** Matches the connection's source address, never `X-Forwarded-For`. */
   | { readonly kind: "network"; readonly cidr: string };
 
 export interface BalanceRules {
@@ -50,11 +50,11 @@ export interface BalanceRules {
    * are `local-first` with a `Preference` in the route.
    */
   readonly regions: "local-first" | "shared" | "follow-primary" | "writes-follow-primary";
-  /** `latency`: of two that are drawn by weight the one that answers sooner. */
+  /** `latency` draws two upstreams by weight, and picks the faster. */
   readonly pick: "weight" | "latency";
-  /** A place whose healthy share times this is below 1 hands the rest on. Envoy: 1.4. */
+  /** Traffic spills over from a region when its healthy share times this factor is below 1. Envoy: 1.4. */
   readonly overprovisioning: number;
-  /** With a smaller healthy share everywhere all are counted as healthy, 0 to 1. Envoy: 0.5. */
+  /** If the healthy share is below this everywhere, all upstreams are treated as healthy, 0 to 1. Envoy: 0.5. */
   readonly panicBelow: number;
 }
 
@@ -65,41 +65,41 @@ export type AffinityRules =
   | { readonly kind: "client" };
 
 export interface OutlierRules {
-  /** In a row. */
+  /** Consecutive failures before an ejection. */
   readonly failures: number;
-  /** `gateway`: no answer, 502 and 504. `all-5xx`: every status from 500 on too, but what asks to be held. */
+  /** `gateway` counts missing responses, 502 and 504. `all-5xx` also counts other 5xx responses, unless they ask the edge to hold. */
   readonly count: "gateway" | "all-5xx";
   /** The n-th ejection lasts n times this; n goes down again by one each `ejectionMaxMs` without one. */
   readonly ejectionMs: SpanMs;
   readonly ejectionMaxMs: SpanMs;
-  /** Of the upstreams of a service, at most, 0 to 1; one may always be ejected. */
+  /** The largest share of a service's upstreams that may be ejected, 0 to 1. One may always be. */
   readonly shareMax: number;
 }
 
-/** Asked of every upstream by every edge, whether or not there are requests. */
+/** Active health checks, which every edge sends to every upstream. */
 export interface CheckRules {
   /** null: the health path of the upstream. */
   readonly path: string | null;
   readonly everyMs: SpanMs;
-  /** Share of `everyMs` by which each pause is shorter or longer, 0 to 1, so that edges do not ask in step. */
+  /** The random variation of `everyMs`, 0 to 1, so that edges do not check in step. */
   readonly jitter: number;
   readonly timeoutMs: SpanMs;
-  /** In a row. */
+  /** Both thresholds count consecutive results. */
   readonly healthyAfter: number;
   readonly unhealthyAfter: number;
 }
 
-/** Of one edge towards one upstream. */
+/** Limits per edge and upstream. */
 export interface BulkheadRules {
   readonly connections: number;
-  /** Waiting for a connection. */
+  /** Requests waiting for a connection. */
   readonly pending: number;
-  /** Under way. */
+  /** Requests in flight. */
   readonly requests: number;
 }
 
 /** A second try elsewhere when the first takes longer than usual; safe methods only, within the retry budget. */
 export interface HedgeRules {
-  /** Of the latest answers, 0 to 1: when so many had come, and this one had not. */
+  /** The percentile of recent latencies after which the second attempt starts, 0 to 1. */
   readonly after: number;
 }
